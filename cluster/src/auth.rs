@@ -171,7 +171,7 @@ impl Key {
         self.derive("collector cluster accepter", &[transcript, accept])
     }
 
-    /// Returns the seals for the stream's two directions: opener to accepter, and accepter to opener. The
+    /// Returns the MACs for the stream's two directions: opener to accepter, and accepter to opener. The
     /// transcript contains both nonces, so frames from another stream or the other direction fail
     /// verification.
     pub(crate) fn frame_macs(&self, transcript: &Tag) -> (FrameMac, FrameMac) {

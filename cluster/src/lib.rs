@@ -14,7 +14,7 @@
 //! # use std::{sync::Arc, time::Duration};
 //! # use cluster::{ClaimEvent, Cluster, Config, Key, ownership::KeySpec};
 //! # async fn start(
-//! #     control: tokio::runtime::ThrottleHandle,
+//! #     control: tokio::runtime::Handle,
 //! #     registry: prometheus::Registry,
 //! #     request: http::Request<hyper::body::Incoming>,
 //! # ) -> Result<(), Box<dyn std::error::Error>> {
@@ -38,7 +38,7 @@
 //!         // true immediately before.
 //!         ClaimEvent::Start(start) => drop((start.key, start.first_slot, start.lease, start.state)),
 //!         ClaimEvent::Stop(stop) => {
-//!             // EndReason the loop. On a handover, pass the state once the last scrape has finished.
+//!             // End the loop. On a handover, pass the state once the last scrape has finished.
 //!             if let Some(handover) = stop.handover {
 //!                 handover.with_state(b"layouts".as_slice().into());
 //!             }
@@ -83,7 +83,7 @@
 //!     KeySpec { key: xxhash_rust::xxh3::xxh3_64(address.as_bytes()), interval_ms: INTERVAL_MS }
 //! }
 //!
-//! /// CustomQueries one database in each slot that the lease permits. Returns the last row read.
+//! /// Queries one database in each slot that the lease permits. Returns the last row read.
 //! async fn poll_database(
 //!     (lease, clock, slots): (Lease, Clock, SlotClock), first_slot: u64, mut last_row: u64,
 //!     mut stop: watch::Receiver<bool>, rows: mpsc::Sender<u64>,

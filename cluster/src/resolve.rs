@@ -166,7 +166,7 @@ impl ResolveError {
         Self { no_records, cause, step: Step::Dns, remedy: remedy.into() }
     }
 
-    /// Converts a discovery error. It is never `absent`, because peers may exist.
+    /// Converts a discovery error. `no_records` is never set, because peers may exist.
     fn discovery(error: DiscoveryError) -> Self {
         Self { no_records: false, cause: error.cause, step: Step::Discovery, remedy: error.remedy }
     }
@@ -259,11 +259,11 @@ impl Resolver {
     }
 
     async fn ip_records(&self, host: &str) -> Result<Vec<IpAddr>, ResolveError> {
-        found("A/AAAA", host, self.dns.ips(host).await)
+        require_records("A/AAAA", host, self.dns.ips(host).await)
     }
 
     async fn srv_records(&self, name: &str) -> Result<Vec<IpAddr>, ResolveError> {
-        let targets = found("SRV", name, self.dns.srv_targets(name).await)?;
+        let targets = require_records("SRV", name, self.dns.srv_targets(name).await)?;
         let mut ips = Vec::new();
         let mut first_error = None;
         for target in targets.into_iter().take(MAX_ADDRESSES) {
@@ -299,7 +299,11 @@ async fn discover(discovery: &dyn PeerDiscovery) -> Result<Vec<(IpAddr, Option<u
     }
 }
 
-fn found<T>(records: &str, name: &str, result: Result<Vec<T>, LookupError>) -> Result<Vec<T>, ResolveError> {
+fn require_records<T>(
+    records: &str,
+    name: &str,
+    result: Result<Vec<T>, LookupError>,
+) -> Result<Vec<T>, ResolveError> {
     let error = match result {
         Ok(found) if !found.is_empty() => return Ok(found),
         Ok(_) => LookupError::NoRecords,

@@ -18,19 +18,20 @@ const DELIVERY_METRICS: [(&str, &str); 5] = [
 ];
 /// The initial polling interval, and the number of polls before it slows down. A destination that has been
 /// unavailable for minutes may stay so for days.
-const FAST_POLL: (Duration, u32) = (Duration::from_secs(1), 300);
+const FAST_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const FAST_POLL_COUNT: u32 = 300;
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Waits for the first delivery and logs it.
 pub async fn log_first_delivery(controller: Controller, targets: TargetRegistry) {
     for attempt in 0u32.. {
-        let receivers = receivers(&controller.gather_receivers());
-        if !receivers.0.is_empty() {
-            let (receivers, has_samples) = receivers;
+        let (receivers, has_samples) = receivers(&controller.gather_receivers());
+        if !receivers.is_empty() {
             let targets = if has_samples { targets.counts().0 } else { 0 };
             return tracing::info!("{}", describe(targets, &receivers));
         }
-        tokio::time::sleep(if attempt < FAST_POLL.1 { FAST_POLL.0 } else { SLOW_POLL_INTERVAL }).await;
+        let interval = if attempt < FAST_POLL_COUNT { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL };
+        tokio::time::sleep(interval).await;
     }
 }
 

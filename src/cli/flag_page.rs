@@ -21,7 +21,7 @@ fn commands(page: &mut String, command: &Command, path: &str) {
         let about = sub.get_about().map(ToString::to_string).unwrap_or_default();
         let _ = write!(page, "\n## {path}\n\n{about}.\n"); // writing to a string cannot fail
         if !flags.is_empty() {
-            page.push_str("\n| flag | default | variable | |\n|---|---|---|---|\n");
+            page.push_str("\n| Flag | Default | Environment variable | Description |\n|---|---|---|---|\n");
             flags.into_iter().for_each(|flag| page.push_str(&row(flag)));
         }
         commands(page, sub, &path);

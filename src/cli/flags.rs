@@ -99,7 +99,7 @@ pub struct ClusterFlags {
         value_name = "HOST:PORT"
     )]
     pub advertise_address: Option<String>,
-    /// Interfaces to take the advertised address from, in order; `all` for any
+    /// Network interfaces to search for the advertised address, in order; `all` for any
     #[arg(
         long = "cluster.advertise-interfaces",
         env = "COLLECTOR_CLUSTER_ADVERTISE_INTERFACES",
@@ -153,12 +153,12 @@ pub struct ClusterFlags {
     /// Maximum time to wait for that number of nodes; 0s for no limit
     #[arg(long = "cluster.wait-timeout", env = "COLLECTOR_CLUSTER_WAIT_TIMEOUT", default_value = "0s", value_parser = go_duration, value_name = "DURATION")]
     pub wait_timeout: Duration,
-    /// How long newer samples of a target wait for a node that is gone and may return with older ones; 0s
-    /// never waits
+    /// How long to hold a target's newer samples in case a lost node returns with older ones; 0s disables
+    /// the wait
     #[arg(long = "cluster.backlog-wait", env = "COLLECTOR_CLUSTER_BACKLOG_WAIT", default_value = "30s", value_parser = go_duration, value_name = "DURATION")]
     pub backlog_wait: Duration,
-    /// How long a node that joins a working cluster waits for its discovery before it is ready; 0s has no
-    /// limit
+    /// Maximum time a node that joins a running cluster waits for target discovery before it is ready; 0s for
+    /// no limit
     #[arg(long = "cluster.discovery-timeout", env = "COLLECTOR_CLUSTER_DISCOVERY_TIMEOUT", default_value = "0s", value_parser = go_duration, value_name = "DURATION")]
     pub discovery_timeout: Duration,
     /// Use TLS between nodes, and reject nodes without a certificate from the same CA

@@ -46,10 +46,9 @@ pub fn normalize(arguments: impl IntoIterator<Item = OsString>, command: &Comman
             pending_flag = None;
             continue;
         }
-        if let Some(subcommand) = argument
-            .to_str()
-            .filter(|_| pending_flag.is_none())
-            .and_then(|name| command.find_subcommand(name))
+        if pending_flag.is_none()
+            && let Some(name) = argument.to_str()
+            && let Some(subcommand) = command.find_subcommand(name)
         {
             normalized.push(argument);
             if subcommand.get_name() == VERBATIM {
@@ -58,10 +57,10 @@ pub fn normalize(arguments: impl IntoIterator<Item = OsString>, command: &Comman
             command = subcommand;
             continue;
         }
-        let value_of = pending_flag
-            .take()
-            .filter(|flag| is_optional(flag) && argument.to_str().is_some_and(|word| is_value(flag, word)));
-        if let (Some(_), Some(flag)) = (value_of, normalized.last_mut()) {
+        let is_optional_value = pending_flag.take().is_some_and(|flag| {
+            is_optional(flag) && argument.to_str().is_some_and(|word| is_value(flag, word))
+        });
+        if is_optional_value && let Some(flag) = normalized.last_mut() {
             flag.push("=");
             flag.push(argument);
             continue;

@@ -175,11 +175,15 @@ pub fn main() -> ExitCode {
 
 /// Formats an error with its causes, omitting those that its message already includes.
 fn with_causes(error: &anyhow::Error) -> String {
-    error.chain().map(ToString::to_string).fold(String::new(), |message, cause| match message.as_str() {
-        "" => cause,
-        message if message.ends_with(&cause) => message.to_owned(),
-        message => format!("{message}: {cause}"),
-    })
+    let mut message = String::new();
+    for cause in error.chain().map(ToString::to_string) {
+        if message.is_empty() {
+            message = cause;
+        } else if !message.ends_with(&cause) {
+            message = format!("{message}: {cause}");
+        }
+    }
+    message
 }
 
 #[cfg(test)]

@@ -64,10 +64,11 @@ impl Rbac {
                     PermissionScope::OwnNamespace => Some(self.namespace.clone()),
                     PermissionScope::Namespace(name) => Some(name),
                 };
-                let rule = roles.entry(namespace).or_default().entry((group, verbs, names)).or_default();
-                rule.0.insert(resource);
+                let rules = roles.entry(namespace).or_default();
+                let (resources, components) = rules.entry((group, verbs, names)).or_default();
+                resources.insert(resource);
                 let note = if note.is_empty() { String::new() } else { format!(" ({note})") };
-                rule.1.insert(format!("{component}{note}"));
+                components.insert(format!("{component}{note}"));
             }
         }
         if roles.is_empty() {

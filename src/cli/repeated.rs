@@ -15,7 +15,8 @@ pub fn warnings(command: Command, arguments: &[OsString]) -> Vec<String> {
     while let Some((command, matches)) = level {
         for flag in command.get_arguments().filter(|flag| takes_one_value(flag)) {
             let values: Vec<_> = matches.get_raw(flag.get_id().as_str()).into_iter().flatten().collect();
-            if let Some(name) = flag.get_long().filter(|_| values.iter().any(|value| *value != values[0])) {
+            let has_conflict = values.iter().any(|value| *value != values[0]);
+            if has_conflict && let Some(name) = flag.get_long() {
                 let count = values.len();
                 warnings.push(format!("--{name} was given {count} times; only the last value is used"));
             }

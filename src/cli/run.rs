@@ -34,7 +34,7 @@ impl Run {
     }
 }
 
-/// Whether diagnostics on stderr may use colour.
+/// Whether diagnostics on stderr may use color.
 pub fn use_color() -> bool {
     std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none()
 }

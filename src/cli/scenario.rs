@@ -14,9 +14,12 @@ const USAGE: u8 = 2;
 /// Returns options that run this binary as nodes that exit with this process.
 pub(super) fn engine_options() -> Result<EngineOptions> {
     let binary = std::env::current_exe().context("failed to locate the current executable")?;
-    let runner =
-        ["tools", "with-parent"].map(str::to_owned).into_iter().chain([std::process::id().to_string()]);
-    let runner = [binary.display().to_string()].into_iter().chain(runner).collect();
+    let runner = vec![
+        binary.display().to_string(),
+        "tools".to_owned(),
+        "with-parent".to_owned(),
+        std::process::id().to_string(),
+    ];
     Ok(EngineOptions { runner, ..EngineOptions::new(binary) })
 }
 

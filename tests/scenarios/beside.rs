@@ -2,8 +2,8 @@
 //! labels and values for the same server. Excluded metrics describe the exporter itself, or differ between
 //! the versions in Debian and Alloy.
 //!
-//! Tests that need programs missing from Debian are ignored by default, because `beside/parts/bring` takes
-//! minutes.
+//! Tests that need programs missing from Debian are ignored by default, because
+//! `real_servers/parts/bring` takes minutes.
 
 mod containers;
 mod databases;
@@ -57,12 +57,12 @@ async fn scrape(url: &str) -> Series {
 }
 
 /// Returns the series that our exporter lacks, or reports with a different value while the reference value
-/// was stable. Other tests load the machine, so only persistent differences count. Series that match `except`
+/// was stable. Other tests load the machine, so only persistent differences count. Series that match `excluded`
 /// by name or label are skipped, and at least `min_count` must be compared.
 async fn differences(reference_url: &str, our_url: &str, min_count: usize, except: &[&str]) -> String {
     let is_compared = |name: &str| {
         !SELF_METRIC_PREFIXES.iter().any(|start| name.starts_with(start))
-            && !except.iter().chain(&["_build_info"]).any(|install_part| name.contains(install_part))
+            && !except.iter().chain(&["_build_info"]).any(|pattern| name.contains(pattern))
     };
     let mut differing: Option<BTreeMap<String, _>> = None;
     for _ in 0..8 {
@@ -104,7 +104,7 @@ async fn assert_equal(reference_url: &str, our_url: &str, min_count: usize, exce
 
 /// Returns the directory of a server or exporter that Debian lacks, installing it on first use.
 async fn install_part(name: &str) -> String {
-    let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/beside/parts/bring");
+    let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/real_servers/parts/bring");
     let parts = concat!(env!("CARGO_TARGET_TMPDIR"), "/parts");
     let output = Command::new(installer).args([parts, name]).output().await.unwrap();
     let combined_output = [output.stdout, output.stderr].concat();
@@ -198,7 +198,7 @@ impl TestEnv {
         self.processes.iter().find(|process| process.name() == name).unwrap()
     }
 
-    /// Starts Debian's exporter of this kind and returns its metrics URL. `DEFAULT_PORT` is a placeholder for its
+    /// Starts Debian's exporter of this kind and returns its metrics URL. `PORT` is a placeholder for its
     /// port.
     async fn start_reference(
         &mut self,
@@ -216,7 +216,7 @@ impl TestEnv {
         url
     }
 
-    /// Starts an exporter that is a [`install_part`]. The arguments must contain `DEFAULT_PORT`.
+    /// Starts an exporter that [`install_part`] installs. The arguments must contain `PORT`.
     async fn start_installed_reference(
         &mut self,
         name: &str,

@@ -1,8 +1,8 @@
 //! A chain of real processes: one collector scrapes synthetic targets and pushes to a second, which pushes to
-//! a judge. Each sample must arrive once, even while the second is killed or receives invalid requests.
+//! a verifier. Each sample must arrive once, even while the second is killed or receives invalid requests.
 //!
 //! Scrape timing is not checked, because a busy machine delays some scrapes. The tests compare the number of
-//! scraped samples with the number that the judge received.
+//! scraped samples with the number that the verifier received.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ const QUEUE: &str =
 const V1: &str = "";
 const V2_ZSTD: &str = "protobuf_message = \"io.prometheus.write.v2.Request\"\ncompression = \"zstd\"";
 
-/// Targets, the two collectors, and the judge.
+/// Targets, the two collectors, and the verifier.
 struct Chain {
     dir: tempfile::TempDir,
     targets: Targets,
@@ -113,7 +113,7 @@ impl Chain {
     }
 
     /// Removes the targets, so that all series end, and waits until nothing is in flight. Returns the number
-    /// of scraped samples and the judge's totals.
+    /// of scraped samples and the verifier's totals.
     async fn finish(&self) -> (u64, Totals) {
         self.targets.announce(0);
         let deadline = tokio::time::Instant::now() + TIMEOUT;

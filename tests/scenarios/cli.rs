@@ -96,7 +96,7 @@ async fn invalid_file_reports_all_errors_with_positions_and_suggestions() {
             "broken.alloy:7:",
             "does not exist",
         ] {
-            assert!(text.contains(part), "{part} is missing in\n{text}");
+            assert!(text.contains(part), "{part} is missing from:\n{text}");
         }
         assert!(!text.contains("listening"), "{text}");
     }
@@ -134,7 +134,7 @@ async fn invalid_values_are_all_reported_before_startup() {
             "toml",
             "broken.alloy:25:",
         ] {
-            assert!(text.contains(part), "{part} is missing in\n{text}");
+            assert!(text.contains(part), "{part} is missing from:\n{text}");
         }
         assert!(!text.contains("listening"), "{text}");
     }
@@ -392,7 +392,7 @@ async fn ui_and_its_links_use_the_path_prefix() {
         assert_eq!(status, 200, "{path}: {page}");
         let component = "href=\"/telemetry/component/prometheus.exporter.self.own\"";
         for part in [component, "href=\"/telemetry/targets\"", "href=\"/telemetry/metrics\""] {
-            assert!(page.contains(part), "{path}: {part} is missing in\n{page}");
+            assert!(page.contains(part), "{path}: {part} is missing from:\n{page}");
         }
         let style = page.split("href=\"").find_map(|part| part.split_once(".css\"")).unwrap().0;
         assert!(running.get(&format!("{style}.css")).await.1.contains("color-scheme"), "{style}");
@@ -510,7 +510,7 @@ async fn secrets_never_appear_in_logs_or_responses() {
     for canary in CANARIES {
         assert!(
             !all_output.contains(canary),
-            "{canary} in {}",
+            "{canary} leaked in: {}",
             all_output.lines().find(|line| line.contains(canary)).unwrap_or_default()
         );
     }
@@ -561,7 +561,7 @@ async fn tracing_block_exports_internal_traces_until_shutdown() {
     let running = RunningCollector::start(dir.path(), config).await;
     let has = |parts: &[&str]| {
         let log = running.log();
-        parts.iter().all(|parts| log.contains(parts))
+        parts.iter().all(|part| log.contains(part))
     };
     let evaluation = ["GraphEvaluate", "EvaluateNode", "parentSpanId", "GET /-/reload"];
     until("an evaluation trace is exported", TIMEOUT, || async {

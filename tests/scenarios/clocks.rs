@@ -44,7 +44,7 @@ async fn targets_move_without_loss_or_reordering_under_clock_skew() {
         let report = run_scenario(&["+0.5s", "-0.5s", "+0s", "-0.4s"], steps).await;
         let total = &report.total;
         assert!(total.moved > 5 && report.error.is_none(), "{}", table(&report));
-        // Like Prometheus, the judge rejects out-of-order samples and conflicting timestamps.
+        // Like Prometheus, the verifier rejects out-of-order samples and conflicting timestamps.
         assert_eq!((total.refused_samples, total.lost, total.partial), (0, 0, 0), "{}", table(&report));
         assert_eq!((total.missing_markers, total.false_markers), (0, 0), "{}", table(&report));
         // A new owner whose clock is ahead scrapes late, by up to the skew. A skew of more than half the

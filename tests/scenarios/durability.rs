@@ -22,8 +22,8 @@ fn assert_complete(report: &Report) {
     assert_complete_with_exits(0, report);
 }
 
-/// Like `whole`, but allows for `exits` exits of the collector, each of which may abort a scrape that a target
-/// has already served.
+/// Like `assert_complete`, but allows for `exits` exits of the collector, each of which may abort a scrape
+/// that a target has already served.
 fn assert_complete_with_exits(exits: u64, report: &Report) {
     assert_in_order(report);
     assert!(report.lost <= exits * TARGETS as u64 && report.partial == 0, "{report:#?}");

@@ -1,5 +1,5 @@
-//! Verifies the cluster's guarantees on real processes at a one-second interval. The judge of `collector
-//! loadtest` counts the losses of each step and, like Mimir and Prometheus, rejects out-of-order samples.
+//! Verifies the cluster's guarantees on real processes at a one-second interval. The verifier of
+//! `collector loadtest` counts the losses of each step and, like Mimir, rejects out-of-order samples.
 //! docs/operate/load-tests.md lists the allowances. Each scenario is a short version of one in `deploy/loadtest`.
 
 use std::path::Path;
@@ -114,7 +114,7 @@ async fn short_partition_moves_nothing_and_long_partition_converges() {
     .await;
 }
 
-/// The judge still expects the targets after the block is removed, so it counts gaps from the time that the
+/// The verifier still expects the targets after the block is removed, so it counts gaps from the time the
 /// last node dropped it.
 #[tokio::test(flavor = "multi_thread")]
 async fn block_removed_node_by_node_is_scraped_until_last_removal() {

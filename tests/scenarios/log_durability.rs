@@ -1,4 +1,4 @@
-//! What SIGTERM and SIGKILL cost the sources of logs and profiles while their receiver is down.
+//! Tests the durability of logs and profiles across SIGTERM and SIGKILL while their receiver is down.
 
 use std::io::Write as _;
 use std::sync::Arc;

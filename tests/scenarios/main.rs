@@ -1,6 +1,6 @@
-//! The program itself: real processes, on loopback.
+//! Scenario tests that run real collector processes on loopback.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
 
 mod access_control;
 mod admission;

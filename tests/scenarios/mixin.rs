@@ -192,7 +192,7 @@ async fn exposed_metrics() -> BTreeSet<String> {
 async fn cluster_exposes_every_metric_used_by_mixin_and_alloy_dashboards() {
     let exposed = exposed_metrics().await;
     let recorded: BTreeSet<String> = rules("rules.yaml").into_iter().filter_map(|rule| rule.record).collect();
-    let is_exempt = |name: &str| CONDITIONAL_METRICS.iter().any(|(is_exempt, _)| *is_exempt == name);
+    let is_exempt = |name: &str| CONDITIONAL_METRICS.iter().any(|(metric, _)| *metric == name);
     let read = used_metrics();
     let missing: Vec<_> = read
         .iter()

@@ -130,10 +130,10 @@ async fn nodes_share_logs_without_loss_or_duplicates_on_join_and_leave() {
     third.signal(Signal::Kill);
     third.exited().await;
     pods.write(Duration::from_secs(3)).await;
-    let count_duplicates = count_duplicates(&receiver, pods.lines).await;
+    let duplicates = count_duplicates(&receiver, pods.lines).await;
     assert!(
-        count_duplicates < PODS * pods.lines / 2,
-        "{count_duplicates} of {} lines were duplicated, as if the logs were reread from the start",
+        duplicates < PODS * pods.lines / 2,
+        "{duplicates} of {} lines were duplicated, as if the logs were reread from the start",
         PODS * pods.lines
     );
 }

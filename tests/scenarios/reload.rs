@@ -57,7 +57,7 @@ fn is_listening(port: u16) -> bool {
     TcpStream::connect(("127.0.0.1", port)).is_ok()
 }
 
-/// One component of each implementation that listens on TCP, with `DEFAULT_PORT` as a placeholder.
+/// One component of each implementation that listens on TCP, with `PORT` as a placeholder.
 const LISTENERS: [&str; 5] = [
     "prometheus.receive_http \"x\" {\nforward_to = []\n\
      http {\nlisten_address = \"127.0.0.1\"\nlisten_port = PORT\n}\n}\n",

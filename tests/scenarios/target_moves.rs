@@ -16,7 +16,7 @@ const TARGETS: usize = 24;
 const INTERVAL: Duration = Duration::from_secs(1);
 const DOWN: Failure = Failure { status: 503, retry_after: None };
 
-/// A cluster with targets and a judge that rejects the same samples as Prometheus.
+/// A cluster with targets and a verifier that rejects the same samples as Prometheus.
 struct Fixture {
     targets: Targets,
     verifier: Arc<Verifier>,

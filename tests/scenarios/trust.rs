@@ -40,7 +40,10 @@ async fn tls_cluster_shares_targets_and_serves_http_and_https() {
     let (_second, _) = start_ready(dir, "second", Some(&address), &certificates(dir, "2", &ca, &[&ca])).await;
     let (_third, third) =
         start_ready(dir, "third", Some(&address), &certificates(dir, "3", &ca, &[&ca])).await;
-    until("three nodes", TIMEOUT, || async { nodes(&address).await == 3 && nodes(&third).await == 3 }).await;
+    until("the cluster has three nodes", TIMEOUT, || async {
+        nodes(&address).await == 3 && nodes(&third).await == 3
+    })
+    .await;
     assert_eq!(counter(&address, "collector_cluster_rejected_peers_total|reason").await, 0.0);
     let mut config = net::HttpClientConfig::default();
     config.tls_config.ca_pem.clone_from(&ca.pem);
@@ -112,7 +115,7 @@ async fn certificates_and_key_rotate_without_restart() {
     until("the new key is used", TIMEOUT, || is_logged("kind=key")).await;
     let new_node_flags = [certificates(dir, "new", &new, &[&new]), key("new-key", second_key)].concat();
     let (_second, _) = start_ready(dir, "second", Some(&address), &new_node_flags).await;
-    until("two nodes", TIMEOUT, || async { nodes(&address).await == 2 }).await;
+    until("the cluster has two nodes", TIMEOUT, || async { nodes(&address).await == 2 }).await;
     std::fs::write(dir.join("certs/cert.pem"), "rubbish").unwrap();
     until("the invalid certificate is reported", TIMEOUT, || async {
         counter(&address, "collector_cluster_credentials_stale|kind=\"certificates\"").await == 1.0
@@ -177,6 +180,6 @@ async fn half_open_connections_block_no_client() {
     }
     assert_eq!(ready(&address).await.0, 200);
     let (_second, _) = start_ready(dir, "second", Some(&address), &certificates(dir, "2", &ca, &[&ca])).await;
-    until("two nodes", TIMEOUT, || async { nodes(&address).await == 2 }).await;
+    until("the cluster has two nodes", TIMEOUT, || async { nodes(&address).await == 2 }).await;
     drop(connections);
 }

@@ -202,7 +202,7 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
         assert!(growth <= ROGUE_NODE_MEMORY_LIMIT, "grew by {} MiB", growth >> 20);
         assert_eq!(metric(&node, "collector_cluster_fences_total").await, 0.0);
         let logged = lines(&node, "dropped a peer's message");
-        assert_eq!(logged.len(), 2, "garbage of two kinds: {logged:#?}");
+        assert_eq!(logged.len(), 2, "one log line for each of the two kinds of invalid message: {logged:#?}");
         assert!(lines(&node, "").len() < 3_000, "the log has {} lines", lines(&node, "").len());
     })
     .await;

@@ -29,10 +29,10 @@ const LICENCES: &[&str] = &[
 
 /// Banned crates, each with the reason.
 const BANNED: &[(&str, &str)] = &[
-    ("aws-lc-rs", "two TLS providers make rustls panic at first use; ring is ours"),
-    ("openssl-sys", "TLS is rustls with ring"),
-    ("native-tls", "TLS is rustls with ring"),
-    ("serde_yaml", "unmaintained; serde-saphyr is ours"),
+    ("aws-lc-rs", "two TLS providers make rustls panic at first use; use ring"),
+    ("openssl-sys", "use rustls with ring for TLS"),
+    ("native-tls", "use rustls with ring for TLS"),
+    ("serde_yaml", "unmaintained; use serde-saphyr"),
     ("icu_normalizer", "slow to build; run `cargo update -p idna_adapter --precise 1.1.0`"),
     ("serde_yml", "RUSTSEC-2025-0068"),
 ];
@@ -64,7 +64,7 @@ pub fn check() -> Result<()> {
         "1",
         "--locked",
     ]))?)?;
-    let packages = metadata["packages"].as_array().context("cargo metadata names no packages")?;
+    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
     let mut findings = Vec::new();
     let mut versions: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for package in packages {
@@ -73,20 +73,20 @@ pub fn check() -> Result<()> {
         if let Some((_, reason)) = BANNED.iter().find(|(banned, _)| *banned == name) {
             findings.push(format!("{name} is banned: {reason}"));
         }
-        let licence = package["license"].as_str().unwrap_or("none given");
+        let licence = package["license"].as_str().unwrap_or("(unspecified)");
         if !acceptable(licence) {
-            findings.push(format!("{name}: licence {licence} is not on the list"));
+            findings.push(format!("{name}: license {licence} is not allowed"));
         }
     }
     for name in SINGLE {
         if let Some(several) = versions.get(name).filter(|versions| versions.len() > 1) {
-            findings.push(format!("{name} comes in {} versions: {}", several.len(), several.join(", ")));
+            findings.push(format!("{name} is present in {} versions: {}", several.len(), several.join(", ")));
         }
     }
     if findings.is_empty() {
         return Ok(());
     }
-    bail!("dependencies (docs/development/dependencies.md):\n  {}", findings.join("\n  "))
+    bail!("dependency policy violations (docs/development/dependencies.md):\n  {}", findings.join("\n  "))
 }
 
 /// Returns whether the allowed licences satisfy an SPDX expression. `AND` requires all operands; `OR` and `/`
@@ -101,7 +101,7 @@ mod checks {
     use super::*;
 
     #[test]
-    fn an_expression_needs_one_acceptable_choice_in_each_part() {
+    fn license_expression_needs_an_allowed_license_per_operand() {
         assert!(acceptable("MIT OR Apache-2.0"));
         assert!(acceptable("MIT/Apache-2.0"));
         assert!(acceptable("GPL-3.0 OR MIT"));

@@ -29,8 +29,11 @@ pub fn check() -> Result<()> {
             let names = file.trim_end_matches(".rs").split('/').filter(|name| !["mod", "lib"].contains(name));
             let module: Path = names.map(str::to_owned).collect();
             let exempt = module.iter().any(|name| EXEMPT.contains(&&**name));
-            let source =
-                std::fs::read_to_string(root.join(file)).ok().filter(|_| !exempt).unwrap_or_default();
+            let source = if exempt {
+                String::new()
+            } else {
+                std::fs::read_to_string(root.join(file)).unwrap_or_default()
+            };
             imports.insert(module.clone(), parse_imports(&module, &source));
         }
         let cyclic = modules_in_cycles(&imports);
@@ -56,7 +59,9 @@ fn parse_imports(module: &Path, source: &str) -> Vec<Path> {
                 _ if names.trim().is_empty() => {}
                 _ => paths.push(path),
             }
-            prefixes.pop_if(|_| end == "}");
+            if end == "}" {
+                prefixes.pop();
+            }
         }
     }
     paths
@@ -87,7 +92,7 @@ fn modules_in_cycles(imports: &Imports) -> Vec<String> {
         imports[module]
             .iter()
             .filter_map(|path| defining_module(imports, path))
-            .filter(|defining_module| *defining_module != module)
+            .filter(|imported| *imported != module)
             .collect()
     };
     let reaches_itself = |module: &&Path| {

@@ -25,7 +25,7 @@ use crate::{
     slots::SlotClock,
 };
 
-/// A request from a component to the node. `number` distinguishes components that claimed the same domain.
+/// A request from a component to the node. `claim_id` distinguishes components that claimed the same domain.
 pub(crate) enum Request {
     /// The component claims a domain.
     Register { domain: Name, claim_id: u64, channel: Arc<DomainChannel> },

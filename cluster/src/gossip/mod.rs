@@ -89,7 +89,9 @@ impl Task {
             }
         }
         self.setup.transport.metrics.gossip_running.set(i64::from(self.running.is_some()));
-        if let Some(running) = self.running.as_ref().filter(|_| self.published.as_ref() != Some(&record)) {
+        if let Some(running) = &self.running
+            && self.published.as_ref() != Some(&record)
+        {
             running.publish(&record).await;
             self.published = Some(record);
         }
@@ -100,7 +102,7 @@ impl Task {
     async fn poll_nodes(&self) -> Option<Vec<GossipedNode>> {
         let running = self.running.as_ref()?;
         let nodes = running.nodes().await;
-        let known: HashSet<&Identity> = nodes.iter().map(|nodes| &nodes.identity).collect();
+        let known: HashSet<&Identity> = nodes.iter().map(|node| &node.identity).collect();
         let unknown_peers = self.setup.transport.pool.addresses(|peer| !known.contains(peer));
         unknown_peers
             .sample(&mut rand::rng(), MAX_NEW_PEERS_PER_ROUND)

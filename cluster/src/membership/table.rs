@@ -219,12 +219,12 @@ impl Members {
         self.entries.values().filter(move |entry| entry.liveness == liveness).map(|entry| &entry.record)
     }
 
-    /// Returns the record and presence for a name.
+    /// Returns the record and liveness for a name.
     pub(crate) fn get(&self, name: &str) -> Option<(&Record, Liveness)> {
         self.entries.get(name).map(|entry| (&entry.record, entry.liveness))
     }
 
-    /// Returns the presence of a process, or `None` if its name is unknown or belongs to another process.
+    /// Returns the liveness of a process, or `None` if its name is unknown or belongs to another process.
     pub(crate) fn liveness(&self, identity: &Identity) -> Option<Liveness> {
         self.get(&identity.name)
             .filter(|(known, _)| known.identity == *identity)
@@ -238,7 +238,7 @@ impl Members {
         self.entries.values().filter(is_silent).map(|entry| &entry.record)
     }
 
-    /// Returns the peers that a network partition may separate from this node, each with its presence and
+    /// Returns the peers that a network partition may separate from this node, each with its liveness and
     /// the time it was last heard: live nodes, and nodes lost within `window` that may still be running.
     pub(crate) fn possibly_running(
         &self,
@@ -291,7 +291,7 @@ impl Members {
         self.merge(record, false, now);
     }
 
-    fn merge(&mut self, record: Record, merge_direct: bool, now: Instant) {
+    fn merge(&mut self, record: Record, is_direct: bool, now: Instant) {
         if record.identity.name == self.me.name {
             if record.identity.generation > self.me.generation && !record.left {
                 self.record_change(Change::Superseded(record.identity));
@@ -308,7 +308,7 @@ impl Members {
             }
             Some(entry) => {
                 let before = entry.alive().cloned();
-                let Some(change) = entry.merge(record, merge_direct, now) else { return };
+                let Some(change) = entry.merge(record, is_direct, now) else { return };
                 if before.as_ref() != entry.alive() {
                     before.inspect(|removed| self.summary.remove(removed));
                     entry.alive().inspect(|added| self.summary.add(added));
@@ -508,8 +508,11 @@ impl Entry {
     fn is_silent(&self, now: Instant) -> bool {
         let silence = now - self.last_heard;
         // The last gossiped heartbeat may have been in transit for several rounds.
-        let by_gossip = self.heard_directly.filter(|_| self.gossiped_at == Some(self.last_heard));
-        let lag = by_gossip.map_or(Duration::ZERO, |directly| (self.last_heard - directly).min(GOSSIP_LAG));
+        let last_heard_via_gossip = self.gossiped_at == Some(self.last_heard);
+        let lag = match self.heard_directly {
+            Some(direct_at) if last_heard_via_gossip => (self.last_heard - direct_at).min(GOSSIP_LAG),
+            _ => Duration::ZERO,
+        };
         silence + lag >= SILENCE_MAX || (silence >= SILENCE_MIN && self.is_dead_in_gossip())
     }
 

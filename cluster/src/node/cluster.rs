@@ -367,7 +367,7 @@ impl Cluster {
     pub async fn announce_leave(&self) {
         let (done_tx, done_rx) = oneshot::channel();
         self.command(Input::Leave(LeaveInput::AnnounceLeave { done: done_tx }));
-        // The node bounds the farewell itself, so this timeout only expires if the node is unresponsive.
+        // The node bounds the announcement, so this timeout only expires if the node is unresponsive.
         if timeout(leave::ANNOUNCE_TIMEOUT + Duration::from_secs(2), done_rx).await.is_err() {
             tracing::warn!("timed out announcing this node's departure to its peers");
         }

@@ -127,8 +127,10 @@ impl Context {
     pub(super) fn has_duplicate_name(&self, peer: &Record) -> bool {
         let holder = match self.members.get(&peer.identity.name) {
             Some((known, Liveness::Alive)) => Some(&known.identity),
-            _ => Some(&self.me().identity)
-                .filter(|me| me.name == peer.identity.name && !self.record.has_name_conflict()),
+            _ if self.me().identity.name == peer.identity.name && !self.record.has_name_conflict() => {
+                Some(&self.me().identity)
+            }
+            _ => None,
         };
         peer.phase != Phase::Joined && holder.is_some_and(|holder| holder.addr != peer.identity.addr)
     }

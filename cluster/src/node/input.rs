@@ -154,7 +154,9 @@ impl Inputs {
             _ = self.ticks.tick() => {
                 self.count += 1;
                 batch.push(Input::Tick);
-                batch.extend(self.count.is_multiple_of(TICKS_PER_SECOND).then_some(Input::Second));
+                if self.count.is_multiple_of(TICKS_PER_SECOND) {
+                    batch.push(Input::Second);
+                }
             }
         }
         batch

@@ -6,7 +6,7 @@ use tokio::{sync::oneshot, time::Instant};
 use super::{context::Context, effect::Action, input::LeaveInput, peer::LeaveReport};
 use crate::membership::State;
 
-/// The timeout for delivering the farewell to all peers.
+/// The timeout for delivering the leave announcement to all peers.
 pub(super) const ANNOUNCE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// The progress of a node's departure.
@@ -17,9 +17,9 @@ pub(super) struct Leave {
     /// The callers waiting for the handover to end.
     done: Vec<oneshot::Sender<LeaveReport>>,
     drained: bool,
-    /// The caller waiting for the farewell. Set once the farewell is allowed.
+    /// The caller waiting for the announcement. Set once the announcement is allowed.
     announce_waiter: Option<oneshot::Sender<()>>,
-    /// The deadline for delivering the farewell. Set once it has been sent.
+    /// The deadline for delivering the announcement. Set once it has been sent.
     announce_deadline: Option<Instant>,
     keys_left: usize,
 }
@@ -50,10 +50,13 @@ impl Leave {
         self.drained = self.has_begun();
     }
 
-    /// Ends the handover when no key is left or the deadline passes, then sends the farewell once it is
+    /// Ends the handover when no key is left or the deadline passes, then announces the leave once it is
     /// allowed. `is_needed` returns whether the other nodes still need this node's vote.
     pub(super) fn poll(&mut self, cx: &mut Context, held: usize, is_needed: impl FnOnce(&Context) -> bool) {
-        let Some(deadline) = self.deadline.filter(|_| self.announce_deadline.is_none()) else { return };
+        let Some(deadline) = self.deadline else { return };
+        if self.announce_deadline.is_some() {
+            return;
+        }
         // A node that never joined has nothing to hand over.
         self.drained |= !cx.has_joined();
         let needed = is_needed(cx);
@@ -77,7 +80,7 @@ impl Leave {
         cx.push_action(Action::Finish);
     }
 
-    /// Returns whether the farewell has been delivered to all peers or has timed out.
+    /// Returns whether the announcement has been delivered to all peers or has timed out.
     pub(super) fn is_finished(&self, cx: &Context, open_streams: usize) -> bool {
         self.announce_deadline.is_some_and(|until| open_streams == 0 || cx.now >= until)
     }

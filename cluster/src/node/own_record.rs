@@ -63,7 +63,11 @@ impl OwnRecord {
 
     /// Like `to_message`, but returns each version only once.
     pub(super) fn unpublished(&mut self) -> Option<Nodes> {
-        (self.published.replace(self.record.counter) != Some(self.record.counter)).then(|| self.to_message())
+        if self.published == Some(self.record.counter) {
+            return None;
+        }
+        self.published = Some(self.record.counter);
+        Some(self.to_message())
     }
 
     pub(super) fn has_name_conflict(&self) -> bool {

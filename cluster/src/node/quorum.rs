@@ -216,7 +216,10 @@ impl QuorumGuard {
 
     /// Handles a peer's quorum report. The report of a lost peer is not acknowledged.
     pub(super) fn receive(&mut self, cx: &mut Context, from: &Identity, report: QuorumReport) {
-        let considered_lost = match cx.members.liveness(from).filter(|_| has_majority_policy(cx.me())) {
+        if !has_majority_policy(cx.me()) {
+            return;
+        }
+        let considered_lost = match cx.members.liveness(from) {
             Some(Liveness::Alive) => false,
             Some(Liveness::Lost) => true,
             Some(Liveness::Left) | None => return,

@@ -68,7 +68,10 @@ impl Status {
     }
 
     pub(super) fn problem(&self) -> Option<Arc<String>> {
-        self.problem.load_full().or_else(|| (!self.has_quorum()).then(|| Arc::new(NO_QUORUM.to_owned())))
+        match self.problem.load_full() {
+            None if !self.has_quorum() => Some(Arc::new(NO_QUORUM.to_owned())),
+            problem => problem,
+        }
     }
 
     pub(super) fn lost_nodes(&self) -> Vec<LostNode> {

@@ -47,14 +47,15 @@ impl CompressionContext {
     /// Compresses a message. Returns `None` unless that makes it shorter.
     pub(crate) fn compress(&mut self, message: &[u8]) -> Option<Bytes> {
         let is_eligible = (MIN_COMPRESSED..=MAX_COMPRESSED).contains(&message.len());
-        let compressed =
-            is_eligible.then(|| compress_with_prefix(&self.last, message)).and_then(|compressed| {
-                compressed
-                .inspect_err(
-                    |error| tracing::debug!(%error, "failed to compress a message; sending it uncompressed"),
-                )
-                .ok()
-            });
+        let mut compressed = None;
+        if is_eligible {
+            match compress_with_prefix(&self.last, message) {
+                Ok(bytes) => compressed = Some(bytes),
+                Err(error) => {
+                    tracing::debug!(%error, "failed to compress a message; sending it uncompressed")
+                }
+            }
+        }
         self.update_reference(message);
         compressed.filter(|compressed| compressed.len() < message.len()).map(Bytes::from)
     }

@@ -226,7 +226,7 @@ impl FrameReader {
         self.context = Some(CompressionContext::default());
     }
 
-    /// Accepts full-length frames from the next frame on, and requires MACs if there is a seal.
+    /// Accepts full-length frames from the next frame on, and requires MACs if `frame_mac` is set.
     pub(crate) fn set_established(&mut self, frame_mac: Option<FrameMac>) {
         self.frame_mac = frame_mac.map(Box::new);
         self.max_payload = MAX_PAYLOAD;
@@ -359,7 +359,7 @@ impl FrameWriter {
         self.context = Some(CompressionContext::default());
     }
 
-    /// Adds MACs from the next frame on if there is a seal.
+    /// Adds MACs from the next frame on if `frame_mac` is set.
     pub(crate) fn set_established(&mut self, frame_mac: Option<FrameMac>) {
         self.frame_mac = frame_mac.map(Box::new);
     }
@@ -378,15 +378,13 @@ impl FrameWriter {
     ) -> Result<bool, FrameError> {
         let fragment = payload.split_to(payload.len().min(MAX_PAYLOAD));
         let more = !payload.is_empty();
-        let enable_compression = self
-            .context
-            .as_mut()
-            .filter(|_| kind.is_compressible())
-            .and_then(|context| context.compress(&fragment));
-        let header = [
-            kind as u8,
-            if more { MORE } else { 0 } | if enable_compression.is_some() { COMPRESSED } else { 0 },
-        ];
+        let enable_compression = match &mut self.context {
+            Some(context) if kind.is_compressible() => context.compress(&fragment),
+            _ => None,
+        };
+        let more_flag = if more { MORE } else { 0 };
+        let compressed_flag = if enable_compression.is_some() { COMPRESSED } else { 0 };
+        let header = [kind as u8, more_flag | compressed_flag];
         let fragment = enable_compression.unwrap_or(fragment);
         let mac_bytes = if self.frame_mac.is_some() { MAC_BYTES } else { 0 };
         let length = HEADER_BYTES + fragment.len() + mac_bytes;

@@ -108,8 +108,10 @@ async fn open_steps(
     let tag = presented.map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
     writer.send(FrameKind::Proof, Proof { tag }.encode_to_vec()).await?;
     let accept = expect(&mut reader, FrameKind::Accept).await.inspect_err(|error| {
-        if let (Some(key), false, DialError::Rejected { reason: RejectReason::Key, .. }) =
-            (&key, textual_key, error)
+        let is_key_rejection = matches!(error, DialError::Rejected { reason: RejectReason::Key, .. });
+        if is_key_rejection
+            && !textual_key
+            && let Some(key) = &key
         {
             key.record_legacy_rejection(is_raw_form);
         }
@@ -317,7 +319,7 @@ fn check_proof(payload: &[u8], key: Option<&Key>, transcript: &Tag) -> Result<Op
         .ok_or_else(|| RejectReason::Key.reject("the node's cluster key differs from this peer's"))
 }
 
-/// The seals of the opener's and the accepter's frames.
+/// Returns the MACs for the opener's and the accepter's frames.
 fn frame_macs(key: Option<&Key>, transcript: &Tag) -> (Option<FrameMac>, Option<FrameMac>) {
     key.map(|key| key.frame_macs(transcript)).unzip()
 }

@@ -248,8 +248,10 @@ fn validate_request<B>(request: &Request<B>) -> Option<(StatusCode, &'static str
     }
     let is_cluster_content =
         request.headers().get(header::CONTENT_TYPE).is_some_and(|value| value == CONTENT_TYPE);
-    (!is_cluster_content)
-        .then_some((StatusCode::UNSUPPORTED_MEDIA_TYPE, "this path is for streams between collectors"))
+    if !is_cluster_content {
+        return Some((StatusCode::UNSUPPORTED_MEDIA_TYPE, "this path is for streams between collectors"));
+    }
+    None
 }
 
 fn error_response(status: StatusCode, message: &'static str) -> Response<StreamBody> {

@@ -155,9 +155,13 @@ pub(crate) fn add_stamp(number: u64, message: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-/// Splits a dated message into its number and the ownership message.
+/// Splits a stamped message into its number and the ownership message.
 pub(crate) fn split_stamp(mut payload: Bytes) -> Option<(u64, Bytes)> {
-    (payload.len() >= size_of::<u64>()).then(|| (payload.get_u64(), payload))
+    if payload.len() < size_of::<u64>() {
+        return None;
+    }
+    let number = payload.get_u64();
+    Some((number, payload))
 }
 
 #[cfg(test)]
@@ -202,9 +206,9 @@ mod tests {
             |report| report.lost = (0..=MAX_NAMES).map(|index| (Name::from(index.to_string()), 1)).collect(),
             |report| report.state.as_mut().unwrap().nodes.clear(),
         ];
-        for (index, corruptions) in corruptions.into_iter().enumerate() {
+        for (index, corrupt) in corruptions.into_iter().enumerate() {
             let mut report = report();
-            corruptions(&mut report);
+            corrupt(&mut report);
             assert_eq!(QuorumReport::read(&QuorumReport::write(&report)), None, "case {index}");
         }
     }

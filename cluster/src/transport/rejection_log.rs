@@ -30,22 +30,20 @@ impl RejectionLog {
         &self,
         local: &LocalNode,
         remote: Option<SocketAddr>,
-        record_rejection: &RejectedStream,
+        rejection: &RejectedStream,
     ) {
-        local.metrics.rejected(record_rejection.reason).inc();
-        let (name, claimed_addr) = match &record_rejection.claimed {
+        local.metrics.rejected(rejection.reason).inc();
+        let (name, claimed_addr) = match &rejection.claimed {
             Some((name, addr)) => (name.as_str(), Some(*addr)),
             None => ("unknown", None),
         };
         let address = format_ip(remote.or(claimed_addr));
-        let reason = record_rejection.reason.as_str();
-        if record_rejection.reason == RejectReason::Unavailable
-            || !self.is_first(address.clone(), reason.into())
-        {
+        let reason = rejection.reason.as_str();
+        if rejection.reason == RejectReason::Unavailable || !self.is_first(address.clone(), reason.into()) {
             tracing::debug!(%address, node = name, reason, "rejected a peer again");
             return;
         }
-        tracing::warn!(%address, node = name, reason, cause = %record_rejection.detail, remedy = record_rejection.reason.remedy(), "rejected a peer");
+        tracing::warn!(%address, node = name, reason, cause = %rejection.detail, remedy = rejection.reason.remedy(), "rejected a peer");
     }
 
     /// Reports a peer's message that was dropped.

@@ -74,7 +74,7 @@ pub(crate) struct PendingRequest {
 }
 
 impl PendingRequests {
-    /// Registers a request that is sent over the stream `session`.
+    /// Registers a request that is sent over the given stream.
     pub(crate) fn register(&self, session: u64) -> Result<PendingRequest, RequestError> {
         let mut waiting = self.waiting.lock();
         if waiting.len() >= MAX_PENDING {
@@ -86,7 +86,7 @@ impl PendingRequests {
         Ok(PendingRequest { id, response: deliver_response, pending: self.clone() })
     }
 
-    /// Delivers a response that arrived over `session`. Unexpected responses and those from another stream
+    /// Delivers a response that arrived over a stream. Unexpected responses and those from another stream
     /// are ignored.
     pub(crate) fn deliver_response(&self, session: u64, response: Response) {
         let mut waiting = self.waiting.lock();
@@ -94,12 +94,12 @@ impl PendingRequests {
             return;
         }
         let Some((_, sender)) = waiting.remove(&response.id) else { return };
-        let deliver_response = match response.error.is_empty() {
+        let result = match response.error.is_empty() {
             true => Ok(response.body),
             false => Err(RequestError::Failed(sanitize(&response.error))),
         };
         // The requester may have stopped waiting.
-        drop(sender.send(deliver_response));
+        drop(sender.send(result));
     }
 
     /// Fails the requests of a closed stream.

@@ -248,7 +248,7 @@ pub(crate) const MAX_NODES_BYTES: usize = MAX_NODES * 2048;
 /// on the wire and a hundred times as much in memory.
 pub(crate) fn decode_node_list<M: Message + Default>(payload: Bytes) -> Option<M> {
     let fits = payload.len() <= MAX_NODES_BYTES && count_fields(&payload)? <= 2 * MAX_NODES;
-    fits.then(|| M::decode(payload).ok())?
+    if fits { M::decode(payload).ok() } else { None }
 }
 
 /// Counts the top-level fields of a message.
@@ -365,11 +365,10 @@ impl From<&Record> for Node {
 fn identity(name: &str, generation: u64, addr: &str) -> Option<Identity> {
     let fits = !name.is_empty() && name.len() <= MAX_NAME_BYTES && !name.contains(char::is_control);
     let addr: SocketAddr = addr.parse().ok()?;
-    (fits && addr.port() != 0 && !addr.ip().is_unspecified()).then(|| Identity {
-        name: Arc::from(name),
-        generation,
-        addr,
-    })
+    if !fits || addr.port() == 0 || addr.ip().is_unspecified() {
+        return None;
+    }
+    Some(Identity { name: Arc::from(name), generation, addr })
 }
 
 #[cfg(test)]

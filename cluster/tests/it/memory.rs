@@ -217,7 +217,7 @@ async fn node_found_by_cluster_emits_reached_before_ring() {
     let position = |event: &JoinEvent| {
         skews
             .iter()
-            .position(|skews| skews == event)
+            .position(|candidate| candidate == event)
             .unwrap_or_else(|| panic!("{event:?} is not in {skews:?}"))
     };
     assert!(position(&reached) < position(&ring), "{skews:?}");

@@ -51,7 +51,7 @@ async fn cluster(network: &Network, clock: &Clock, size: u8) -> Vec<TestNode> {
     let peers: Vec<_> = (1..=size).map(memory_addr).collect();
     let nodes: Vec<_> = (0..size).map(|index| start_node(network, clock, index, &peers)).collect();
     wait_until(Duration::from_secs(20), "all nodes see each other", || {
-        nodes.iter().all(|start_node| participants(&start_node.node.cluster).len() == usize::from(size))
+        nodes.iter().all(|test_node| participants(&test_node.node.cluster).len() == usize::from(size))
     })
     .await;
     nodes
@@ -168,7 +168,7 @@ fn giant(key: u64) -> u64 {
     if key == 0 { 2_000_000 } else { 100 }
 }
 
-/// Returns whether the giant's node holds little else, and each other node its share of the rest.
+/// Returns whether the dominant key's node holds little else, and the other nodes share the rest.
 fn is_balanced_around_giant(nodes: &[TestNode]) -> bool {
     let share = (KEYS as usize - 1) / (nodes.len() - 1);
     let is_fair = |start_node: &TestNode| match start_node.component.keys() {

@@ -57,7 +57,7 @@ impl Latencies {
         }
     }
 
-    /// Returns the `part` quantile of the times.
+    /// Returns a quantile of the latencies.
     fn quantile(&mut self, part: f64) -> Duration {
         self.0.sort_unstable();
         let index = (self.0.len() as f64 * part).ceil() as usize;

@@ -320,7 +320,7 @@ async fn key_is_rotated_without_restart() {
     assert!(cause.contains("differs"), "{cause}");
     let in_time = start("f", &[second.addr], new).await;
     wait_until(TIMEOUT, "f has joined", || participants(&in_time.cluster).contains(&"f".to_owned())).await;
-    // After a stall, the departed node's farewell may have arrived too late.
+    // After a stall, the departed node's leave message may have arrived too late.
     let lost = seed.metric("collector_cluster_members_lost_total").unwrap();
     assert!(lost <= f64::from(stall_count()), "open streams must survive the rotation");
 }

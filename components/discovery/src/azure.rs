@@ -220,11 +220,9 @@ impl Azure {
         let Arguments { subscription_id, resource_group, .. } = &self.arguments;
         let path = match &**resource_group {
             "" => self.subscription_path(provider, resource_type),
-            list_in_group => {
-                format!(
-                    "/subscriptions/{subscription_id}/resourceGroups/{list_in_group}/providers/{provider}/{resource_type}"
-                )
-            }
+            group => format!(
+                "/subscriptions/{subscription_id}/resourceGroups/{group}/providers/{provider}/{resource_type}"
+            ),
         };
         self.list(&path, version).await
     }
@@ -298,7 +296,7 @@ mod tests {
         let machine = |id: &str, nic: &str| json!({"id": id, "name": "m", "tags": {"a b": "c"}, "properties": {"networkProfile": {"networkInterfaces": [{"id": nic}]}}});
         let nic = |id: &str, ip: &str| json!({"id": id, "properties": {"primary": true, "ipConfigurations": [{"properties": {"privateIPAddress": ip, "publicIPAddress": {"id": "/PIP"}}}]}});
         let server = mock_service(move |path| {
-            let builder = match path.split('?').next().unwrap() {
+            let resource = match path.split('?').next().unwrap() {
                 "/subscriptions/s/resourceGroups/g/providers/Microsoft.Compute/virtualMachines" => {
                     machine("/subscriptions/s/resourceGroups/G/x", "/NIC/1")
                 }
@@ -314,7 +312,7 @@ mod tests {
                 "/set/virtualMachines" => machine("/vm", "/nic/2"),
                 _ => return Value::Null,
             };
-            json!({"value": [builder]})
+            json!({"value": [resource]})
         })
         .await;
         let text = "subscription_id = \"s\"\nresource_group = \"g\"\noauth {\n client_id = \"00000000-0000-0000-0000-000000000000\"\n client_secret = \"s\"\n tenant_id = \"t\"\n}";
@@ -334,7 +332,7 @@ mod tests {
     async fn works_with_role_limited_to_one_resource_group() {
         let server = Server::start(|request| {
             let path = request.uri().path().strip_prefix("/subscriptions/s/resourceGroups/g/providers/");
-            let builder = match path {
+            let resources = match path {
                 Some("Microsoft.Compute/virtualMachines") => {
                     json!([{"properties": {"networkProfile": {"networkInterfaces": [{"id": "/nic"}]}}}])
                 }
@@ -345,13 +343,13 @@ mod tests {
                 }
                 _ => return build_response(403, "AuthorizationFailed"),
             };
-            build_response(200, json!({"value": builder}).to_string())
+            build_response(200, json!({"value": resources}).to_string())
         })
         .await;
         let text = "subscription_id = \"s\"\nresource_group = \"g\"\nworkload_identity {\n}";
         let mut azure = Azure::new(arguments(text)).unwrap();
         azure.api = crate::polled::api(&HttpClientConfig::default(), &server.url("")).unwrap();
-        let builder = formatted(azure.find().await);
-        assert!(builder.len() == 1 && builder[0].contains("10.0.0.1:80"), "{builder:?}");
+        let targets = formatted(azure.find().await);
+        assert!(targets.len() == 1 && targets[0].contains("10.0.0.1:80"), "{targets:?}");
     }
 }

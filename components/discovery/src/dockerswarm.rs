@@ -288,13 +288,13 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut builder = Vec::new();
+        let mut targets = Vec::new();
         for role in ["nodes", "services", "tasks"] {
             let text = format!("host = \"tcp://{}\"\nrole = \"{role}\"", server.address());
-            builder.extend(formatted(DockerSwarm::new(arguments(&text)).unwrap().find().await));
+            targets.extend(formatted(DockerSwarm::new(arguments(&text)).unwrap().find().await));
         }
         assert_eq!(
-            builder,
+            targets,
             [
                 r#"{__address__="192.168.0.1:80", __meta_dockerswarm_node_address="192.168.0.1", __meta_dockerswarm_node_hostname="h", __meta_dockerswarm_node_id="n", __meta_dockerswarm_node_manager_leader="true", __meta_dockerswarm_node_role="manager"}"#,
                 r#"{__address__="10.0.0.2:8080", __meta_dockerswarm_network_id="i", __meta_dockerswarm_network_ingress="true", __meta_dockerswarm_network_internal="false", __meta_dockerswarm_network_name="ingress", __meta_dockerswarm_network_scope="swarm", __meta_dockerswarm_service_endpoint_port_publish_mode="ingress", __meta_dockerswarm_service_id="s", __meta_dockerswarm_service_mode="replicated", __meta_dockerswarm_service_name="web"}"#,

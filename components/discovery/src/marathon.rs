@@ -138,7 +138,8 @@ fn targets(app: &Value) -> Vec<Target> {
             address if in_container && !address.is_empty() => address,
             _ => string_at(task, "/host"),
         };
-        for index in 0..if declared.is_empty() { task_ports.len() } else { declared.len() } {
+        let port_count = if declared.is_empty() { task_ports.len() } else { declared.len() };
+        for index in 0..port_count {
             let port = declared.get(index);
             let number = port.and_then(|port| port.number).or_else(|| task_ports.get(index).copied());
             let mut builder = common.clone();

@@ -388,7 +388,7 @@ mod tests {
                 let version = if kind == "load-balancer" { "/v2.0" } else { "" };
                 json!({"type": kind, "endpoints": [{"interface": "public", "region": "r", "url": format!("http://{host}/{kind}{version}")}]})
             };
-            let builder = match request.uri().path() {
+            let body = match request.uri().path() {
                 "/v3/auth/tokens" => {
                     let catalog = json!({"token": {"catalog": [service("compute"), service("network"), service("load-balancer")]}});
                     return Response::builder().status(201).header("x-subject-token", "t").body(catalog.to_string().into()).unwrap();
@@ -406,7 +406,7 @@ mod tests {
                 "/load-balancer/v2.0/lbaas/listeners" => json!({"listeners": [{"protocol": "PROMETHEUS", "protocol_port": 8088, "loadbalancers": [{"id": "l"}]}]}),
                 _ => return build_response(404, ""),
             };
-            build_response(200, builder.to_string())
+            build_response(200, body.to_string())
         })
         .await;
         let mut builder = Vec::new();

@@ -75,7 +75,9 @@ impl<P: Polled> Discovery for Poll<P> {
         match self.0.find().await {
             Ok(targets) => RefreshResult { targets: Some(targets), ..RefreshResult::default() },
             Err(error) => {
-                failures.iter().for_each(IntCounter::inc);
+                if let Some(failures) = failures {
+                    failures.inc();
+                }
                 RefreshResult::failed(error)
             }
         }

@@ -220,6 +220,6 @@ mod tests {
                 ]
             );
         }
-        assert_eq!(server.take().len(), 7, "one login");
+        assert_eq!(server.take().len(), 7, "the second poll must reuse the session");
     }
 }

@@ -183,9 +183,10 @@ impl Consul {
         if !self.arguments.generate_health_summary {
             return Ok(());
         }
-        let limit = Some(self.arguments.concurrent_request_limit)
-            .filter(|limit| *limit > 0)
-            .unwrap_or(MAX_CONCURRENCY);
+        let limit = match self.arguments.concurrent_request_limit {
+            0 => MAX_CONCURRENCY,
+            limit => limit,
+        };
         let requests = names.into_iter().filter(|name| !name.starts_with('/')).cloned();
         let requests: Vec<_> = requests.map(|name| self.health(name, scrape)).collect();
         let mut responses = futures_util::stream::iter(requests).buffered(limit);
@@ -264,7 +265,9 @@ impl Consul {
         for pair in as_array(&pairs) {
             let value = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, text(pair, "Value"));
             let value = value.ok().and_then(|value| String::from_utf8(value).ok()?.parse().ok());
-            if let Some(value) = value.filter(|_| self.filter.is_match(text(pair, "Key"))) {
+            if let Some(value) = value
+                && self.filter.is_match(text(pair, "Key"))
+            {
                 family.add(&[("key", text(pair, "Key"))], value);
             }
         }

@@ -102,7 +102,9 @@ impl Exporter for Github {
         let timeout = TIMEOUT.min(crate::time_remaining(scrape));
         let token = self.token(timeout).await?;
         let mut headers = vec![(header::ACCEPT, "application/vnd.github+json".to_owned())];
-        headers.extend((!token.is_empty()).then(|| (header::AUTHORIZATION, format!("token {token}"))));
+        if !token.is_empty() {
+            headers.push((header::AUTHORIZATION, format!("token {token}")));
+        }
         let api =
             ApiSession { api: Api { client: self.client.clone(), url: self.url.clone(), headers }, timeout };
         let Arguments { repositories, organizations, users, .. } = &self.arguments;
@@ -264,8 +266,8 @@ impl Repository {
         let mut add = |name: &str, help: &'static str, labels: &[(&'static str, &str)], value: f64| {
             out.get_or_create(format!("github_repo_{name}"), help, Kind::Gauge).add(labels, value);
         };
-        add("stars", "Stars.", &labels, number("stargazers_count"));
-        add("forks", "Forks.", &labels, number("forks"));
+        add("stars", "Number of stars.", &labels, number("stargazers_count"));
+        add("forks", "Number of forks.", &labels, number("forks"));
         add("watchers", "Number of watchers.", &labels, number("subscribers_count"));
         add("size_kb", "Size in KiB.", &labels, number("size"));
         // GitHub's count of open issues includes pull requests.

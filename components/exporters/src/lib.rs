@@ -68,7 +68,7 @@ fn hostname() -> String {
 
 /// Removes the username and password from an address, so that it can be used in a label.
 fn strip_userinfo(address: &str) -> String {
-    let (scheme, rest) = address.split_once("://").map_or(("", address), |(scheme, rest)| (scheme, rest));
+    let (scheme, rest) = address.split_once("://").unwrap_or(("", address));
     let end = rest.find('/').unwrap_or(rest.len());
     let host = rest[..end].rfind('@').map_or(rest, |at| &rest[at + 1..]);
     if scheme.is_empty() { host.to_owned() } else { format!("{scheme}://{host}") }

@@ -67,8 +67,8 @@ impl Exporter for Squid {
         let host = self.arguments.address.rsplit_once(':').map_or("", |(host, _)| host);
         let is_up = f64::from(u8::from(counters.is_ok()));
         out.gauge("squid_up", "Whether the cache manager responded.").add(&[("host", host)], is_up);
-        if let Ok(fetch_page) = counters {
-            write_counters(&fetch_page, out);
+        if let Ok(page) = counters {
+            write_counters(&page, out);
             write_service_times(&self.fetch_page("service_times", scrape).await.unwrap_or_default(), out);
             write_info(&self.fetch_page("info", scrape).await.unwrap_or_default(), out);
         }
@@ -142,7 +142,9 @@ fn write_service_times(page: &str, out: &mut Families) {
             None => line,
         };
         let Some((percentile, values)) = values.trim().split_once('%') else { continue };
-        if let Some(seconds) = first_number(values).filter(|_| KINDS.contains(&&*kind)) {
+        if KINDS.contains(&&*kind)
+            && let Some(seconds) = first_number(values)
+        {
             let help = "Service time percentile over the last five minutes, in seconds.";
             out.gauge(format!("squid_{kind}_{percentile}"), help).add_unlabeled(seconds);
         }

@@ -128,7 +128,7 @@ pub struct Git {
     /// The directory of checkouts. Each commit has its own, so that a module and the files next to it change
     /// together.
     dir: PathBuf,
-    /// The most recently exported commit and its offer, which holds the runtime's result.
+    /// The most recently exported commit and its module source, which holds the runtime's load result.
     last: Option<(String, ModuleSource)>,
     /// The commit that the runtime is running, if known.
     running: Option<String>,
@@ -214,9 +214,9 @@ fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
         let file_names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
         names = file_names.filter(|name| name.ends_with(".alloy") && !name.starts_with('.')).collect();
         names.sort();
-        names.iter_mut().for_each(|name| {
-            *name = format!("{relative}/{name}").trim_start_matches("./").trim_start_matches('/').to_owned()
-        });
+        for name in &mut names {
+            *name = format!("{relative}/{name}").trim_start_matches("./").trim_start_matches('/').to_owned();
+        }
         if names.is_empty() {
             return Err(format!("the directory {path} contains no *.alloy files"));
         }

@@ -31,7 +31,10 @@ impl Output {
     pub(crate) fn receivers(&self) -> Vec<Consumer> {
         let by_kind =
             [(Kind::Metrics, &self.metrics), (Kind::Logs, &self.logs), (Kind::Traces, &self.traces)];
-        by_kind.into_iter().flat_map(|(kind, to)| to.iter().map(move |to| to.only(kind))).collect()
+        by_kind
+            .into_iter()
+            .flat_map(|(kind, consumers)| consumers.iter().map(move |consumer| consumer.only(kind)))
+            .collect()
     }
 }
 

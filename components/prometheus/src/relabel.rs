@@ -208,14 +208,14 @@ mod tests {
     }
 
     #[test]
-    fn tap_shows_each_result_without_changing_output() {
+    fn tap_reports_each_result_without_changing_output() {
         let Stage { exports, collected, setup, .. } = build_stage(
             "rule {\nsource_labels = [\"__name__\"]\nregex = \"a\"\naction = \"drop\"\n}\nrule {\ntarget_label = \"y\"\nreplacement = \"new\"\n}",
         );
         let mut passed = setup.tap().subscribe(component::TapFilter::default());
         exports.receiver.consume(batch());
         let mut seen: Vec<_> = std::iter::from_fn(|| passed.try_recv().ok()).collect();
-        seen.sort_by_key(|seen| !seen.is_dropped());
+        seen.sort_by_key(|event| !event.is_dropped());
         assert!(seen.len() == 2 && seen[0].is_dropped() && seen[1].is_changed(), "{seen:?}");
         let output = &seen[1].output.as_ref().unwrap()[0];
         assert_eq!((output.labels.get("y"), &*output.text), (Some("new"), "2"));

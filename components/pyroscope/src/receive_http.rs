@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn under_backpressure_a_request_is_rejected_with_503() {
+    async fn request_is_rejected_with_503_under_backpressure() {
         use component::{Component as _, Services};
         use model::flow::Capacity;
         use syntax::{Scope, ToValue as _};

@@ -73,7 +73,7 @@ impl Arguments {
             ));
         };
         let S3Client { endpoint, region, use_path_style, .. } = &self.client;
-        let variable = |name| std::env::var(name).ok().filter(|region| !region.is_empty());
+        let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         let region = Some(region.clone()).filter(|region| !region.is_empty());
         let region = region.or_else(|| variable("AWS_REGION")).or_else(|| variable("AWS_DEFAULT_REGION"));
         let region = region.unwrap_or_else(|| "us-east-1".to_owned());

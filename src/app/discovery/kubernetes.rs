@@ -58,10 +58,10 @@ impl Kubernetes {
             "true" | "True" | "TRUE" | "t" | "T" | "1" => true,
             _ => bail!("--cluster.discover-peers: host_network must be true or false"),
         };
-        let namespace = Some(pairs.get("namespace"))
-            .filter(|name| !name.is_empty())
-            .unwrap_or(DEFAULT_NAMESPACE)
-            .to_owned();
+        let namespace = match pairs.get("namespace") {
+            "" => DEFAULT_NAMESPACE.to_owned(),
+            name => name.to_owned(),
+        };
         let access = match pairs.get("kubeconfig") {
             "" => Access::detect(&environment),
             path => Access::Kubeconfig(PathBuf::from(path)),
@@ -157,20 +157,21 @@ fn peer(pod: &Pod, host_network: bool) -> Option<(IpAddr, Option<u16>)> {
     }
     let ip = if host_network { &pod.status.host_ip } else { &pod.status.pod_ip };
     let named = pod.metadata.annotations.get(PORT_ANNOTATION).filter(|name| !name.is_empty());
-    match named.map(|name| port(pod, name, host_network)) {
-        Some(None) => None,
-        Some(Some(port)) => Some((ip.parse().ok()?, Some(port))),
-        None => Some((ip.parse().ok()?, None)),
-    }
+    let annotated_port = match named {
+        Some(name) => Some(port(pod, name, host_network)?),
+        None => None,
+    };
+    Some((ip.parse().ok()?, annotated_port))
 }
 
 fn port(pod: &Pod, name: &str, host_network: bool) -> Option<u16> {
     let ports = pod.spec.containers.iter().flat_map(|container| &container.ports);
-    let named = ports
+    let by_name = ports
         .filter(|port| &*port.name == name)
-        .map(|port| if host_network { port.host_port } else { port.container_port });
-    let named = named.filter_map(|port| u16::try_from(port).ok());
-    named.filter(|port| *port != 0).chain(name.parse().ok()).find(|port| *port != 0)
+        .map(|port| if host_network { port.host_port } else { port.container_port })
+        .filter_map(|port| u16::try_from(port).ok());
+    let by_number = name.parse::<u16>().ok();
+    by_name.chain(by_number).find(|port| *port != 0)
 }
 
 #[cfg(test)]

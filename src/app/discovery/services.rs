@@ -72,9 +72,10 @@ impl ServiceEndpoints for Services {
     async fn addresses(&self, host: &str) -> Vec<IpAddr> {
         let host = host.to_ascii_lowercase();
         let is_backing_off = self.state.lock().retry_at.is_some_and(|at| Instant::now() < at);
-        let Some((name, namespace)) = parse_service_name(&host).filter(|_| !is_backing_off) else {
+        if is_backing_off {
             return Vec::new();
-        };
+        }
+        let Some((name, namespace)) = parse_service_name(&host) else { return Vec::new() };
         let listed = timeout(TIMEOUT, self.list(name, namespace)).await;
         let listed =
             listed.unwrap_or_else(|_| Err(format!("the API server did not respond within {TIMEOUT:?}")));

@@ -82,9 +82,8 @@ impl ClientArgs {
         if status.is_success() {
             return serde_json::from_slice(&body).map_err(|_| not_a_collector(path));
         }
-        let message = serde_json::from_slice::<Value>(&body)
-            .ok()
-            .and_then(|message| message["error"].as_str().map(str::to_owned));
+        let error_body = serde_json::from_slice::<Value>(&body).unwrap_or_default();
+        let message = error_body["error"].as_str();
         match message {
             Some(message) => bail!("{message}"),
             None if status == http::StatusCode::NOT_FOUND => Err(not_a_collector(path)),

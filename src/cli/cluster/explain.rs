@@ -48,9 +48,9 @@ fn render(data: &Value) -> Result<String, fmt::Error> {
 
 fn write_target(text: &mut String, target: &Value) -> fmt::Result {
     writeln!(text, "{}  ({})", str_of(&target["scrapeUrl"]), str_of(&target["scrapePool"]))?;
-    health(text, target)?;
+    write_health(text, target)?;
     let views = target["views"].as_array().map_or(&[][..], Vec::as_slice);
-    owner(text, views)?;
+    write_owner(text, views)?;
     let zones = admin::describe_zones(target);
     if let Some(zones) = &zones {
         write_line(text, "zone", printable(zones))?;
@@ -79,10 +79,9 @@ fn write_target(text: &mut String, target: &Value) -> fmt::Result {
     )?;
     write_line(text, "key", str_of(&target["key"]))?;
     write_path(text, target)?;
-    write_line(text, "labels", labels(&target["labels"]))?;
-    for view in views.iter().filter(|view| {
-        view["proposes"] != candidates.first().map_or(&Value::Null, |first| &first["node"]).clone()
-    }) {
+    write_line(text, "labels", format_labels(&target["labels"]))?;
+    let preferred_node = candidates.first().map_or(&Value::Null, |first| &first["node"]);
+    for view in views.iter().filter(|view| view["proposes"] != *preferred_node) {
         write_line(
             text,
             "differs",
@@ -93,7 +92,7 @@ fn write_target(text: &mut String, target: &Value) -> fmt::Result {
 }
 
 /// Writes the target's health, which matters most when data is missing.
-fn health(text: &mut String, target: &Value) -> fmt::Result {
+fn write_health(text: &mut String, target: &Value) -> fmt::Result {
     let health = match str_of(&target["health"]) {
         // There is no owner, or its version does not report health.
         "" | "unknown" => {
@@ -122,7 +121,7 @@ fn health(text: &mut String, target: &Value) -> fmt::Result {
 }
 
 /// Writes which node owns the target, since when, and why.
-fn owner(text: &mut String, views: &[Value]) -> fmt::Result {
+fn write_owner(text: &mut String, views: &[Value]) -> fmt::Result {
     let mut owners = views.iter().filter(|view| view["stands"] == "held").peekable();
     if owners.peek().is_none() {
         let no_owner =
@@ -184,7 +183,7 @@ fn str_of(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn labels(labels: &Value) -> String {
+fn format_labels(labels: &Value) -> String {
     let pairs = labels.as_object().into_iter().flatten();
     let pairs: Vec<String> = pairs.map(|(name, value)| format!("{name}={:?}", str_of(value))).collect();
     format!("{{{}}}", pairs.join(", "))

@@ -124,9 +124,10 @@ pub(super) struct Node {
 fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
     let mut shares: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for target in targets {
-        let share = shares.entry(target["owner"].as_str().unwrap_or_default()).or_default();
-        share.0 += 1;
-        share.1 += target["samples"].as_u64().unwrap_or_default();
+        let owner = target["owner"].as_str().unwrap_or_default();
+        let (target_count, sample_count) = shares.entry(owner).or_default();
+        *target_count += 1;
+        *sample_count += target["samples"].as_u64().unwrap_or_default();
     }
     let mut nodes: Vec<Node> = peers
         .into_iter()
@@ -162,8 +163,18 @@ fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
 
 fn nodes_table(nodes: &[Node], lost: &[LostNode]) -> String {
     let headings = [
-        "NODE", "ADDRESS", "STATE", "TARGETS", "SAMPLES", "LOAD/S", "KNOWN", "CONFIG", "ZONE", "CLOCK",
-        "VERSION", "REASON",
+        "NODE",
+        "ADDRESS",
+        "STATE",
+        "TARGETS",
+        "SAMPLES",
+        "LOAD/S",
+        "DISCOVERED",
+        "CONFIG",
+        "ZONE",
+        "CLOCK SKEW",
+        "VERSION",
+        "REASON",
     ];
     table(headings, nodes.iter().map(row).chain(lost.iter().map(lost_row)).collect())
 }
@@ -229,9 +240,9 @@ mod tests {
         let target = |owner: &str, samples: u64| json!({ "owner": owner, "samples": samples });
         let targets = [target("n1", 5), target("n1", 6), target("", 0)];
         let expected = "\
-NODE       ADDRESS  STATE          TARGETS  SAMPLES  LOAD/S  KNOWN        CONFIG            ZONE  CLOCK     VERSION  REASON
-n1         n1:1     participant    2        11       1.5     3            abcdef            east            1.0
-n2         n2:1     participant    0        0        1.5     2 (differs)  0ff1ce (differs)  east  -0.250 s  1.0
+NODE       ADDRESS  STATE          TARGETS  SAMPLES  LOAD/S  DISCOVERED   CONFIG            ZONE  CLOCK SKEW  VERSION  REASON
+n1         n1:1     participant    2        11       1.5     3            abcdef            east              1.0
+n2         n2:1     participant    0        0        1.5     2 (differs)  0ff1ce (differs)  east  -0.250 s    1.0
 (unowned)                          1        0
 n3         n3:1     lost 40 s ago
 ";

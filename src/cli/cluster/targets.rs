@@ -210,14 +210,15 @@ fn natural_cmp(one: &str, other: &str) -> Ordering {
 fn names(targets: &[Value]) -> impl Iterator<Item = String> {
     let identity = |target: &Value| (target["scrapePool"].to_string(), target["scrapeUrl"].to_string());
     let mut counts: BTreeMap<_, usize> = BTreeMap::new();
-    targets.iter().for_each(|target| *counts.entry(identity(target)).or_default() += 1);
+    for target in targets {
+        *counts.entry(identity(target)).or_default() += 1;
+    }
     targets.iter().map(move |target| {
         let url = target["scrapeUrl"].as_str().unwrap_or_default();
-        let Some(labels) = target["labels"]
-            .as_object()
-            .filter(|_| counts.get(&identity(target)).is_some_and(|count| *count > 1))
-        else {
-            return url.to_owned();
+        let is_ambiguous = counts.get(&identity(target)).is_some_and(|count| *count > 1);
+        let labels = match target["labels"].as_object() {
+            Some(labels) if is_ambiguous => labels,
+            _ => return url.to_owned(),
         };
         let labels: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         format!("{url} {{{}}}", labels.join(", "))
@@ -282,7 +283,7 @@ http://t/10  node  (unowned)  up      0
         assert_eq!(matches(&["--down"]), [true, false]);
         assert_eq!(matches(&["--node", "n2"]), [false, true]);
         assert_eq!(matches(&["--job=db"]), [true, false]);
-        assert_eq!(matches(&["--job=node"]), [true, true], "the component");
+        assert_eq!(matches(&["--job=node"]), [true, true], "--job also matches the component ID");
         assert_eq!(matches(&["refused"]), [true, false]);
         assert_eq!(matches(&["--down", "b:1"]), [false, false]);
         assert_eq!(matches(&["--node", "n1", "--node", "n2"]), [true, true]);

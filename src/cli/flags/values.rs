@@ -23,12 +23,10 @@ pub fn byte_size(text: &str) -> Result<u64, String> {
     ];
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = UNITS.iter().find(|(unit, _)| *unit == &text[digits.len()..]);
-    let size = digits
-        .trim()
-        .parse::<u64>()
-        .ok()
-        .zip(unit)
-        .and_then(|(number, (_, factor))| number.checked_mul(*factor));
+    let size = match (digits.trim().parse::<u64>(), unit) {
+        (Ok(number), Some((_, factor))) => number.checked_mul(*factor),
+        _ => None,
+    };
     size.ok_or_else(|| format!("{text} is not a size; expected bytes or a unit, such as 256MiB"))
 }
 

@@ -219,7 +219,11 @@ async fn start_writer(queue: &DiskQueue, config: String, storage: &Path) -> Resu
     let original = fs::read(&receiver_file);
     let loaded = controller.load(Source::text("drain", config)).await;
     // Best effort, as in the writer: the file only matters when the component is renamed.
-    drop(original.map_or_else(|_| fs::remove_file(&receiver_file), |hash| fs::write(&receiver_file, hash)));
+    let restored = match original {
+        Ok(hash) => fs::write(&receiver_file, hash),
+        Err(_) => fs::remove_file(&receiver_file),
+    };
+    drop(restored);
     // `Display` omits the source excerpt, which would contain the credentials.
     loaded.map_err(|error| anyhow!("cannot start the writer: {error}"))?;
     Ok(controller)

@@ -68,16 +68,22 @@ fn read_labels<'a>(mut rest: &'a str, labels: &mut Vec<(String, String)>) -> Opt
             return Some(after);
         }
         let (name, value) = rest.split_once('=')?;
-        let mut is_escaped = false;
-        let end = value.char_indices().skip(1).find(|(_, one)| {
-            let ends = *one == '"' && !is_escaped;
-            is_escaped = *one == '\\' && !is_escaped;
-            ends
-        });
-        let end = end?.0 + 1;
+        let end = closing_quote(value)? + 1;
         labels.push((name.trim().to_owned(), String::from_utf8(string_value(&value[..end])).ok()?));
         rest = &value[end..];
     }
+}
+
+/// Returns the index of the quote that ends the string literal at the start of `text`.
+fn closing_quote(text: &str) -> Option<usize> {
+    let mut is_escaped = false;
+    for (index, character) in text.char_indices().skip(1) {
+        if character == '"' && !is_escaped {
+            return Some(index);
+        }
+        is_escaped = character == '\\' && !is_escaped;
+    }
+    None
 }
 
 impl std::fmt::Display for Line {

@@ -57,8 +57,8 @@ impl Test {
     pub fn execute(self) -> Result<ExitCode> {
         let files = self.files()?;
         let mut outcomes = Vec::new();
-        for run_file in &files {
-            self.run_file(run_file, &mut outcomes)?;
+        for file in &files {
+            self.run_file(file, &mut outcomes)?;
         }
         if outcomes.is_empty() {
             let texts: Vec<String> = self.run.iter().map(|text| format!("{text:?}")).collect();
@@ -114,8 +114,8 @@ impl Test {
                 None => println!("ok      {}", run_case.name),
                 Some(problem) => println!("FAILED  {}\n{}", run_case.name, indented(problem)),
             }
-            let (run_file, name) = (path.display().to_string(), run_case.name.clone());
-            outcomes.push(Outcome { file: run_file, name, seconds: start.elapsed().as_secs_f64(), problem });
+            let (file, name) = (path.display().to_string(), run_case.name.clone());
+            outcomes.push(Outcome { file, name, seconds: start.elapsed().as_secs_f64(), problem });
         };
         for (number, run_case) in in_subprocess {
             run(run_case, &mut || {

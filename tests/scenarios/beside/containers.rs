@@ -44,7 +44,7 @@ const KNOWN_DIFFERENCES: [&str; 12] = [
 
 #[tokio::test]
 #[ignore = "builds cAdvisor with Go, and needs root for Docker Engine"]
-async fn cadvisor() {
+async fn cadvisor_metrics_match_reference() {
     let (mut env, port, cadvisor) = (TestEnv::new(), free_port(), install_part("cadvisor").await);
     let socket = format!("unix://{}", env.path("docker.sock"));
     let config = format!(

@@ -54,7 +54,7 @@ async fn mariadb(env: &mut TestEnv, port: u16) {
 }
 
 #[tokio::test]
-async fn mysql() {
+async fn mysql_metrics_match_reference() {
     let (mut env, port) = (TestEnv::new(), free_port());
     mariadb(&mut env, port).await;
     let names: Vec<&str> = MYSQL_COLLECTORS.split(' ').collect();
@@ -108,7 +108,7 @@ async fn postgresql(env: &mut TestEnv, port: u16, login: &str) {
 }
 
 #[tokio::test]
-async fn postgres() {
+async fn postgres_metrics_match_reference() {
     let (mut env, port) = (TestEnv::new(), free_port());
     postgresql(&mut env, port, "scram-sha-256").await;
     let source = |login: &str| format!("postgresql://{login}@127.0.0.1:{port}/postgres?sslmode=disable");
@@ -204,7 +204,7 @@ async fn postgres_handles_locked_table_and_unresponsive_server() {
 }
 
 #[tokio::test]
-async fn redis() {
+async fn redis_metrics_match_reference() {
     let (mut env, port) = (TestEnv::new(), free_port());
     let config = format!(
         "bind 127.0.0.1\nport {port}\nsave \"\"\nrequirepass sesame\nuser little on >sesame +@all -config -slowlog\n"

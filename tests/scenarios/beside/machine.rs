@@ -122,7 +122,7 @@ async fn sockets_are_counted_by_state() {
 }
 
 #[tokio::test]
-async fn processes() {
+async fn process_metrics_match_reference() {
     let mut env = TestEnv::new();
     let name = format!("watched-{}", env.port);
     let config = format!("prometheus.exporter.process \"a\" {{\nmatcher {{ comm = [{name:?}] }}\n}}");
@@ -182,7 +182,7 @@ fn start_systemd(env: &mut TestEnv) {
 }
 
 #[tokio::test]
-async fn systemd() {
+async fn systemd_metrics_match_node_exporter() {
     let mut env = TestEnv::new();
     let probe = Command::new("unshare")
         .args(["--mount", "--cgroup", "mount", "-t", "cgroup2", "none", &env.path("")])

@@ -10,7 +10,7 @@ use super::{TestEnv, assert_same, scrape};
 use crate::support::{TIMEOUT, debian_file, free_port, get, until};
 
 #[tokio::test]
-async fn apache() {
+async fn apache_metrics_match_reference() {
     let (mut env, port) = (TestEnv::new(), free_port());
     let modules = ["mpm_event", "authz_core", "status"].map(|name| {
         let file = debian_file(&format!("usr/lib/apache2/modules/mod_{name}.so"));
@@ -33,7 +33,7 @@ async fn apache() {
 }
 
 #[tokio::test]
-async fn squid() {
+async fn squid_metrics_match_reference() {
     let (mut env, port) = (TestEnv::new(), free_port());
     let config = format!(
         "http_port 127.0.0.1:{port}\nhttp_access allow localhost\npid_filename none\naccess_log none\n\
@@ -73,7 +73,7 @@ fn snmp_modules(names: &[&str]) -> String {
 }
 
 #[tokio::test]
-async fn snmp() {
+async fn snmp_metrics_match_reference() {
     let (mut env, port) = (TestEnv::new(), free_port());
     let config = format!("agentaddress udp:127.0.0.1:{port}\nrocommunity public 127.0.0.1\n");
     let server = format!("usr/sbin/snmpd -f -Lo -I -smux -C -c {}", env.write("snmpd.conf", &config));
@@ -101,12 +101,12 @@ async fn snmp() {
     // If the device is unreachable, the scrape itself fails.
     env.process("server").stop(TIMEOUT).await.unwrap();
     let urls = [&reference_url, &our_url].map(|page| probe_url(page, "system"));
-    let (reference_url, our_url) = tokio::join!(get(&urls[0]), get(&urls[1]));
-    assert_eq!((reference_url.0, our_url.0), (500, 500));
+    let ((reference_status, _), (our_status, _)) = tokio::join!(get(&urls[0]), get(&urls[1]));
+    assert_eq!((reference_status, our_status), (500, 500));
 }
 
 #[tokio::test]
-async fn blackbox() {
+async fn blackbox_probes_match_reference() {
     let mut env = TestEnv::new();
     let modules = "modules: {http: {prober: http, http: {preferred_ip_protocol: ip4}}, tcp: {prober: tcp}}";
     env.start_collector(&format!("prometheus.exporter.blackbox \"a\" {{ config = {modules:?} }}"), None)
@@ -134,7 +134,7 @@ async fn blackbox() {
 
 /// Debian has no reference exporter, so the expected values follow from the test's own requests.
 #[tokio::test]
-async fn memcached() {
+async fn memcached_metrics_reflect_requests() {
     let (mut env, port) = (TestEnv::new(), free_port());
     env.start("server", env.unprivileged_command(&format!("usr/bin/memcached -l 127.0.0.1 -p {port} -m 32")));
     let config = format!(
@@ -161,7 +161,7 @@ async fn memcached() {
 
 /// Debian has no reference exporter, so the expected values follow from the test's own requests.
 #[tokio::test]
-async fn dnsmasq() {
+async fn dnsmasq_metrics_reflect_cache_and_leases() {
     let (mut env, port) = (TestEnv::new(), free_port());
     let server = format!(
         "usr/sbin/dnsmasq --no-daemon -C /dev/null -p {port} --listen-address=127.0.0.1 --bind-interfaces \

@@ -38,7 +38,7 @@ const LINES: &str = "web.shop.200.requests:3|c web.shop.200.requests:1|c|@0.1 we
 
 #[tokio::test]
 #[ignore = "builds statsd_exporter with Go"]
-async fn statsd() {
+async fn statsd_metrics_match_reference() {
     let (mut env, ports) = (TestEnv::new(), [free_port(), free_port()]);
     let file = env.write("mappings.yml", MAPPINGS);
     let [reference_address, our_address] = ports.map(|port| format!("127.0.0.1:{port}"));
@@ -71,7 +71,7 @@ async fn statsd() {
 
 #[tokio::test]
 #[ignore = "builds consul_exporter with Go and installs Consul from conda-forge"]
-async fn consul() {
+async fn consul_metrics_match_reference() {
     let (mut env, [port, raft, lan, wan]) = (TestEnv::new(), [(); 4].map(|()| free_port()));
     let ports =
         json!({ "http": port, "server": raft, "serf_lan": lan, "serf_wan": wan, "dns": -1, "grpc": -1 });
@@ -159,7 +159,7 @@ fn mock_github(request: &http::Request<Bytes>) -> http::Response<Bytes> {
 
 #[tokio::test]
 #[ignore = "builds github-exporter with Go"]
-async fn github() {
+async fn github_metrics_match_reference() {
     let (mut env, server) = (TestEnv::new(), Server::start(mock_github).await);
     let url = server.url("");
     let config = format!(
@@ -265,7 +265,7 @@ customNamespace:
 
 #[tokio::test]
 #[ignore = "builds yet-another-cloudwatch-exporter with Go and installs moto with pip"]
-async fn cloudwatch() {
+async fn cloudwatch_metrics_match_reference() {
     let (mut env, port, moto) = (TestEnv::new(), free_port(), install_part("moto").await);
     let url = format!("http://127.0.0.1:{port}");
     let server = env.program(&format!("{moto}/bin/moto_server -H 127.0.0.1 -p {port}"));

@@ -9,7 +9,7 @@ const JAVA: &str = "java -Xmx400m -XX:+UseSerialGC -XX:TieredStopAtLevel=1";
 
 #[tokio::test]
 #[ignore = "builds kafka_exporter with Go and installs Kafka with Maven"]
-async fn kafka() {
+async fn kafka_metrics_match_reference() {
     let (mut env, port, controller, kafka) =
         (TestEnv::new(), free_port(), free_port(), install_part("kafka").await);
     let settings = format!(
@@ -49,7 +49,7 @@ async fn kafka() {
 
 #[tokio::test]
 #[ignore = "installs OpenSearch with Maven"]
-async fn elasticsearch() {
+async fn elasticsearch_metrics_match_reference() {
     let (mut env, port, search) = (TestEnv::new(), free_port(), install_part("opensearch").await);
     env.write("config/log4j2.properties", "");
     let server = format!(
@@ -118,7 +118,7 @@ server.admin.command("createUser", "watcher", pwd="sesame", roles=["clusterMonit
 
 #[tokio::test]
 #[ignore = "builds mongodb_exporter with Go and installs MongoDB from conda-forge"]
-async fn mongodb() {
+async fn mongodb_metrics_match_reference() {
     let (mut env, port, mongod) = (TestEnv::new(), free_port(), install_part("mongod").await);
     let server = format!(
         "{mongod}/bin/mongod --dbpath . --bind_ip 127.0.0.1 --port {port} --nounixsocket --replSet tea"

@@ -1,4 +1,4 @@
-//! The storage directory that 2fdb45e4 left is opened whole: a queue of each signal, a position in a log
+//! The storage directory written by 2fdb45e4 is fully recovered: a queue of each signal, a position in a log
 //! file, and the caches of a module and of a remote configuration.
 //!
 //! The archive holds `data/`, the `config.alloy` that it was written with, and `app.log`. That file has 110
@@ -80,7 +80,7 @@ async fn storage_written_by_2fdb45e4_is_fully_recovered() {
     );
 }
 
-/// Unpacking gave the log file a new inode. Writes it into the positions, in the format of 2fdb45e4, as if
+/// Extraction gave the log file a new inode. Writes it into the positions, in the format of 2fdb45e4, as if
 /// the file had stayed in place.
 fn update_inode(directory: &Path) {
     let inode = std::fs::metadata(directory.join("app.log")).unwrap().ino();

@@ -39,7 +39,7 @@ impl Authority {
     }
 }
 
-/// The flags for the files in a folder.
+/// Returns the TLS flags for the files in a directory.
 pub fn flags(dir: &Path) -> Vec<String> {
     let path = |file: &str| -> PathBuf { dir.join(file) };
     let mut flags = vec!["--cluster.enable-tls".to_owned()];

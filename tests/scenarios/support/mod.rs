@@ -79,8 +79,8 @@ pub async fn get_as(url: &str, accept: &str) -> (u16, String) {
     };
     let with_retries = async {
         loop {
-            if let Some(attempt) = attempt().await {
-                return attempt;
+            if let Some(response) = attempt().await {
+                return response;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }

@@ -1,4 +1,4 @@
-//! A single collector between synthetic targets and a judge. Tests stop, kill and restart it on the same
+//! A single collector between synthetic targets and a verifier. Tests stop, kill and restart it on the same
 //! storage, and a final report compares the served samples with the received ones.
 
 use std::io::Write as _;

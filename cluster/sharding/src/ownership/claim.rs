@@ -199,7 +199,10 @@ impl ConsentRequest {
 
     /// Returns the time since which the peer has given no conclusive response.
     fn inconclusive_since(&self) -> Option<u64> {
-        self.disputed_since.or(self.is_silent().then_some(self.silent_since))
+        match self.disputed_since {
+            None if self.is_silent() => Some(self.silent_since),
+            disputed_since => disputed_since,
+        }
     }
 
     fn is_due(&self, now: u64, rejected_due: bool) -> bool {
@@ -328,7 +331,12 @@ impl Entry {
                     .pending
                     .iter_mut()
                     .filter(|request| request.peer == peer && request.state != RequestState::Rejected);
-                sent.map(|request| request.state = RequestState::Sent { at: 0 }).count() > 0
+                let mut any_sent = false;
+                for request in sent {
+                    request.state = RequestState::Sent { at: 0 };
+                    any_sent = true;
+                }
+                any_sent
             }
             Lease::Granted(granted) if granted.to == peer => {
                 granted.due_ms = 0;

@@ -134,7 +134,10 @@ impl Domain {
             entry.unknown_at.clear();
             entry.retain_until_ms = entry.retain_until_ms.max(cx.now.mono_ms.saturating_add(TRAIL_MS));
         }
-        for peer in cx.peers.ids().filter(|_| !announced.is_empty()) {
+        if announced.is_empty() {
+            return;
+        }
+        for peer in cx.peers.ids() {
             cx.out.to(peer, &self.name).forgot.extend(&announced);
         }
     }
@@ -258,7 +261,7 @@ impl Entry {
         }
     }
 
-    /// Like `attend`, for a key that is held, idle or has a cancelled claim.
+    /// Like `advance`, for a key that is held, idle or has a cancelled claim.
     fn advance_unclaimed(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
         if !self.discovered() || !cx.status.synced {
             return !matches!(self.lease, Lease::Idle);

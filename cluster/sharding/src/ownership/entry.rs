@@ -52,7 +52,7 @@ pub(super) struct Entry {
     pub(super) last_move: Option<Move>,
 }
 
-/// The state of a key's token on this node. Unrelated to the [`crate::Lease`] that a scrape loop checks.
+/// The state of a key's token on this node. Unrelated to the lease that a scrape loop checks.
 #[derive(Debug, Default)]
 pub(super) enum Lease {
     #[default]

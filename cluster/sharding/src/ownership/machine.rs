@@ -85,7 +85,11 @@ impl Ownership {
         let own = view.nodes.iter().find(|node| node.name == *me && node.incarnation == incarnation);
         self.status.state = own.map(|node| node.state);
         let leaving = self.status.state == Some(NodeState::Terminating);
-        self.status.leaving_since = leaving.then_some(self.status.leaving_since.unwrap_or(self.last.mono_ms));
+        if leaving {
+            self.status.leaving_since.get_or_insert(self.last.mono_ms);
+        } else {
+            self.status.leaving_since = None;
+        }
         self.view = view;
         let changed = self.apply_view();
         if changed || before != (self.status.state, self.status.synced, self.status.ready) {
@@ -348,12 +352,13 @@ impl Ownership {
             return self.peers.id(from);
         }
         let for_me = envelope.to_incarnation == self.settings.incarnation && *from != *self.settings.me;
-        for_me
-            .then(|| self.peers.record_message(from, envelope.from_incarnation, self.last.mono_ms))
-            .flatten()
+        if !for_me {
+            return None;
+        }
+        self.peers.record_message(from, envelope.from_incarnation, self.last.mono_ms)
     }
 
-    /// Resolves the pointers of a response. Unknown nodes become acquaintances and will be sent the request.
+    /// Resolves the pointers of a response. Unknown nodes become provisional peers and get the request.
     fn resolve_pointers(&mut self, message: &Message) -> Pointers {
         let mut pointers = Pointers::new();
         let Message::WantResponse(WantResponse { pointers: received, .. }) = message else { return pointers };

@@ -1,4 +1,4 @@
-//! The peers known to a machine: the nodes in its view, and *acquaintances*, which are peers learned from
+//! The peers known to a machine: the nodes in its view, and *provisional* peers, which are learned from
 //! messages before they appear in the view. Each incarnation of a peer gets its own ID, so that state about
 //! an earlier incarnation never applies to a later one.
 
@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::view::{Name, Node, NodeState};
 
-/// The retention of a silent acquaintance that is not in the view. Longer than the gossip propagation time,
-/// but short because claims wait for the acquaintance.
+/// The retention of a silent provisional peer that is not in the view. Longer than gossip's propagation time,
+/// but short because claims wait for the peer.
 const ACQUAINTANCE_MS: u64 = 4_000;
 /// How long an ended incarnation is remembered.
 const DEPARTED_MS: u64 = 300_000;
-/// The maximum number of acquaintances, and of remembered ended incarnations. Equal to the number of names
+/// The maximum number of provisional peers, and of remembered ended incarnations. Equal to the number of names
 /// that a node remembers.
 const MAX_ACQUAINTANCES: usize = 4_096;
 /// The number of names of ended incarnations that are kept to report a claimed key's previous owner.
@@ -26,7 +26,7 @@ pub(super) struct PeerId(u32);
 pub(super) struct Peer {
     pub(super) name: Name,
     pub(super) incarnation: u64,
-    /// The peer's state in the view or, for an acquaintance, its expiry time (monotonic ms).
+    /// The peer's state in the view or, for a provisional peer, its expiry time (monotonic ms).
     status: PeerStatus,
 }
 
@@ -154,7 +154,7 @@ impl Peers {
         Some(self.add(Name::from(name), incarnation, PeerStatus::Acquaintance { until_ms }))
     }
 
-    /// Extends the retention of an acquaintance that sent a message.
+    /// Extends the retention of a provisional peer that sent a message.
     pub(super) fn extend_retention(&mut self, id: PeerId, mono_ms: u64) {
         if let Some(Peer { status: PeerStatus::Acquaintance { until_ms }, .. }) = self.by_id.get_mut(&id) {
             *until_ms = mono_ms.saturating_add(ACQUAINTANCE_MS);
@@ -173,7 +173,7 @@ impl Peers {
         true
     }
 
-    /// Removes expired acquaintances. Returns whether there were any.
+    /// Removes expired provisional peers. Returns whether there were any.
     pub(super) fn expire(&mut self, mono_ms: u64) -> bool {
         self.departed.retain(|_, (_, until_ms)| *until_ms > mono_ms);
         let silent: Vec<PeerId> = self
@@ -289,10 +289,10 @@ mod tests {
     }
 
     #[test]
-    fn acquaintance_expires_after_four_seconds_of_silence() {
+    fn provisional_peer_expires_after_four_seconds_of_silence() {
         let mut peers = Peers::default();
         let id = peers.record_message("new", 7, 0).unwrap();
-        assert!(!peers.apply(&nodes(&[]), 5_000), "a view without the acquaintance must not remove it");
+        assert!(!peers.apply(&nodes(&[]), 5_000), "a view without the provisional peer must not remove it");
         peers.extend_retention(id, 5_000);
         assert!(!peers.expire(8_999));
         assert!(peers.expire(9_000));
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn acquaintance_count_is_bounded() {
+    fn provisional_peer_count_is_bounded() {
         let mut peers = Peers::default();
         let added = (0..2 * MAX_ACQUAINTANCES)
             .filter(|index| peers.record_message(&format!("n{index}"), 1, 0).is_some())

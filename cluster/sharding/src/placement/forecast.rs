@@ -89,8 +89,10 @@ impl Forecast {
 /// Returns the owner of a key immediately after the change. A key that only its owner has discovered stays.
 fn new_owner(current: &Proposal, immediate: &Proposal, owner: &Name, key: &WeightedKey) -> Option<usize> {
     let is_fallback = key.is_proposed_owner && current.owner_name(&key.domain, key.key) != Some(owner);
-    let stays = is_fallback.then(|| immediate.ring().nodes().binary_search(owner).ok()).flatten();
-    stays.or_else(|| proposed_owner(immediate, key))
+    if is_fallback && let Ok(index) = immediate.ring().nodes().binary_search(owner) {
+        return Some(index);
+    }
+    proposed_owner(immediate, key)
 }
 
 fn proposed_owner(proposal: &Proposal, key: &WeightedKey) -> Option<usize> {

@@ -254,8 +254,10 @@ impl<'a> Loads<'a> {
             // An overloaded node gives to any other node. If there is none, underloaded nodes receive from
             // the most loaded node.
             let over = unbalanced.iter().copied().filter(|node| self.excess(*node) > 0).max_by_key(by_excess);
-            let from =
-                over.or_else(|| self.eligible().max_by_key(by_excess)).filter(|_| !unbalanced.is_empty())?;
+            if unbalanced.is_empty() {
+                return None;
+            }
+            let from = over.or_else(|| self.eligible().max_by_key(by_excess))?;
             let others = self.eligible().filter(|to| {
                 self.loads[*to] < self.loads[from] && (over.is_some() || unbalanced.contains(to))
             });
@@ -273,8 +275,6 @@ impl<'a> Loads<'a> {
             });
             if let Some((_, to)) = found {
                 self.rebalancing[over.unwrap_or(to)] = true;
-            }
-            if found.is_some() {
                 return found;
             }
             self.exhausted[from] = true;

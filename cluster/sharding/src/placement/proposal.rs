@@ -128,7 +128,7 @@ impl Proposal {
         self.choose(domain, key, seat.rank, &seat.others).map_or(Basis::Ring, |choice| choice.basis)
     }
 
-    /// Returns the first node that satisfies `accepts`, starting with the seat's owner.
+    /// Returns the first node that satisfies `accepts`, starting with the key's proposed owner.
     pub(crate) fn first_accepted(
         &self,
         key: u64,
@@ -142,9 +142,9 @@ impl Proposal {
     /// Returns all nodes that may hold a key, in order of preference.
     pub(crate) fn preference_order(&self, key: u64, seat: &KeyPlacement) -> Vec<usize> {
         let Some(owner) = seat.owner else { return Vec::new() };
-        let mut preference_order = self.ring.preference(owner as usize, salted(key, seat.rank));
-        preference_order.retain(|index| !seat.others.iter().any(|other| *other as usize == *index));
-        preference_order
+        let mut order = self.ring.preference(owner as usize, salted(key, seat.rank));
+        order.retain(|index| !seat.others.iter().any(|other| *other as usize == *index));
+        order
     }
 
     /// Returns the zone of the node with this index.

@@ -20,7 +20,7 @@ pub struct PlannerState {
 }
 
 impl PlannerState {
-    /// Creates a memory with or without the injected fault.
+    /// Creates a state with or without the injected fault.
     #[cfg(test)]
     pub(super) fn with_shares_by_mean(shares_by_mean: bool) -> Self {
         Self { shares_by_mean, ..Self::default() }

@@ -26,7 +26,9 @@ pub(super) fn move_to_own_zones(loads: &mut Loads<'_>, proposal: &Proposal, plan
     out_of_zone.sort_unstable_by_key(|foreign_item| Reverse(*foreign_item));
     for (_, item) in out_of_zone {
         let nodes = exchange.loads.items[item].zone.and_then(|zone| zones.get(zone));
-        if let Some(nodes) = nodes.filter(|_| exchange.is_out_of_zone(item)) {
+        if let Some(nodes) = nodes
+            && exchange.is_out_of_zone(item)
+        {
             exchange.try_move(item, nodes);
         }
     }
@@ -117,8 +119,9 @@ impl<'a, 'b> Exchange<'a, 'b> {
         }
         // Keys that do not fit in the table would return to their ring positions.
         let capacity = MAX_ASSIGNMENTS / self.table_entries.len();
-        (self.table_entries[to] < capacity && self.table_entries[item.node] + returned.len() <= capacity)
-            .then_some(returned)
+        let fits_in_table =
+            self.table_entries[to] < capacity && self.table_entries[item.node] + returned.len() <= capacity;
+        fits_in_table.then_some(returned)
     }
 
     fn needs_table_entry(&self, index: usize) -> bool {

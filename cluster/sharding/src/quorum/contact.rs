@@ -23,7 +23,7 @@ pub(super) struct Contact {
     awaiting_response: bool,
     /// When the last report was sent to it.
     sent_ms: Option<u64>,
-    /// The version of this node's state last sent to the peer. `known` is the version that the peer has.
+    /// The version of this node's state last sent to the peer.
     sent_version: u64,
     peer_known_version: u64,
 }

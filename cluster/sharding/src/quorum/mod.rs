@@ -89,8 +89,6 @@ impl Quorum {
         if all {
             self.next_report_ms = now_ms.saturating_add(REPORT_MS);
             self.reported_lost = lost;
-        }
-        if all {
             self.sync_contacts(peers);
         }
         let due: Vec<Name> = self
@@ -108,7 +106,9 @@ impl Quorum {
 
     /// Returns the response for a peer that this node has just heard from for the first time.
     pub fn first_response(&mut self, now_ms: u64, name: &Name) -> Option<QuorumReport> {
-        self.contacts.get(name).filter(|contact| contact.needs_response(now_ms))?;
+        if !self.contacts.get(name)?.needs_response(now_ms) {
+            return None;
+        }
         self.advance_number(now_ms);
         self.report_for(name.clone(), now_ms).map(|(_, report)| report)
     }
@@ -209,7 +209,8 @@ impl Quorum {
 
     fn sent_ms(&self, number: u64) -> Option<u64> {
         let first = self.sent.front()?.0;
-        self.sent.get(usize::try_from(number.checked_sub(first)?).ok()?).map(|(_, at)| *at)
+        let index = usize::try_from(number.checked_sub(first)?).ok()?;
+        self.sent.get(index).map(|(_, at)| *at)
     }
 
     /// Returns the time until which this node may start slots, or 0 if it may not.

@@ -1,4 +1,4 @@
-//! The quorum reports that nodes exchange, including their state of the electorate. `transport::wire` encodes
+//! The quorum reports that nodes exchange, including their state of the electorate. The transport encodes
 //! them.
 
 use std::collections::BTreeMap;

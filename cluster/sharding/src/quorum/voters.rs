@@ -294,7 +294,11 @@ impl Electorate {
     fn propose(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         self.update_desired(now_ms, census, reachable);
         let open = self.current_epoch_states().any(|(_, state)| state.accepted.is_some());
-        self.open_since = open.then(|| self.open_since.unwrap_or(now_ms));
+        if open {
+            self.open_since.get_or_insert(now_ms);
+        } else {
+            self.open_since = None;
+        }
         self.begin_ballot(now_ms, census, reachable);
         self.conclude_ballot(reachable);
     }
@@ -325,8 +329,9 @@ impl Electorate {
         let (desired, since) = self.desired.as_ref()?;
         let is_change = self.state.as_ref().is_some_and(|mine| mine.nodes != *desired);
         let reached = desired.keys().filter(|name| self.is_me(name) || reachable.contains(*name)).count();
-        (is_change && reached > desired.len() / 2 && now_ms.saturating_sub(*since) >= STABILIZATION_MS)
-            .then_some(desired)
+        let has_reachable_majority = reached > desired.len() / 2;
+        let is_stable = now_ms.saturating_sub(*since) >= STABILIZATION_MS;
+        (is_change && has_reachable_majority && is_stable).then_some(desired)
     }
 
     fn begin_ballot(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {

@@ -168,8 +168,11 @@ impl Bootstrap {
                     .outcomes
                     .values()
                     .any(|(outcome, _)| matches!(outcome, DialOutcome::Rejected | DialOutcome::Foreign));
+        if !self.is_stale(now) || has_failure {
+            return None;
+        }
         let names = self.addresses().filter(|source| source.is_dns_name()).map(ToString::to_string);
-        (self.is_stale(now) && !has_failure).then(|| names.collect::<Vec<_>>().join(", "))
+        Some(names.collect::<Vec<_>>().join(", "))
     }
 
     /// Restarts the search, for example after this node lost its name.
@@ -185,12 +188,12 @@ impl Bootstrap {
     }
 
     /// Records the result of resolving the address at `index`.
-    pub(super) fn record_resolved(&mut self, index: usize, record_resolved: Resolution) {
-        let Some((_, slot)) = self.addresses.get_mut(index).filter(|(_, slot)| *slot != record_resolved)
-        else {
+    pub(super) fn record_resolved(&mut self, index: usize, resolution: Resolution) {
+        let Some((_, current)) = self.addresses.get_mut(index) else { return };
+        if *current == resolution {
             return;
-        };
-        let before = std::mem::replace(slot, record_resolved);
+        }
+        let before = std::mem::replace(current, resolution);
         self.accounted = None;
         if matches!(before, Resolution::Addrs(_)) {
             let wanted = self.targets();
@@ -249,9 +252,11 @@ impl Bootstrap {
     /// search was restarted.
     pub(super) fn record_connected(&mut self, is_connected: impl Fn(SocketAddr) -> bool, now: Instant) {
         let missed = |addr: &SocketAddr| !matches!(self.outcomes.get(addr), Some((DialOutcome::Reached, _)));
-        let record_connected: Vec<SocketAddr> =
+        let connected: Vec<SocketAddr> =
             self.targets().into_iter().filter(|addr| missed(addr) && is_connected(*addr)).collect();
-        record_connected.into_iter().for_each(|addr| self.record_reached(addr, now));
+        for addr in connected {
+            self.record_reached(addr, now);
+        }
     }
 
     /// Returns the backoff after this round while not in a cluster.
@@ -274,7 +279,7 @@ impl Bootstrap {
             || self.is_unlisted()
     }
 
-    /// Returns the unresolved sources, and the addresses whose outcome is missing or satisfies `counts`.
+    /// Returns the unresolved sources, and the addresses whose outcome is missing or matches the predicate.
     fn unresponsive(&self, counts: impl Fn(DialOutcome) -> bool) -> Vec<String> {
         let missing = |addr: &SocketAddr| self.outcomes.get(addr).is_none_or(|(outcome, _)| counts(*outcome));
         let mut texts = Vec::new();
@@ -402,7 +407,11 @@ mod tests {
         let (mut unresponsive, now) = join(&["peers"]);
         unresponsive.record_resolved(0, Resolution::Failed);
         unresponsive.next_round(|_| false);
-        assert_eq!(phase_after(unresponsive, now, ALONE, 60), Phase::Joined, "DNS lookups that fail");
+        assert_eq!(
+            phase_after(unresponsive, now, ALONE, 60),
+            Phase::Joined,
+            "failed DNS lookups must not block the node"
+        );
     }
 
     #[test]

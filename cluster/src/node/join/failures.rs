@@ -32,7 +32,10 @@ impl Failures {
         let reasons = self.0.entry(peer.to_owned()).or_default();
         let known = reasons.iter().position(|known| known.step == step && known.remedy == remedy);
         // Keep the latest failure last.
-        let is_new = known.map(|index| reasons.remove(index)).is_none();
+        let is_new = known.is_none();
+        if let Some(index) = known {
+            reasons.remove(index);
+        }
         if reasons.len() >= MAX_REASONS {
             reasons.remove(0);
         }

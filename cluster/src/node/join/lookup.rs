@@ -43,9 +43,9 @@ impl Lookup {
         if self.round != Round::Idle || cx.now < self.next || rejoin_disabled {
             return false;
         }
-        // The periodic lookups of a settled node can be stale, and put no load on the API server.
-        let endpoints =
-            cx.config.service_endpoints.clone().filter(|_| !cx.has_joined() || self.may_have_missed_peers);
+        // The periodic lookups of a joined node can be stale, and put no load on the API server.
+        let is_searching = !cx.has_joined() || self.may_have_missed_peers;
+        let endpoints = if is_searching { cx.config.service_endpoints.clone() } else { None };
         for (index, source) in bootstrap.addresses().cloned().enumerate() {
             cx.push_action(Action::Resolve { index, source, endpoints: endpoints.clone() });
         }

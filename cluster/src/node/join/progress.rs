@@ -131,7 +131,8 @@ impl JoinProgress {
         };
         let named: Vec<String> = addresses.iter().take(MAX_LOGGED_ADDRESSES).map(with_cause).collect();
         let more = addresses.len().saturating_sub(MAX_LOGGED_ADDRESSES);
-        named.join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
+        let list = named.join(", ");
+        if more > 0 { format!("{list} and {more} more") } else { list }
     }
 
     /// Emits the ring event once the nodes with this node's configuration can be counted. A peer that found

@@ -55,10 +55,8 @@ impl Readiness {
     /// Updates the record and returns an event to report, if any.
     pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, knows_members: bool) -> Option<JoinEvent> {
         let joined = cx.has_joined() && !cx.record.has_name_conflict();
-        let state = match (
-            leaving,
-            joined && self.wants_to_participate && !self.defers_to_peers(cx, knows_members),
-        ) {
+        let may_participate = joined && self.wants_to_participate && !self.defers_to_peers(cx, knows_members);
+        let state = match (leaving, may_participate) {
             (true, _) => State::Terminating,
             (false, true) => State::Participant,
             (false, false) => State::Viewer,

@@ -19,10 +19,10 @@ impl LeaseSet {
         // Reversed, because the first of several specs with the same key counts.
         self.discovered = keys.iter().rev().map(|spec| (spec.key, spec.interval_ms)).collect();
         let discovered = &self.discovered;
-        let retained = self.open.extract_if(|key, _| !discovered.contains_key(key)).inspect(|(_, lease)| {
+        for (key, lease) in self.open.extract_if(|key, _| !discovered.contains_key(key)) {
             lease.close();
-        });
-        self.retained.extend(retained);
+            self.retained.insert(key, lease);
+        }
     }
 
     /// Returns the interval of a key, or 0 if the component has not discovered it.

@@ -125,9 +125,8 @@ impl TargetSets {
     ) -> Vec<MismatchChange> {
         let comparable = |record: &Record| {
             let same = !me.config_hash.is_empty() && record.config_hash == me.config_hash;
-            record
-                .targets
-                .filter(|_| same && me.state == State::Participant && record.state == State::Participant)
+            let both_participate = me.state == State::Participant && record.state == State::Participant;
+            if same && both_participate { record.targets } else { None }
         };
         let Some(ours) = comparable(me) else {
             self.peers.clear();

@@ -36,26 +36,26 @@ impl Admission {
     pub(super) fn on_hello(
         &mut self,
         cx: &mut Context,
-        on_hello: PeerHello,
+        hello: PeerHello,
         decision_tx: AdmissionSender,
         has_capacity: bool,
         quorum: &QuorumGuard,
     ) {
         let me = &cx.me().identity;
-        let peer = &on_hello.peer.identity;
+        let peer = &hello.peer.identity;
         let decision =
             match cx.members.liveness(peer) {
                 // The dialler only needs this node's identity.
-                _ if on_hello.intent == Intent::Check || peer == me => Ok(cx.record.to_message()),
+                _ if hello.intent == Intent::Check || peer == me => Ok(cx.record.to_message()),
                 _ if peer.name == me.name => {
                     // A node that has not joined yet never takes over a name, even with a higher generation.
                     let generation = if cx.has_joined() { me.generation } else { 0 };
                     Err(Reject { generation, ..conflict(cx, me, "live process") })
                 }
-                Some(Liveness::Alive | Liveness::Lost) => Ok(admit(cx, on_hello, quorum)),
+                Some(Liveness::Alive | Liveness::Lost) => Ok(admit(cx, hello, quorum)),
                 // A process that has left must return with a higher generation.
                 Some(Liveness::Left) => Err(too_old(peer, "this process has already left the cluster")),
-                None if has_capacity => return self.check(cx, on_hello, decision_tx),
+                None if has_capacity => return self.check(cx, hello, decision_tx),
                 None if cx.members.is_full() => Err(RejectReason::Full.reject("the member table is full")),
                 None => Err(RejectReason::Full
                     .reject("the gossip digest has no capacity for a node name of this length")),
@@ -79,22 +79,19 @@ impl Admission {
         self.waiting.insert(self.last_check_id, PendingPeer { hello: on_hello, decision_tx, same_name_peer });
     }
 
-    pub(super) fn on_check_result(
-        &mut self,
-        cx: &mut Context,
-        on_check_result: CheckResult,
-        quorum: &QuorumGuard,
-    ) {
+    pub(super) fn on_check_result(&mut self, cx: &mut Context, result: CheckResult, quorum: &QuorumGuard) {
         let Some(PendingPeer { hello: on_hello, decision_tx, same_name_peer }) =
-            self.waiting.remove(&on_check_result.check_id)
+            self.waiting.remove(&result.check_id)
         else {
             return;
         };
         let peer = &on_hello.peer.identity;
-        let passed = same_name_peer
-            .zip(on_check_result.same_name_peer)
-            .map_or(Ok(()), |(old, found)| check_gone(cx, &old, found, quorum))
-            .and_then(|()| check_reachable(peer, on_check_result.newcomer))
+        let name_check = match (same_name_peer, result.same_name_peer) {
+            (Some(old), Some(found)) => check_gone(cx, &old, found, quorum),
+            _ => Ok(()),
+        };
+        let passed = name_check
+            .and_then(|()| check_reachable(peer, result.newcomer))
             .and_then(|()| check_generation(cx, peer));
         drop(decision_tx.send(passed.map(|()| admit(cx, on_hello, quorum))));
     }
@@ -200,9 +197,9 @@ mod tests {
             members_hash,
             mode: Mode::Duplex,
         };
-        let (decision_tx, mut decision) = oneshot::channel();
+        let (sender, mut decision) = oneshot::channel();
         let mut admission = Admission::default();
-        admission.on_hello(cx, hello, decision_tx, true, &quorum);
+        admission.on_hello(cx, hello, sender, true, &quorum);
         if let Some(Action::Check { check_id, .. }) = cx.actions().pop() {
             admission.on_check_result(cx, CheckResult { check_id, newcomer, same_name_peer }, &quorum);
         }

@@ -101,17 +101,17 @@ impl PeerConnection {
     }
 }
 
-/// Waiting slots, ordered by time and then randomly, so that nodes do not all dial the same peer first.
-/// Entries whose slot has changed state are skipped.
+/// Waiting connections, ordered by time and then randomly, so that nodes do not all dial the same peer first.
+/// Entries whose connection has changed state are skipped.
 type Queue = BinaryHeap<Reverse<(Instant, u32, SocketAddr)>>;
 
-/// All slots. Only membership changes iterate over all of them.
+/// All connections. Only membership changes iterate over all of them.
 #[derive(Default)]
 pub(super) struct Connections {
     connections: HashMap<SocketAddr, PeerConnection>,
     /// The queues for live and for lost members.
     queues: [Queue; 2],
-    /// The roster version that the slots reflect.
+    /// The roster version that the connections reflect.
     roster: Option<u64>,
     last_stream: StreamId,
     open: usize,
@@ -180,7 +180,9 @@ impl Connections {
         let found = &peer.identity;
         cx.members.merge_direct(peer.clone(), cx.now);
         if cx.members.liveness(found) != Some(Liveness::Alive) {
-            duplex.into_iter().for_each(|stream| cx.push_action(Action::Close(stream)));
+            if let Some(stream) = duplex {
+                cx.push_action(Action::Close(stream));
+            }
             return false;
         }
         let connection =
@@ -235,7 +237,7 @@ impl Connections {
         let next = cx.now + connection.fail();
         self.set_state(addr, State::Waiting(next));
         if cx.members.liveness(&peer) == Some(Liveness::Left) {
-            // The slot was kept only to receive the peer's final messages.
+            // The connection was kept only to receive the peer's final messages.
             self.roster = None;
         } else if !report_if_gone(cx, &peer, &error) && !was_open {
             cx.signal(Signal::DialFailed { addr, error });
@@ -274,7 +276,7 @@ impl Connections {
         self.connections.values().any(|connection| connection.simplex && !connection.lost)
     }
 
-    /// Updates the slots from the members. If several members claim one address, the first is dialled and the
+    /// Updates the connections from the members. If several share an address, the first is dialed and the
     /// handshake identifies the actual process.
     fn sync_with_members(&mut self, cx: &mut Context) {
         let mut wanted = HashMap::with_capacity(self.connections.len());
@@ -287,7 +289,7 @@ impl Connections {
             wanted.is_some_and(|(identity, _)| *identity == connection.identity)
                 || match cx.members.liveness(&connection.identity) {
                     Some(Liveness::Alive) => connection.is_open(),
-                    // A farewell overtakes longer messages, so wait until its sender closes the stream.
+                    // A leave message overtakes longer ones, so wait until its sender closes the stream.
                     Some(Liveness::Left) => connection.is_open() && !connection.simplex && wanted.is_none(),
                     Some(Liveness::Lost) | None => false,
                 }
@@ -295,7 +297,9 @@ impl Connections {
         let gone = self.connections.iter().filter(|(_, connection)| !stays(connection));
         for (addr, stream) in gone.map(|(addr, connection)| (*addr, connection.stream())).collect::<Vec<_>>()
         {
-            stream.into_iter().for_each(|stream| cx.push_action(Action::Close(stream)));
+            if let Some(stream) = stream {
+                cx.push_action(Action::Close(stream));
+            }
             self.set_state(addr, State::Waiting(cx.now));
             self.connections.remove(&addr);
         }
@@ -349,7 +353,7 @@ impl Connections {
         cx.push_action(Action::Route { stream, peer: peer.clone() });
     }
 
-    /// Changes a slot's state and updates the counts and queues. All state changes must use this.
+    /// Changes a connection's state and updates the counts and queues. All state changes must use this.
     fn set_state(&mut self, addr: SocketAddr, state: State) {
         let Some(connection) = self.connections.get_mut(&addr) else { return };
         match std::mem::replace(&mut connection.state, state) {

@@ -81,7 +81,9 @@ impl IndirectProber {
         self.digest_bytes = gossip::digest_bytes(seen.iter().map(|seen| &*seen.identity.name));
         for seen in seen {
             // Gossip repeats the records of dead processes, so accept only live ones.
-            if let Some(record) = seen.record.filter(|_| seen.live) {
+            if seen.live
+                && let Some(record) = seen.record
+            {
                 cx.merge_relayed(record);
             }
             cx.members.record_gossip(&seen.identity, seen.heartbeat, seen.live, cx.now);
@@ -102,9 +104,12 @@ impl IndirectProber {
             };
             let mut targets = witnesses(cx, connections, count);
             let is_connected = |name: &Name| connections.duplex().any(|peer| peer.name == *name);
-            targets.extend(
-                self.last_witness.clone().filter(|name| !targets.contains(name) && is_connected(name)),
-            );
+            if let Some(name) = &self.last_witness
+                && !targets.contains(name)
+                && is_connected(name)
+            {
+                targets.push(name.clone());
+            }
             for witness in targets {
                 cx.metrics.probes.inc();
                 cx.send(&witness, FrameKind::Probe, &probe);

@@ -79,13 +79,8 @@ impl Peers {
         }
     }
 
-    pub(super) fn on_check_result(
-        &mut self,
-        cx: &mut Context,
-        on_check_result: CheckResult,
-        quorum: &QuorumGuard,
-    ) {
-        self.admission.on_check_result(cx, on_check_result, quorum);
+    pub(super) fn on_check_result(&mut self, cx: &mut Context, result: CheckResult, quorum: &QuorumGuard) {
+        self.admission.on_check_result(cx, result, quorum);
     }
 
     pub(super) fn on_gossip(&mut self, cx: &mut Context, seen: Vec<GossipedNode>) {

@@ -69,8 +69,8 @@ impl Server {
         ] {
             let command = doc([("find", collection.into()), ("filter", filter.into()), ("limit", 1.into())]);
             let documents = self.connection.fetch_all(database, command).await.unwrap_or_default();
-            if let Some(documents) = documents.first() {
-                id = documents.get("clusterId").map(Bson::to_string).unwrap_or_default();
+            if let Some(document) = documents.first() {
+                id = document.get("clusterId").map(Bson::to_string).unwrap_or_default();
                 break;
             }
         }
@@ -547,10 +547,15 @@ fn members(status: &Document, out: &mut Metrics) {
         if is_self {
             gauge("my_name", &labels, 1.0);
         }
-        let lag = || Some((seconds(member, "optimeDate").filter(|time| *time != 0.0)? - primary?).abs());
+        let lag = match (seconds(member, "optimeDate"), primary) {
+            (Some(optime), Some(primary_optime)) if optime != 0.0 && state != "PRIMARY" => {
+                Some((optime - primary_optime).abs())
+            }
+            _ => None,
+        };
         for (name, value) in [
             ("member_election_date", member.number(&["electionTime"])),
-            ("member_replication_lag", lag().filter(|_| state != "PRIMARY")),
+            ("member_replication_lag", lag),
             ("member_ping_ms", member.number(&["pingMs"])),
             // These are 0 for the queried member, as in the reference exporter.
             ("member_last_heartbeat", seconds(member, "lastHeartbeat").or(Some(0.0))),

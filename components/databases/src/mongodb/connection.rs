@@ -101,8 +101,8 @@ impl Connection {
         self.request_id += 1;
         let mut message = Vec::with_capacity(body.len() + 21);
         // The header and the flags, followed by one section with a document.
-        for request_id in [body.len() as u32 + 21, self.request_id, 0, OP_MSG, 0] {
-            message.extend(request_id.to_le_bytes());
+        for field in [body.len() as u32 + 21, self.request_id, 0, OP_MSG, 0] {
+            message.extend(field.to_le_bytes());
         }
         message.push(0);
         message.extend(body);
@@ -163,7 +163,8 @@ impl Connection {
                 let hello = doc([("isMaster", 1.into()), ("saslSupportedMechs", principal.as_str().into())]);
                 let hello = self.run("admin", hello).await.map_err(auth_error)?;
                 let mechanisms = hello.get("saslSupportedMechs");
-                let supports_sha256 = matches!(mechanisms, Some(Bson::Array(fetch_all)) if fetch_all.contains(&"SCRAM-SHA-256".into()));
+                let supports_sha256 =
+                    matches!(mechanisms, Some(Bson::Array(names)) if names.contains(&"SCRAM-SHA-256".into()));
                 if supports_sha256 { Hash::Sha256 } else { Hash::Sha1 }
             }
         };
@@ -171,9 +172,9 @@ impl Connection {
             // SCRAM-SHA-1 uses MongoDB's legacy password digest.
             Hash::Sha1 => {
                 let digest = Md5::digest(format!("{}:mongo:{}", uri.user, uri.password.expose()));
-                digest.iter().fold(String::new(), |mut auth_error, byte| {
-                    let _ = write!(auth_error, "{byte:02x}");
-                    auth_error
+                digest.iter().fold(String::new(), |mut hex, byte| {
+                    let _ = write!(hex, "{byte:02x}");
+                    hex
                 })
             }
             _ => uri.password.expose().to_owned(),

@@ -492,11 +492,12 @@ fn merged<'a>(table: &'a [MergeRule], name: &'a str) -> impl Iterator<Item = (&'
 
 /// Converts a path to a metric name. Each run of invalid characters becomes one underscore.
 fn metric_name(path: &str) -> String {
-    let short = ABBREVIATIONS.iter().find_map(|(long, short)| {
-        path.strip_prefix(long).filter(|rest| rest.starts_with('.')).map(|rest| format!("{short}{rest}"))
+    let abbreviated = ABBREVIATIONS.iter().find_map(|(prefix, abbreviation)| {
+        let rest = path.strip_prefix(prefix)?;
+        rest.starts_with('.').then(|| format!("{abbreviation}{rest}"))
     });
     let mut name = "mongodb_".to_owned();
-    for character in short.as_deref().unwrap_or(path).chars() {
+    for character in abbreviated.as_deref().unwrap_or(path).chars() {
         let character = if character.is_ascii_alphanumeric() { character } else { '_' };
         if character != '_' || !name.ends_with('_') {
             name.push(character);

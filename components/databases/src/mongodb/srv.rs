@@ -34,8 +34,10 @@ pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, String> {
 
 /// Returns whether `server` is in the parent domain of `name`.
 fn is_in_parent_domain(name: &str, server: &str) -> bool {
-    let domain =
-        name.split_once('.').filter(|(_, domain)| domain.contains('.')).map_or(name, |parts| parts.1);
+    let domain = match name.split_once('.') {
+        Some((_, parent)) if parent.contains('.') => parent,
+        _ => name,
+    };
     server.to_lowercase().ends_with(&format!(".{}", domain.to_lowercase()))
 }
 

@@ -76,7 +76,9 @@ impl Uri {
 
     /// Adds the options from a TXT record. Options in the URI take precedence.
     pub fn add_txt_options(&mut self, query: &str) {
-        if let Some(source) = options(query).remove("authsource").filter(|_| self.auth_source.is_empty()) {
+        if self.auth_source.is_empty()
+            && let Some(source) = options(query).remove("authsource")
+        {
             self.auth_source = source;
         }
     }
@@ -94,9 +96,11 @@ fn tls<'a>(option: &impl Fn(&str) -> Option<&'a str>, srv: bool) -> Result<Optio
     let is_set = |names: [&str; 2]| names.iter().find_map(|name| option(name)) == Some("true");
     let tls_option = option("tls").or_else(|| option("ssl"));
     let files = ["tlscafile", "tlscertificatekeyfile"];
-    if !tls_option
-        .map_or(srv || files.iter().any(|name| option(name).is_some()), |tls_option| tls_option == "true")
-    {
+    let uses_tls = match tls_option {
+        Some(value) => value == "true",
+        None => srv || files.iter().any(|name| option(name).is_some()),
+    };
+    if !uses_tls {
         return Ok(None);
     }
     let file = |name: &str| option(name).unwrap_or_default().to_owned();

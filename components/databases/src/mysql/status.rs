@@ -312,8 +312,10 @@ pub fn connections(arguments: &Arguments, rows: &Rows, out: &mut Families) {
     let (mut by_state, mut by_user, mut by_host) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     for row in rows.iter() {
         let [count, seconds] = [4, 5].map(|index| row.cell(index).parse::<f64>().unwrap_or_default());
-        let sums: &mut (f64, f64) = by_state.entry((state(row.cell(2)), state(row.cell(3)))).or_default();
-        (sums.0, sums.1) = (sums.0 + count, sums.1 + seconds);
+        let key = (state(row.cell(2)), state(row.cell(3)));
+        let (total_count, total_seconds): &mut (f64, f64) = by_state.entry(key).or_default();
+        *total_count += count;
+        *total_seconds += seconds;
         *by_user.entry(row.cell(0)).or_insert(0.0) += count;
         *by_host.entry(if row.cell(1).is_empty() { "unknown" } else { row.cell(1) }).or_insert(0.0) += count;
     }
@@ -322,11 +324,27 @@ pub fn connections(arguments: &Arguments, rows: &Rows, out: &mut Families) {
         add(out, "info_schema_processlist_threads", Kind::Gauge, &labels, *count);
         add(out, "info_schema_processlist_seconds", Kind::Gauge, &labels, *seconds);
     }
-    for (host, count) in by_host.iter().filter(|_| arguments.processlist.processes_by_host) {
-        add(out, "info_schema_processlist_processes_by_host", Kind::Gauge, &[("client_host", host)], *count);
+    if arguments.processlist.processes_by_host {
+        for (host, count) in by_host {
+            add(
+                out,
+                "info_schema_processlist_processes_by_host",
+                Kind::Gauge,
+                &[("client_host", host)],
+                count,
+            );
+        }
     }
-    for (user, count) in by_user.iter().filter(|_| arguments.processlist.processes_by_user) {
-        add(out, "info_schema_processlist_processes_by_user", Kind::Gauge, &[("mysql_user", user)], *count);
+    if arguments.processlist.processes_by_user {
+        for (user, count) in by_user {
+            add(
+                out,
+                "info_schema_processlist_processes_by_user",
+                Kind::Gauge,
+                &[("mysql_user", user)],
+                count,
+            );
+        }
     }
 }
 

@@ -59,7 +59,7 @@ pub const COLLECTORS: &[Collector] = &[
         is_default: true,
         min_version: 0,
         query: |arguments, _| {
-            let excluded = names(&arguments.autodiscovery.database_denylist);
+            let excluded = sql_list(&arguments.autodiscovery.database_denylist);
             // Reading the size of a database requires the CONNECT privilege.
             format!(
                 "SELECT datname, datconnlimit, \
@@ -396,7 +396,7 @@ pub const COLLECTORS: &[Collector] = &[
 ];
 
 /// Quotes names for an SQL `IN` list. An empty string is always included, because the list must not be empty.
-fn names(names: &[String]) -> String {
+fn sql_list(names: &[String]) -> String {
     let quoted = names.iter().map(|name| format!("'{}'", name.replace('\'', "''")));
     std::iter::once("''".to_owned()).chain(quoted).collect::<Vec<_>>().join(", ")
 }
@@ -486,8 +486,8 @@ fn statements_query(arguments: &Arguments, version: u32) -> String {
          FROM pg_stat_statements s JOIN pg_database d ON d.oid = s.dbid \
          WHERE s.{time} > (SELECT PERCENTILE_CONT(0.1) WITHIN GROUP (ORDER BY {time}) FROM pg_stat_statements) \
          AND d.datname NOT IN ({}) AND pg_get_userbyid(s.userid) NOT IN ({}) ORDER BY s.{time} DESC LIMIT {}",
-        names(&arguments.exclude_databases),
-        names(&arguments.exclude_users),
+        sql_list(&arguments.exclude_databases),
+        sql_list(&arguments.exclude_users),
         arguments.limit
     )
 }

@@ -9,7 +9,7 @@ use net::{Dialer, Wire};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use tokio_postgres::config::SslMode as DriversMode;
+use tokio_postgres::config::SslMode as DriverSslMode;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 use super::source::{DataSource, SslMode};
@@ -47,7 +47,7 @@ impl Connection {
         let limit = source.get("connect_timeout").and_then(|seconds| seconds.parse().ok());
         let limit = limit.filter(|seconds| *seconds > 0).map_or(DEFAULT_CONNECT_TIMEOUT, Duration::from_secs);
         let deadline = Instant::now() + limit;
-        let wire = wire(source, dialer, deadline).await?;
+        let wire = open_stream(source, dialer, deadline).await?;
         let (client, connection) = tokio::time::timeout_at(deadline, config(source).connect_raw(wire, NoTls))
             .await
             .map_err(|_| format!("{}: failed to open a session within {limit:?}", source.address()))?
@@ -105,7 +105,7 @@ impl Connection {
         let (token, (source, dialer)) = (self.client.cancel_token(), self.cancel_route.clone());
         tokio::spawn(async move {
             // Errors are ignored: if the cancellation fails too, the scrape reports a timeout.
-            if let Ok(wire) = wire(&source, &dialer, Instant::now() + DEFAULT_CONNECT_TIMEOUT).await {
+            if let Ok(wire) = open_stream(&source, &dialer, Instant::now() + DEFAULT_CONNECT_TIMEOUT).await {
                 let _ = token.cancel_query_raw(wire, NoTls).await;
             }
         });
@@ -114,15 +114,16 @@ impl Connection {
 
 /// Formats an error, using the server's message and code if there is one.
 fn format_error(error: &tokio_postgres::Error) -> String {
-    error
-        .as_db_error()
-        .map_or_else(|| error.to_string(), |error| format!("{} ({})", error.message(), error.code().code()))
+    match error.as_db_error() {
+        Some(db_error) => format!("{} ({})", db_error.message(), db_error.code().code()),
+        None => error.to_string(),
+    }
 }
 
 fn config(source: &DataSource) -> Config {
     let mut config = Config::new();
     let default_user = std::env::var("USER").unwrap_or_else(|_| "postgres".to_owned());
-    config.user(source.get("user").unwrap_or(&default_user)).ssl_mode(DriversMode::Disable);
+    config.user(source.get("user").unwrap_or(&default_user)).ssl_mode(DriverSslMode::Disable);
     config.application_name(source.get("application_name").unwrap_or("collector"));
     if let Some(password) = source.get("password") {
         config.password(password);
@@ -139,7 +140,7 @@ fn config(source: &DataSource) -> Config {
     config
 }
 
-async fn wire(source: &DataSource, dialer: &Dialer, deadline: Instant) -> Result<Wire, String> {
+async fn open_stream(source: &DataSource, dialer: &Dialer, deadline: Instant) -> Result<Wire, String> {
     let (host, port) = (source.host(), source.port());
     if host.starts_with('/') {
         let socket = PathBuf::from(host).join(format!(".s.PGSQL.{port}"));

@@ -30,7 +30,7 @@ struct Query {
     /// Whether the query runs only in the data source's own database.
     #[serde(default)]
     master: bool,
-    /// ResolverKind long the result is cached.
+    /// How long the result is cached.
     #[serde(default)]
     cache_seconds: u64,
 }
@@ -79,9 +79,13 @@ impl CustomQueries {
         if family.metrics.is_empty() {
             family.add(&[("filename", &name)], failed);
         }
-        let report =
-            |error: &String| out.report_error(format!("failed to load custom queries from {name}: {error}"));
-        parsed.inspect_err(report).ok().map(LoadedQueries)
+        match parsed {
+            Ok(queries) => Some(LoadedQueries(queries)),
+            Err(error) => {
+                out.report_error(format!("failed to load custom queries from {name}: {error}"));
+                None
+            }
+        }
     }
 
     /// Runs the queries and returns whether all of them succeeded.
@@ -116,10 +120,9 @@ impl CustomQueries {
     ) -> Result<Families, String> {
         let key = (name.to_owned(), database_key);
         let ttl = Duration::from_secs(query.cache_seconds);
-        if let Some((cached_at, families)) =
-            self.cache.lock().get(&key).filter(|(cached_at, _)| cached_at.elapsed() < ttl)
+        if let Some((cached_at, families)) = self.cache.lock().get(&key)
+            && cached_at.elapsed() < ttl
         {
-            let _ = cached_at;
             return Ok(families.clone());
         }
         let mut families = Families::default();

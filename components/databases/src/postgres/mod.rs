@@ -108,7 +108,9 @@ impl Exporter for Postgres {
                 }
             }
             // A server that accepted the connection counts as up, even if a later query times out.
-            reached.extend(is_up.then_some(address));
+            if is_up {
+                reached.push(address);
+            }
         }
         if self.custom.is_some() {
             custom::remove_duplicates(out);

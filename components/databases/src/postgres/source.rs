@@ -57,7 +57,9 @@ impl DataSource {
             ("sslkey", "PGSSLKEY"),
             ("connect_timeout", "PGCONNECT_TIMEOUT"),
         ] {
-            if let Some(value) = std::env::var(variable).ok().filter(|_| self.get(name).is_none()) {
+            if self.get(name).is_none()
+                && let Ok(value) = std::env::var(variable)
+            {
                 all.0.insert(name.to_owned(), value);
             }
         }
@@ -83,8 +85,11 @@ impl DataSource {
 
     /// Returns the `instance` label, in the format that existing dashboards expect.
     pub fn instance(&self) -> String {
-        let port = self.get("port").or_else(|| self.get("host").is_none().then_some("5432"));
-        let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+        let port = match (self.get("host"), self.get("port")) {
+            (_, Some(port)) => format!(":{port}"),
+            (None, None) => ":5432".to_owned(),
+            (Some(_), None) => String::new(),
+        };
         format!("postgresql://{}{port}/{}", self.host(), self.get("dbname").unwrap_or_default())
     }
 

@@ -123,7 +123,9 @@ impl Ec2 {
                 values.map(|(value, index)| (format!("Filter.{number}.Value.{index}"), value.clone())),
             );
         }
-        request_parameters.extend((!token.is_empty()).then(|| ("NextToken".to_owned(), token.to_owned())));
+        if !token.is_empty() {
+            request_parameters.push(("NextToken".to_owned(), token.to_owned()));
+        }
         request_parameters
     }
 
@@ -142,7 +144,7 @@ impl Ec2 {
         let networks = Networks::from_instance(instance);
         let default = networks.primary.iter().chain(&networks.ipv6).find(|address| !address.is_empty());
         let private = xml::text_at(instance, "privateIpAddress");
-        let host = Some(private).filter(|address| !address.is_empty()).or(default.copied())?;
+        let host = if private.is_empty() { default.copied()? } else { private };
         let mut builder = TargetBuilder::new("__meta_ec2_");
         for (name, path) in [
             ("instance_id", "instanceId"),

@@ -81,15 +81,13 @@ async fn describe(
     let (mut all, field) = (Vec::new(), format!("{}{}s", kind[..1].to_lowercase(), &kind[1..]));
     for names in names.chunks(if kind == "Service" { BATCH_SIZE / 10 } else { BATCH_SIZE }) {
         let parameters = json!({ &field: names, "include": ["TAGS"] });
-        all.extend_from_slice(items(
-            &call(ecs, &format!("Describe{kind}s"), cluster, parameters).await?,
-            &field,
-        ));
+        let response = call(ecs, &format!("Describe{kind}s"), cluster, parameters).await?;
+        all.extend_from_slice(items(&response, &field));
     }
     Ok(all)
 }
 
-/// Calls `each` for every EC2 resource with one of `ids`. The IDs are passed as a filter, because otherwise a
+/// Calls the callback for every EC2 resource with one of `ids`. The IDs are passed as a filter, because otherwise a
 /// single deleted ID would fail the whole request.
 async fn for_each_ec2_resource(
     machines: &mut ServiceClient,

@@ -9,13 +9,17 @@ use crate::target_builder::TargetBuilder;
 /// are the prefix and suffix of each label name.
 pub fn set_labels(builder: &mut TargetBuilder, (prefix, suffix): (&str, &str), table: &str, node: Node<'_>) {
     for entry in table.split(' ') {
-        let (name, path) = entry
-            .split_once('=')
-            .map_or_else(|| (snake_case(entry), entry), |(name, path)| (name.into(), path));
+        let (name, path) = match entry.split_once('=') {
+            Some((name, path)) => (name.to_owned(), path),
+            None => (snake_case(entry), entry),
+        };
         let value = xml::text_at(node, path);
         // Prometheus formats timestamps without fractional seconds.
-        let time = value.split_once('.').filter(|_| path.ends_with("Time") || path.ends_with("Date"));
-        let time = time.map(|(seconds, _)| format!("{seconds}Z"));
+        let is_timestamp = path.ends_with("Time") || path.ends_with("Date");
+        let time = match value.split_once('.') {
+            Some((seconds, _)) if is_timestamp => Some(format!("{seconds}Z")),
+            _ => None,
+        };
         builder.set(&format!("{prefix}{name}{suffix}"), time.as_deref().unwrap_or(value));
     }
 }
@@ -43,7 +47,9 @@ fn snake_case(path: &str) -> String {
         if *letter == b'/' || letter.is_ascii_uppercase() && previous != b'/' && starts_word {
             name.push('_');
         }
-        name.extend((*letter != b'/').then(|| char::from(letter.to_ascii_lowercase())));
+        if *letter != b'/' {
+            name.push(char::from(letter.to_ascii_lowercase()));
+        }
     }
     name
 }

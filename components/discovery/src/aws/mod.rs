@@ -109,7 +109,7 @@ impl ServiceClient {
         Ok(self.resolved.as_ref().map_or("", |(region, _)| region))
     }
 
-    /// Sends a POST request with the content type `content_type` and returns the response body.
+    /// Sends a POST request and returns the response body.
     async fn post(
         &mut self,
         content_type: &str,

@@ -48,8 +48,11 @@ const INSTANCE: &str = "\
 
 pub async fn find(service: &mut ServiceClient, cluster_arns: &[String], filters: &[Filter]) -> PollResult {
     let mut pages = Vec::new();
-    for cluster in cluster_arns.iter().map(String::as_str).chain(cluster_arns.is_empty().then_some("")) {
-        let parameters = [("DBClusterIdentifier".to_owned(), cluster.to_owned())];
+    // An empty identifier selects all clusters.
+    let all_clusters = [String::new()];
+    let identifiers = if cluster_arns.is_empty() { &all_clusters[..] } else { cluster_arns };
+    for cluster in identifiers {
+        let parameters = [("DBClusterIdentifier".to_owned(), cluster.clone())];
         pages.extend(service.xml_pages(("DescribeDBClusters", VERSION), &parameters, "Marker").await?);
     }
     let mut targets = Vec::new();
@@ -61,10 +64,10 @@ pub async fn find(service: &mut ServiceClient, cluster_arns: &[String], filters:
                 let page = xml::parse(&page)?;
                 for instance in items(page.root_element(), "DescribeDBInstancesResult/DBInstances") {
                     // An instance has no endpoint while it is being created.
-                    let host =
-                        Some(xml::text_at(instance, "Endpoint/Address")).filter(|host| !host.is_empty());
-                    targets
-                        .extend(host.map(|host| labels(cluster, instance).build(host, service.account.port)));
+                    let host = xml::text_at(instance, "Endpoint/Address");
+                    if !host.is_empty() {
+                        targets.push(labels(cluster, instance).build(host, service.account.port));
+                    }
                 }
             }
         }

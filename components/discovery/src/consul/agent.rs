@@ -85,8 +85,11 @@ impl ConsulAgent {
         let checks = checks.filter(|check| ["", &name].contains(&&*string_at(check, "/ServiceName")));
         let mut builder = TargetBuilder::new("__meta_consulagent_");
         builder.set("health", status(checks)).set("service", &name);
-        let datacenter = Some(self.arguments.datacenter.clone()).filter(|configured| !configured.is_empty());
-        builder.set("dc", &datacenter.unwrap_or_else(|| string_at(agent, "/Config/Datacenter")));
+        let datacenter = match self.arguments.datacenter.as_str() {
+            "" => string_at(agent, "/Config/Datacenter"),
+            configured => configured.to_owned(),
+        };
+        builder.set("dc", &datacenter);
         builder.set_from_json(agent, &[("address", "/Member/Addr"), ("node", "/Config/NodeName")]);
         builder.set_from_json(
             service,

@@ -222,9 +222,8 @@ impl Consul {
 
 /// Returns the service's address, or the node's address if the service has none.
 fn host(instance: &Value, node: &str) -> String {
-    Some(string_at(instance, "/Service/Address"))
-        .filter(|address| !address.is_empty())
-        .unwrap_or_else(|| string_at(instance, node))
+    let address = string_at(instance, "/Service/Address");
+    if address.is_empty() { string_at(instance, node) } else { address }
 }
 
 /// Joins tags with a separator around each. As in Prometheus, an empty list produces two separators.

@@ -115,7 +115,10 @@ pub(super) async fn targets(
             Err(error) => failure = Some(failed(&error)),
         }
     }
-    failure.map_or_else(|| Ok(Vec::new()), Err)
+    match failure {
+        Some(error) => Err(error),
+        None => Ok(Vec::new()),
+    }
 }
 
 /// Converts a record to target labels. Returns `None` for intermediate records such as CNAME.

@@ -75,13 +75,9 @@ impl Pattern {
         let mut all = BTreeSet::new();
         let mut dirs = vec![self.base.clone()];
         for element in &self.elements {
-            all.extend(
-                dirs.iter().map(
-                    |dir| {
-                        if dir.as_os_str().is_empty() { PathBuf::from(".") } else { dir.clone() }
-                    },
-                ),
-            );
+            for dir in &dirs {
+                all.insert(if dir.as_os_str().is_empty() { PathBuf::from(".") } else { dir.clone() });
+            }
             dirs = dirs
                 .iter()
                 .flat_map(|dir| element.matching_entries(dir).unwrap_or_default())

@@ -141,7 +141,9 @@ impl Arguments {
         let Namespaces { own_namespace, names } = &self.namespaces;
         let mut scopes: Vec<PermissionScope> =
             names.iter().cloned().map(PermissionScope::Namespace).collect();
-        scopes.extend(own_namespace.then_some(PermissionScope::OwnNamespace));
+        if *own_namespace {
+            scopes.push(PermissionScope::OwnNamespace);
+        }
         if scopes.is_empty() || self.role == Role::Node { vec![PermissionScope::Cluster] } else { scopes }
     }
 
@@ -177,14 +179,16 @@ impl Arguments {
             fields: block.field.clone(),
         };
         // As in Prometheus (`mapSelector`), the last selector for a role wins.
-        let later = |index: usize| self.selectors.iter().skip(index + 1);
-        let is_last_for_role =
-            |(index, block): &(usize, &Selectors)| later(*index).all(|other| other.role != block.role);
-        let selectors =
-            self.selectors.iter().enumerate().filter(is_last_for_role).map(|(_, block)| selector(block));
+        let mut selectors = Vec::new();
+        for (index, block) in self.selectors.iter().enumerate() {
+            let is_overridden = self.selectors[index + 1..].iter().any(|later| later.role == block.role);
+            if !is_overridden {
+                selectors.push(selector(block));
+            }
+        }
         Ok(Selection {
             namespaces,
-            selectors: selectors.collect(),
+            selectors,
             pods_and_services: self.has_pods_and_services(),
             nodes: self.has_nodes(),
             namespace_labels: self.has_namespace_labels(),
@@ -207,9 +211,11 @@ pub(super) fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
     for scope in arguments.scopes() {
         all.extend(kinds.iter().map(|kind| watch(*kind, scope.clone())));
     }
-    all.extend(arguments.has_nodes().then(|| watch(NodeMeta::RESOURCE, PermissionScope::Cluster)));
-    all.extend(
-        arguments.has_namespace_labels().then(|| watch(Namespace::RESOURCE, PermissionScope::Cluster)),
-    );
+    if arguments.has_nodes() {
+        all.push(watch(NodeMeta::RESOURCE, PermissionScope::Cluster));
+    }
+    if arguments.has_namespace_labels() {
+        all.push(watch(Namespace::RESOURCE, PermissionScope::Cluster));
+    }
     all
 }

@@ -93,7 +93,9 @@ impl Discovery for Kubernetes {
             let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
             let targets: Option<Vec<_>> =
                 finder.targets().map(|targets| targets.into_iter().map(Target).collect());
-            self.targets = targets.as_ref().map_or(self.targets, Vec::len);
+            if let Some(targets) = &targets {
+                self.targets = targets.len();
+            }
             if targets.is_some() || !failures.is_empty() || !missing.is_empty() {
                 let warnings: Vec<String> = missing.into_iter().chain(finder.warnings()).collect();
                 return RefreshResult { targets, failures, warning: warnings.join(", ") };

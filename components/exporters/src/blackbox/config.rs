@@ -87,7 +87,7 @@ impl Module {
             Prober::Dns => &self.dns.source_ip_address,
             Prober::Http | Prober::Grpc => return None,
         };
-        (!source.is_empty()).then_some("source_ip_address is not supported yet")
+        if source.is_empty() { None } else { Some("source_ip_address is not supported yet") }
     }
 }
 

@@ -79,8 +79,9 @@ async fn run_probe(
     let first_host = url.host_str().unwrap_or_default().to_owned();
     loop {
         let response = chain.send(&url, &first_host, measurements, out).await?;
-        let next = next(&response, &url)
-            .filter(|_| module.no_follow_redirects.map_or(module.follow_redirects, |disabled| !disabled));
+        let follow_redirects =
+            module.no_follow_redirects.map_or(module.follow_redirects, |disabled| !disabled);
+        let next = if follow_redirects { next(&response, &url) } else { None };
         match next {
             Some(next) if measurements.redirects < MAX_REDIRECTS => {
                 measurements.redirects += 1;
@@ -169,7 +170,7 @@ impl<'a> RedirectChain<'a> {
             resolver::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, dns_metrics)
                 .await?;
         measurements.phases[0] += seconds;
-        let host_override = self.host.as_deref().filter(|_| is_first);
+        let host_override = if is_first { self.host.as_deref() } else { None };
         let mut request = Request::builder().method(self.method.clone()).uri(url.as_str());
         if let Some(headers) = request.headers_mut() {
             *headers = self.headers.clone();
@@ -288,7 +289,7 @@ async fn validate_response(
         [] => status.is_success(),
         codes => codes.contains(&status.as_u16()),
     };
-    let header_mismatch = is_valid.then(|| header_mismatch(response.headers(), module)).flatten();
+    let header_mismatch = if is_valid { header_mismatch(response.headers(), module) } else { None };
     let has_patterns =
         !module.fail_if_body_matches_regexp.is_empty() || !module.fail_if_body_not_matches_regexp.is_empty();
     let limit = usize::try_from(module.body_size_limit).ok().filter(|limit| *limit > 0).unwrap_or(MAX_BODY);

@@ -25,7 +25,7 @@ pub async fn resolve(
     let addresses = addresses.map_err(|error| format!("{host}: {error}"));
     let is_preferred = |address: &&IpAddr| address.is_ipv4() == (preferred == "ip4");
     let chosen = addresses.and_then(|addresses| {
-        let fallback = addresses.first().filter(|_| may_fall_back);
+        let fallback = if may_fall_back { addresses.first() } else { None };
         addresses
             .iter()
             .find(is_preferred)

@@ -81,9 +81,11 @@ fn measure_dir(dir: &Path) -> Size {
     while let Some(dir) = pending.pop() {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let Ok(metadata) = entry.metadata() else { continue };
-            if metadata.dev() != root.dev()
-                || metadata.nlink() > 1 && !metadata.is_dir() && !linked.insert(metadata.ino())
-            {
+            if metadata.dev() != root.dev() {
+                continue;
+            }
+            let is_hard_link = metadata.nlink() > 1 && !metadata.is_dir();
+            if is_hard_link && !linked.insert(metadata.ino()) {
                 continue;
             }
             size.bytes += metadata.blocks() * 512;

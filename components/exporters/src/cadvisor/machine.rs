@@ -66,7 +66,7 @@ impl Machine {
         let gauges = [
             ("machine_cpu_cores", "Number of logical CPUs.", cores),
             ("machine_cpu_physical_cores", "Number of physical CPU cores.", physical),
-            ("machine_cpu_sockets", "Processors.", sockets),
+            ("machine_cpu_sockets", "Number of CPU sockets.", sockets),
             ("machine_memory_bytes", "Total memory of the machine in bytes.", self.memory("MemTotal")),
             ("machine_swap_bytes", "Total swap space of the machine in bytes.", self.memory("SwapTotal")),
             ("machine_nvm_avg_power_budget_watts", NVM_HELP, 0.0),
@@ -121,7 +121,7 @@ impl Machine {
         let link = fs::read_link(self.paths.sys.join("dev/block").join(number));
         let disk = link.ok().and_then(|link| Some(format!("/dev/{}", link.file_name()?.to_str()?)));
         let mounted = || self.mounts().into_iter().find(|mount| mount.number == number);
-        disk.or_else(|| Some(device_label(&mounted()?)))
+        disk.or_else(|| mounted().map(|mount| device_label(&mount)))
     }
 
     /// Lists the reported file systems, once per device.
@@ -175,11 +175,11 @@ fn device_label(mount: &Mount) -> String {
 /// The columns of `/proc/diskstats`, each with its metric and scale factor
 /// (<https://docs.kernel.org/admin-guide/iostats.html>).
 pub const COLUMNS: [(&str, &str, Kind, f64); 11] = [
-    ("container_fs_reads_total", "Reads.", Kind::Counter, 1.0),
+    ("container_fs_reads_total", "Total number of completed reads.", Kind::Counter, 1.0),
     ("container_fs_reads_merged_total", "Total number of merged reads.", Kind::Counter, 1.0),
     ("container_fs_sector_reads_total", "Total number of sectors read.", Kind::Counter, 1.0),
     ("container_fs_read_seconds_total", "Total time spent reading, in seconds.", Kind::Counter, 1e-3),
-    ("container_fs_writes_total", "Writes.", Kind::Counter, 1.0),
+    ("container_fs_writes_total", "Total number of completed writes.", Kind::Counter, 1.0),
     ("container_fs_writes_merged_total", "Total number of merged writes.", Kind::Counter, 1.0),
     ("container_fs_sector_writes_total", "Total number of sectors written.", Kind::Counter, 1.0),
     ("container_fs_write_seconds_total", "Total time spent writing, in seconds.", Kind::Counter, 1e-3),

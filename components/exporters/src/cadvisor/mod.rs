@@ -258,7 +258,7 @@ impl Collection {
             if !self.is_reported(name, container.is_some()) {
                 continue;
             }
-            let mut collect =
+            let mut writer =
                 CgroupWriter::new(&mut out, self.labels(name, container.unwrap_or(&no_container)));
             let reader = usage::Reader {
                 group: tree.group(name),
@@ -267,7 +267,7 @@ impl Collection {
                 container,
                 disk_usage: &self.disk_usage,
             };
-            reader.write_metrics(&mut collect);
+            reader.write_metrics(&mut writer);
         }
         self.disk_usage.refresh();
         out

@@ -108,7 +108,13 @@ impl Runtimes {
         let cache = self.cache.lock();
         let info = |id| cache.containers.get(id).and_then(|(_, info)| info.clone());
         // With cgroup v1, a container that was created inside another cgroup has several names.
-        groups.iter().filter_map(|group| Some((group.clone(), info(container_id(group)?)?))).collect()
+        groups
+            .iter()
+            .filter_map(|group| {
+                let container = info(container_id(group)?)?;
+                Some((group.clone(), container))
+            })
+            .collect()
     }
 
     async fn refresh(&self, ids: Vec<String>) {

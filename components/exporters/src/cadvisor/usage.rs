@@ -198,7 +198,9 @@ impl Reader<'_> {
         if per_cpu.is_empty() {
             usage("total", total);
         }
-        per_cpu.iter().enumerate().for_each(|(index, nanos)| usage(&format!("cpu{index:02}"), nanos / 1e9));
+        for (index, nanos) in per_cpu.iter().enumerate() {
+            usage(&format!("cpu{index:02}"), nanos / 1e9);
+        }
         if self.quota().0 > 0.0 {
             let (periods, throttled_periods) = (stat.value("nr_periods"), stat.value("nr_throttled"));
             writer.counter(
@@ -555,19 +557,19 @@ impl Reader<'_> {
                 sockets += f64::from(u8::from(target.to_string_lossy().starts_with("socket")));
             }
         }
-        writer.gauge("container_processes", "Processes.", processes.len() as f64);
+        writer.gauge("container_processes", "Number of processes.", processes.len() as f64);
         writer.gauge("container_file_descriptors", "Number of open file descriptors.", files);
         writer.gauge("container_sockets", "Number of open sockets.", sockets);
         let number =
             |file| self.group.number("pids", file).filter(|number| number.is_finite()).unwrap_or_default();
-        writer.gauge("container_threads", "Threads.", number("pids.current"));
+        writer.gauge("container_threads", "Number of threads.", number("pids.current"));
         writer.gauge(
             "container_threads_max",
             "Maximum number of threads, or 0 if unlimited.",
             number("pids.max"),
         );
         let pid = self.container.map(|container| container.pid).filter(|pid| *pid != 0);
-        let pid = pid.or(self.group.is_root().then_some(1));
+        let pid = if self.group.is_root() { pid.or(Some(1)) } else { pid };
         let limits = pid
             .and_then(|pid| fs::read_to_string(self.machine.paths.proc.join(format!("{pid}/limits"))).ok());
         let limit =

@@ -173,9 +173,9 @@ impl Aws {
             let response = client.fetch(request, REQUEST_TIMEOUT).await;
             {
                 let mut counts = self.counts.lock();
-                let count = counts.entry((api, action)).or_default();
-                count.0 += 1.0;
-                count.1 += f64::from(u8::from(response.is_err()));
+                let (total, failed) = counts.entry((api, action)).or_default();
+                *total += 1.0;
+                *failed += f64::from(u8::from(response.is_err()));
             }
             match response {
                 Err(error) if attempt < MAX_ATTEMPTS && is_retryable(&error) => {
@@ -200,10 +200,10 @@ impl Aws {
         action: &'static str,
         token: &str,
     ) -> Result<Bytes, String> {
-        let call_form = [("Action", action), ("Version", api.descriptor().1), ("NextToken", token)];
-        let present = call_form.into_iter().filter(|(_, value)| !value.is_empty());
-        let call_form = Serializer::new(String::new()).extend_pairs(present).finish();
-        self.send(api, scope, action, &ApiRequest::Form(call_form)).await
+        let fields = [("Action", action), ("Version", api.descriptor().1), ("NextToken", token)];
+        let present = fields.into_iter().filter(|(_, value)| !value.is_empty());
+        let body = Serializer::new(String::new()).extend_pairs(present).finish();
+        self.send(api, scope, action, &ApiRequest::Form(body)).await
     }
 
     /// Fetches all pages of a REST listing. `token` names the pagination field.

@@ -41,9 +41,11 @@ impl SharedCopy {
         let completed_at = Instant::now().checked_sub(Duration::from_millis(encoded.try_get_u64().ok()?))?;
         let text = str::from_utf8(encoded).ok()?;
         let mut copy = self.0.lock();
-        copy.as_ref()
-            .is_none_or(|(stored_at, _)| *stored_at < completed_at)
-            .then(|| *copy = Some((completed_at, text.into())))
+        if copy.as_ref().is_some_and(|(stored_at, _)| *stored_at >= completed_at) {
+            return None;
+        }
+        *copy = Some((completed_at, text.into()));
+        Some(())
     }
 }
 

@@ -132,8 +132,9 @@ impl Job {
         aws: &Aws,
         requests: Vec<impl Future<Output = Result<Vec<T>, String>>>,
     ) -> Vec<T> {
-        let (mut run_requests, mut results) = (stream::iter(requests).buffered(MAX_CONCURRENCY), Vec::new());
-        while let Some(response) = run_requests.next().await {
+        let mut responses = stream::iter(requests).buffered(MAX_CONCURRENCY);
+        let mut results = Vec::new();
+        while let Some(response) = responses.next().await {
             match response {
                 Ok(items) => results.extend(items),
                 Err(error) => aws.errors.lock().push(format!("{}: {error}", self.namespace)),
@@ -185,11 +186,11 @@ impl Job {
         labels: impl Fn(&Dimensions) -> Option<Vec<Label>>,
     ) -> Vec<SeriesQuery<'_>> {
         let requests = self.metrics.iter().map(|metric| self.list_metric_series(aws, scope, metric));
-        let list_metric_series = self.run_requests(aws, requests.collect()).await;
-        let series_queries = |(metric, dimensions): (_, Dimensions)| {
+        let listed_series = self.run_requests(aws, requests.collect()).await;
+        let to_queries = |(metric, dimensions): (_, Dimensions)| {
             labels(&dimensions).map(|labels| series_queries(metric, &dimensions, &labels))
         };
-        list_metric_series.into_iter().filter_map(series_queries).flatten().collect()
+        listed_series.into_iter().filter_map(to_queries).flatten().collect()
     }
 
     /// Lists the series of a metric.
@@ -222,14 +223,11 @@ impl Job {
         series_queries: &[SeriesQuery<'_>],
         common: &[Label],
     ) -> Result<Vec<Series>, String> {
-        let query = |(index, series_queries): (usize, &SeriesQuery<'_>)| {
-            let dimensions: Value = series_queries
-                .dimensions
-                .iter()
-                .map(|(name, value)| json!({"Name": name, "Value": value}))
-                .collect();
-            let metric = json!({"Namespace": self.namespace, "MetricName": series_queries.metric.name, "Dimensions": dimensions});
-            let stat = json!({"Metric": metric, "Period": window.period.as_secs(), "Stat": series_queries.statistic});
+        let query = |(index, series): (usize, &SeriesQuery<'_>)| {
+            let dimensions: Value =
+                series.dimensions.iter().map(|(name, value)| json!({"Name": name, "Value": value})).collect();
+            let metric = json!({"Namespace": self.namespace, "MetricName": series.metric.name, "Dimensions": dimensions});
+            let stat = json!({"Metric": metric, "Period": window.period.as_secs(), "Stat": series.statistic});
             json!({"Id": format!("id_{index}"), "MetricStat": stat, "ReturnData": true})
         };
         aws.billed_metrics.fetch_add(series_queries.len() as u64, Ordering::Relaxed);
@@ -317,14 +315,14 @@ impl Window {
 /// Groups series by window, because a request has only one.
 fn windows(series_queries: Vec<SeriesQuery<'_>>) -> Vec<(Window, Vec<SeriesQuery<'_>>)> {
     let mut windows: Vec<(Window, Vec<SeriesQuery<'_>>)> = Vec::new();
-    for series_queries in series_queries {
-        let Metric { period, delay, length, .. } = *series_queries.metric;
+    for query in series_queries {
+        let Metric { period, delay, length, .. } = *query.metric;
         match windows.iter_mut().find(|(window, _)| window.period == period && window.delay == delay) {
             Some((window, others)) => {
                 window.length = window.length.max(length);
-                others.push(series_queries);
+                others.push(query);
             }
-            None => windows.push((Window { period, delay, length }, vec![series_queries])),
+            None => windows.push((Window { period, delay, length }, vec![query])),
         }
     }
     windows

@@ -78,8 +78,11 @@ impl Exporter for CloudWatch {
         };
         match latest {
             Latest::Own(result) => {
-                names::write_metrics(&result.0, self.arguments.labels_snake_case, out);
-                result.1.iter().for_each(|message| out.report_error(message));
+                let (series, errors) = &*result;
+                names::write_metrics(series, self.arguments.labels_snake_case, out);
+                for message in errors {
+                    out.report_error(message);
+                }
             }
             Latest::Copy(text) => out.set_text(text.to_string()),
         }
@@ -105,7 +108,8 @@ impl CloudWatch {
         }
         let run = async |(job, scope): (&Job, RegionRole)| {
             let result = tokio::time::timeout_at(deadline.into(), job.run(&self.aws, &scope)).await;
-            result.unwrap_or_else(|_| Err("job timed out".to_owned())).unwrap_or_else(|error| {
+            let result = result.unwrap_or_else(|_| Err("job timed out".to_owned()));
+            result.unwrap_or_else(|error| {
                 let message = format!("{} in {}: {error}", job.namespace, scope.region);
                 self.aws.errors.lock().push(message);
                 Vec::new()

@@ -128,10 +128,10 @@ impl Exporter for Elasticsearch {
         for ((fetch, write_metrics), response) in collectors.into_iter().zip(responses) {
             let (total, parse_failures) = {
                 let mut state = self.state.lock();
-                let counts = state.request_counts.entry(fetch).or_default();
-                counts.0 += 1.0;
-                counts.1 += f64::from(u8::from(matches!(response, Err(ApiError::Invalid(_)))));
-                *counts
+                let (total, parse_failures) = state.request_counts.entry(fetch).or_default();
+                *total += 1.0;
+                *parse_failures += f64::from(u8::from(matches!(response, Err(ApiError::Invalid(_)))));
+                (*total, *parse_failures)
             };
             let up = f64::from(u8::from(response.is_ok()));
             out.gauge(format!("elasticsearch_{fetch}_up"), "Whether the last request succeeded.")

@@ -54,14 +54,14 @@ impl LagEstimator {
         }
         let after = history.partition_point(|(end, _)| *end <= offset);
         // For an offset before the recorded history, extrapolate from the average rate.
-        let (low, high) = if after == 0 {
+        let ((low, low_at), (high, high_at)) = if after == 0 {
             ((first, first_at), (last, last_at))
         } else {
             (history[after - 1], history[after])
         };
-        let per_message = (high.1 - low.1).as_secs_f64() / (high.0 - low.0) as f64;
-        let later = (high.0 - offset) as f64 * per_message;
-        let time = (now - high.1).as_secs_f64() + later;
+        let per_message = (high_at - low_at).as_secs_f64() / (high - low) as f64;
+        let later = (high - offset) as f64 * per_message;
+        let time = (now - high_at).as_secs_f64() + later;
         Some(Lag { time: Duration::try_from_secs_f64(time).ok()?, is_interpolated: after > 0 })
     }
 }

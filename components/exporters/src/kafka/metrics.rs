@@ -9,7 +9,8 @@ use super::lag::LagEstimator;
 use super::requests::{ClusterState, TopicPartition};
 
 pub fn write_metrics(cluster: &ClusterState, lags: &mut LagEstimator, out: &mut Families) {
-    out.gauge("kafka_brokers", "Brokers.").add_unlabeled(cluster.brokers.len() as f64);
+    out.gauge("kafka_brokers", "Number of brokers in the cluster.")
+        .add_unlabeled(cluster.brokers.len() as f64);
     let family = out.gauge("kafka_broker_info", "Broker ID and address as labels. The value is always 1.");
     for (id, address) in &cluster.brokers {
         family.add(&[("id", &id.to_string()), ("address", address)], 1.0);
@@ -95,11 +96,11 @@ fn groups(
                 gauge,
                 *offset as f64,
             );
-            let sum = sums.entry(topic).or_default();
-            sum.0 += offset;
+            let (offset_sum, lag_sum) = sums.entry(topic).or_default();
+            *offset_sum += offset;
             let Some(end) = end_offsets.get(topic_partition) else { continue };
             let lag_messages = if *offset < 0 { -1 } else { end - offset };
-            sum.1 += lag_messages.max(0);
+            *lag_sum += lag_messages.max(0);
             add(
                 "kafka_consumergroup_uncommitted_offsets",
                 "Number of messages that the consumer group has not committed.",

@@ -62,8 +62,11 @@ impl Kafka {
                 Ok((offsets, groups, errors)) => {
                     for (topic_partition, time, offset) in offsets {
                         let partition = cluster.partitions.entry(topic_partition).or_default();
-                        *(if time == NEWEST { &mut partition.newest } else { &mut partition.oldest }) =
-                            Some(offset);
+                        if time == NEWEST {
+                            partition.newest = Some(offset);
+                        } else {
+                            partition.oldest = Some(offset);
+                        }
                     }
                     cluster.groups.extend(groups);
                     cluster.errors.extend(errors);
@@ -97,7 +100,10 @@ impl Kafka {
         }
         for topic in &metadata.topics {
             let name = topic.name.as_ref().map_or("", |name| name.as_str());
-            for partition in topic.partitions.iter().filter(|_| self.filters.has_topic(name)) {
+            if !self.filters.has_topic(name) {
+                continue;
+            }
+            for partition in &topic.partitions {
                 let replicas = partition.replica_nodes.iter().map(|node| node.0).collect();
                 let state = Partition {
                     leader: Some(partition.leader_id.0).filter(|leader| *leader >= 0),

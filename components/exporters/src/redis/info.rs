@@ -38,9 +38,11 @@ pub fn write_info(text: &str, include_system_metrics: bool, writer: &mut MetricW
         let Some((field, value)) = line.split_once(':') else { continue };
         fields.insert(field, value);
         if field.starts_with("master") {
-            let part = usize::from(field.ends_with("_port"));
-            if field.ends_with("_host") || field.ends_with("_port") {
-                value.clone_into(&mut master[part]);
+            let [host, port] = &mut master;
+            if field.ends_with("_host") {
+                value.clone_into(host);
+            } else if field.ends_with("_port") {
+                value.clone_into(port);
             }
         }
         let is_handled = match section {
@@ -183,7 +185,10 @@ fn replication(field: &str, value: &str, master: &[String; 2], writer: &mut Metr
 fn replica(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let is_numbered =
         field.strip_prefix("slave").is_some_and(|number| number.starts_with(|c: char| c.is_ascii_digit()));
-    let Some(offset) = number(value, "offset").filter(|_| is_numbered) else { return false };
+    if !is_numbered {
+        return false;
+    }
+    let Some(offset) = number(value, "offset") else { return false };
     let part = |name| text(value, name).unwrap_or_default();
     let labels = [("slave_ip", part("ip")), ("slave_port", part("port")), ("slave_state", part("state"))];
     writer.add("connected_slave_offset_bytes", &labels, offset);

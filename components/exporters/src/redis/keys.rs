@@ -182,11 +182,10 @@ impl<'a> KeyInspector<'a> {
             let Some(size) = size else { continue };
             writer.add("key_size", &labels, size);
             let is_text = key_commands.len() == 3 && replies[0].is_none();
-            let Some(Some(value)) =
-                replies.get(2).filter(|_| is_text && self.redis.arguments.export_key_values)
-            else {
+            if !is_text || !self.redis.arguments.export_key_values {
                 continue;
-            };
+            }
+            let Some(Some(value)) = replies.get(2) else { continue };
             match (value.number(), value.text()) {
                 (Some(value), _) => writer.add("key_value", &labels, value),
                 (None, text) if text.is_empty() => {}
@@ -206,7 +205,9 @@ impl<'a> KeyInspector<'a> {
             // A redirect looks like `MOVED 3999 127.0.0.1:6381`
             // (https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/).
             let node = reason.strip_prefix("MOVED ").and_then(|moved| moved.split(' ').nth(1));
-            if let Some(node) = node.filter(|_| self.redis.arguments.is_cluster).map(str::to_owned) {
+            if self.redis.arguments.is_cluster
+                && let Some(node) = node.map(str::to_owned)
+            {
                 *reply = self.node_connection(&node).await?.command(command).await.map_err(Failure::text);
             }
         }

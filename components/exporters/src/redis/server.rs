@@ -169,7 +169,9 @@ pub async fn clients(
         let client_labels = [("id", text("id")), ("name", text("name"))];
         let mut labels = client_labels.to_vec();
         labels.extend([("flags", text("flags")), ("db", text("db")), ("host", host)]);
-        labels.extend(include_port.then_some(("port", port)));
+        if include_port {
+            labels.push(("port", port));
+        }
         labels.extend(
             [("user", text("user")), ("resp", text("resp"))].into_iter().filter(|(_, text)| !text.is_empty()),
         );

@@ -118,7 +118,7 @@ impl Reading<'_> {
     fn write_metrics(&self, page: &mut DeviceMetrics) {
         let Metric { name, oid, kind, help, .. } = self.metric;
         let oid = oid.0.iter().map(u32::to_string).collect::<Vec<_>>().join(".");
-        let help = if help.is_empty() { format!("The value at {oid}.") } else { help.clone() };
+        let help = if help.is_empty() { format!("Value of OID {oid}.") } else { help.clone() };
         let mut labels = self.labels();
         let number = text::number(self.value);
         let value = match &**kind {
@@ -207,8 +207,11 @@ impl Reading<'_> {
             page.put(name, Kind::Gauge, help, labels, value);
         };
         put(enum_name(&self.metric.enum_values, state), 1.0);
-        let others = self.metric.enum_values.iter().filter(|(number, _)| **number != state);
-        others.for_each(|(_, name)| put(name.clone(), 0.0));
+        for (number, name) in &self.metric.enum_values {
+            if *number != state {
+                put(name.clone(), 0.0);
+            }
+        }
     }
 
     fn bits(&self, help: &str, labels: &Labels, page: &mut DeviceMetrics) {

@@ -230,9 +230,12 @@ impl Snmp {
             let overrides = self.arguments.walk_param.iter().find(|overrides| overrides.name == name);
             let overrides = overrides.ok_or_else(|| format!("unknown walk_param {name:?}"))?;
             walk.retries = overrides.retries;
-            walk.max_repetitions =
-                if overrides.max_repetitions == 0 { walk.max_repetitions } else { overrides.max_repetitions };
-            walk.timeout = if overrides.timeout.is_zero() { walk.timeout } else { overrides.timeout };
+            if overrides.max_repetitions != 0 {
+                walk.max_repetitions = overrides.max_repetitions;
+            }
+            if !overrides.timeout.is_zero() {
+                walk.timeout = overrides.timeout;
+            }
         }
         Ok(walk)
     }

@@ -173,7 +173,8 @@ impl Session {
                     return Ok(values);
                 }
                 Err(error) if error.kind() == ErrorKind::Timeout && retries_left > 0 => {
-                    (retries_left, self.counts.retried) = (retries_left - 1, self.counts.retried + 1.0);
+                    retries_left -= 1;
+                    self.counts.retried += 1.0;
                 }
                 // SNMPv1 reports a missing value as an error.
                 Err(error) if is_missing(&error) && self.version == Version::V1 => return Ok(Vec::new()),

@@ -9,19 +9,19 @@ use super::mapping::Mappings;
 /// Counters without labels. All are exposed from the start, except the relay counters.
 const UNLABELED: [(&str, &str); 15] = [
     ("event_queue_flushed_total", "Always 0: there is no queue."),
-    ("events_unmapped_total", "Events without a mapping."),
-    ("lines_total", "Lines."),
-    ("samples_total", "Samples."),
+    ("events_unmapped_total", "Number of events without a mapping."),
+    ("lines_total", "Number of lines received."),
+    ("samples_total", "Number of samples received."),
     ("tag_errors_total", "Number of tags that could not be parsed."),
-    ("tags_total", "Samples with tags."),
+    ("tags_total", "Number of samples with tags."),
     ("tcp_connection_errors_total", "Number of TCP connection errors."),
-    ("tcp_connections_total", "Connections."),
-    ("tcp_too_long_lines_total", "Lines that were too long."),
+    ("tcp_connections_total", "Number of TCP connections accepted."),
+    ("tcp_too_long_lines_total", "Number of lines discarded because they were too long."),
     (
         "udp_packet_drops_total",
         "Always 0: there is no queue, and the kernel counts the packets that it drops.",
     ),
-    ("udp_packets_total", "Datagrams."),
+    ("udp_packets_total", "Number of UDP datagrams received."),
     ("unixgram_packets_total", "Number of datagrams received on the Unix socket."),
     ("relay_packets_total", "Number of datagrams relayed."),
     ("relay_long_lines_total", "Number of lines that were too long to relay."),
@@ -30,11 +30,11 @@ const UNLABELED: [(&str, &str); 15] = [
 
 /// Metrics with one label: the metric name, label name and help text.
 const LABELED: [(&str, &str, &str); 6] = [
-    ("events_total", "type", "Events by type."),
+    ("events_total", "type", "Number of events by type."),
     ("events_actions_total", "action", "Number of mapped events by action."),
     ("events_conflict_total", "type", "Number of events that conflict with the type of an existing metric."),
     ("events_error_total", "reason", "Number of events discarded due to errors."),
-    ("metrics_total", "type", "Metrics by type."),
+    ("metrics_total", "type", "Number of metrics by type."),
     ("sample_errors_total", "reason", "Number of samples that could not be parsed."),
 ];
 
@@ -74,12 +74,13 @@ impl ExporterStats {
                 matching.for_each(|((_, value), count)| family.add(&[(label, value)], *count));
             }
         }
-        out.gauge("statsd_exporter_loaded_mappings", "Mappings.").add_unlabeled(mappings.len() as f64);
-        let (lookups, matching, cached) = mappings.cache();
+        out.gauge("statsd_exporter_loaded_mappings", "Number of loaded mappings.")
+            .add_unlabeled(mappings.len() as f64);
+        let (lookups, hits, cached) = mappings.cache();
         out.counter("statsd_metric_mapper_cache_gets_total", "Number of mapping cache lookups.")
             .add_unlabeled(lookups);
         out.counter("statsd_metric_mapper_cache_hits_total", "Number of mapping cache hits.")
-            .add_unlabeled(matching);
+            .add_unlabeled(hits);
         out.gauge("statsd_metric_mapper_cache_length", "Number of entries in the mapping cache.")
             .add_unlabeled(cached);
     }

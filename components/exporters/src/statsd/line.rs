@@ -93,7 +93,10 @@ fn event(
     counts: &mut ExporterStats,
 ) -> Result<Event, &'static str> {
     let parts: Vec<&str> = sample.split('|').collect();
-    let ([number, kind, extras @ ..], true) = (&*parts, parts.len() <= 4) else {
+    if parts.len() > 4 {
+        return Err("malformed_component");
+    }
+    let [number, kind, extras @ ..] = &*parts else {
         return Err("malformed_component");
     };
     let mut value: f64 = number.parse().map_err(|_| "malformed_value")?;

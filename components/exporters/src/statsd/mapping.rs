@@ -248,7 +248,7 @@ impl Rule {
         let pattern = if is_glob { glob(&config.pattern)? } else { config.pattern.clone() };
         let pattern = re2::translate(&pattern).map_err(|error| error.to_string())?;
         let template = |text: &str| Template::new(text, &pattern.group_names);
-        let ttl = Some(config.options.ttl).filter(|ttl| !ttl.is_zero()).unwrap_or(defaults.ttl);
+        let ttl = if config.options.ttl.is_zero() { defaults.ttl } else { config.options.ttl };
         Ok(Self {
             pattern: pattern.compile().map_err(|error| error.to_string())?,
             stars: config.pattern.split('.').map(|part| part == "*").collect(),

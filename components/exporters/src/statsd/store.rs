@@ -105,14 +105,17 @@ impl Store {
     fn conflicts(&self, name: &str, kind: Kind) -> bool {
         let has_suffixes = |kind| matches!(kind, Kind::Histogram | Kind::Summary);
         let base_name = ["_bucket", "_count", "_sum"].iter().find_map(|suffix| name.strip_suffix(suffix));
-        self.families.get(name).is_some_and(|family| family.kind != kind)
-            || base_name
-                .and_then(|base_name| self.families.get(base_name))
-                .is_some_and(|family| has_suffixes(family.kind))
-            || has_suffixes(kind)
-                && ["_bucket", "_count", "_sum"]
-                    .iter()
-                    .any(|suffix| self.families.contains_key(&format!("{name}{suffix}")))
+        if self.families.get(name).is_some_and(|family| family.kind != kind) {
+            return true;
+        }
+        let base_family = base_name.and_then(|base_name| self.families.get(base_name));
+        if base_family.is_some_and(|family| has_suffixes(family.kind)) {
+            return true;
+        }
+        has_suffixes(kind)
+            && ["_bucket", "_count", "_sum"]
+                .iter()
+                .any(|suffix| self.families.contains_key(&format!("{name}{suffix}")))
     }
 
     pub fn write_metrics(&mut self, out: &mut Families) {

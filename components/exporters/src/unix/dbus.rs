@@ -252,7 +252,11 @@ impl Reader {
     pub fn read_structs<T>(&mut self, read_element: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         let length = self.number()? as usize;
         let end = self.offset.next_multiple_of(8).checked_add(length)?;
-        std::iter::from_fn(|| self.next_before(end).then(|| read_element(self))).collect()
+        let mut elements = Vec::new();
+        while self.next_before(end) {
+            elements.push(read_element(self)?);
+        }
+        Some(elements)
     }
 
     /// Aligns to the start of the next struct, and returns whether that is before `end`.

@@ -180,7 +180,9 @@ impl Host {
             }
         }
         // Empty directories are not kept open, because a removed sysfs directory looks empty.
-        let open = Some(open?).filter(|_| !entries.is_empty() && self.dirs.len() < MAX_DIRS);
+        let open = open?;
+        let keep_open = !entries.is_empty() && self.dirs.len() < MAX_DIRS;
+        let open = keep_open.then_some(open);
         let mut sorted: Vec<String> = entries.iter().map(|(name, _)| name.clone()).collect();
         sorted.sort();
         let sorted: Arc<[String]> = sorted.into();

@@ -49,7 +49,7 @@ fn compute(directory: &Path) -> io::Result<String> {
 mod tests {
     use super::*;
 
-    /// Whether a checkout is still there after `change` and a check.
+    /// Returns whether a checkout still exists after `change` and a checksum verification.
     fn survives(change: fn(&Path) -> io::Result<()>) -> bool {
         let root = tempfile::tempdir().unwrap();
         let checkout = root.path().join("commit");
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_modified_checkout_is_removed() {
+    fn only_modified_checkout_is_removed() {
         assert!(survives(|_| Ok(())));
         assert!(
             survives(|checkout| fs::remove_dir_all(checkout.join(DIRECTORY))),

@@ -21,7 +21,7 @@ pub(super) struct Http {
 }
 
 impl Http {
-    /// Creates a client. Credentials in the URL are used if `login` is `None`.
+    /// Creates a client. Credentials in the URL are used if `credentials` is `None`.
     pub fn new(configured_url: &Url, login: Option<(String, Secret)>) -> Result<Self, String> {
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let in_url = (!configured_url.username().is_empty()).then(|| {

@@ -202,7 +202,7 @@ fn sizes(delta: &[u8]) -> Option<(usize, usize, usize)> {
     Some((before, after, at))
 }
 
-/// Applies a delta, whose instructions copy ranges from `old` or insert new data.
+/// Applies a delta, whose instructions copy ranges from `base` or insert new data.
 fn apply_delta(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
     let (before, after, mut at) = sizes(delta)?;
     if before != old.len() || after > MAX_BYTES {
@@ -229,7 +229,10 @@ fn apply_delta(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
             Some(number)
         };
         let offset = number(0..4)?;
-        let length = Some(number(4..7)?).filter(|length| *length > 0).unwrap_or(0x10000);
+        let length = match number(4..7)? {
+            0 => 0x10000,
+            length => length,
+        };
         new.extend_from_slice(old.get(offset..offset.checked_add(length)?)?);
         if new.len() > after {
             return None;

@@ -98,7 +98,7 @@ pub(super) fn is_user(text: &str) -> bool {
     text.is_empty() || is_name(text, "._-+@")
 }
 
-/// Returns whether a string has only letters, digits and `others`, and does not start with `-`.
+/// Returns whether a string has only letters, digits and `extra_chars`, and does not start with `-`.
 fn is_name(text: &str, others: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('-')

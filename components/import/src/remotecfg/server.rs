@@ -85,10 +85,10 @@ impl Server {
             effective_config: effective.clone().filter(|_| reported.1 != effective).map(effective_config),
         };
         let started = Instant::now();
-        let send = self.call("GetConfig", &request).await?;
+        let response = self.call("GetConfig", &request).await?;
         metrics.duration.observe(started.elapsed().as_secs_f64());
         *reported = (status.clone(), effective);
-        Ok(send)
+        Ok(response)
     }
 
     async fn call<A: Message + Default>(&self, method: &str, request: &impl Message) -> Result<A, String> {

@@ -23,10 +23,10 @@ fn backend(root: &Path, request: &Request<Bytes>) -> Response<Bytes> {
     let header =
         |name: &str| request.headers().get(name).map_or("", |value| value.to_str().unwrap()).to_owned();
     if header("authorization") != "Basic bWU6cHc=" {
-        return build_response(401, "who are you?");
+        return build_response(401, "authentication required");
     }
     if request.method() == "POST" && !String::from_utf8_lossy(request.body()).contains(" multi_ack") {
-        return build_response(400, "as Azure DevOps: TF401041");
+        return build_response(400, "TF401041: multi_ack is required, as on Azure DevOps");
     }
     let mut backend = Command::new("git")
         .arg("http-backend")

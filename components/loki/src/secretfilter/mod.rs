@@ -97,8 +97,8 @@ impl<'a> SecretRanges<'a> {
         let to = self.0.partition_point(|(existing, _)| existing.start < range.end);
         let (start, end, first) = match &self.0[from..to] {
             [] => (range.start, range.end, rule),
-            [one, .., last] => (one.0.start, last.0.end, one.1),
-            [one] => (one.0.start, one.0.end, one.1),
+            [(head, head_rule), .., (last, _)] => (head.start, last.end, *head_rule),
+            [(only, only_rule)] => (only.start, only.end, *only_rule),
         };
         let merged = start.min(range.start)..end.max(range.end);
         self.0.splice(from..to, [(merged, first)]);

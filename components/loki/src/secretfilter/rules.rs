@@ -163,8 +163,12 @@ impl RuleConfig {
         };
         text(&mut self.regex, base.regex);
         text(&mut self.path, base.path);
-        self.group = if self.group == 0 { base.group } else { self.group };
-        self.entropy = if self.entropy == 0.0 { base.entropy } else { self.entropy };
+        if self.group == 0 {
+            self.group = base.group;
+        }
+        if self.entropy == 0.0 {
+            self.entropy = base.entropy;
+        }
         self.keywords.extend(base.keywords);
         self.allowlists.extend(base.allowlist.into_iter().chain(base.allowlists));
     }

@@ -189,7 +189,7 @@ impl Log for ContainerLog {
             };
             let Some(pieces) = next? else {
                 let rest = open.assembler.flush();
-                return Ok((!rest.is_empty()).then(|| rest.into()));
+                return Ok(if rest.is_empty() { None } else { Some(rest.into()) });
             };
             let lines = open.assembler.lines(&pieces);
             if !lines.is_empty() {
@@ -354,8 +354,8 @@ impl LineAssembler {
             return None;
         }
         self.incomplete.add(u64::from(is_partial));
-        for flush in [b'\n', b'\r'] {
-            bytes.pop_if(|last| *last == flush);
+        for line_ending in [b'\n', b'\r'] {
+            bytes.pop_if(|last| *last == line_ending);
         }
         let text = String::from_utf8(bytes)
             .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());

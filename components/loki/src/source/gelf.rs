@@ -124,8 +124,11 @@ impl Component for Gelf {
                 biased;
                 event = context.next() => match event {
                     Event::Update(arguments) => {
-                        let updated = self.update(arguments, context.setup());
-                        self.is_rejected = updated.map_err(|error| context.health().reject_update(error)).is_err();
+                        let result = self.update(arguments, context.setup());
+                                                self.is_rejected = result.is_err();
+                                                if let Err(error) = result {
+                                                    context.health().reject_update(error);
+                                                }
                         self.report(context.setup());
                     }
                     Event::Debug(reply) => reply.send(&NoExports {}),

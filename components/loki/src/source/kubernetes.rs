@@ -237,9 +237,9 @@ impl ContainerLog {
         let all = pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
         let mut matching = all.filter(|status| *status.name == *self.container);
         let Some(code) = matching.find_map(|status| status.exit_code) else { return Ok(true) };
-        let mut first = pod.spec.init_containers.iter().filter(|first| *first.name == *self.container);
-        Ok(match (first.next(), &*pod.spec.restart_policy) {
-            (Some(first), _) if &*first.restart_policy == "Always" => true,
+        let init_container = pod.spec.init_containers.iter().find(|init| *init.name == *self.container);
+        Ok(match (init_container, &*pod.spec.restart_policy) {
+            (Some(init), _) if &*init.restart_policy == "Always" => true,
             (None, "Always" | "") => true,
             (_, "Never") => false,
             _ => code != 0,
@@ -352,7 +352,9 @@ impl ContainerRuns {
         }
         let Some(mut batch) = self.stream.batch().await? else { return Ok(None) };
         if let Some(same) = self.previous.as_mut().filter(|run| Some(run.first) == self.stream.first) {
-            same.lines -= batch.lines.drain(..same.lines.min(batch.lines.len())).count();
+            let duplicates = same.lines.min(batch.lines.len());
+            batch.lines.drain(..duplicates);
+            same.lines -= duplicates;
         }
         Ok(Some(batch))
     }
@@ -466,7 +468,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waiting_container_is_no_error_and_long_lines_split_stably() {
+    async fn waiting_container_is_retried_and_long_lines_split_stably() {
         let server = ApiServer::start().await;
         let client = Box::default();
         let api = Watches::shared().api(&Access::Server { url: server.url().parse().unwrap(), client });

@@ -216,7 +216,7 @@ impl Remote for PodLogsSource {
             namespaces.take_status(),
         ];
         target_errors
-            .extend(statuses.iter().flat_map(|statuses| statuses.failure().or_else(|| statuses.missing())));
+            .extend(statuses.iter().flat_map(|status| status.failure().or_else(|| status.missing())));
         let (selected_namespaces, pods, namespaces) =
             (selected_namespaces.objects(), pods.objects(), namespaces.objects());
         let api = Watches::shared().api(&arguments.client.access());
@@ -248,7 +248,7 @@ impl Remote for PodLogsSource {
         }
         let failures: Vec<String> = statuses.iter().filter_map(kubernetes::WatchStatus::failure).collect();
         let is_complete = failures.is_empty()
-            && statuses.iter().all(|statuses| statuses.is_complete || statuses.missing().is_some());
+            && statuses.iter().all(|status| status.is_complete || status.missing().is_some());
         match &self.discovery {
             Some(status) if is_complete || !Self::is_clustered(arguments) => status.complete(),
             Some(status) => status.incomplete(&failures, targets.len()),

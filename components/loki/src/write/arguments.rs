@@ -122,10 +122,11 @@ impl Arguments {
             let queue = QueueConfig { block_on_overflow: false, ..endpoint.queue_config.clone() };
             Some(queue) != QueueConfig::defaults()
         });
-        changed
-            .then(|| UnstableFeature::experimental("block \"queue_config\" of loki.write"))
-            .into_iter()
-            .collect()
+        if changed {
+            vec![UnstableFeature::experimental("block \"queue_config\" of loki.write")]
+        } else {
+            Vec::new()
+        }
     }
 }
 

@@ -22,9 +22,8 @@ impl Codec for BlockCodec {
     type Payload = Block;
 
     fn write(&mut self, record: u64, block: &Block, out: &mut Records) {
-        let BlockContent {
-            shard, tenant, entries, streams, newest, uncompressed_len: plain, compressed, ..
-        } = &*block.content;
+        let BlockContent { shard, tenant, entries, streams, newest, uncompressed_len, compressed, .. } =
+            &*block.content;
         out.put(|bytes| {
             bytes.put_u8(KIND);
             bytes.put_u64_le(record);
@@ -32,7 +31,7 @@ impl Codec for BlockCodec {
             bytes.put_i64_le(*newest);
             bytes.put_u32_le(*entries);
             bytes.put_u32_le(*streams);
-            bytes.put_u32_le(*plain);
+            bytes.put_u32_le(*uncompressed_len);
             bytes.put_u32_le(tenant.len() as u32);
             bytes.put_slice(tenant.as_bytes());
             bytes.put_slice(compressed);
@@ -56,7 +55,7 @@ fn split(mut content: &[u8]) -> Result<(u64, BlockContent, &[u8]), MalformedReco
         return Err(MalformedRecord);
     }
     let (record, shard, newest) = (content.get_u64_le(), content.get_u64_le(), content.get_i64_le());
-    let [entries, streams, plain, len] = [(); 4].map(|()| content.get_u32_le());
+    let [entries, streams, uncompressed_len, len] = [(); 4].map(|()| content.get_u32_le());
     let (tenant, compressed) = content.split_at_checked(len as usize).ok_or(MalformedRecord)?;
     let tenant = std::str::from_utf8(tenant).map_err(|_| MalformedRecord)?.into();
     Ok((
@@ -68,7 +67,7 @@ fn split(mut content: &[u8]) -> Result<(u64, BlockContent, &[u8]), MalformedReco
             streams,
             newest,
             received_at: newest,
-            uncompressed_len: plain,
+            uncompressed_len,
             compressed: Bytes::new(),
         },
         compressed,

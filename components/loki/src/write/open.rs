@@ -148,7 +148,9 @@ impl OpenBlocks {
             due.extend(tenants.map(|(tenant, _)| (tenant.clone(), number)));
         }
         due.sort_unstable();
-        due.iter().for_each(|(tenant, number)| self.seal(&mut self.shards[*number].lock(), *number, tenant));
+        for (tenant, number) in &due {
+            self.seal(&mut self.shards[*number].lock(), *number, tenant);
+        }
     }
 
     /// Seals and forwards a block. The shard's lock is held, so that its blocks stay in order.

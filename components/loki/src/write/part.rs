@@ -22,7 +22,7 @@ pub(super) fn slice(block: &BlockContent, rows: Range<usize>) -> BlockContent {
     let mut body = Vec::with_capacity(10 + block.compressed.len());
     encode_varint(u64::from(block.uncompressed_len), &mut body);
     body.extend_from_slice(&block.compressed);
-    // `open` encoded the block and a checksum protects it on disk, so it decodes.
+    // This component encoded the block and a checksum protects it on disk, so it decodes.
     let whole = snap::raw::Decoder::new().decompress_vec(&body).unwrap_or_default();
     let lines = lines(&whole).unwrap_or_default();
     let (mut plain, mut streams) = (Vec::new(), 0);

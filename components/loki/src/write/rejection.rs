@@ -24,7 +24,10 @@ pub(super) fn rejected_lines(text: &str, entries: usize) -> Option<usize> {
     let mut count = 0_usize;
     for (before, error) in parts.iter().zip(&parts[1..]) {
         let times: usize = before.rsplit(' ').next()?.parse().ok()?;
-        count = count.checked_add(times).filter(|_| is_about_one_line(error))?;
+        if !is_about_one_line(error) {
+            return None;
+        }
+        count = count.checked_add(times)?;
     }
     (count <= entries).then_some(count)
 }

@@ -36,17 +36,17 @@ pub(super) fn is_function(name: &str) -> bool {
 }
 
 fn all() -> FuncMap {
-    let mut all = FuncMap::new();
+    let mut by_name = FuncMap::new();
     for (name, function) in STRING_FUNCTIONS {
-        all.insert(
+        by_name.insert(
             (*name).into(),
             Arc::new(|arguments: &[Value]| Ok(function(&Arguments(arguments)).into_value())),
         );
     }
     for (name, function) in OTHER_FUNCTIONS {
-        all.insert((*name).into(), Arc::new(|arguments: &[Value]| function(&Arguments(arguments))));
+        by_name.insert((*name).into(), Arc::new(|arguments: &[Value]| function(&Arguments(arguments))));
     }
-    all
+    by_name
 }
 
 trait IntoValue {

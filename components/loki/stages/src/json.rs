@@ -128,7 +128,9 @@ impl Edit for JsonStage {
             self.read(&repaired).map(owned)
         });
         let Ok(extracted) = extracted else {
-            return self.malformed.as_ref().inspect(|dropped| dropped.inc()).is_none();
+            let Some(dropped) = &self.malformed else { return true };
+            dropped.inc();
+            return false;
         };
         for (name, value) in extracted {
             row.extract(name, value);

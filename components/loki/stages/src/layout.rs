@@ -324,11 +324,18 @@ impl<'t> Parser<'t> {
     fn name(&mut self) -> Option<()> {
         if let Some(digits) = self.rest.strip_prefix(['+', '-']) {
             let count = digits.bytes().take_while(u8::is_ascii_digit).count();
-            self.zone = self.take(1 + count).filter(|_| count >= 2)?;
+            let zone = self.take(1 + count)?;
+            if count < 2 {
+                return None;
+            }
+            self.zone = zone;
             return Some(());
         }
         let letters = self.rest.bytes().take_while(u8::is_ascii_uppercase).count();
-        let name = self.rest.get(..letters).filter(|_| (3..=5).contains(&letters))?;
+        if !(3..=5).contains(&letters) {
+            return None;
+        }
+        let name = self.rest.get(..letters)?;
         self.take(letters)?;
         self.zone = name;
         if matches!(name, "UTC" | "GMT") {

@@ -189,7 +189,7 @@ impl Transform for Process {
     }
 
     fn tick(&self) -> Option<Duration> {
-        Self::TICK.filter(|_| self.pipeline.is_timed())
+        if self.pipeline.is_timed() { Self::TICK } else { None }
     }
 
     fn release(&self, all: bool, next: &Fanout<Logs>) {

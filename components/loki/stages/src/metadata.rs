@@ -53,7 +53,9 @@ impl Edit for MetadataStage {
         let matches = |name: &str| self.regex.as_ref().is_some_and(|regex| regex.is_match(name));
         if self.regex.is_some() {
             for (name, value) in row.values() {
-                if let Some(value) = value.text().filter(|_| matches(&name)) {
+                if let Some(value) = value.text()
+                    && matches(&name)
+                {
                     set(row, name, value);
                 }
             }

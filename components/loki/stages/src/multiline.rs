@@ -121,7 +121,9 @@ impl Stage for MultilineStage {
                 done.extend(pending.take());
             }
         }
-        reached_limit.inspect(|limit| limit.add(1));
+        if let Some(limit) = reached_limit {
+            limit.add(1);
+        }
         done.into_iter().for_each(next);
     }
 

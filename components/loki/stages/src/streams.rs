@@ -73,7 +73,9 @@ impl<'a> Receipts<'a> {
             Origin::Batch(receipt) => {
                 if !self.last.is_some_and(|last| std::ptr::eq(last, receipt)) {
                     self.last = Some(receipt);
-                    self.all.extend(receipt.is_tracked().then(|| receipt.clone()));
+                    if receipt.is_tracked() {
+                        self.all.push(receipt.clone());
+                    }
                 }
             }
         }

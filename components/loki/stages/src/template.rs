@@ -202,7 +202,9 @@ impl ReplaceStage {
                     let new = self.template.execute_to_string(&Data::Map(Arc::new(data.clone())));
                     new.inspect_err(|error| report(&self.errors, error)).ok()?
                 };
-                if let Some(name) = self.names.get(group).and_then(Option::as_ref).filter(|_| number == 0) {
+                if number == 0
+                    && let Some(Some(name)) = self.names.get(group)
+                {
                     first.push((name, new.clone()));
                 }
                 // Skip groups that were replaced as part of an enclosing group, including an empty one at its

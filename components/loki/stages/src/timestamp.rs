@@ -150,7 +150,10 @@ impl Format {
 fn unix(text: &str) -> Option<i64> {
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     let is_digits = fraction.bytes().all(|byte| byte.is_ascii_digit());
-    let nanos = format!("{:0<9.9}", fraction).parse::<i64>().ok().filter(|_| is_digits)?;
+    if !is_digits {
+        return None;
+    }
+    let nanos = format!("{fraction:0<9.9}").parse::<i64>().ok()?;
     seconds.parse::<i64>().ok()?.checked_mul(NANOS)?.checked_add(nanos)
 }
 

@@ -19,7 +19,9 @@ fn words(text: &str) -> Vec<String> {
         if char.is_uppercase() && (is_after_lowercase || ends_capitals) {
             words.push(String::new());
         }
-        words.last_mut().into_iter().for_each(|word| word.push(*char));
+        if let Some(word) = words.last_mut() {
+            word.push(*char);
+        }
     }
     words.retain(|word| !word.is_empty());
     words

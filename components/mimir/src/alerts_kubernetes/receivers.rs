@@ -37,7 +37,7 @@ impl ReceiverConverter<'_> {
                     values.iter().map(|value| self.convert(name, value)).collect();
                 Some(Value::Array(values?.into_iter().flatten().collect()))
             }
-            Value::Object(convert_fields) => Some(self.convert_fields(name, convert_fields)?.into()),
+            Value::Object(fields) => Some(self.convert_fields(name, fields)?.into()),
             other => Some(other.clone()),
         })
     }
@@ -45,10 +45,10 @@ impl ReceiverConverter<'_> {
     fn convert_fields(
         &self,
         parent: &str,
-        convert_fields: &Map<String, Value>,
+        fields: &Map<String, Value>,
     ) -> Result<Map<String, Value>, String> {
-        let mut convert = Map::new();
-        for (name, value) in convert_fields {
+        let mut converted = Map::new();
+        for (name, value) in fields {
             let name = if USER_KEYED_FIELDS.contains(&parent) {
                 name.clone()
             } else {
@@ -56,16 +56,16 @@ impl ReceiverConverter<'_> {
             };
             let value = self.convert(&name, value).map_err(|error| format!("{name}: {error}"))?;
             if let Some(value) = value {
-                convert.insert(name, value);
+                converted.insert(name, value);
             }
         }
         if parent == "threading" {
             // Alertmanager needs an explicit `enabled` flag and a lower-case value.
-            let thread_by = convert_fields.get("threadByDate").and_then(Value::as_str).unwrap_or_default();
-            convert.insert("enabled".to_owned(), true.into());
-            convert.insert("thread_by_date".to_owned(), thread_by.to_lowercase().into());
+            let thread_by = fields.get("threadByDate").and_then(Value::as_str).unwrap_or_default();
+            converted.insert("enabled".to_owned(), true.into());
+            converted.insert("thread_by_date".to_owned(), thread_by.to_lowercase().into());
         }
-        Ok(convert)
+        Ok(converted)
     }
 }
 

@@ -59,7 +59,7 @@ async fn uploaded_config_matches_operator_output() {
     objects.into_iter().for_each(|object| api.apply(object));
     let (url, received) = mimir().await;
     let running = start(&api, &url);
-    until("the configuration", || received.lock().is_some()).await;
+    until("the configuration to be uploaded", || received.lock().is_some()).await;
     let actual = received.lock().clone().unwrap();
     let expected: Value = serde_json::from_str(include_str!("../data/alertmanager.json")).unwrap();
     for (part, expected) in expected.as_object().unwrap() {
@@ -103,7 +103,7 @@ async fn redirect_that_drops_the_body_is_a_failure() {
 }
 
 #[tokio::test]
-async fn a_changed_secret_applies_before_the_next_sync() {
+async fn changed_secret_applies_before_next_sync() {
     let api = ApiServer::start().await;
     install(&api, "v1alpha1", "alertmanagerconfigs", "AlertmanagerConfig");
     let webhook = json!({"urlSecret": {"name": "s", "key": "url"}});

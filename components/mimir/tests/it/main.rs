@@ -73,7 +73,10 @@ async fn syncs_rules_and_keeps_unmanaged_groups() {
     tokio::time::sleep(std::time::Duration::from_millis(2500)).await;
     assert_eq!(ruler.writes(), writes, "an equivalent group must not be sent again");
     api.apply(rule("r", &json!({"team": "x"}), &down("5m")));
-    until("the change", || ruler.group("g").is_some_and(|group| group["rules"][0]["for"] == "5m")).await;
+    until("the changed group to be synced", || {
+        ruler.group("g").is_some_and(|group| group["rules"][0]["for"] == "5m")
+    })
+    .await;
     api.delete("prometheusrules", "shop", "r");
     until("the group is deleted", || ruler.names() == ["by hand/mine", "theirs"]).await;
     running.stop().await;
@@ -87,13 +90,13 @@ async fn rejected_group_is_reported_and_does_not_block_others() {
         "r",
         &json!({}),
         &json!([
-            {"name": "bad", "rules": [{"record": "x", "expr": "refuse me"}]},
+            {"name": "bad", "rules": [{"record": "x", "expr": "invalid expression"}]},
             {"name": "odd", "rules": "none"},
             {"name": "good", "rules": [{"record": "x", "expr": 1}]},
         ]),
     ));
     let running = start(&api, &ruler, "");
-    until("the valid group", || ruler.names() == ["good"]).await;
+    until("the valid group to be synced", || ruler.names() == ["good"]).await;
     let message = running.wait_for_health("unhealthy", "group bad of alloy/shop/r/").await;
     assert!(
         message.contains("returned 400 Bad Request: cannot parse") && message.contains("shop/r, group odd"),

@@ -97,7 +97,7 @@ async fn list(State(rules): State<Shared>, headers: HeaderMap) -> MockResponse {
 
 async fn set(State(rules): State<Shared>, Path(namespace): Path<String>, body: String) -> MockResponse {
     let group: Value = serde_json::from_str(&body).unwrap();
-    if body.contains("refuse me") {
+    if body.contains("invalid expression") {
         return (StatusCode::BAD_REQUEST, "cannot parse the expression".to_owned());
     }
     let mut rules = rules.lock();

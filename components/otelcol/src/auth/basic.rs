@@ -157,8 +157,8 @@ impl RequestAuthenticator for Users {
             STANDARD.decode(credentials.trim()).ok().and_then(|bytes| String::from_utf8(bytes).ok());
         let decoded = decoded.ok_or(MISSING)?;
         let (name, password) = decoded.split_once(':').ok_or(MISSING)?;
-        let user = self.0.iter().find(|(expected, _)| expected == name).ok_or(INVALID)?;
-        if !verify_password(user.1.expose(), password) {
+        let (_, stored_password) = self.0.iter().find(|(expected, _)| expected == name).ok_or(INVALID)?;
+        if !verify_password(stored_password.expose(), password) {
             return Err(INVALID);
         }
         Ok(vec![("username".into(), name.into()), ("raw".into(), credentials.into())])
@@ -169,12 +169,11 @@ fn verify_password(expected: &str, provided: &str) -> bool {
     if expected.starts_with("$2") {
         return bcrypt::verify(provided, expected).unwrap_or(false);
     }
-    let hashed = expected.strip_prefix("{SHA}").map(|hash| {
+    if let Some(hash) = expected.strip_prefix("{SHA}") {
         let digest = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, provided.as_bytes());
-        (hash.to_owned(), STANDARD.encode(digest))
-    });
-    let (expected, provided) = hashed.unwrap_or_else(|| (expected.to_owned(), provided.to_owned()));
-    secrets_equal(&expected, provided.as_bytes())
+        return secrets_equal(hash, STANDARD.encode(digest).as_bytes());
+    }
+    secrets_equal(expected, provided.as_bytes())
 }
 
 #[cfg(test)]

@@ -122,16 +122,21 @@ impl OriginHeader {
     /// Applies the actions. Returns the value, and whether it was taken from the origin. An action whose
     /// source is missing or empty is skipped.
     fn evaluate(&self, origin: &Origin) -> (Option<Secret>, bool) {
-        let mut result = (self.initial.clone(), false);
+        let mut current = self.initial.clone();
+        let mut is_from_origin = false;
         for header in &self.actions {
-            let exists = result.0.as_ref().is_some_and(|value| !value.is_empty());
+            let exists = current.as_ref().is_some_and(|value| !value.is_empty());
             if header.action == Action::Delete {
-                result = (None, false);
-            } else if let Some(value) = header.value_for(origin).filter(|_| header.applies(exists)) {
-                result = (Some(value), header.depends_on_origin());
+                current = None;
+                is_from_origin = false;
+            } else if let Some(value) = header.value_for(origin)
+                && header.applies(exists)
+            {
+                current = Some(value);
+                is_from_origin = header.depends_on_origin();
             }
         }
-        result
+        (current, is_from_origin)
     }
 
     /// The value for telemetry without an origin.
@@ -177,7 +182,9 @@ pub(crate) fn resolve(
         };
         let actions = actions.split_off(actions.iter().rposition(overrides).unwrap_or(0));
         let header = OriginHeader { name: name.as_str().into(), initial, actions };
-        fixed.extend(header.fallback().map(|value| (name, value)));
+        if let Some(value) = header.fallback() {
+            fixed.insert(name, value);
+        }
         if header.actions.iter().any(Header::depends_on_origin) {
             from_origin.push(header);
         }

@@ -30,7 +30,10 @@ impl Dimension {
 
     fn glob(&self) -> Result<Option<Regex>, String> {
         let expression = regex::escape(&self.glob).replace("\\*", ".*").replace("\\?", ".");
-        (!self.glob.is_empty()).then(|| pattern(&format!("^(?s:{expression})$"))).transpose()
+        if self.glob.is_empty() {
+            return Ok(None);
+        }
+        pattern(&format!("^(?s:{expression})$")).map(Some)
     }
 }
 

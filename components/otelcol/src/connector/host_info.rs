@@ -96,11 +96,12 @@ impl Transform for HostInfo {
 
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        if state.0.is_empty() || !all && state.1.elapsed() < self.flush_interval {
+        let (seen_hosts, last_flush) = &mut *state;
+        if seen_hosts.is_empty() || (!all && last_flush.elapsed() < self.flush_interval) {
             return;
         }
-        let hosts = std::mem::take(&mut state.0);
-        state.1 = Instant::now();
+        let hosts = std::mem::take(seen_hosts);
+        *last_flush = Instant::now();
         drop(state);
         let (at, mut out) = (now(), Vec::new());
         encode::resource(&[], "hostinfoconnector", &mut out, |out| {

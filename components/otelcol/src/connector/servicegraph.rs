@@ -216,23 +216,17 @@ impl Transform for ServiceGraph {
 }
 
 impl ServiceGraph {
-    fn record_span(
-        &self,
-        state: &mut State,
-        service: &str,
-        resource: &Message<'_>,
-        record_span: &Message<'_>,
-    ) {
+    fn record_span(&self, state: &mut State, service: &str, resource: &Message<'_>, span: &Message<'_>) {
         // Producers are treated as clients and consumers as servers (`SpanKind` in trace.proto).
-        let (is_client, connection) = match record_span.number(field::KIND) {
+        let (is_client, connection) = match span.number(field::KIND) {
             3 => (true, ""),
             4 => (true, "messaging_system"),
             2 => (false, ""),
             5 => (false, "messaging_system"),
             _ => return,
         };
-        let id = record_span.bytes(if is_client { field::ID } else { field::PARENT }).into_owned();
-        let key = (record_span.bytes(field::TRACE).into_owned(), id);
+        let id = span.bytes(if is_client { field::ID } else { field::PARENT }).into_owned();
+        let key = (span.bytes(field::TRACE).into_owned(), id);
         if !state.pending_edges.contains_key(&key) {
             if state.pending_edges.len() >= self.arguments.store.max_items {
                 return self.dropped.inc();
@@ -242,13 +236,15 @@ impl ServiceGraph {
         let is_root = !is_client && key.1.iter().all(|byte| *byte == 0);
         let (edge, _) =
             state.pending_edges.entry(key.clone()).or_insert_with(|| (Edge::default(), Instant::now()));
-        let elapsed = duration(record_span);
-        edge.has_failed |= status(record_span) == 2;
+        let elapsed = duration(span);
+        edge.has_failed |= status(span) == 2;
         edge.is_root |= is_root;
-        edge.connection = if connection.is_empty() { edge.connection } else { connection };
+        if !connection.is_empty() {
+            edge.connection = connection;
+        }
         let side = if is_client { "client" } else { "server" };
         for name in &self.arguments.dimensions {
-            let value = attribute_sources(record_span, resource)
+            let value = attribute_sources(span, resource)
                 .iter()
                 .rev()
                 .find_map(|(message, field)| message.attribute(*field, name));
@@ -256,14 +252,11 @@ impl ServiceGraph {
         }
         if is_client {
             edge.client = Some((service.to_owned(), elapsed));
-            edge.peer = Arguments::first_attribute(
-                &self.arguments.virtual_node_peer_attributes,
-                record_span,
-                resource,
-            );
+            edge.peer =
+                Arguments::first_attribute(&self.arguments.virtual_node_peer_attributes, span, resource);
             // Databases emit no spans, so the client span completes the edge.
             if let Some(database) =
-                Arguments::first_attribute(&self.arguments.database_name_attributes, record_span, resource)
+                Arguments::first_attribute(&self.arguments.database_name_attributes, span, resource)
             {
                 (edge.connection, edge.server) = ("database", Some((database, elapsed)));
             }

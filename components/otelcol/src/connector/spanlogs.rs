@@ -149,13 +149,13 @@ impl SpanLogs {
     fn lines_for_span(
         &self,
         resource: &Message<'_>,
-        lines_for_span: &Message<'_>,
+        span: &Message<'_>,
         is_new: bool,
         write: &mut dyn FnMut(&str, &Pairs<'_>),
     ) {
         let Arguments { spans, roots, processes, events, overrides, .. } = &self.arguments;
-        let is_root = *roots && lines_for_span.bytes(field::PARENT).iter().all(|byte| *byte == 0);
-        let trace = (&*overrides.trace_id_key, Value::from(hex(&lines_for_span.bytes(field::TRACE))));
+        let is_root = *roots && span.bytes(field::PARENT).iter().all(|byte| *byte == 0);
+        let trace = (&*overrides.trace_id_key, Value::from(hex(&span.bytes(field::TRACE))));
         let mut process: Pairs<'_> = vec![(
             &overrides.service_key,
             resource.attribute(1, "service.name").unwrap_or_else(|| "".into()),
@@ -169,12 +169,14 @@ impl SpanLogs {
             return;
         }
         let mut pairs: Pairs<'_> = vec![
-            (&overrides.span_name_key, Value::Text(lines_for_span.text(field::NAME))),
-            (&overrides.duration_key, format!("{}ns", duration(lines_for_span).as_nanos()).into()),
+            (&overrides.span_name_key, Value::Text(span.text(field::NAME))),
+            (&overrides.duration_key, format!("{}ns", duration(span).as_nanos()).into()),
         ];
-        let status = ["", "Ok", "Error"].get(status(lines_for_span) as usize).copied().unwrap_or_default();
-        pairs.extend((!status.is_empty()).then(|| (&*overrides.status_key, status.into())));
-        copy_attributes(lines_for_span, field::ATTRIBUTES, &self.arguments.span_attributes, &mut pairs);
+        let status = ["", "Ok", "Error"].get(status(span) as usize).copied().unwrap_or_default();
+        if !status.is_empty() {
+            pairs.push((&*overrides.status_key, status.into()));
+        }
+        copy_attributes(span, field::ATTRIBUTES, &self.arguments.span_attributes, &mut pairs);
         pairs.extend(process);
         if *spans {
             write("span", &pairs);
@@ -183,7 +185,7 @@ impl SpanLogs {
             write("root", &pairs);
         }
         if *events {
-            lines_for_span.for_each_field(&mut |number, value| {
+            span.for_each_field(&mut |number, value| {
                 if let (field::EVENTS, FieldValue::Bytes(event)) = (number, value) {
                     let event = Message::from_cow(event.clone());
                     let mut pairs = pairs.clone();

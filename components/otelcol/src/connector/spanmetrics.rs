@@ -163,8 +163,8 @@ impl SpanMetrics {
     ) -> &'s mut ResourceSeries {
         let mut key = EncodedAttributes::default();
         let mut all = resource_message.attributes(1);
-        let wanted = &self.arguments.resource_metrics_key_attributes;
-        all.retain(|(name, _)| wanted.is_empty() || wanted.iter().any(|wanted| wanted == name));
+        let key_names = &self.arguments.resource_metrics_key_attributes;
+        all.retain(|(name, _)| key_names.is_empty() || key_names.iter().any(|key_name| key_name == name));
         all.sort_by(|(entry, _), (other, _)| entry.cmp(other));
         all.iter().for_each(|(name, value)| key.push(name, value));
         let mut bytes = Vec::new();
@@ -175,7 +175,9 @@ impl SpanMetrics {
         {
             let oldest =
                 resources.iter().min_by_key(|(_, resource)| resource.last_used).map(|(key, _)| key.clone());
-            oldest.map(|oldest| resources.remove(&oldest));
+            if let Some(oldest) = oldest {
+                resources.remove(&oldest);
+            }
         }
         let resource_series = resources.entry(bytes).or_insert_with(|| {
             let mut content = Vec::new();
@@ -215,11 +217,11 @@ impl SpanMetrics {
         if self.arguments.include_collector_instance_id {
             pairs.push("collector.instance.id", &(&*self.instance).into());
         }
-        let wanted = &self.arguments.include_instrumentation_scope;
-        if !wanted.is_empty() {
+        let included_scopes = &self.arguments.include_instrumentation_scope;
+        if !included_scopes.is_empty() {
             let scope = scope.header();
             let (name, version) = (scope.text(1), scope.text(2));
-            if wanted.iter().any(|wanted| *wanted == *name) {
+            if included_scopes.iter().any(|included| *included == *name) {
                 pairs.push("span.instrumentation.scope.name", &(&*name).into());
                 pairs.push("span.instrumentation.scope.version", &(&*version).into());
             }
@@ -299,9 +301,10 @@ impl SpanMetrics {
         mut pairs: EncodedAttributes,
         new: impl FnOnce() -> T,
     ) -> &'t mut Series<T> {
-        let limit = Some(self.arguments.aggregation_cardinality_limit)
-            .filter(|limit| *limit > 0)
-            .unwrap_or(MAX_SERIES);
+        let limit = match self.arguments.aggregation_cardinality_limit {
+            0 => MAX_SERIES,
+            limit => limit,
+        };
         if table.len() >= limit && !table.contains_key(&pairs) {
             pairs.clear();
             pairs.push(OVERFLOW, &otlp::Value::Bool(true));

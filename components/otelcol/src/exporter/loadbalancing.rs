@@ -319,7 +319,7 @@ impl LoadBalancing {
 fn persist_backends(dir: &Path, arguments: &Arguments, addresses: &[String]) -> Vec<String> {
     let has_queue = |address: &String| {
         Kind::ALL.into_iter().filter_map(|kind| target(arguments, address, kind)).any(|target| {
-            let queue = target.queue.queue_path(&sink::queue_folder(&dir.join(BACKENDS), &target.name));
+            let queue = target.queue.queue_path(&sink::endpoint_dir(&dir.join(BACKENDS), &target.name));
             delivery::is_in_use(&queue) || !delivery::is_drained::<QueuedTelemetry>(&queue)
         })
     };

@@ -36,7 +36,7 @@ impl Metrics {
         let (rejected, evicted) = (queue.rejected.clone(), queue.disk_full.clone());
         metrics.read_counter(
             &format!("otelcol_exporter_enqueue_failed_{items}_total"),
-            &format!("Number of {item_name} failed to be added to the sending queue."),
+            &format!("Number of {item_name} that could not be added to the sending queue."),
             move || rejected.get() + evicted.get(),
         )?;
         Ok(Self {

@@ -118,7 +118,10 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         outputs: Arc<Outputs<Otlp>>,
     ) -> Result<(Self, impl Consume<Otlp> + 'static), BuildError> {
         let router = E::IS_LOAD_BALANCED.then(Arc::<Router>::default);
-        let input = router.clone().map_or(ExporterInput::All(outputs), ExporterInput::Routed);
+        let input = match &router {
+            Some(router) => ExporterInput::Routed(router.clone()),
+            None => ExporterInput::All(outputs),
+        };
         Ok((Self { router, kind: PhantomData }, input))
     }
 
@@ -184,9 +187,10 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let sender = Sender { poster, endpoint: queue.clone(), metrics: exporter_metrics, backend, options };
         // Metrics need their order, and forwarded headers may hold credentials, which stay on this node.
         let is_transferable = target.kind == Kind::Logs && target.auth.from_origin.is_empty();
-        let transfer = is_transferable.then(|| Transfer::register(setup, name, tenant.as_ref(), &queue));
+        let transfer =
+            if is_transferable { Transfer::register(setup, name, tenant.as_ref(), &queue) } else { None };
         let delivery = RunningEndpoint {
-            transfer: transfer.flatten(),
+            transfer,
             delivery: opened.start(Arc::new(sender), &Handle::current()),
             redistribution: self.router.clone().map(|router| (router, target.clone())),
             _metrics: metrics,

@@ -48,7 +48,7 @@ pub enum AckMode {
 #[derive(Clone, Debug)]
 pub struct QueuedTelemetry {
     pub(super) content: Arc<Content>,
-    /// Shared between clones, so that each receipt is settled once.
+    /// Shared between clones, so that each receipt is acknowledged once.
     receipts: Arc<Mutex<Vec<Receipt>>>,
     acknowledge: AckMode,
 }
@@ -67,7 +67,7 @@ pub(super) struct Content {
 }
 
 impl QueuedTelemetry {
-    /// Wraps telemetry for the queue. With [`AckMode::Queued`], its receipts are settled now.
+    /// Wraps telemetry for the queue. With [`AckMode::Queued`], its receipts are acknowledged now.
     pub fn new(telemetry: Telemetry, source: u64, headers: Box<str>, acknowledge: AckMode) -> Self {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
         let items = telemetry.items() as u32;

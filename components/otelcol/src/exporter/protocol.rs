@@ -121,6 +121,7 @@ impl Protocol for Sender {
     async fn send(&self, request: &Request, _: u32) -> Response {
         let started = Instant::now();
         let response = self.post(request).await;
+        // The numbers of lost and unconfirmed items, if the server accepted the request.
         let stored = match response.outcome {
             Outcome::Accepted => Some((0, 0)),
             Outcome::Partial(rejected) => Some(rejected.split_counts(request.items)),
@@ -230,17 +231,18 @@ impl Sender {
             WireFormat::Json => ("application/json", header::CONTENT_ENCODING),
         };
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media));
-        headers.extend(self.options.host.clone().map(|host| (header::HOST, host)));
+        if let Some(host) = &self.options.host {
+            headers.insert(header::HOST, host.clone());
+        }
         if let Some(name) = self.options.encoding.header() {
             headers.insert(encoding, HeaderValue::from_static(name));
         }
         if self.options.wire_format == WireFormat::Grpc {
             headers.insert(header::TE, HeaderValue::from_static("trailers"));
             let request_timeout = format!("{}m", self.options.timeout.as_millis().min(99_999_999));
-            headers.extend(
-                HeaderValue::from_str(&request_timeout)
-                    .map(|value| (HeaderName::from_static("grpc-timeout"), value)),
-            );
+            if let Ok(value) = HeaderValue::from_str(&request_timeout) {
+                headers.insert(HeaderName::from_static("grpc-timeout"), value);
+            }
         }
         for (name, value) in forwarded.lines().filter_map(|line| line.split_once(": ")) {
             // Without the header, the data could be stored under another tenant.

@@ -59,7 +59,7 @@ fn wait_for_capacity(router: &Router, kind: Kind) -> bool {
     true
 }
 
-/// Routes `pieces` to the other backends and returns whether all of them were acknowledged.
+/// Routes `payloads` to the other backends and returns whether all of them were acknowledged.
 fn reroute(router: &Router, kind: Kind, from: &[OriginHeader], pieces: &[QueuedTelemetry]) -> bool {
     let (result_tx, result_rx) = mpsc::channel();
     let receipt = Receipt::reporting(move |is_acknowledged, rejection| {

@@ -134,7 +134,7 @@ fn percent_decode(text: &str) -> String {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let [byte, more @ ..] = rest {
-        let code = (*byte == b'%').then(|| more.get(..2)).flatten();
+        let code = if *byte == b'%' { more.get(..2) } else { None };
         let code = code.and_then(|code| u8::from_str_radix(std::str::from_utf8(code).ok()?, 16).ok());
         out.push(code.unwrap_or(*byte));
         rest = if code.is_some() { &more[2..] } else { more };

@@ -89,7 +89,7 @@ enum TargetType {
 /// A compiled action.
 #[derive(Debug)]
 enum CompiledAction {
-    /// Sets an attribute. `overwrite` allows overwriting an existing one, and `missing` allows inserting a new
+    /// Sets an attribute. `overwrite` allows overwriting an existing one, and `insert` allows inserting a new
     /// one.
     Set {
         overwrite: bool,
@@ -220,7 +220,7 @@ fn origin_value(origin: &Origin, name: &str) -> Option<Value<'static>> {
         return Some(found.1.to_string().into());
     }
     let values: Vec<&str> = origin.header(name.strip_prefix("metadata.").unwrap_or(name)).collect();
-    (!values.is_empty()).then(|| values.join(";").into())
+    if values.is_empty() { None } else { Some(values.join(";").into()) }
 }
 
 fn hash_value(value: &Value<'_>) -> Value<'static> {

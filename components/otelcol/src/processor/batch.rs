@@ -204,18 +204,19 @@ impl Batch {
         let is_match = |pending_batch: &PendingBatch| {
             pending_batch.telemetry.kind() == kind && pending_batch.values == values
         };
-        let at = pending.iter().position(is_match).unwrap_or_else(|| {
-            if pending.len() >= 3 * self.max_pending {
-                return pending
-                    .iter()
-                    .position(|pending_batch| pending_batch.telemetry.kind() == kind)
-                    .unwrap_or(0);
+        let at = match pending.iter().position(is_match) {
+            Some(at) => at,
+            // At the cardinality limit, the part shares an existing batch of its signal.
+            None if pending.len() >= 3 * self.max_pending => {
+                pending.iter().position(|pending_batch| pending_batch.telemetry.kind() == kind).unwrap_or(0)
             }
-            let (telemetry, since) = (Telemetry::empty(kind), Instant::now());
-            pending.push(PendingBatch { telemetry, items: 0, values, since });
-            self.metrics.cardinality.set(pending.len() as i64);
-            pending.len() - 1
-        });
+            None => {
+                let (telemetry, since) = (Telemetry::empty(kind), Instant::now());
+                pending.push(PendingBatch { telemetry, items: 0, values, since });
+                self.metrics.cardinality.set(pending.len() as i64);
+                pending.len() - 1
+            }
+        };
         let pending_batch = &mut pending[at];
         if pending_batch.telemetry.kind() != kind {
             self.metrics.by_size.inc();

@@ -24,7 +24,7 @@ impl SamplingState {
         let hex = |text: &str| {
             let is_valid = (1..=DIGITS as usize).contains(&text.len())
                 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
-            is_valid.then(|| u64::from_str_radix(&format!("{text:0<14}"), 16).ok()).flatten()
+            if is_valid { u64::from_str_radix(&format!("{text:0<14}"), 16).ok() } else { None }
         };
         let randomness = randomness.filter(|text| text.len() == DIGITS as usize).and_then(hex);
         Self { randomness, threshold: threshold.and_then(hex) }

@@ -94,7 +94,7 @@ impl MetricSelector {
         Ok(Self { config: config.clone(), patterns })
     }
 
-    /// Returns whether a metric matches. An empty selector returns `otherwise`.
+    /// Returns whether a metric matches. An empty selector returns `if_empty`.
     fn matches(&self, name: &str, shape: MetricKind, otherwise: bool) -> bool {
         let kind = match shape {
             MetricKind::Histogram => "histogram",

@@ -116,8 +116,8 @@ impl Arguments {
             compile_list("metrics > datapoint", Context::DataPoint, &self.metrics.datapoint)?,
         ];
         let logs = [compile_list("logs > log_record", Context::Log, &self.logs.log_record)?];
-        let joined = |compile_list: Vec<Option<ConditionGroup>>, compile_blocks: Vec<ConditionGroup>| {
-            compile_list.into_iter().flatten().chain(compile_blocks).collect()
+        let joined = |from_lists: Vec<Option<ConditionGroup>>, from_blocks: Vec<ConditionGroup>| {
+            from_lists.into_iter().flatten().chain(from_blocks).collect()
         };
         Ok([
             joined(traces.into(), compile_blocks("trace_conditions", Kind::Traces, &self.trace_conditions)?),

@@ -93,11 +93,12 @@ impl Transform for Interval {
 
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        if state.0.len() == 0 || !all && state.1.elapsed() < self.arguments.interval {
+        let (streams, last_flush) = &mut *state;
+        if streams.len() == 0 || (!all && last_flush.elapsed() < self.arguments.interval) {
             return;
         }
-        state.1 = Instant::now();
-        let last: Vec<LatestPoint> = state.0.take().collect();
+        *last_flush = Instant::now();
+        let last: Vec<LatestPoint> = streams.take().collect();
         drop(state);
         let mut builder = ExportBuilder::new(Kind::Metrics);
         for LatestPoint { messages, shape, .. } in &last {

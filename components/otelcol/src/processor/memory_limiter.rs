@@ -154,12 +154,9 @@ fn used() -> u64 {
 fn total_memory() -> u64 {
     let limit = |path: &str| std::fs::read_to_string(path).ok()?.trim().parse::<u64>().ok();
     let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let machine = machine
-        .split_whitespace()
-        .nth(1)
-        .and_then(|total_memory| total_memory.parse::<u64>().ok())
-        .unwrap_or(0)
-        << 10;
+    let machine =
+        machine.split_whitespace().nth(1).and_then(|kibibytes| kibibytes.parse::<u64>().ok()).unwrap_or(0)
+            << 10;
     let groups = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
     groups.into_iter().filter_map(limit).fold(machine, u64::min)
 }

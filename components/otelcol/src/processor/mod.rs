@@ -68,20 +68,23 @@ pub(crate) fn any_matches(
 
 /// Converts a configuration value to an OTLP value.
 pub(crate) fn value(value: &syntax::Value) -> Result<otlp::Value<'static>, String> {
-    use syntax::Value as Given;
+    use syntax::Value as ConfigValue;
     Ok(match value {
-        Given::Null => otlp::Value::Empty,
-        Given::Bool(flag) => otlp::Value::Bool(*flag),
-        Given::Number(Number::Int(number)) => otlp::Value::Int(*number),
-        Given::Number(Number::Uint(number)) => match i64::try_from(*number) {
+        ConfigValue::Null => otlp::Value::Empty,
+        ConfigValue::Bool(flag) => otlp::Value::Bool(*flag),
+        ConfigValue::Number(Number::Int(number)) => otlp::Value::Int(*number),
+        ConfigValue::Number(Number::Uint(number)) => match i64::try_from(*number) {
             Ok(int) => otlp::Value::Int(int),
             Err(_) => otlp::Value::Double(*number as f64),
         },
-        Given::Number(Number::Float(number)) => otlp::Value::Double(*number),
-        Given::String(text) => text.to_string().into(),
-        Given::Array(items) => otlp::Value::List(items.iter().map(self::value).collect::<Result<_, _>>()?),
-        Given::Object(fields) => {
-            let pair = |(key, value): (&Arc<str>, &Given)| Ok((key.to_string().into(), self::value(value)?));
+        ConfigValue::Number(Number::Float(number)) => otlp::Value::Double(*number),
+        ConfigValue::String(text) => text.to_string().into(),
+        ConfigValue::Array(items) => {
+            otlp::Value::List(items.iter().map(self::value).collect::<Result<_, _>>()?)
+        }
+        ConfigValue::Object(fields) => {
+            let pair =
+                |(key, value): (&Arc<str>, &ConfigValue)| Ok((key.to_string().into(), self::value(value)?));
             otlp::Value::Map(fields.iter().map(pair).collect::<Result<_, String>>()?)
         }
         other => return Err(format!("unsupported value type: {}", other.kind())),

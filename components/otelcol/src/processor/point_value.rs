@@ -110,7 +110,7 @@ impl PointValue {
         }
     }
 
-    /// Returns the increase since `before`, or `None` if the series was reset.
+    /// Returns the increase since `previous`, or `None` if the series was reset.
     pub fn delta_since(&self, before: &Self) -> Option<Self> {
         match (self, before) {
             (Self::Int(now), Self::Int(before)) if now >= before => now.checked_sub(*before).map(Self::Int),
@@ -164,10 +164,11 @@ impl Buckets {
     /// buckets).
     fn combine(&self, other: &Self, operation: Operation) -> Option<Self> {
         match (self, other) {
-            (Self::Explicit { counts, bounds }, Self::Explicit { counts: others, bounds: theirs })
-                if bounds == theirs && counts.len() == others.len() =>
-            {
-                let counts = counts.iter().zip(others).map(|(one, other)| operation(*one, *other));
+            (
+                Self::Explicit { counts, bounds },
+                Self::Explicit { counts: other_counts, bounds: other_bounds },
+            ) if bounds == other_bounds && counts.len() == other_counts.len() => {
+                let counts = counts.iter().zip(other_counts).map(|(one, other)| operation(*one, *other));
                 Some(Self::Explicit { counts: counts.collect::<Option<_>>()?, bounds: bounds.clone() })
             }
             (
@@ -206,7 +207,7 @@ impl Buckets {
     }
 }
 
-/// Merges `side` into `into`. The scale of `side` is higher by `steps`, and each step merges pairs of
+/// Merges `side` into `target`. The scale of `side` is higher by `steps`, and each step merges pairs of
 /// buckets.
 fn merge_side(mut into: Side, side: &Side, steps: i64, operation: Operation) -> Option<Side> {
     for (index, count) in side {

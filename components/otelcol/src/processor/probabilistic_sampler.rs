@@ -118,7 +118,10 @@ impl Sampler {
         if let Some(randomness) = from_trace_id.filter(|_| by_trace) {
             return Some(randomness);
         }
-        let value = (kind == Kind::Logs).then(|| item.attribute(LOG_ATTRIBUTES, from_attribute)).flatten()?;
+        if kind != Kind::Logs {
+            return None;
+        }
+        let value = item.attribute(LOG_ATTRIBUTES, from_attribute)?;
         Some(match &value {
             Value::Bytes(bytes) => consistent::hashed_randomness(bytes, *hash_seed),
             value => consistent::hashed_randomness(value.to_text().as_bytes(), *hash_seed),
@@ -202,7 +205,7 @@ fn priority(span: &Message<'_>) -> Option<bool> {
         Value::Text(text) => text.parse().ok()?,
         _ => return None,
     };
-    (number >= 0.0).then_some(number > 0.0)
+    if number >= 0.0 { Some(number > 0.0) } else { None }
 }
 
 fn sampling_state(kind: Kind, item: &Message<'_>) -> SamplingState {
@@ -264,7 +267,7 @@ impl Transform for Sampler {
         // (`processor/probabilisticsamplerprocessor/metadata.yaml`).
         let count = |kind: &str| {
             let name = format!("otelcol_processor_probabilistic_sampler_count_{kind}_sampled_total");
-            let help = format!("Count of {kind} that were sampled or not");
+            let help = format!("Total number of {kind} evaluated, by sampling decision.");
             let counters = setup.metrics().counters(&name, &help, &["sampled"]).map_err(BuildError::new)?;
             Ok::<_, BuildError>(["false", "true"].map(|sampled| counters.with_label_values(&[sampled])))
         };

@@ -196,7 +196,7 @@ impl Matcher {
             false => Ok(TextMatcher::Exact(text.to_owned())),
         };
         let texts = |items: &[String]| {
-            items.iter().map(|one| text(one)).collect::<Result<Vec<TextMatcher>, String>>()
+            items.iter().map(|item| text(item)).collect::<Result<Vec<TextMatcher>, String>>()
         };
         let wanted = |items: &[Attribute]| {
             let one = |Attribute { key, value }: &Attribute| {
@@ -229,10 +229,11 @@ impl Matcher {
 
     fn matches(&self, entry: &Entry<'_>) -> bool {
         let any_matches = |texts: &[TextMatcher], text: &dyn Fn() -> String| {
-            texts.is_empty() || {
-                let text = text();
-                texts.iter().any(|wanted| wanted.matches(&text))
+            if texts.is_empty() {
+                return true;
             }
+            let text = text();
+            texts.iter().any(|wanted| wanted.matches(&text))
         };
         let service =
             || entry.resource.attribute(1, "service.name").unwrap_or_default().to_text().into_owned();

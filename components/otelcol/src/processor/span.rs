@@ -152,7 +152,7 @@ impl Span {
                 value => name.push_str(&value.to_text()),
             }
         }
-        (!self.name.from_attributes.is_empty()).then_some(name)
+        if self.name.from_attributes.is_empty() { None } else { Some(name) }
     }
 }
 

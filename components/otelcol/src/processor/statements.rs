@@ -49,7 +49,9 @@ impl StatementFailures {
             let mut last_logged = self.last_logged.lock();
             let last = last_logged.entry(xxh3_64(text.as_bytes())).or_default();
             let is_due = now >= *last + LOG_INTERVAL_SECS;
-            *last = if is_due { now } else { *last };
+            if is_due {
+                *last = now;
+            }
             is_due
         };
         if mode != ErrorMode::Silent && is_due() {

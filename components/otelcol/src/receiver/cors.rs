@@ -22,11 +22,13 @@ impl Cors {
             let requested = requested.filter(|_| self.allowed_headers.iter().any(|header| header == "*"));
             let headers =
                 requested.or_else(|| HeaderValue::from_str(&headers.collect::<Vec<_>>().join(", ")).ok());
-            let response = reply.headers_mut();
-            response.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
-            response.extend(headers.map(|headers| (header::ACCESS_CONTROL_ALLOW_HEADERS, headers)));
+            let response_headers = reply.headers_mut();
+            response_headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
+            if let Some(headers) = headers {
+                response_headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, headers);
+            }
             if self.max_age > 0 {
-                response.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(self.max_age));
+                response_headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(self.max_age));
             }
         }
         reply

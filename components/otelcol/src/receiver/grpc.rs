@@ -43,7 +43,8 @@ pub(super) fn reply(code: Code, message: &str) -> Reply {
     let mut status = HeaderMap::new();
     status.insert("grpc-status", HeaderValue::from(code as u16));
     if !message.is_empty() {
-        status.extend(HeaderValue::from_str(&percent_encode(message)).map(|text| (GRPC_MESSAGE, text)));
+        let encoded = HeaderValue::from_str(&percent_encode(message));
+        status.extend(encoded.map(|text| (GRPC_MESSAGE, text)));
     }
     if code == Code::Unavailable {
         status.extend(HeaderValue::from_str(&retry_details(message)).map(|details| (DETAILS, details)));

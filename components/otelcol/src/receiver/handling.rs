@@ -95,7 +95,9 @@ impl ReceiverState {
             ports.get(listener.index).filter(matches).or_else(|| ports.iter().find(matches))
         });
         match port.ok_or(RequestError::Reloading)?.auth.as_ref().map(Handler::server) {
-            Some(Ok(check)) => check.check(request.headers()).map_err(RequestError::Unauthenticated),
+            Some(Ok(authenticator)) => {
+                authenticator.check(request.headers()).map_err(RequestError::Unauthenticated)
+            }
             Some(Err(_)) => {
                 Err(RequestError::Unauthenticated("the receiver's auth handler cannot authenticate requests"))
             }
@@ -236,7 +238,7 @@ impl TransportOptions {
         let peer = request.extensions().get::<Peer>().map(|peer| peer.0.ip());
         let headers = if self.include_headers { copy_headers(request.headers()) } else { Vec::new() };
         let origin = Arc::new(Origin { peer, headers, attributes });
-        // The body is read even without capacity downstream, because rejected items are counted. The intake
+        // The body is read even without capacity downstream, because rejected items are counted. The server
         // limits the total memory of all bodies. The gRPC frame header adds five bytes.
         let (parts, body) = intake.read(request, self.max_bytes.saturating_add(5)).await?;
         let max = self.max_bytes;

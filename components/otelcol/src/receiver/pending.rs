@@ -63,10 +63,10 @@ impl PendingRequests {
 impl ResultHandle<'_> {
     /// Waits for the result. Returns `None` on timeout.
     pub async fn wait(mut self, timeout: Duration) -> Option<DeliveryResult> {
-        let result_rx = tokio::time::timeout(timeout, self.result_rx.wait_for(Option::is_some)).await;
-        let result = match result_rx {
+        let waited = tokio::time::timeout(timeout, self.result_rx.wait_for(Option::is_some)).await;
+        let result = match waited {
             Err(_) => return None,
-            Ok(result_rx) => result_rx.ok().and_then(|result_rx| result_rx.clone()).unwrap_or(Err(None)),
+            Ok(received) => received.ok().and_then(|result| result.clone()).unwrap_or(Err(None)),
         };
         self.pending.0.lock().remove(&self.request);
         Some(result)
@@ -81,14 +81,18 @@ mod tests {
     async fn retry_waits_for_result_of_original_request() {
         let pending = PendingRequests::default();
         let (first, receipt) = pending.request(1);
-        assert_eq!(first.wait(Duration::from_secs(1)).await, None, "late");
+        assert_eq!(first.wait(Duration::from_secs(1)).await, None, "the first attempt must time out");
         let (second, none) = pending.request(1);
         assert!(none.is_none());
         receipt.unwrap().acknowledge();
         assert_eq!(second.wait(Duration::from_secs(1)).await, Some(Ok(())));
         let (third, receipt) = pending.request(1);
         drop(receipt.unwrap());
-        assert_eq!(third.wait(Duration::from_secs(1)).await, Some(Err(None)), "lost");
+        assert_eq!(
+            third.wait(Duration::from_secs(1)).await,
+            Some(Err(None)),
+            "a dropped receipt must be reported as lost"
+        );
         assert!(pending.request(1).1.is_some(), "the retry of a lost request must be forwarded again");
     }
 }

@@ -128,7 +128,7 @@ async fn crash_during_redistribution_loses_no_traces() {
     tokio::task::spawn_blocking(killed).await.unwrap();
     let balancer = Balancer::start(dir.path(), &new).await;
     let mut traces = BTreeSet::new();
-    testkit::until("all traces", || {
+    testkit::until("all traces to arrive", || {
         traces.extend(new.iter().flat_map(trace_ids));
         traces.len() == TRACES
     })

@@ -102,7 +102,7 @@ async fn connectors_wait_for_capacity_at_shutdown_and_reload() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_batch_waits_for_capacity_while_running() {
+async fn large_batch_waits_for_capacity_while_running() {
     let queue = MockQueue::default();
     let source = format!("timeout = \"1h\"\nsend_batch_size = {ITEMS}\n{OUTPUT}");
     let batch = Running::stateless::<TransformComponent<Batch>>(&source, &scope(&queue.input()));
@@ -111,7 +111,7 @@ async fn a_large_batch_waits_for_capacity_while_running() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_flush_waits_for_the_slowest_queue_behind_another_processor() {
+async fn flush_waits_for_slowest_queue_behind_another_processor() {
     let (slow, fast) = (MockQueue::default(), testkit::CollectedTelemetry::default());
     let other = otelcol_components::Consumer::new("other");
     other.fill(fast.clone());
@@ -126,7 +126,7 @@ async fn a_flush_waits_for_the_slowest_queue_behind_another_processor() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_queue_that_stays_full_does_not_block_another_one() {
+async fn stalled_queue_does_not_block_other_queue() {
     let (full, healthy) = (MockQueue::default(), MockQueue::default());
     full.0.lock().is_stalled = true;
     let both = scope(&full.input()).with("other", healthy.input().to_value());
@@ -137,7 +137,7 @@ async fn a_queue_that_stays_full_does_not_block_another_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn shutdown_forwards_the_rest_to_a_queue_that_stays_full() {
+async fn shutdown_forwards_remaining_data_to_stalled_queue() {
     let queue = MockQueue::default();
     queue.0.lock().is_stalled = true;
     let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
@@ -168,7 +168,7 @@ fn acknowledged_at_once<T: Transform<Signal = Otlp>>(
 }
 
 #[tokio::test]
-async fn batch_does_not_delay_a_waiting_sender() {
+async fn batch_does_not_delay_waiting_client() {
     assert_eq!(acknowledged_at_once::<Batch>(HUGE_BATCH, Kind::Traces, false), (true, 1));
 }
 
@@ -210,7 +210,7 @@ async fn requests_rejected_by_the_memory_limiter_are_counted() {
     );
     let (receiver, setup) = listen::<Receiver>(&format!("{BOTH}\n{OUTPUT}"), &scope(&limiter.input()));
     testkit::until("the limit applies", || limiter.input().capacity(Kind::Traces) == Capacity::Blocked).await;
-    let [grpc, http] = receiver.addresses()[..] else { panic!("two servers") };
+    let [grpc, http] = receiver.addresses()[..] else { panic!("expected a gRPC and an HTTP server") };
     assert_eq!(post(http, "/v1/traces", &[PROTOBUF], request(Kind::Traces, 3)).await, 503);
     assert_eq!(call(grpc, GRPC_TRACES, &[], &request(Kind::Traces, 4)).await, 14);
     assert_eq!(metric(&setup, "otelcol_receiver_refused_spans_total{transport=\"http\"}"), Some(3));

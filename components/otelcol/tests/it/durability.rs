@@ -112,7 +112,7 @@ async fn send_two_spans(protocol: &str, to: &Consumer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn data_of_a_waiting_sender_survives_a_kill() {
+async fn acknowledged_data_survives_crash() {
     let check = async |protocol: &str, queue: &str| {
         let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
         let exporter = backend.exporter(queue, &directory);
@@ -130,7 +130,7 @@ async fn data_of_a_waiting_sender_survives_a_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn data_of_a_waiting_sender_survives_a_kill_behind_batch() {
+async fn acknowledged_data_survives_crash_behind_batch() {
     let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
     let exporter = backend.exporter("storage = disk", &directory);
     let source = format!("timeout = \"1h\"\n{OUTPUT}");
@@ -140,7 +140,7 @@ async fn data_of_a_waiting_sender_survives_a_kill_behind_batch() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_default_queue_writes_undelivered_data_to_disk() {
+async fn default_queue_writes_undelivered_data_to_disk() {
     let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
     let exporter = backend.exporter("", &directory);
     send_two_spans("http", &exporter.input()).await;
@@ -180,7 +180,7 @@ async fn reloading_an_exporter_keeps_its_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_disk_queue_rejects_requests_and_keeps_acknowledged_data() {
+async fn full_disk_queue_rejects_requests_and_keeps_acknowledged_data() {
     let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
     let exporter = backend.exporter("disk_queue { max_bytes = 1048576 }", &directory);
     let (receiver, _) = listen::<Receiver>(&format!("{HTTP}\n{OUTPUT}"), &scope(&exporter.input()));
@@ -191,7 +191,7 @@ async fn a_full_disk_queue_rejects_requests_and_keeps_acknowledged_data() {
             200 => acknowledged += 1,
             status => break assert_eq!(status, 503),
         }
-        assert!(acknowledged < 1000, "the queue never fills");
+        assert!(acknowledged < 1000, "the queue did not fill up");
     }
     backend.recover();
     backend.receives(acknowledged).await;
@@ -209,7 +209,7 @@ async fn faro_acknowledges_from_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_waiting_sender_receives_503_without_a_confirmation() {
+async fn waiting_client_gets_503_without_acknowledgment() {
     let queue = MockQueue::durable();
     queue.0.lock().never_confirms = true;
     let (receiver, setup) = listen::<Receiver>(&format!("{HTTP}\n{OUTPUT}"), &scope(&queue.input()));
@@ -230,7 +230,7 @@ async fn jaeger_datagrams_are_dropped_and_counted_while_the_queue_is_full() {
     assert_eq!(queue.0.lock().accepted, 0);
 }
 
-/// A durable queue for any signal that reports all data as safe, or all as lost.
+/// A durable queue for any signal that acknowledges all data, or discards all of it as lost.
 struct Destination {
     confirms: bool,
 }
@@ -257,12 +257,12 @@ async fn status_through<B: component::Bridge>(kind: Kind, confirms: bool) -> u16
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_loki_exporter_passes_on_the_confirmation_of_its_destination() {
+async fn loki_exporter_propagates_downstream_acknowledgment() {
     assert_eq!(status_through::<Loki>(Kind::Logs, true).await, 200);
     assert_eq!(status_through::<Loki>(Kind::Logs, false).await, 503);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_prometheus_exporter_acknowledges_from_memory() {
+async fn prometheus_exporter_acknowledges_from_memory() {
     assert_eq!(status_through::<Prometheus>(Kind::Metrics, false).await, 200);
 }

@@ -36,8 +36,8 @@ fn process_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests
     for json in requests {
         let telemetry = Telemetry::validate(kind, from_json(kind, json.as_bytes()).unwrap().into()).unwrap();
         let counter = acknowledged.clone();
-        let receipt = Receipt::new(move |all| {
-            counter.fetch_add(usize::from(all), Ordering::Relaxed);
+        let receipt = Receipt::new(move |is_acknowledged| {
+            counter.fetch_add(usize::from(is_acknowledged), Ordering::Relaxed);
         });
         processor.apply(telemetry.with_origin_and_receipt(None, &receipt), &next);
         receipt.acknowledge();

@@ -16,7 +16,7 @@ use crate::support::{BOTH, TestReceiver, client, grpc, http, request, telemetry,
 #[tokio::test(flavor = "multi_thread")]
 async fn all_signals_arrive_with_every_transport_and_compression() {
     let receiver = TestReceiver::new(BOTH);
-    let [to_grpc, to_http] = receiver.addresses()[..] else { panic!("two servers") };
+    let [to_grpc, to_http] = receiver.addresses()[..] else { panic!("expected a gRPC and an HTTP server") };
     for compression in ["gzip", "zlib", "deflate", "snappy", "zstd", "none", ""] {
         let extra = format!("compression = \"{compression}\"");
         // gRPC does not support zlib and deflate.
@@ -64,7 +64,7 @@ async fn oversized_requests_are_split() {
 async fn backpressure_from_receiver_loses_no_data() {
     let receiver = TestReceiver::new(BOTH);
     receiver.collected.queue().set_capacity(Capacity::Full);
-    let [to_grpc, to_http] = receiver.addresses()[..] else { panic!("two servers") };
+    let [to_grpc, to_http] = receiver.addresses()[..] else { panic!("expected a gRPC and an HTTP server") };
     let (grpc, http) = (grpc(to_grpc, ""), http(to_http, ""));
     grpc.input.consume(telemetry(Kind::Logs, 2));
     http.input.consume(telemetry(Kind::Logs, 3));

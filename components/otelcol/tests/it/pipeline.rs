@@ -82,7 +82,7 @@ pub struct QueueState {
     pub is_durable: bool,
     /// Reports that it is full, as with a disk queue at 90 % of its limit.
     pub is_stalled: bool,
-    /// Drops receipts instead of settling them.
+    /// Drops receipts instead of acknowledging them.
     pub never_confirms: bool,
     pub bytes: usize,
     pub accepted: usize,

@@ -35,7 +35,7 @@ async fn status_for_sender(queue: &str, status: u16, delay_ms: u64) -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_waiting_sender_gets_the_status_of_the_receiver() {
+async fn waiting_client_gets_status_of_backend() {
     for queue in ["enabled = false", "wait_for_result = true"] {
         for status in [200, 400, 401, 422, 429, 503] {
             assert_eq!(status_for_sender(queue, status, 0).await, status, "{queue}");
@@ -44,6 +44,6 @@ async fn a_waiting_sender_gets_the_status_of_the_receiver() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_retries_a_copy_on_disk_does_not_acknowledge_the_sender() {
+async fn disk_write_does_not_acknowledge_client_without_retries() {
     assert_eq!(status_for_sender("enabled = false", 503, 1000).await, 503);
 }

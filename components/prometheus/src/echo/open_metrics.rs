@@ -133,9 +133,9 @@ fn write_row(text: &mut String, batch: &Batch, family: &Family<'_>, row: u32, se
         MetricType::Histogram | MetricType::Summary => name == family.name || name.ends_with("_count"),
         _ => false,
     };
-    if let Some(created) = details
-        .and_then(|details| details.created(row))
-        .filter(|_| carries_created && series.get("quantile").is_none())
+    if let Some(created) = details.and_then(|details| details.created(row))
+        && carries_created
+        && series.get("quantile").is_none()
     {
         write_sample(text, &format!("{}_created", family.name), labels(), &seconds(created), timestamp, None);
     }

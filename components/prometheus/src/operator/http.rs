@@ -9,14 +9,12 @@ use super::spec::{Http, KeySelector, SecretOrConfigMap, Tls};
 /// Builds the client configuration, resolving Secrets and ConfigMaps in the monitor's namespace.
 pub(super) fn client(http: &Http, namespace: &str, secrets: &Secrets) -> Result<HttpClientConfig, String> {
     let secret = |key: &KeySelector| secrets.value(DataKind::Secret, namespace, key);
-    let secret_or_config_map = |secret_or_config_map: &SecretOrConfigMap| match (
-        &*secret_or_config_map.secret.name,
-        &*secret_or_config_map.config_map.name,
-    ) {
-        ("", "") => Ok(Secret::default()),
-        ("", _) => secrets.value(DataKind::ConfigMap, namespace, &secret_or_config_map.config_map),
-        _ => secret(&secret_or_config_map.secret),
-    };
+    let secret_or_config_map =
+        |source: &SecretOrConfigMap| match (&*source.secret.name, &*source.config_map.name) {
+            ("", "") => Ok(Secret::default()),
+            ("", _) => secrets.value(DataKind::ConfigMap, namespace, &source.config_map),
+            _ => secret(&source.secret),
+        };
     let mut config = HttpClientConfig {
         follow_redirects: http.follow_redirects.unwrap_or(true),
         enable_http2: http.enable_http2,
@@ -32,8 +30,10 @@ pub(super) fn client(http: &Http, namespace: &str, secrets: &Secrets) -> Result<
             Some(BasicAuth { username: username.expose().to_owned(), password, ..BasicAuth::default() });
     }
     if let Some(authorization) = &http.authorization {
-        let scheme =
-            Some(authorization.scheme.trim()).filter(|scheme| !scheme.is_empty()).unwrap_or("Bearer");
+        let scheme = match authorization.scheme.trim() {
+            "" => "Bearer",
+            scheme => scheme,
+        };
         config.authorization = Some(Authorization {
             scheme: scheme.to_owned(),
             credentials: secret(&authorization.credentials)?,

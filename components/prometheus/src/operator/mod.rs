@@ -149,8 +149,8 @@ impl<K: MonitorKind> Component for Operator<K> {
         let role = arguments.map_or("", |arguments| &arguments.kubernetes_role);
         // If the role is known, only one of Endpoints and EndpointSlices is watched.
         let is_used = |plural: &str| {
-            let is_other = plural == if role == "endpointslice" { "endpoints" } else { "endpointslices" };
-            role.is_empty() || !is_other
+            let unused = if role == "endpointslice" { "endpoints" } else { "endpointslices" };
+            role.is_empty() || plural != unused
         };
         let targets = K::TARGETS.iter().filter(|(_, plural)| is_used(plural));
         let targets =
@@ -270,9 +270,7 @@ impl<K: MonitorKind> Operator<K> {
         while self.removed.try_join_next().is_some() {}
         // Reading the events has marked them as seen.
         self.is_dirty |= !self.is_synced
-            || statuses
-                .iter()
-                .any(|statuses| statuses.failures > 0 || statuses.events != EventCounts::default());
+            || statuses.iter().any(|status| status.failures > 0 || status.events != EventCounts::default());
         let monitors_synced = self.monitors.are_synced();
         if monitors_synced {
             if std::mem::take(&mut self.is_dirty) {
@@ -408,7 +406,8 @@ impl<K: MonitorKind> Operator<K> {
                 broken.len()
             ));
         }
-        if let Some(MonitorInfo { namespace, name, .. }) = idle.next().filter(|_| self.targets.are_complete())
+        if let Some(MonitorInfo { namespace, name, .. }) = idle.next()
+            && self.targets.are_complete()
         {
             parts.push(format!("{} match no targets, for example {namespace}/{name}", idle.count() + 1));
         }

@@ -130,12 +130,17 @@ impl<K: MonitorKind> ParsedMonitor<K> {
                 job_count = built_jobs.len();
                 for (name, job) in built_jobs {
                     let last = previous.remove(&name);
-                    let job = job.map(Arc::new).or_else(|error| {
-                        let suffix = if last.is_some() { KEEPS_PREVIOUS_SUFFIX } else { "" };
-                        errors.push(format!("{name}: {error}{suffix}"));
-                        last.ok_or(())
-                    });
-                    jobs.extend(job.ok().map(|job| (name, job)));
+                    let job = match job {
+                        Ok(job) => Some(Arc::new(job)),
+                        Err(error) => {
+                            let suffix = if last.is_some() { KEEPS_PREVIOUS_SUFFIX } else { "" };
+                            errors.push(format!("{name}: {error}{suffix}"));
+                            last
+                        }
+                    };
+                    if let Some(job) = job {
+                        jobs.insert(name, job);
+                    }
                 }
             }
             Err(error) => {

@@ -128,6 +128,8 @@ pub(super) fn container_port(port: &Value) -> Option<Config> {
 
 /// Formats a port for the `endpoint` label.
 pub(super) fn port_text(port: &Value) -> String {
-    port.as_str()
-        .map_or_else(|| port.as_u64().map(|port| port.to_string()).unwrap_or_default(), str::to_owned)
+    match port {
+        Value::String(name) => name.clone(),
+        _ => port.as_u64().map(|number| number.to_string()).unwrap_or_default(),
+    }
 }

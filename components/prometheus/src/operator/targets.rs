@@ -32,9 +32,9 @@ impl<K: MonitorKind> Targets<K> {
     }
 
     /// Updates the watches to cover these selections.
-    pub fn watch<'a>(&mut self, selection: impl Iterator<Item = &'a ObjectSelection>) {
+    pub fn watch<'a>(&mut self, selections: impl Iterator<Item = &'a ObjectSelection>) {
         let mut wanted: [Option<BTreeSet<String>>; 2] = [None, None];
-        for selection in selection {
+        for selection in selections {
             let wanted = wanted[usize::from(selection.has_nodes)].get_or_insert_default();
             wanted.insert(selection.monitor_namespace.clone());
             wanted.extend(selection.namespaces.iter().cloned());
@@ -66,7 +66,10 @@ impl<K: MonitorKind> Targets<K> {
     /// Returns an error for a monitor that selects all namespaces while cluster-wide access is forbidden.
     pub fn access_error(&self, selection: &ObjectSelection) -> Option<String> {
         let discovery = self.finders[usize::from(selection.has_nodes)].as_ref()?;
-        let watched_namespaces = discovery.namespaces.as_ref().filter(|_| selection.namespaces.is_empty())?;
+        if !selection.namespaces.is_empty() {
+            return None;
+        }
+        let watched_namespaces = discovery.namespaces.as_ref()?;
         let watched_namespaces: Vec<&str> = watched_namespaces.iter().map(String::as_str).collect();
         Some(format!(
             "the service account cannot access all namespaces, so only {} are watched",
@@ -142,6 +145,6 @@ impl Discovery {
         let statuses = self.finder.watches().into_iter().map(|watched| watched.take_status());
         statuses
             .into_iter()
-            .any(|statuses| statuses.last_error.is_some_and(|(_, rejection)| rejection.status == Some(403)))
+            .any(|status| status.last_error.is_some_and(|(_, rejection)| rejection.status == Some(403)))
     }
 }

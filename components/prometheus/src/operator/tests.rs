@@ -354,7 +354,7 @@ async fn rules_see_default_labels_and_skip_report_series() {
         .expect(&[(&url, &[("every", "1s"), ("instance", &instance), ("metrics_path", "/m/x"), ("q", "1")])])
         .await;
     until("samples", || harness.samples.value("keep") == Some(1.0)).await;
-    until("its report", || harness.samples.value("up") == Some(1.0)).await;
+    until("the report series", || harness.samples.value("up") == Some(1.0)).await;
     assert_eq!(harness.samples.value("a"), None);
     assert_eq!(harness.samples.value("scrape_samples_post_metric_relabeling"), Some(1.0));
     harness.stop().await;
@@ -390,7 +390,7 @@ async fn forbidden_monitor_does_not_affect_others() {
         }),
     ));
     let harness = Harness::start_as::<PodMonitor>(&server, "bearer_token = \"t\"", "namespaces = [\"shop\"]");
-    until("both", || harness.targets().len() == 2).await;
+    until("both targets", || harness.targets().len() == 2).await;
     harness
         .wait_for_health("the service account cannot access all namespaces, so only shop are watched")
         .await;
@@ -418,7 +418,7 @@ async fn targets_update_while_monitor_or_server_fails() {
     }));
     until("the new pod", || harness.targets().len() == 2).await;
 
-    let rejection = testkit::kubernetes::ApiError::new(500, "InternalError", "etcd is away");
+    let rejection = testkit::kubernetes::ApiError::new(500, "InternalError", "etcd is unavailable");
     server.faults(|faults| faults.error_for_path = Some(("/podmonitors".to_owned(), rejection)));
     harness.update(&server, "selector {\nmatch_labels = {\"team\" = \"x\"}\n}");
     harness.wait_for_health("cannot watch podmonitors").await;

@@ -194,11 +194,15 @@ fn message(version: Version) -> &'static str {
 /// If a part was rejected, the status is 400 and the body lists the `reasons`. `prometheus.remote_write`
 /// parses the first line of the body, so that it does not resend the accepted samples.
 fn written_reply(version: Version, written: WrittenCounts, reasons: &str) -> Reply {
-    let (status, body) = written.rejected.map_or((StatusCode::NO_CONTENT, Bytes::new()), |rejected| {
-        let accepted = written.samples + written.histograms;
-        let body = format!("partial write: {accepted} samples accepted, {rejected} rejected\n{reasons}\n");
-        (StatusCode::BAD_REQUEST, body.into())
-    });
+    let (status, body) = match written.rejected {
+        None => (StatusCode::NO_CONTENT, Bytes::new()),
+        Some(rejected) => {
+            let accepted = written.samples + written.histograms;
+            let body =
+                format!("partial write: {accepted} samples accepted, {rejected} rejected\n{reasons}\n");
+            (StatusCode::BAD_REQUEST, body.into())
+        }
+    };
     let mut reply = Response::new(body.into());
     *reply.status_mut() = status;
     if version == Version::V2 {

@@ -104,7 +104,7 @@ impl LeavingEndpoint {
     }
 }
 
-/// The nodes that stay.
+/// The nodes that remain in the cluster.
 struct RemainingNodes {
     cluster: Cluster,
     kind: String,
@@ -154,8 +154,7 @@ fn successor(
     failed: &BTreeSet<Arc<str>>,
 ) -> Option<Arc<str>> {
     let is_eligible = |node: &&Arc<str>| nodes.contains(&**node) && !failed.contains(&**node);
-    let preferred = next_owner
-        .and_then(|preferred| preferred.new_owner.iter().chain(&preferred.proposed).find(is_eligible));
+    let preferred = next_owner.and_then(|next| next.new_owner.iter().chain(&next.proposed).find(is_eligible));
     let rank = |node: &&Arc<str>| {
         let mut hasher = DefaultHasher::new();
         (source, node).hash(&mut hasher);

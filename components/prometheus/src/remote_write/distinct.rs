@@ -12,7 +12,7 @@ use remote_write::Relabel;
 /// The capacity of the relabeling cache in series, equal to the default `max_cache_size` of
 /// `prometheus.relabel`.
 const MAX_SERIES: usize = 100_000;
-/// Rules that keep or drop series and leave their labels alone.
+/// The actions that keep or drop series without modifying their labels.
 const FILTERS: [&str; 4] = ["keep", "drop", "keepequal", "dropequal"];
 
 /// Forwards the series that stay distinct after relabeling. Their labels are unchanged, because the queue
@@ -31,12 +31,12 @@ pub(super) fn wrap_with_deduplication(
     relabel: Option<Relabel>,
     external: Labels,
 ) -> Arc<dyn Consume<Samples>> {
-    match relabel.filter(|_| rules.iter().any(|rule| !FILTERS.contains(&rule.action.to_lowercase().as_str())))
-    {
-        Some(relabel) => {
+    let modifies_labels = |rule: &RuleBlock| !FILTERS.contains(&rule.action.to_lowercase().as_str());
+    match relabel {
+        Some(relabel) if rules.iter().any(modifies_labels) => {
             Arc::new(Deduplicator { next, external, relabel, mapper: LayoutMapper::new(MAX_SERIES) })
         }
-        None => next,
+        _ => next,
     }
 }
 

@@ -43,7 +43,7 @@ pub struct Exports {
     pub receiver: MetricsReceiver,
 }
 
-/// What the endpoints of a component share.
+/// The state that the endpoints of a component share.
 pub struct RemoteWrite {
     metrics: Metrics,
     series: Arc<ActiveSeries>,
@@ -72,7 +72,7 @@ impl Addressed for EndpointConfig {
 
 impl Writer for RemoteWrite {
     const NAME: &'static str = "prometheus.remote_write";
-    /// In samples: what a large node scrapes in a few seconds.
+    /// The number of samples that a large node scrapes in a few seconds.
     const MAX_BUFFERED_ROWS: usize = 5_000_000;
     type Arguments = Arguments;
     type Exports = Exports;

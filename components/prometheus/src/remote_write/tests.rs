@@ -85,7 +85,7 @@ async fn queue_follows_endpoint_url_or_name_change() {
 async fn queue_follows_endpoint_changed_while_stopped() {
     let dir = tempfile::tempdir().unwrap();
     let old = "http://127.0.0.1:1/wrong";
-    // The right one has run before, and left an empty queue.
+    // The corrected endpoint has run before, and left an empty queue.
     let (before, _) = WriterComponent::<RemoteWrite>::build(
         arguments(&endpoint("http://127.0.0.1:1/right")),
         &setup(dir.path()),

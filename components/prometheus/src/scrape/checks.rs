@@ -14,11 +14,11 @@ impl Arguments {
     /// Returns the protocols to negotiate, in order of preference.
     pub(super) fn protocols(&self) -> Vec<&str> {
         let proto_first = self.native_histograms() && self.scrape_protocols == DEFAULT_PROTOCOLS;
-        proto_first
-            .then_some("PrometheusProto")
-            .into_iter()
-            .chain(self.scrape_protocols.iter().map(String::as_str))
-            .collect()
+        let mut protocols: Vec<&str> = self.scrape_protocols.iter().map(String::as_str).collect();
+        if proto_first {
+            protocols.insert(0, "PrometheusProto");
+        }
+        protocols
     }
 
     /// Returns the escaping to request for names that are invalid in the legacy scheme.
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn the_escaping_scheme_follows_the_validation_scheme() {
+    fn escaping_scheme_defaults_by_validation_scheme() {
         for (source, escaping) in [
             ("", Escaping::Underscores),
             ("metric_name_validation_scheme = \"utf8\"", Escaping::AllowUtf8),

@@ -20,7 +20,7 @@ use model::flow::{Consume, Downstream as _, Samples};
 use parking_lot::Mutex;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The most keys that a peer accepts in one request.
+/// The maximum number of keys that a peer accepts in one request.
 const MAX_KEYS: usize = 4_096;
 /// The first key of each request of this version. An earlier release treats it as an unknown target. This
 /// version responds that everything is delivered, because the endpoints of both nodes order their samples.
@@ -57,7 +57,7 @@ impl HandoverOrder {
         Arc::new(Self { cluster, kind, sink, waiting: Mutex::default(), is_exiting })
     }
 
-    /// Notes that this node has acquired `key`, by a handover `from` a peer or because it had no owner.
+    /// Records that this node has acquired `key`, by a handover `from` a peer or because it had no owner.
     pub(super) fn acquired(self: &Arc<Self>, key: u64, from: Option<&str>) {
         let mut waiting = self.waiting.lock();
         self.sink.for_each_queue((), |queue| queue.pause(key));
@@ -73,14 +73,14 @@ impl HandoverOrder {
         }
     }
 
-    /// Notes that `key` moves to another node, which must also wait for the samples that are paused here.
+    /// Records that `key` moves to another node, which must also wait for the samples that are paused here.
     pub(super) fn handed_over(&self, key: u64) {
         if self.waiting.lock().values().any(|keys| keys.contains(&key)) {
             self.sink.for_each_queue((), |queue| queue.pause(key));
         }
     }
 
-    /// Notes that the process exits. No key counts as delivered any more, because its samples may still be
+    /// Records that the process exits. No key counts as delivered any more, because its samples may still be
     /// transferred to another node.
     pub(super) fn mark_exiting(&self) {
         self.is_exiting.store(true, Ordering::Release);

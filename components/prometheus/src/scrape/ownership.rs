@@ -120,8 +120,8 @@ pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(u64, u64)> + Sen
         for target in engine.targets().iter() {
             let status = target.status();
             let previous_weight = || previous.get(&target.key).copied();
-            if let Some(work) =
-                status.work_per_minute(target.interval).or_else(previous_weight).filter(|_| status.owned)
+            if status.owned
+                && let Some(work) = status.work_per_minute(target.interval).or_else(previous_weight)
             {
                 *weights.entry(target.key).or_default() += work;
             }

@@ -160,9 +160,9 @@ impl Replica {
                 self.share.remove_lease(stop.key);
                 match stop.handover {
                     Some(handover) => {
-                        self.handover_order
-                            .iter()
-                            .for_each(|handover_order| handover_order.handed_over(stop.key));
+                        if let Some(handover_order) = &self.handover_order {
+                            handover_order.handed_over(stop.key);
+                        }
                         while self.leaving.try_join_next().is_some() {}
                         self.leaving.spawn(ownership::hand_over(
                             &self.engine,
@@ -236,7 +236,9 @@ impl Replica {
 
     /// Records that the process is exiting, so that no more keys are reported as delivered.
     pub(super) fn mark_exiting(&self) {
-        self.handover_order.iter().for_each(|handover_order| handover_order.mark_exiting());
+        if let Some(handover_order) = &self.handover_order {
+            handover_order.mark_exiting();
+        }
     }
 
     /// Stops scraping and cancels scrapes in progress.

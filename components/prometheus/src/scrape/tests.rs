@@ -148,7 +148,7 @@ async fn target_problems_appear_in_health_while_scraping() {
         "have the same labels",
         "1 of 3 targets dropped: no address (label __address__)",
     ] {
-        assert!(health.message.contains(part), "{part} in {}", health.message);
+        assert!(health.message.contains(part), "{part} not found in {}", health.message);
     }
     scrape.shutdown(Stop::Exit).await;
 }

@@ -43,7 +43,7 @@ pub(super) struct DeltaState {
 #[derive(Debug, Default)]
 struct StackTotals {
     values: [i64; VALUES],
-    /// The sequence number of the last profile that had this stack. `at` is the stack's index in it.
+    /// The sequence number of the last profile that had this stack. `index` is the stack's index in it.
     sequence: u32,
     at: u32,
 }
@@ -109,7 +109,7 @@ impl DeltaState {
         Ok(stacks)
     }
 
-    /// Replaces the values at the indexes `cumulative_indexes` by their increase, and stores the new totals. A decrease,
+    /// Replaces the values at `cumulative_indexes` by their increase, and stores the new totals. A decrease,
     /// as after a restart, counts as 0. Samples with only zeros are omitted.
     fn subtract(
         &mut self,
@@ -121,8 +121,8 @@ impl DeltaState {
         for Stack { hash: name, sample, mut values } in stacks {
             let totals = self.stacks.entry(name).or_default();
             for (index, before) in cumulative_indexes.iter().zip(&mut totals.values) {
-                let compute_delta = values[*index].saturating_sub(*before).max(0);
-                *before = std::mem::replace(&mut values[*index], compute_delta);
+                let delta = values[*index].saturating_sub(*before).max(0);
+                *before = std::mem::replace(&mut values[*index], delta);
             }
             if values.iter().any(|value| *value != 0) {
                 let mut sample = Sample::decode(sample)?;
@@ -209,8 +209,8 @@ impl LocationHashes {
                     name = mix(name, *self.0.get(&location).unwrap_or(&location))
                 })?,
                 2 => for_each_number(value, |value| {
-                    if let Some(index) = values.get_mut(at) {
-                        *index = value as i64;
+                    if let Some(slot) = values.get_mut(at) {
+                        *slot = value as i64;
                     }
                     at += 1;
                 })?,

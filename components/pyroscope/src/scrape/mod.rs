@@ -130,7 +130,7 @@ impl Scrape {
     fn update(&mut self, arguments: Arguments, setup: &Setup) {
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new);
         let is_same = arguments.http_client == self.arguments.http_client;
-        let client = (!is_same).then(|| client(&arguments, setup)).transpose();
+        let client = if is_same { Ok(None) } else { client(&arguments, setup).map(Some) };
         self.update_error = match (next, client) {
             (Ok(next), Ok(client)) => {
                 self.shared.next.store(Arc::new(next));
@@ -227,7 +227,9 @@ impl Scrape {
                     continue;
                 }
                 (last, Some(counts)) => {
-                    last.map(ScrapeLoop::finish);
+                    if let Some(last) = last {
+                        drop(last.finish());
+                    }
                     Arc::new(Mutex::new(counts))
                 }
                 (Some(last), None) => {

@@ -38,8 +38,10 @@ impl TargetOwnership {
         let is_changed = cluster.is_some() != self.is_shared;
         if is_changed {
             self.is_shared = cluster.is_some();
-            self.claims = cluster
-                .map_or_else(|| standalone_claims(self.cluster.as_ref()), |cluster| cluster.claims(&self.id));
+            self.claims = match cluster {
+                Some(cluster) => cluster.claims(&self.id),
+                None => standalone_claims(self.cluster.as_ref()),
+            };
             self.leases.clear();
         }
         self.claims.set_keys(keys);

@@ -61,7 +61,7 @@ impl Drop for ScrapeLoop {
 }
 
 impl ScrapeLoop {
-    /// Starts scraping at `first_slot`, or at the next slot. `counts` holds the previous cumulative values.
+    /// Starts scraping at `first_slot`, or at the next slot. `delta_state` holds the previous totals.
     pub fn start(
         spec: Arc<ScrapeSpec>,
         shared: Arc<Shared>,
@@ -102,8 +102,8 @@ impl ScrapeLoop {
         self.task.take()
     }
 
-    /// Like [`Self::finish`], but for cumulative profiles it waits for the running pull and returns the
-    /// counts that the next owner continues from.
+    /// Like [`Self::finish`], but for cumulative profiles it waits for the running scrape and returns the
+    /// delta state that the next owner continues from.
     pub async fn finish_for_handover(self) -> Option<(u64, Vec<u8>)> {
         let (id, counts, is_cumulative) =
             (self.spec.id, self.counts(), !self.spec.kind.cumulative_types.is_empty());

@@ -79,7 +79,7 @@ async fn profiles_are_scraped_and_failures_are_reported() {
 }
 
 #[tokio::test]
-async fn under_backpressure_a_profile_is_dropped_and_counted() {
+async fn profile_is_dropped_and_counted_under_backpressure() {
     let program = Server::start(|_| build_response(200, Bytes::from_static(b"\x1f\x8bprofile"))).await;
     let queue = testkit::MockQueue::default();
     queue.set_capacity(model::flow::Capacity::Full);

@@ -29,7 +29,7 @@ impl Reloader {
             Ok(report) => {
                 tracing::info!(trigger, config, components = report.components, "configuration reloaded");
                 for warning in &report.warnings.diagnostics {
-                    tracing::warn!(trigger, config, warning = warning.to_string(), "configuration");
+                    tracing::warn!(trigger, config, warning = warning.to_string(), "configuration warning");
                 }
             }
             // The process is shutting down.

@@ -1,5 +1,5 @@
 //! The global allocator. Every allocation runs code from the crate that declares it, so this is a separate
-//! crate that is optimised in every profile.
+//! crate that is optimized in every profile.
 
 /// Most memory is in columns and templates that live either for one scrape or for hours. mimalloc returns
 /// freed memory to the system and uses less CPU than the system allocator (docs/performance.md).

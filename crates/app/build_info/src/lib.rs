@@ -47,7 +47,9 @@ fn commit_from_git(root: &Path) -> Option<((String, String), Option<String>)> {
 
 fn git(root: &Path, arguments: &[&str]) -> Option<String> {
     let output = Command::new("git").current_dir(root).args(arguments).output().ok()?;
-    output.status.success().then_some(())?;
+    if !output.status.success() {
+        return None;
+    }
     String::from_utf8(output.stdout).ok()
 }
 

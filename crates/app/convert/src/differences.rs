@@ -149,7 +149,9 @@ fn generated_series(job: &Section) -> Differences {
             if after.as_ref() != Some(&*labels) {
                 affected.push(*name);
             }
-            after.map(|after| *labels = after).is_some()
+            let Some(after) = after else { return false };
+            *labels = after;
+            true
         });
         let affected = match &*affected {
             [] => continue,

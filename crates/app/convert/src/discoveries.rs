@@ -92,7 +92,9 @@ pub fn static_targets(job: &mut Section, default_address: Option<&str>, report: 
         let labels = labels.unwrap_or_default().0;
         let mut addresses: Vec<String> =
             group.take_list("targets").iter().map(|node| expression(node, "string")).collect();
-        addresses.extend(default_address.filter(|_| addresses.is_empty()).map(quoted));
+        if addresses.is_empty() {
+            addresses.extend(default_address.map(quoted));
+        }
         for address in addresses {
             let address_label = ("__address__".to_owned(), address);
             let labels = labels.iter().map(|(name, node)| (name.clone(), expression(node, "string")));

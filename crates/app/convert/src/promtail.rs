@@ -202,7 +202,7 @@ struct Job<'a> {
     stages: Vec<Node>,
     /// The `forward_to` expression of its sources.
     receivers: Option<String>,
-    /// Targets after relabelling, and the rules alone.
+    /// Targets after relabeling, and the rules alone.
     relabeled: Option<(String, String)>,
 }
 

@@ -1,5 +1,5 @@
-//! Runs a scenario on a cluster of real processes, with targets and a judge on this machine, and displays its
-//! progress. The `report` module evaluates the results.
+//! Runs a scenario on a cluster of real processes, with targets and a verifier on this machine, and displays
+//! its progress. The `report` module evaluates the results.
 
 mod actions;
 mod config;
@@ -140,7 +140,7 @@ pub enum EngineError {
         /// The node selector.
         choice: NodeSelector,
     },
-    /// The task of a step panicked or was cancelled.
+    /// The task of a step panicked or was canceled.
     #[error("a step was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
     /// The first samples did not arrive in time.

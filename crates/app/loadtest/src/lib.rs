@@ -1,4 +1,4 @@
-//! Load testing for clusters: synthetic scrape targets, a remote-write receiver with a judge that detects
+//! Load testing for clusters: synthetic scrape targets, a remote-write receiver with a verifier that detects
 //! gaps and duplicates, clusters of real collector processes, a scenario engine and agent comparisons.
 //!
 //! `collector loadtest`, `collector demo`, the end-to-end tests and the benchmarks use this crate. It drives

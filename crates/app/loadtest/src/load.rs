@@ -1,4 +1,4 @@
-//! The load of a run: the number, size, scrape interval and behaviour of the targets. All programs in this
+//! The load of a run: the number, size, scrape interval and behavior of the targets. All programs in this
 //! crate and the `targets` section of a scenario share these options. Each run supplies its own defaults.
 
 use std::fmt;

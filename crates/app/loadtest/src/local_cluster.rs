@@ -112,7 +112,7 @@ pub enum ClusterError {
         /// The reload error.
         reason: String,
     },
-    /// The task that starts a node panicked or was cancelled.
+    /// The task that starts a node panicked or was canceled.
     #[error("cluster: a node start was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
 }

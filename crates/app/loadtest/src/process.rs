@@ -1,4 +1,4 @@
-//! A child process with its output redirected to a file. It is signalled by PID, reaped on exit and killed on
+//! A child process with its output redirected to a file. It is signaled by PID, reaped on exit and killed on
 //! drop. Clusters and agent comparisons both use it.
 
 use std::io::{Read as _, Seek as _, SeekFrom};

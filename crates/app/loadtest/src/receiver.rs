@@ -1,6 +1,6 @@
 //! A remote write 1.0 receiver with fault injection. It validates the request, decompresses it within limits
-//! and passes it to a handler: [`Sink`] counts samples, and [`crate::judge::Judge`] verifies them. It must be
-//! cheap, because it shares the machine with the agent being measured.
+//! and passes it to a handler: [`Sink`] counts samples, and [`crate::verifier::Verifier`] verifies them. It
+//! must be cheap, because it shares the machine with the agent being measured.
 
 mod faults;
 pub mod wire;

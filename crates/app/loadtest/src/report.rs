@@ -41,7 +41,7 @@ pub struct Report {
     pub targets: usize,
     /// Series seen by the receiver, including those that have ended.
     pub series: u64,
-    /// Samples of series beyond the judge's limit, which were counted but not verified.
+    /// Samples of series beyond the verifier's limit, which were counted but not verified.
     pub unjudged_samples: u64,
     /// The totals over all steps.
     pub total: PeriodCounts,

@@ -1,4 +1,4 @@
-//! Runs only the targets or only the judge, for a cluster that runs elsewhere, such as in Kubernetes. Each
+//! Runs only the targets or only the verifier, for a cluster that runs elsewhere, such as in Kubernetes. Each
 //! serves until it is stopped and prints its progress periodically.
 
 use std::net::SocketAddr;
@@ -26,25 +26,25 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of samples kept per tracked series: 12 hours at an interval of 15 s.
 const HISTORY: usize = 2880;
 
-/// Options for a standalone judge.
+/// Options for a standalone verifier.
 #[derive(Clone, Debug)]
 pub struct StandaloneOptions {
     /// The listen address for remote write and the report.
     pub listen: SocketAddr,
     /// The scrape interval of the cluster under test.
     pub interval: Duration,
-    /// Judge only series of this job.
+    /// Verify only series of this job.
     pub job: Option<String>,
     /// The HTTP service discovery URL of the expected targets. If unset, each target is expected from its
     /// first sample onwards.
     pub expect: Option<String>,
-    /// The duration of the run. If unset, the judge runs until it is stopped.
+    /// The duration of the run. If unset, the verifier runs until it is stopped.
     pub length: Option<Duration>,
     /// Whether to print the report to standard output as JSON.
     pub json: bool,
 }
 
-/// The result of a standalone judge.
+/// The result of a standalone verifier.
 #[derive(Clone, Debug)]
 pub struct StandaloneOutcome {
     /// Whether the run was interrupted.
@@ -54,7 +54,7 @@ pub struct StandaloneOutcome {
     pub passed: bool,
 }
 
-/// An error that stops a standalone judge.
+/// An error that stops a standalone verifier.
 #[derive(Debug, thiserror::Error)]
 pub enum StandaloneError {
     /// The listen address could not be bound.

@@ -2,7 +2,7 @@
 //! them for HTTP service discovery.
 //!
 //! Every target exposes its scrape count as `probe_seq`, so the received data reveals scrapes that were lost.
-//! The `receiver` and `judge` modules process the samples.
+//! The `receiver` and `verifier` modules process the samples.
 
 mod body;
 mod catalog;

@@ -1,7 +1,7 @@
-//! The judge receives remote-write requests and verifies that every series has exactly one sample per
+//! The verifier receives remote-write requests and verifies that every series has exactly one sample per
 //! interval. Like Prometheus, it rejects out-of-order samples and conflicting values for a timestamp.
 //!
-//! Memory is bounded. The judge tracks the history of `up`, `probe_seq` and a few other series per target,
+//! Memory is bounded. The verifier tracks the history of `up`, `probe_seq` and a few other series per target,
 //! and keeps only the latest sample of every other series.
 
 mod history;
@@ -28,7 +28,7 @@ pub use slots::Grid;
 pub use target::LiveCounters;
 use target::{Role, Target, role};
 
-/// Options for a judge.
+/// Options for a verifier.
 #[derive(Clone, Debug)]
 pub struct VerifierOptions {
     /// The scrape interval, at least 1 ms.
@@ -38,7 +38,7 @@ pub struct VerifierOptions {
     pub strict: bool,
     /// Metrics whose history is tracked in addition to `up` and `probe_seq`, up to 16 series per target.
     pub follow: Vec<String>,
-    /// Judge only series of this job.
+    /// Verify only series of this job.
     pub job: Option<String>,
     /// The maximum number of verified series, at about 50 bytes each. Samples of further series are only
     /// counted.
@@ -95,7 +95,7 @@ struct PendingSample {
 }
 
 impl Verifier {
-    /// Creates an empty judge.
+    /// Creates an empty verifier.
     #[must_use]
     pub fn new(options: VerifierOptions) -> Arc<Self> {
         let interval_ms = millis(options.interval).max(1);
@@ -325,7 +325,7 @@ impl State {
 }
 
 /// Counts a resent, conflicting or out-of-order sample and returns a description, except for a harmless
-/// resend of the latest sample. Resends of older samples are recognised only in tracked series.
+/// resend of the latest sample. Resends of older samples are recognized only in tracked series.
 fn classify_anomaly(
     ledger: &Ledger,
     target: &Target,

@@ -59,7 +59,7 @@ pub(crate) fn unsubscribe(dir: &Path, subscriber: &Arc<Subscriber>) {
         }
         is_last
     };
-    if let Some(watcher) = shared_watcher.as_mut().filter(|_| is_last) {
+    if is_last && let Some(watcher) = shared_watcher.as_mut() {
         // A removed directory is no longer watched, so the error can be ignored.
         let _ = watcher.unwatch(dir);
     }

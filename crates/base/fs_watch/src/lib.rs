@@ -54,10 +54,12 @@ impl Watcher {
         for removed in self.dirs.difference(&dirs) {
             hub::unsubscribe(removed, &self.subscriber);
         }
-        let failed = |dir: &PathBuf| {
-            Some(WatchFailure { cause: hub::subscribe(dir, &self.subscriber).err()?, dir: dir.clone() })
-        };
-        let failures = dirs.iter().filter_map(failed).collect();
+        let mut failures = Vec::new();
+        for dir in &dirs {
+            if let Err(cause) = hub::subscribe(dir, &self.subscriber) {
+                failures.push(WatchFailure { dir: dir.clone(), cause });
+            }
+        }
         self.dirs = dirs;
         failures
     }

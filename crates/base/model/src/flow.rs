@@ -139,7 +139,7 @@ pub struct TransientBuffer<'a> {
 }
 
 impl TransientBuffer<'_> {
-    /// Implements [`Consume::queues`] for the buffer and the consumer `downstream` it.
+    /// Implements [`Consume::queues`] for the buffer and its `downstream` consumer.
     pub fn queues<S: Signal>(
         &self,
         downstream: &(impl Consume<S> + ?Sized),
@@ -150,10 +150,16 @@ impl TransientBuffer<'_> {
         // it is blocked, because it would count as the only queue.
         let mut unvisited = Some(self);
         downstream.queues(kind, &mut |queue| {
-            unvisited.take().inspect(|buffer| visit(*buffer));
+            if let Some(buffer) = unvisited.take() {
+                visit(buffer);
+            }
             visit(queue);
         });
-        unvisited.filter(|buffer| buffer.is_blocked).inspect(|buffer| visit(*buffer));
+        if let Some(buffer) = unvisited
+            && buffer.is_blocked
+        {
+            visit(buffer);
+        }
     }
 }
 

@@ -108,11 +108,10 @@ impl Layout {
     pub fn duplicates(self: &Arc<Self>) -> Option<&DuplicateRows> {
         let find = || {
             let (rows, first): (Vec<u32>, Vec<u32>) = duplicates::duplicate_rows(self).into_iter().unzip();
-            (!rows.is_empty()).then(|| DuplicateRows {
-                unique: self.without_rows(&rows),
-                rows: rows.into(),
-                first: first.into(),
-            })
+            if rows.is_empty() {
+                return None;
+            }
+            Some(DuplicateRows { unique: self.without_rows(&rows), rows: rows.into(), first: first.into() })
         };
         self.duplicates.get_or_init(find).as_ref()
     }

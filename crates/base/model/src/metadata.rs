@@ -74,8 +74,8 @@ struct Interned {
 impl Interned {
     fn intern(&mut self, metadata: Metadata) -> Arc<Metadata> {
         let hash = self.hasher.hash_one(&metadata);
-        if let Some(by_hash) = self.by_hash.get(&hash).and_then(Weak::upgrade) {
-            return if *by_hash == metadata { by_hash } else { Arc::new(metadata) };
+        if let Some(existing) = self.by_hash.get(&hash).and_then(Weak::upgrade) {
+            return if *existing == metadata { existing } else { Arc::new(metadata) };
         }
         if self.by_hash.len() >= self.sweep_at.max(MIN_SWEEP) {
             self.by_hash.retain(|_, weak| weak.strong_count() > 0);

@@ -8,9 +8,9 @@ use crate::throttle::{PauseGuard, Throttle, ThrottleHandle};
 
 /// Accompanies data until it is safe.
 ///
-/// Every component that stores part of the data holds a clone, and settles it once that part is delivered, on
-/// disk, or dropped and counted. Dropping a clone without settling it reports the data as lost. A source that
-/// cannot resend uses [`Receipt::default`].
+/// Every component that stores part of the data holds a clone, and acknowledges it once that part is
+/// delivered, on disk, or dropped and counted. Dropping an unacknowledged clone reports the data as lost. A
+/// source that cannot resend uses [`Receipt::default`].
 #[derive(Clone, Default)]
 pub struct Receipt(Option<Arc<ReceiptState>>);
 
@@ -23,13 +23,13 @@ pub struct Rejection {
     pub message: Arc<str>,
 }
 
-/// Called with whether all clones were settled, and with the first rejection.
+/// Called with whether all clones were acknowledged, and with the first rejection.
 type CompletionCallback = Box<dyn FnOnce(bool, Option<Rejection>) + Send + Sync>;
 
 impl Receipt {
     /// Creates a receipt that calls `done` once, when the last clone is gone. The argument is true if all
-    /// clones were settled. `done` runs on the thread that releases the last clone, so it must not block or
-    /// forward data.
+    /// clones were acknowledged. `done` runs on the thread that releases the last clone, so it must not block
+    /// or forward data.
     pub fn new(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
         Self::with_callback(false, Box::new(|is_safe, _| done(is_safe)))
     }
@@ -125,11 +125,11 @@ impl Receipt {
 
     /// Acknowledges that this clone's part of the data is safe.
     pub fn acknowledge(mut self) {
-        // Take the share so that dropping `self` does not report a loss.
+        // Take the shared state so that dropping `self` does not report a loss.
         drop(self.0.take());
     }
 
-    /// Records why a part of the data was dropped. The clone must still be settled.
+    /// Records why a part of the data was dropped. The clone must still be acknowledged.
     pub fn reject(&self, rejection: &Rejection) {
         if let Some(state) = &self.0 {
             state.rejection.get_or_init(|| rejection.clone());

@@ -263,8 +263,10 @@ impl LayoutMapper {
             let redundant = batch_mapping
                 .original_rows(&duplicates::shared_rows(batch_mapping.edited(&batch.layout), &edited));
             let layout = batch.layout.without_rows(&redundant);
-            return (redundant.len() < batch.len())
-                .then(|| if redundant.is_empty() { batch } else { batch.without_rows(&redundant, layout) });
+            if redundant.len() >= batch.len() {
+                return None;
+            }
+            return Some(if redundant.is_empty() { batch } else { batch.without_rows(&redundant, layout) });
         }
         let Some(duplicates) = batch_mapping.layout.duplicates().filter(|_| !batch_mapping.unchanged) else {
             return Some(batch);
@@ -476,13 +478,14 @@ fn assemble(layout: &Layout, parts: Vec<(usize, ChunkEdit)>) -> MappedLayout {
 
 /// Returns the details of the remaining rows.
 fn remap_details(details: &Details, gather: &[(usize, ChunkEdit)]) -> Details {
-    let starts: Vec<(usize, usize)> = gather
-        .iter()
-        .scan((0, 0), |next, (chunk_len, edited)| {
-            let remaining = edited.rows().map_or(*chunk_len, <[u16]>::len);
-            Some(std::mem::replace(next, (next.0 + chunk_len, next.1 + remaining)))
-        })
-        .collect();
+    // The first row of each chunk, before and after the edit.
+    let mut starts: Vec<(usize, usize)> = Vec::with_capacity(gather.len());
+    let (mut old_offset, mut new_offset) = (0, 0);
+    for (chunk_len, edited) in gather {
+        starts.push((old_offset, new_offset));
+        old_offset += *chunk_len;
+        new_offset += edited.rows().map_or(*chunk_len, <[u16]>::len);
+    }
     details.remap_rows(|row| {
         let chunk = starts.partition_point(|(start, _)| *start <= row as usize).checked_sub(1)?;
         let (old_start, new_start) = starts[chunk];

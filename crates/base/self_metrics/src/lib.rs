@@ -3,10 +3,10 @@
 //!
 //! ```
 //! let metrics = self_metrics::Metrics::detached();
-//! metrics.counter("lines_total", "Lines that came.")?.inc();
-//! metrics.counter("lines_total", "Lines that came.")?.inc();
+//! metrics.counter("lines_total", "Number of lines received.")?.inc();
+//! metrics.counter("lines_total", "Number of lines received.")?.inc();
 //! let endpoint = metrics.with_labels([("url", "http://loki")]);
-//! endpoint.gauge("queue_bytes", "What waits.")?.set(5);
+//! endpoint.gauge("queue_bytes", "Size of the queue in bytes.")?.set(5);
 //! assert!(metrics.text().contains("lines_total 2\n"));
 //! assert!(metrics.text().contains("queue_bytes{url=\"http://loki\"} 5\n"));
 //! drop(endpoint);

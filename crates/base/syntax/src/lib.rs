@@ -10,13 +10,13 @@
 //! use std::time::Duration;
 //! use syntax::{Block as _, Scope, Secret, StdlibOptions, Value, stdlib};
 //!
-//! /// Fetches a page now and then.
+//! /// Fetches a page periodically.
 //! #[derive(syntax::Block, Clone, Debug, PartialEq)]
 //! struct Arguments {
-//!     /// JobOptions from.
+//!     /// The URL to fetch.
 //!     #[syntax(required)]
 //!     url: String,
-//!     /// ResolverKind often.
+//!     /// The interval between fetches.
 //!     #[syntax(default = Duration::from_secs(60))]
 //!     interval: Duration,
 //!     #[syntax(block)]
@@ -44,8 +44,9 @@
 //! assert_eq!(syntax::references_in_body(&block.body)[0].dotted(), "host");
 //! assert!(syntax::check_component(Arguments::schema(), block).is_empty());
 //!
-//! let scope = stdlib::root(&StdlibOptions::default()).child().with("host",
-//! Value::String("localhost".into())); let arguments = Arguments::decode_component(block, &scope)?;
+//! let scope = stdlib::root(&StdlibOptions::default()).child();
+//! let scope = scope.with("host", Value::String("localhost".into()));
+//! let arguments = Arguments::decode_component(block, &scope)?;
 //! assert_eq!(arguments.url, "http://localhost");
 //! assert_eq!(syntax::json::statements(&arguments.to_body())[0]["value"]["value"], "http://localhost");
 //! # Ok::<(), syntax::Diagnostics>(())

@@ -115,7 +115,9 @@ fn collect_literal_ranges(value: &Expr, values: &mut Vec<Range<usize>>) {
         }
         ExprKind::Literal(literal) if literal.text.starts_with(['"', '`']) => {
             let quoted = value.span.range();
-            values.extend((quoted.len() > 2).then(|| quoted.start + 1..quoted.end - 1));
+            if quoted.len() > 2 {
+                values.push(quoted.start + 1..quoted.end - 1);
+            }
         }
         _ => {}
     }
@@ -358,12 +360,13 @@ fn is_env_argument(before: &str) -> bool {
 /// Returns the offset of a literal's closing quote, or the end of the line.
 fn end_of_literal(line: &str, start: usize, quote: char) -> usize {
     let mut is_escaped = false;
-    let ends = |(_, character): &(usize, char)| {
-        let ends = *character == quote && !is_escaped;
-        is_escaped = *character == '\\' && quote != '`' && !is_escaped;
-        ends
-    };
-    line[start..].char_indices().find(ends).map_or(line.len(), |(at, _)| start + at)
+    for (index, character) in line[start..].char_indices() {
+        if character == quote && !is_escaped {
+            return start + index;
+        }
+        is_escaped = character == '\\' && quote != '`' && !is_escaped;
+    }
+    line.len()
 }
 
 #[cfg(test)]

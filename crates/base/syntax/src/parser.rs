@@ -60,15 +60,14 @@ fn parse_with_cr_line_endings(file: Arc<str>, source: &str) -> (File, Diagnostic
 
 /// Replaces the errors for each line with a single error that names the file's format.
 fn foreign_format_error(diagnostics: Diagnostics, foreign: ForeignFormat, source: &str) -> Diagnostics {
-    let first = diagnostics.into_iter().find(|diagnostic| diagnostic.severity == Severity::Error);
+    let Some(first) = diagnostics.into_iter().find(|diagnostic| diagnostic.severity == Severity::Error)
+    else {
+        return Diagnostics::new();
+    };
     // Binary data gets no excerpt.
-    let first = first.map(|first| {
-        if foreign == ForeignFormat::Binary { Diagnostic { span: Span::default(), ..first } } else { first }
-    });
-    let error = first.map(|first| {
-        Diagnostic { message: foreign.message().to_owned(), ..first }.with_help(foreign.help(source))
-    });
-    error.into_iter().collect()
+    let span = if foreign == ForeignFormat::Binary { Span::default() } else { first.span };
+    let error = Diagnostic { span, message: foreign.message().to_owned(), ..first };
+    error.with_help(foreign.help(source)).into()
 }
 
 struct Parser<'a> {

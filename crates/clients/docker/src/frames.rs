@@ -100,7 +100,7 @@ mod tests {
             buffer.extend_from_slice(&log[cut..]);
             chunks.extend(take_chunks(&mut buffer, false).unwrap());
             let decoded: Vec<_> = chunks.iter().map(|chunk| (chunk.is_stderr, &chunk.text[..])).collect();
-            assert_eq!(decoded, [(false, &b"a\n"[..]), (true, b"bc\n")], "cut at {cut}");
+            assert_eq!(decoded, [(false, &b"a\n"[..]), (true, b"bc\n")], "split at offset {cut}");
         }
         assert!(take_chunks(&mut BytesMut::from(&b"HTTP/1.1"[..]), false).is_err());
         let error = take_chunks(&mut BytesMut::from(&b"\x03\0\0\0\0\0\0\x04bad\n"[..]), false).unwrap_err();

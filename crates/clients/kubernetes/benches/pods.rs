@@ -149,6 +149,6 @@ async fn main() {
         memory() - memory_before
     );
     drop((edited, last));
-    assert!(all_memory <= MAX_MIB, "more than {MAX_MIB} MiB");
-    assert!(discovery_cpu <= MAX_CPU, "more than {MAX_CPU:?} of CPU");
+    assert!(all_memory <= MAX_MIB, "memory usage exceeds the budget of {MAX_MIB} MiB");
+    assert!(discovery_cpu <= MAX_CPU, "CPU time exceeds the budget of {MAX_CPU:?}");
 }

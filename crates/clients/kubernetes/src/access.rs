@@ -38,7 +38,7 @@ pub struct HostEnvironment {
 }
 
 impl HostEnvironment {
-    /// Returns the surroundings of the current process.
+    /// Returns the environment of the current process.
     #[must_use]
     pub fn from_process() -> Self {
         Self { environment: Environment::from_process(), service_account: SERVICE_ACCOUNT.into() }
@@ -123,7 +123,11 @@ impl Access {
         if existing.len() > 1 {
             return Self::Kubeconfigs(existing);
         }
-        existing.pop().or(home.filter(|path| path.is_file())).map_or(Self::Pod, Self::Kubeconfig)
+        let home_config = home.filter(|path| path.is_file());
+        match existing.pop().or(home_config) {
+            Some(path) => Self::Kubeconfig(path),
+            None => Self::Pod,
+        }
     }
 }
 

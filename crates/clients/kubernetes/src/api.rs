@@ -84,7 +84,7 @@ impl Api {
     /// Checks whether the client may list a resource in a namespace. Any authenticated client may check.
     ///
     /// # Errors
-    /// The request fails, or the response is no review.
+    /// Fails if the request fails or the response is not a `SelfSubjectAccessReview`.
     pub async fn may_list(
         self: &Arc<Self>,
         resource: Resource,

@@ -68,7 +68,7 @@ impl<O: Object> Objects<O> {
         self.map.get(key)?.clone().downcast().ok()
     }
 
-    /// Whether there is one of this key.
+    /// Returns whether an object with this key exists.
     #[must_use]
     pub fn contains_key(&self, key: &str) -> bool {
         self.map.contains_key(key)

@@ -76,7 +76,7 @@ impl Reflector {
                 let resource = self.kind.resource.plural;
                 tracing::debug!(resource, error = %error, "streaming list failed; using a list request");
                 self.list().await?;
-                // Only now, because an invalid selector is rejected with the same status.
+                // Set only after a successful list, because an invalid selector gets the same status.
                 if matches!(error.status, Some(400 | 422)) {
                     self.api.uses_paginated_lists.store(true, Ordering::Relaxed);
                 }

@@ -50,7 +50,10 @@ impl WatchStatus {
     pub fn failure(&self) -> Option<String> {
         let plural = self.resource.plural;
         let Some((since, error)) = self.last_error.as_ref() else {
-            let waited = self.started.filter(|_| !self.is_complete)?.elapsed();
+            if self.is_complete {
+                return None;
+            }
+            let waited = self.started?.elapsed();
             let seconds = waited.as_secs();
             return (waited >= INITIAL_LIST_GRACE).then(|| {
                 format!(

@@ -145,8 +145,8 @@ impl Tracker {
         if self.is_watching {
             self.expire();
         }
-        if let Some((_, error)) =
-            status.last_error.filter(|(_, failure)| matches!(failure.status, Some(400 | 403)))
+        if let Some((_, error)) = status.last_error
+            && matches!(error.status, Some(400 | 403))
         {
             let (namespace, name) = (&self.namespace, &self.name);
             tracing::debug!(namespace, name, error = %error, "cannot watch referenced object; polling");

@@ -318,8 +318,10 @@ impl Inner {
         body: Full<Bytes>,
         is_trusted: bool,
     ) -> Result<Response<ResponseBody>, Failure> {
-        let internal = self.connector.0.internal.as_ref().filter(|_| body.is_end_stream());
-        if let Some(response) = internal.and_then(|internal| internal.handle(&parts)) {
+        if let Some(internal) = &self.connector.0.internal
+            && body.is_end_stream()
+            && let Some(response) = internal.handle(&parts)
+        {
             return Ok(response.await.map(ResponseBody::from));
         }
         let url_credentials = take_userinfo(&mut parts)?;
@@ -329,7 +331,9 @@ impl Inner {
         if !self.keep_alive {
             parts.headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        if let Some(header) = url_credentials.filter(|_| !parts.headers.contains_key(AUTHORIZATION)) {
+        if let Some(header) = url_credentials
+            && !parts.headers.contains_key(AUTHORIZATION)
+        {
             parts.headers.insert(AUTHORIZATION, header);
         }
         if is_trusted {

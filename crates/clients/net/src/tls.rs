@@ -63,7 +63,9 @@ impl TlsSource {
             include_system_roots: false,
             cached: Mutex::new(None),
         };
-        if source.files().next().is_none() && !(config.ca_pem.is_empty() && config.cert_pem.is_empty()) {
+        let has_files = source.files().next().is_some();
+        let has_inline_pem = !config.ca_pem.is_empty() || !config.cert_pem.is_empty();
+        if has_inline_pem && !has_files {
             source.current()?;
         }
         Ok(source)

@@ -124,7 +124,9 @@ impl GaugeShare {
     /// Sets this part.
     pub fn set(&self, value: i64) {
         let change = value.wrapping_sub(self.own.swap(value, Relaxed));
-        if let Some(gauge) = self.gauge.as_ref().filter(|_| change != 0) {
+        if change != 0
+            && let Some(gauge) = &self.gauge
+        {
             gauge.add(change);
         }
     }

@@ -1,4 +1,4 @@
-//! What the main queue of an endpoint knows about its partitions. `partitions` runs them.
+//! The main queue's view of an endpoint's partitions. The `partitions` module runs them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

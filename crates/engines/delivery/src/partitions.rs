@@ -119,8 +119,10 @@ impl<P: Payload> PartitionOpener<P> {
     /// Opens a partition. `others` is the number of existing partitions.
     fn open(&self, key: PartitionKey, others: usize) -> io::Result<UnstartedQueue<P>> {
         let fsync = self.config.buffer.disk.as_ref().is_some_and(|disk| disk.fsync);
-        let on_disk = self.directory(key).zip(self.quota.as_ref());
-        let log = on_disk.map(|(directory, quota)| Log::open_shared(&directory, quota, fsync)).transpose()?;
+        let log = match (self.directory(key), &self.quota) {
+            (Some(directory), Some(quota)) => Some(Log::open_shared(&directory, quota, fsync)?),
+            _ => None,
+        };
         let mut config = self.config.clone();
         config.queue.min_shards = 1;
         if key == PartitionKey::Isolation {
@@ -185,9 +187,9 @@ impl<P: Payload> Partitions<P> {
             Arc::new(Self { opener, start, workers: <_>::default(), isolated_at: <_>::default() });
         // The main queue does not run yet, so the lock is free.
         if let Ok(mut workers) = partitions.workers.try_lock() {
-            workers.extend(
-                existing.into_iter().map(|(key, queue)| (key, partitions.start_partition(key, queue, None))),
-            );
+            for (key, queue) in existing {
+                workers.insert(key, partitions.start_partition(key, queue, None));
+            }
         }
         let main = (partitions.start)(main, QueueRole::Main, None, Arc::downgrade(&partitions));
         (partitions, main)
@@ -258,7 +260,10 @@ impl<P: Payload> Partitions<P> {
     async fn remove_if_drained(&self, workers: &mut BTreeMap<PartitionKey, Worker<P>>, key: PartitionKey) {
         let is_drained =
             workers.get(&key).is_some_and(|worker| worker.endpoint().with_queue(|queue| queue.is_empty()));
-        let Some(mut worker) = is_drained.then(|| workers.remove(&key)).flatten() else { return };
+        if !is_drained {
+            return;
+        }
+        let Some(mut worker) = workers.remove(&key) else { return };
         self.opener.main.partitions.remove(key);
         if key == PartitionKey::Isolation {
             *self.isolated_at.lock() = HashMap::new();
@@ -280,7 +285,7 @@ impl<P: Payload> Partitions<P> {
     }
 
     /// Adds payloads to their partitions in order, and waits until they are on disk. Returns how many were
-    /// added. See [`is_written`] for `was_on_disk`.
+    /// added. See [`wait_until_written`] for `was_on_disk`.
     pub async fn store(&self, payloads: Vec<(PartitionKey, P)>, was_on_disk: bool) -> (usize, Resolution) {
         let is_memory_full =
             self.opener.main.partitions.memory_bytes() > self.opener.config.buffer.memory_bytes;

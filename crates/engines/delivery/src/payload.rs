@@ -68,7 +68,7 @@ pub trait Payload: Clone + Send + Sync + 'static {
     /// Counts the contents.
     fn counts(&self) -> Self::Counts;
 
-    /// Returns whether the sources retain the data until it is settled, without blocking. If so, the disk
+    /// Returns whether the sources retain the data until it is acknowledged, without blocking. If so, the disk
     /// write can be delayed.
     fn is_retained_by_sources(&self) -> bool {
         false
@@ -78,7 +78,7 @@ pub trait Payload: Clone + Send + Sync + 'static {
     /// that is dropped without this call counts as lost.
     fn acknowledge(&self) {}
 
-    /// Whether its senders wait for the receiver's response, so that a copy on disk does not settle it.
+    /// Whether its senders wait for the receiver's response, so that a disk write does not acknowledge it.
     fn awaits_response(&self) -> bool {
         false
     }

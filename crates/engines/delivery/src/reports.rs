@@ -64,11 +64,13 @@ impl HealthState {
     pub fn status(&self, now: Instant) -> Status {
         let is_ongoing =
             |dropping: &&OngoingLoss| dropping.is_eviction || now < dropping.last + INCIDENT_WINDOW;
-        let dropping = self.dropping.as_ref().filter(is_ongoing);
-        let dropping =
-            dropping.map(|dropping| Failure { at: dropping.since, message: dropping.message().into() });
-        let damage = self.damage.as_ref().filter(|(at, ..)| now < *at + INCIDENT_WINDOW);
-        let dropping = dropping.or_else(|| damage.map(|(.., failure)| failure.clone()));
+        let dropping = match (self.dropping.as_ref().filter(is_ongoing), &self.damage) {
+            (Some(loss), _) => Some(Failure { at: loss.since, message: loss.message().into() }),
+            (None, Some((damaged_at, _, failure))) if now < *damaged_at + INCIDENT_WINDOW => {
+                Some(failure.clone())
+            }
+            (None, _) => None,
+        };
         Status { rejected: self.rejections.current(now), dropping, ..self.status.clone() }
     }
 

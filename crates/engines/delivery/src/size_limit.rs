@@ -5,7 +5,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Larger requests are tried again after this time. Limits get raised, and a try costs only a few requests.
+/// Larger requests are tried again after this time. A limit may be raised, and testing it is cheap.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
 /// The lowest limit that is learned. Real receivers accept at least this much.
 pub(crate) const MIN_LIMIT: usize = 16 << 10;
@@ -38,7 +38,7 @@ impl LearnedSizeLimit {
         !std::mem::replace(&mut state.is_reported, true)
     }
 
-    /// Notes that a single row of `size` was too large. The rejections on the way to that row do not show
+    /// Notes that a single row of `size` was too large. The rejections that led to that row do not show
     /// that smaller requests are too large.
     pub fn record_oversized_row(&self, size: usize) {
         if let Some((limit, _)) = &mut self.0.lock().limit {

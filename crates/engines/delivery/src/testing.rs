@@ -4,7 +4,7 @@ use crate::payload::{Codec, MalformedRecord, Payload, RecordHeader, Records};
 
 /// The bytes charged per payload in addition to its rows.
 pub const OVERHEAD: usize = 256;
-/// A source that retains its data until it is settled.
+/// A source that retains its data until it is acknowledged.
 pub const RETAINING_SOURCE: u64 = 1 << 40;
 
 /// A number of rows of a source. The time identifies the payload.

@@ -174,7 +174,9 @@ async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
     loop {
         ticks.tick().await;
         expire_pauses(endpoint);
-        if let Some(partitions) = partitions.upgrade().filter(|_| *role == QueueRole::Main) {
+        if *role == QueueRole::Main
+            && let Some(partitions) = partitions.upgrade()
+        {
             protocol.tick();
             endpoint.log_suppressed_losses();
             partitions.remove_drained().await;

@@ -49,7 +49,9 @@ pub fn classify(response: &Response, request: RequestInfo) -> Classification {
     let (zstd, v2) = (encoding.compression == Compression::Zstd, encoding.message == Message::V2);
     let text = response.body_excerpt.trim();
     // Checked first, because the rest of that text quotes labels, which could match any other rule.
-    if let Some(rejected) = rejected_by_collector(text).filter(|_| response.status == 400) {
+    if response.status == 400
+        && let Some(rejected) = rejected_by_collector(text)
+    {
         return Classification::Data(Outcome::Partial(RejectedRows::Exactly(rejected)));
     }
     let outcome = delivery::classify(response.status, text);

@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn frame_exceeding_decompression_limit_is_rejected() {
-        // Zeros compress twentyfold. SpanListVisitor batch declares 8 MiB.
+        // Zeros compress twentyfold. Each batch declares 8 MiB.
         let mut builder = LayoutBuilder::default();
         (0..512).for_each(|i| builder.push([("__name__", format!("m{i}").as_str())].into_iter()).unwrap());
         let chunk = builder.finish().chunks()[0].clone();

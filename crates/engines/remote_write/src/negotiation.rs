@@ -130,9 +130,10 @@ impl Negotiation {
     pub fn record_accepted(&self, encoding: Encoding) -> bool {
         let mut state = self.state.lock();
         state.failing_since = None;
-        if state.current != encoding || std::mem::replace(&mut state.confirmed, true) {
+        if state.current != encoding || state.confirmed {
             return false;
         }
+        state.confirmed = true;
         state.previous.replace(encoding).is_some_and(|previous| previous != encoding)
     }
 

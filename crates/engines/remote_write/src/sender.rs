@@ -92,9 +92,12 @@ impl Protocol for Sender {
                 break;
             }
         }
-        let series = first.filter(|_| rows == 1).and_then(|(layout, row)| {
-            layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
-        });
+        let series = match first {
+            Some((layout, row)) if rows == 1 => {
+                layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
+            }
+            _ => None,
+        };
         let (counts, uncompressed_len) = (request.counts, request.uncompressed_len());
         let body = request.finish(&mut shard.scratch);
         shard.last_bytes = body.len();

@@ -364,8 +364,10 @@ impl Engine {
                 overview.down_url = Some(target.url.clone());
             }
             let warning =
-                Some(&status.warning).filter(|warning| !warning.is_empty()).or(target.label_warning.as_ref());
-            if let Some(warning) = warning.filter(|_| status.health == Health::Up) {
+                if status.warning.is_empty() { target.label_warning.as_ref() } else { Some(&status.warning) };
+            if status.health == Health::Up
+                && let Some(warning) = warning
+            {
                 overview.warned += 1;
                 overview.warning.get_or_insert_with(|| (target.url.clone(), warning.clone()));
             }

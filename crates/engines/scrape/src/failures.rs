@@ -173,7 +173,7 @@ mod tests {
     #[tokio::test]
     async fn unwritable_file_fails_on_open_and_is_counted_later() {
         let dir = tempfile::tempdir().unwrap();
-        let subdir = dir.path().join("folder");
+        let subdir = dir.path().join("logs");
         assert!(FailureLog::configured(Some(&subdir.join("failures.log")), None, &counter()).is_err());
         std::fs::create_dir(&subdir).unwrap();
         let dropped_lines = counter();

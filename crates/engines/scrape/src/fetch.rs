@@ -321,8 +321,10 @@ impl ResponseReader<'_> {
     /// nothing.
     fn inflate_one_shot(&mut self, body: &[u8], one_shot: &mut OneShotInflater) -> Result<bool, ScrapeError> {
         let mut output = self.pool.take_output();
-        let processed =
-            one_shot.inflate(body, &mut output).map_or(Ok(false), |text| self.process(text).map(|()| true));
+        let processed = match one_shot.inflate(body, &mut output) {
+            Some(text) => self.process(text).map(|()| true),
+            None => Ok(false),
+        };
         self.pool.release_output(output);
         processed
     }

@@ -61,15 +61,16 @@ impl Handover {
         for target in targets {
             let start = out.len();
             // Series matter more than exemplars, so exemplars are omitted first.
-            let mut attempts = [&target.exemplars[..], &[]].into_iter();
-            let fits = attempts.any(|exemplars| {
+            let mut fits = target.encode_series(&target.exemplars, &mut out, remaining + 1);
+            if !fits {
                 out.truncate(start);
-                target.encode_series(exemplars, &mut out, remaining + 1)
-            });
-            let fits = fits || {
+                fits = target.encode_series(&[], &mut out, remaining + 1);
+            }
+            if !fits {
                 out.truncate(start);
-                Self { live: Arc::default(), ..target.clone() }.encode_series(&[], &mut out, remaining + 1)
-            };
+                let without_series = Self { live: Arc::default(), ..target.clone() };
+                fits = without_series.encode_series(&[], &mut out, remaining + 1);
+            }
             if !fits {
                 out.truncate(start);
                 put_varint(&mut out, 0);
@@ -109,10 +110,13 @@ impl Handover {
         if !exemplars.is_empty() {
             encode_exemplars(exemplars, out);
         }
-        self.live.chunks().iter().all(|chunk| {
+        for chunk in self.live.chunks() {
             encode_chunk(chunk, out);
-            out.len() <= end_limit
-        }) && out.len() <= end_limit
+            if out.len() > end_limit {
+                return false;
+            }
+        }
+        out.len() <= end_limit
     }
 
     /// Decodes the state of a key's targets.

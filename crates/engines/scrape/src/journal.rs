@@ -323,11 +323,14 @@ impl TargetJournal {
         let log_collision = self
             .collision
             .should_log(collision.map(|collision| collision.labels.to_string()).as_deref(), now);
-        let dropped = dropped.filter(|_| log_dropped).cloned().map(TargetEvent::Dropped);
-        dropped
-            .into_iter()
-            .chain(collision.filter(|_| log_collision).cloned().map(TargetEvent::LabelCollision))
-            .collect()
+        let mut events = Vec::new();
+        if log_dropped {
+            events.extend(dropped.cloned().map(TargetEvent::Dropped));
+        }
+        if log_collision {
+            events.extend(collision.cloned().map(TargetEvent::LabelCollision));
+        }
+        events
     }
 }
 

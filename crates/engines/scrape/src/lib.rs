@@ -8,7 +8,7 @@
 //!
 //! ```
 //! use std::sync::Arc;
-//! use mock_resolver::flow::{Consume, QueueControl, Samples};
+//! use model::flow::{Consume, QueueControl, Samples};
 //! use model::{Batch, Labels};
 //! use scrape::{Config, StopReason, Engine, Metrics, Dependencies, StandaloneSlots, SystemClock};
 //!

@@ -39,14 +39,16 @@ fn param(text: &str) -> Option<(String, String, &str)> {
     let (name, rest) = token(text.trim_start().strip_prefix(';')?.trim_start());
     let rest = rest.trim_start().strip_prefix('=')?.trim_start();
     let (value, after) = value(rest)?;
-    let name = Some(name.to_lowercase()).filter(|name| !name.is_empty())?;
-    Some((name, value, after))
+    if name.is_empty() {
+        return None;
+    }
+    Some((name.to_lowercase(), value, after))
 }
 
 fn value(text: &str) -> Option<(String, &str)> {
     let Some(quoted) = text.strip_prefix('"') else {
         let (value, rest) = token(text);
-        return Some((value.to_owned(), rest)).filter(|(value, _)| !value.is_empty());
+        return if value.is_empty() { None } else { Some((value.to_owned(), rest)) };
     };
     let mut value = String::new();
     let mut chars = quoted.char_indices().peekable();

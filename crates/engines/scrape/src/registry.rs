@@ -31,7 +31,7 @@ pub trait TargetSource: Send + Sync {
     fn counts(&self) -> (usize, usize);
 }
 
-/// All scraping components of the process. Cloning shares the board.
+/// All scraping components of the process. Clones share the same registry.
 #[derive(Clone, Default)]
 pub struct TargetRegistry(Arc<RwLock<BTreeMap<String, Arc<dyn TargetSource>>>>);
 
@@ -54,10 +54,13 @@ impl TargetRegistry {
     #[must_use]
     pub fn counts(&self) -> (usize, usize) {
         let sources: Vec<_> = self.0.read().values().cloned().collect();
-        sources
-            .iter()
-            .map(|source| source.counts())
-            .fold((0, 0), |(a, b), (owned, known)| (a + owned, b + known))
+        let (mut total_owned, mut total_discovered) = (0, 0);
+        for source in &sources {
+            let (owned, discovered) = source.counts();
+            total_owned += owned;
+            total_discovered += discovered;
+        }
+        (total_owned, total_discovered)
     }
 }
 

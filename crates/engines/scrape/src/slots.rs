@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn the_system_clock_never_goes_back() {
+    fn system_clock_never_goes_back() {
         let clock = SystemClock::default();
         let now = clock.now_ms();
         assert!(now > 1_700_000_000_000);

@@ -493,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn a_param_label_replaces_the_first_value() {
+    fn param_label_replaces_first_value() {
         let params = [("module", vec!["a", "b"]), ("other", vec!["c"]), ("none", vec![])];
         let params =
             params.map(|(name, values)| (name.to_owned(), values.into_iter().map(str::to_owned).collect()));

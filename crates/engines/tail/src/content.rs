@@ -84,12 +84,12 @@ impl Fingerprint {
         Self { length: text.len(), hash: xxh3_64(text) }
     }
 
-    /// Returns whether a file that starts with `text` matches this head. An empty head matches any file.
+    /// Returns whether a file that starts with `text` matches. An empty fingerprint matches any file.
     pub fn matches(self, text: &[u8]) -> bool {
         self.length == 0 || text.get(..self.length).is_some_and(|start| xxh3_64(start) == self.hash)
     }
 
-    /// Returns whether the head has its maximum length.
+    /// Returns whether the fingerprint has its maximum length.
     pub fn is_full(self) -> bool {
         self.length == HEAD_LEN
     }
@@ -130,7 +130,7 @@ pub(crate) struct Compressed {
     file: File,
     format: Format,
     decoder: Box<dyn Read + Send>,
-    /// The offset of `kept` in the decompressed text.
+    /// The offset of `buffered` in the decompressed text.
     buffer_offset: u64,
     buffered: Vec<u8>,
 }
@@ -269,7 +269,7 @@ mod tests {
             (Format::Zstd, zstd::encode_all(&*text, 1).unwrap()),
             (Format::Xz, xz.finish().unwrap()),
         ] {
-            let path = dir.path().join("packed");
+            let path = dir.path().join("compressed");
             std::fs::write(&path, &compressed).unwrap();
             assert_eq!(Format::detect(&compressed), Some(format).filter(|format| *format != Format::Zlib));
             let mut content = Content::open(&path, Some(format)).unwrap();

@@ -60,7 +60,7 @@ pub struct FileState<'a> {
     pub offset: Option<u64>,
     /// The reason why the file is not being read.
     pub error: Option<&'a ReadProblem>,
-    /// Why its lines may not be what its author intended.
+    /// A problem with the file's encoding or line endings.
     pub text_problem: Option<TextProblem>,
 }
 
@@ -210,7 +210,9 @@ impl Files {
             if follower.has_more {
                 retry_delay = Some(Duration::ZERO);
             }
-            if let Some(reader) = follower.readers.back().filter(|_| poll_round.lines > lines) {
+            if poll_round.lines > lines
+                && let Some(reader) = follower.readers.back()
+            {
                 grown += 1;
                 observer.read(
                     &follower.path,

@@ -62,7 +62,7 @@ pub(crate) struct Follower {
     /// The readers, from the oldest file to the current one.
     pub readers: VecDeque<Reader>,
     pub problem: Option<Box<ReadProblem>>,
-    /// Why the lines of the current file may not be what its author intended.
+    /// A problem with the current file's encoding or line endings.
     pub text_problem: Option<TextProblem>,
     skipped: Option<Box<SkippedFile>>,
     /// Since when the file has not been read because it may be a copy of another target.
@@ -321,8 +321,7 @@ impl Follower {
             )));
         }
         let path = self.path.clone();
-        let is_recent =
-            |position: SystemTime| position.elapsed().is_ok_and(|age| age < options.initial_delay);
+        let is_recent = |mtime: SystemTime| mtime.elapsed().is_ok_and(|age| age < options.initial_delay);
         // A compressor creates its file before it writes the signature.
         let is_incomplete = metadata.size() < SIGNATURE_LEN && generations::has_compressed_name(&path);
         if is_incomplete || metadata.modified().is_ok_and(is_recent) {
@@ -331,7 +330,9 @@ impl Follower {
         self.last_growth = now;
         let mut content = self.open(metadata, options.format)?;
         let head = content.head()?;
-        if let Some(problem) = compression_problem(&head).filter(|_| options.format.is_none()) {
+        if options.format.is_none()
+            && let Some(problem) = compression_problem(&head)
+        {
             self.skip(metadata, Some(problem));
             return Ok(());
         }
@@ -386,10 +387,9 @@ impl Follower {
             }
         }
         // A compressed file is not decompressed again while it has this size.
-        if let Some(reader) = self
-            .readers
-            .back_mut()
-            .filter(|reader| reader.mark.inode == metadata.ino() && options.format.is_some())
+        if options.format.is_some()
+            && let Some(reader) = self.readers.back_mut()
+            && reader.mark.inode == metadata.ino()
         {
             reader.last_stat.0 = metadata.size();
         }
@@ -548,7 +548,7 @@ impl Follower {
         // A renamed file may still be written until a newer file exists.
         let is_finished = |reader: &Reader, has_next: bool| {
             let is_past_grace =
-                is_last || reader.rotated_at.is_some_and(|remaining| remaining + ROTATION_GRACE <= now);
+                is_last || reader.rotated_at.is_some_and(|rotated_at| rotated_at + ROTATION_GRACE <= now);
             is_compressed || (is_past_grace && (reader.is_deleted() || (has_next && !is_last)))
         };
         self.has_more = false;

@@ -99,8 +99,8 @@ impl<P> Inner<P> {
     fn acknowledge(&mut self, number: u64, is_acked: bool) {
         // Ignore tickets from before a loss.
         let Some(position) = number.checked_sub(self.first) else { return };
-        let Some(ticket) = self.outstanding.get_mut(position as usize) else { return };
-        ticket.1 = is_acked;
+        let Some((_, is_part_acked)) = self.outstanding.get_mut(position as usize) else { return };
+        *is_part_acked = is_acked;
         self.is_lost |= !is_acked;
         while let Some((end, _)) = self.outstanding.pop_front_if(|(_, is_acked)| *is_acked) {
             self.acknowledged = end;

@@ -6,7 +6,7 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use memchr::{memchr, memchr_iter, memrchr};
 use model::logs::Entry;
 
-/// Why the lines of a file may not be what its author intended.
+/// A problem with a file's encoding or line endings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TextProblem {
     /// The file contains CR but no LF, so all of it is one unfinished line.

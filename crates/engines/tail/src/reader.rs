@@ -61,7 +61,9 @@ fn flush(
     positions: &mut Positions,
     save_error: &mut Option<io::Error>,
 ) {
-    *save_error = positions.save().err().or(save_error.take());
+    if let Err(error) = positions.save() {
+        *save_error = Some(error);
+    }
     if !bundle.is_empty() {
         bundle.forward(next);
     }
@@ -200,7 +202,7 @@ impl Reader {
     ) -> io::Result<usize> {
         // A repeated read uses the original boundaries, so that its lines keep their timestamps.
         let limit = self.mark.limit(self.offset).map(|to| (to - self.offset) as usize);
-        let unread_len = self.unread_len().filter(|_| limit.is_none() && !finish);
+        let unread_len = if limit.is_none() && !finish { self.unread_len() } else { None };
         for max_len in [PIECE_BYTES, MAX_LINE + LINE_END] {
             let max_len = limit.or(unread_len).map_or(max_len, |limit| limit.min(max_len));
             self.content.read(self.offset, max_len, round.buffer)?;
@@ -313,10 +315,12 @@ impl Reader {
     /// Updates the stored position to the acknowledged offset. The next save writes it to disk.
     pub fn update_position(&mut self, positions: &mut Positions) {
         if let Some(ledger) = &self.ledger {
-            // The order matters, because a receipt may be settled between these calls.
+            // The order matters, because a receipt may be acknowledged between these calls.
             let is_acknowledged = ledger.is_acknowledged();
             self.mark.acknowledge(ledger.acknowledged());
-            self.ledger.take_if(|_| is_acknowledged);
+            if is_acknowledged {
+                self.ledger = None;
+            }
         }
         positions.set(self.claim.slot, &self.mark.text());
     }

@@ -63,7 +63,9 @@ pub(crate) fn recover(
     for mark in unfinished {
         let mut renamed = None;
         let found = rotated.locate(mark, index, labels, path).or_else(|| {
-            renamed = (mark.inode != current).then(|| generations::find_by_mark(log, mark)).flatten();
+            if mark.inode != current {
+                renamed = generations::find_by_mark(log, mark);
+            }
             renamed.as_ref().map(|file| (file, Match::Same))
         });
         if let Some((file, _)) = found {
@@ -80,6 +82,7 @@ pub(crate) fn recover(
                 .and_then(|mut original| is_prefix(&mut newest.content, &mut original))
                 .unwrap_or(false)
     });
-    let is_consistent = snapshot.is_current() && fs::metadata(log).is_ok_and(|found| found.ino() == current);
+    let is_consistent =
+        snapshot.is_current() && fs::metadata(log).is_ok_and(|metadata| metadata.ino() == current);
     Recovery { located, missed, is_consistent }
 }

@@ -98,7 +98,7 @@ fn parse_metadata(
         return Err(Reason::Nul.into());
     }
     let content = text_after_name(&text[name_end..end]);
-    let family = want_entry.then(|| simdutf8::basic::from_utf8(family).ok()).flatten();
+    let family = if want_entry { simdutf8::basic::from_utf8(family).ok() } else { None };
     if keyword == Keyword::Help {
         let text = simdutf8::basic::from_utf8(content).map_err(|_| Reason::HelpUtf8)?;
         return Ok(Comment::Metadata {

@@ -275,10 +275,10 @@ impl<V: Visitor> Visitor for ConvertingVisitor<'_, V> {
             let index = match self.state.lines.find(series.text(), self.state.section) {
                 Some(index) => index,
                 None => {
-                    let (part, group) = self
-                        .state
-                        .classify(&series)
-                        .map_or((Part::Other, None), |(part, hash)| (part, Some(hash)));
+                    let (part, group) = match self.state.classify(&series) {
+                        Some((part, hash)) => (part, Some(hash)),
+                        None => (Part::Other, None),
+                    };
                     let ClassicHistograms { lines, labels, family, section, .. } = &mut *self.state;
                     lines.push(series.text(), *section, part, group, |text| {
                         text.begin(family, "");
@@ -377,10 +377,10 @@ fn last_family(comments: &[u8]) -> Option<&str> {
             _ => Some((name, skip_while(line, name, |byte| !is_space(byte)))),
         }
     };
-    let lines = comments.rsplit(|byte| *byte == b'\n');
-    lines
-        .into_iter()
-        .find_map(|line| family(line).and_then(|(start, end)| std::str::from_utf8(&line[start..end]).ok()))
+    comments.rsplit(|byte| *byte == b'\n').find_map(|line| {
+        let (start, end) = family(line)?;
+        std::str::from_utf8(&line[start..end]).ok()
+    })
 }
 
 #[cfg(test)]

@@ -39,9 +39,9 @@ const MAX_RETAINED_CARRY: usize = 16 << 10;
 ///     }
 /// }
 /// let (mut parser, mut sum) = (Parser::default(), Sum(0.0));
-/// parser.feed(b"a 1\nb{c=\"d", &mut sum).decode_message();
-/// parser.feed(b"\"} 2", &mut sum).decode_message();
-/// parser.finish(&mut sum).decode_message();
+/// parser.feed(b"a 1\nb{c=\"d", &mut sum).unwrap();
+/// parser.feed(b"\"} 2", &mut sum).unwrap();
+/// parser.finish(&mut sum).unwrap();
 /// assert_eq!(sum.0, 3.0);
 /// ```
 #[derive(Debug)]

@@ -109,7 +109,10 @@ impl<'a> Series<'a> {
     fn float_label(&self, name: &str, value: &str) -> Option<String> {
         let is_float_label = !self.normalized
             && matches!((self.kind, name), (MetricType::Summary, "quantile") | (MetricType::Histogram, "le"));
-        is_float_label.then(|| parse_value(value.as_bytes()).ok()).flatten().map(open_metrics_float)
+        if !is_float_label {
+            return None;
+        }
+        parse_value(value.as_bytes()).ok().map(open_metrics_float)
     }
 
     fn slice(&self, span: &Span) -> &'a str {

@@ -224,7 +224,10 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
             if id.is_empty() {
                 return Some(());
             }
-            write::bytes(number, Some(id).filter(|id| id.len() == len)?.as_slice(), out);
+            if id.len() != len {
+                return None;
+            }
+            write::bytes(number, id.as_slice(), out);
         }
         FieldType::Bool => write::number(number, as_bool(scalar)?.into(), out),
         FieldType::Int32 => write::number(number, u64::from(u32::try_from(as_int(scalar)?).ok()?), out),

@@ -324,7 +324,8 @@ impl<'a> Message<'a> {
             fields: Vec::with_capacity(64),
         });
         self.is_changed = true;
-        (added.number == number && pair(&added.fields, number, key).is_err()).then_some(&mut added.fields)
+        let is_new_key = added.number == number && pair(&added.fields, number, key).is_err();
+        if is_new_key { Some(&mut added.fields) } else { None }
     }
 
     /// Replaces all attributes.

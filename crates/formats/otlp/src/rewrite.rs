@@ -155,8 +155,7 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
     fn rewrite_group(&mut self, content: &'a [u8], depth: usize) -> bool {
         let group = Group::read(content);
         *self.group_header(depth) = group.header();
-        let is_target_level =
-            depth == usize::from(self.level != Level::Resource) && self.level <= Level::Scope;
+        let is_target_level = matches!((self.level, depth), (Level::Resource, 0) | (Level::Scope, 1));
         if is_target_level && !(self.edit)(&mut self.entry) {
             return self.drop_group(content, depth);
         }

@@ -30,7 +30,9 @@ impl Telemetry {
             for piece in split_part(kind, &part, capacity, (max_items, max_bytes)) {
                 if piece.items + items > max_items || piece.bytes.len() + bytes > max_bytes {
                     let full = replace(&mut last, Self::empty(kind));
-                    pieces.extend(Some(full).filter(|full| !full.is_empty()));
+                    if !full.is_empty() {
+                        pieces.push(full);
+                    }
                     (items, bytes) = (0, 0);
                 }
                 (items, bytes) = (items + piece.items, bytes + piece.bytes.len());
@@ -38,12 +40,14 @@ impl Telemetry {
             }
             part.receipt.acknowledge(); // the pieces hold their own receipts
         }
-        pieces.extend(Some(last).filter(|last| !last.is_empty()));
+        if !last.is_empty() {
+            pieces.push(last);
+        }
         pieces
     }
 }
 
-/// Splits a part. `first_limits` has the limits of the first piece, which may be lower than those of the `later_limits`.
+/// Splits a part. `first_limits` applies to the first piece and may be lower than `later_limits`.
 fn split_part(
     kind: Kind,
     part: &Part,
@@ -77,7 +81,7 @@ struct Frame<'a> {
 
 struct Splitter<'a> {
     kind: Kind,
-    /// The item and byte limits of the current piece. `others` has those of later pieces.
+    /// The item and byte limits of the current piece. `later_limits` has those of later pieces.
     capacity: (usize, usize),
     later_limits: (usize, usize),
     out: Vec<u8>,
@@ -134,8 +138,9 @@ impl<'a> Splitter<'a> {
     }
 
     fn item(&mut self, number: u32, item: &[u8]) {
-        let is_full = self.items >= self.capacity.0 || self.out.len() + item.len() > self.capacity.1;
-        if is_full && self.items > 0 || self.capacity.0 == 0 {
+        let (max_items, max_bytes) = self.capacity;
+        let is_full = self.items >= max_items || self.out.len() + item.len() > max_bytes;
+        if (is_full && self.items > 0) || max_items == 0 {
             self.start_next_piece();
         }
         write::bytes(number, item, &mut self.out);

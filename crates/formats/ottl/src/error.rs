@@ -46,7 +46,7 @@ pub(crate) fn with_suggestion<'k>(
     name: &'k str,
     candidates: impl IntoIterator<Item = &'k str>,
 ) -> String {
-    match syntax::nearest(candidates.into_iter().map(|candidates| (name, candidates))) {
+    match syntax::nearest(candidates.into_iter().map(|candidate| (name, candidate))) {
         Some(suggestion) => format!("{message}; {suggestion}"),
         None => message,
     }

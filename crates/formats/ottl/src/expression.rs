@@ -129,7 +129,7 @@ impl Expression {
             Self::Path(path) => path.read(view),
             Self::Call(call) => call.eval(view),
             Self::List(elements) => {
-                let values = elements.iter().map(|elements| elements.eval(view)?.into_value());
+                let values = elements.iter().map(|element| element.eval(view)?.into_value());
                 Ok(Datum::Plain(Value::List(values.collect::<Result<_, _>>()?)))
             }
             Self::Map(elements) => {
@@ -140,7 +140,8 @@ impl Expression {
             }
             Self::Negated(inner) => number::negate(&inner.eval(view)?),
             Self::Arithmetic(operands) => {
-                number::apply_operator(&operands.0.eval(view)?, operands.1, &operands.2.eval(view)?)
+                let (left, operator, right) = operands.as_ref();
+                number::apply_operator(&left.eval(view)?, *operator, &right.eval(view)?)
             }
         }
     }

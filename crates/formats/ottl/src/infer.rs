@@ -43,8 +43,9 @@ pub fn infer<'t>(
         for path in &names.paths {
             let context =
                 path_context(path, kind).map_err(|error| error.in_text(text).in_item(item_kind, *number))?;
-            let is_lower = |other| rank(context) < rank(other);
-            lowest = Some(lowest.filter(|other| !is_lower(*other)).unwrap_or(context));
+            if lowest.is_none_or(|other| rank(context) < rank(other)) {
+                lowest = Some(context);
+            }
         }
     }
     let Some(lowest) = lowest else {
@@ -65,18 +66,16 @@ pub fn infer<'t>(
     if defines_all(lowest) {
         return Ok(lowest);
     }
-    below.find(|context| defines_all(*context)).map_or_else(
-        || {
-            let first = texts.iter().find_map(|(item_kind, number, text, names)| {
-                let (at, name) = names.first_undefined(lowest)?;
-                let message =
-                    format!("`{name}` is not defined in `{}` or any context below it", lowest.name());
-                Some(CompileError::new(at, message).in_text(text).in_item(item_kind, *number))
-            });
-            Err(first.unwrap_or_else(|| CompileError::new(0, "no context matches").in_text("")))
-        },
-        Ok,
-    )
+    if let Some(context) = below.find(|context| defines_all(*context)) {
+        return Ok(context);
+    }
+    for (item_kind, number, text, names) in &texts {
+        if let Some((at, name)) = names.first_undefined(lowest) {
+            let message = format!("`{name}` is not defined in `{}` or any context below it", lowest.name());
+            return Err(CompileError::new(at, message).in_text(text).in_item(item_kind, *number));
+        }
+    }
+    Err(CompileError::new(0, "no context matches").in_text(""))
 }
 
 fn rank(context: Context) -> usize {

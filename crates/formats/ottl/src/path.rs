@@ -130,12 +130,12 @@ fn unknown_path_error(path: &Path, name: &str, group: &str, context: Context) ->
     let groups = context.prefixes();
     let is_context_name = Context::ALL.iter().any(|other| other.name() == first.name);
     if path.fields.len() > 1 && is_context_name && first.name != group {
-        let candidate: Vec<String> = groups.iter().map(|(name, ..)| format!("`{name}`")).collect();
+        let available: Vec<String> = groups.iter().map(|(name, ..)| format!("`{name}`")).collect();
         let message = format!(
             "`{}` is not available in the context `{}`; expected one of {}",
             first.name,
             context.name(),
-            candidate.join(", ")
+            available.join(", ")
         );
         return CompileError::new(path.at, message);
     }

@@ -31,7 +31,7 @@ pub(crate) fn number(field: PointField, shape: MetricKind) -> Option<u32> {
         Exponential => exponential,
         Summary => summary,
     };
-    Some(number).filter(|number| *number > 0)
+    if number > 0 { Some(number) } else { None }
 }
 
 /// Returns the `METRIC_DATA_TYPE_…` value.

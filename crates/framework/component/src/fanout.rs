@@ -156,6 +156,7 @@ impl<S: Signal> Consume<S> for Fanout<S> {
         }
         let kind = S::kind(&data);
         let mut receivers = self.receivers.iter().filter(|receiver| receiver.accepts(kind));
+        // The last receiver takes ownership of the data, which saves a clone.
         let Some(last) = receivers.next_back() else { return S::acknowledge(data) };
         let start = Instant::now();
         let count = S::count(&data) as u64;

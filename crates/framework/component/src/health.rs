@@ -150,7 +150,7 @@ impl HealthCell {
         reported.cause = cause;
     }
 
-    /// Rejects new arguments in favour of the previous ones: [`HealthCell::update_failed`] with a log line.
+    /// Rejects new arguments in favor of the previous ones: [`HealthCell::update_failed`] with a log line.
     pub fn reject_update(&self, error: impl std::fmt::Display) {
         let message = format!("keeping the last valid arguments: {error}");
         if self.get().message != syntax::redact_urls(&message) {

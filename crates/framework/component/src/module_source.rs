@@ -24,7 +24,7 @@ pub struct ModuleSourceData {
     pub status: watch::Sender<SourceStatus>,
 }
 
-/// The runtime's decision about an offer.
+/// The runtime's decision about a module source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum SourceStatus {
     /// The runtime has not decided yet.
@@ -36,7 +36,7 @@ pub enum SourceStatus {
     Rejected(String),
 }
 
-/// Compares the files and the directory, ignoring the verdict.
+/// Compares the files and the directory, ignoring the status.
 impl PartialEq for ModuleSourceData {
     fn eq(&self, other: &Self) -> bool {
         self.files == other.files && self.directory == other.directory

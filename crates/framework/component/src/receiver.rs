@@ -174,7 +174,9 @@ impl<S: Signal> Receiver<S> {
         let is_consumed = self.slot.call(|| consumer.consume(data));
         if !is_consumed {
             REJECTED.set(true);
-            borrowed.into_iter().for_each(S::discard_as_lost);
+            if let Some(data) = borrowed {
+                S::discard_as_lost(data);
+            }
         }
         is_consumed
     }
@@ -307,7 +309,7 @@ mod tests {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
         let collected = MockQueue::default();
         receiver.consume(batch());
-        assert_eq!(receiver.capacity(()), Capacity::Blocked, "it may be filled soon");
+        assert_eq!(receiver.capacity(()), Capacity::Blocked, "a new slot blocks until it is filled");
         receiver.fill(collected.clone());
         receiver.consume(batch());
         assert_eq!(receiver.capacity(()), Capacity::Available);
@@ -343,7 +345,7 @@ mod tests {
 
     impl<S: Signal> Consume<S> for PanickingConsumer {
         fn consume(&self, _: S::Data<'_>) {
-            panic!("on purpose");
+            panic!("intentional test panic");
         }
 
         fn queues(&self, _: S::Kind, _: &mut dyn FnMut(&dyn QueueControl)) {}

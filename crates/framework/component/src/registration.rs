@@ -109,8 +109,8 @@ impl Registration {
         Self { build: build_double, ..*self }
     }
 
-    /// Whether the component exports an [`ModuleSource`], which is meant for the runtime and cannot be referenced by
-    /// other blocks.
+    /// Whether the component exports a [`ModuleSource`], which is meant for the runtime and cannot be
+    /// referenced by other blocks.
     #[must_use]
     pub fn provides_module_source(&self) -> bool {
         (self.exports)().fields.iter().any(|field| field.type_name == ModuleSource::type_name())

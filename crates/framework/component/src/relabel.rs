@@ -57,7 +57,7 @@ impl RuleBlock {
     }
 
     fn unknown_action(&self, error: &model::relabel::Error) -> String {
-        let candidates = || Action::names().map(|candidates| (self.action.as_str(), candidates));
+        let candidates = || Action::names().map(|name| (self.action.as_str(), name));
         let list_actions = || format!("valid actions are {}", Action::names().collect::<Vec<_>>().join(", "));
         format!("{error}; {}", syntax::nearest(candidates()).unwrap_or_else(list_actions))
     }

@@ -101,13 +101,14 @@ impl<R: Remote> Component for RemoteComponent<R> {
 impl<R: Remote> RemoteComponent<R> {
     /// Waits until the next read is due.
     fn wait_for_next_read(&self, read_at: Instant) -> impl Future<Output = ()> + Send + use<R> {
-        let interval = match (self.remote.interval(), self.has_value && self.failure.is_none()) {
-            (interval, true) => interval,
-            // Retry quickly while dependents wait for the first value. After that, use the normal interval.
-            (interval, false) if !self.has_value => {
-                Some(interval.unwrap_or(INITIAL_RETRY_INTERVAL).min(INITIAL_RETRY_INTERVAL))
-            }
-            (interval, false) => Some(interval.unwrap_or(INITIAL_RETRY_INTERVAL)),
+        let configured = self.remote.interval();
+        let interval = if !self.has_value {
+            // Retry quickly while dependents wait for the first value.
+            Some(configured.unwrap_or(INITIAL_RETRY_INTERVAL).min(INITIAL_RETRY_INTERVAL))
+        } else if self.failure.is_some() {
+            Some(configured.unwrap_or(INITIAL_RETRY_INTERVAL))
+        } else {
+            configured
         };
         async move {
             match interval {

@@ -228,7 +228,9 @@ impl Tap {
     /// Whether any viewer's filter matches the item.
     pub(crate) fn matches_item(&self, item: &ItemRef<'_>) -> bool {
         // Do not short-circuit: each call also counts against that viewer's budget.
-        self.0.viewers.lock().iter_mut().map(|viewer| viewer.matches_item(item)).fold(false, BitOr::bitor)
+        let mut viewers = self.0.viewers.lock();
+        let matches = viewers.iter_mut().map(|viewer| viewer.matches_item(item));
+        matches.fold(false, BitOr::bitor)
     }
 
     /// Whether any viewer has budget left in this second. If none has, the data need not be inspected.

@@ -53,10 +53,9 @@ fn trace_items<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::
         if was_buffering || transform.has_buffered_data() {
             // The item may have been buffered, and the output may belong to earlier items.
             tap.publish(&TapEvent { input: Some(input), ..TapEvent::default() });
-            let others = output
-                .into_iter()
-                .map(|output| TapEvent { output: Some(vec![output]), ..TapEvent::default() });
-            others.for_each(|other| tap.publish(&other));
+            for item in output {
+                tap.publish(&TapEvent { output: Some(vec![item]), ..TapEvent::default() });
+            }
         } else {
             let dropped_by = dropped_by.filter(|_| output.is_empty());
             tap.publish(&TapEvent { input: Some(input), output: Some(output), dropped_by });

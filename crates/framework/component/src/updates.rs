@@ -44,7 +44,8 @@ impl Updates {
     /// Completes the update that [`Updates::next`] returned.
     pub fn finish(&self, is_accepted: bool) {
         self.0.send_modify(|state| {
-            if let Some(arguments) = state.applying.take().filter(|_| is_accepted) {
+            let applied = state.applying.take();
+            if is_accepted && let Some(arguments) = applied {
                 state.accepted = Some(arguments);
             }
         });

@@ -46,7 +46,9 @@ impl<M: Mirror> Component for MirrorComponent<M> {
         let selects_namespaces =
             arguments.is_none_or(|arguments| !M::source(arguments).namespaces.text().is_empty());
         let mut all = vec![watch(M::Object::RESOURCE)];
-        all.extend(selects_namespaces.then(|| watch(Namespace::RESOURCE)));
+        if selects_namespaces {
+            all.push(watch(Namespace::RESOURCE));
+        }
         all.extend(M::permissions());
         all
     }
@@ -78,9 +80,10 @@ impl<M: Mirror> Component for MirrorComponent<M> {
                     let failures: Vec<String> = failures.map(|failure| failure.message).collect();
                     let failures = failures.join("; ");
                     failure_log.update(context.setup().id(), &failures);
-                    match failures {
-                        empty if empty.is_empty() => context.health().healthy(applied.summary),
-                        message => context.health().unhealthy(message),
+                    if failures.is_empty() {
+                        context.health().healthy(applied.summary);
+                    } else {
+                        context.health().unhealthy(failures);
                     }
                 }
                 WorkOutcome::Update(arguments) => match M::new(&arguments, &self.metrics) {

@@ -92,7 +92,7 @@ impl Service {
         })
     }
 
-    /// Sends a request to `path` followed by the segments `path_segments`. Returns the response body, or `None` for
+    /// Sends a request to `path` followed by `path_segments`. Returns the response body, or `None` for
     /// status 404.
     ///
     /// # Errors
@@ -116,17 +116,18 @@ impl Service {
         body: Bytes,
     ) -> Result<Option<Bytes>, Failure> {
         let started_at = Instant::now();
-        let send_request = timeout(REQUEST_TIMEOUT, self.exchange(method, path, path_segments, body)).await;
-        let send_request =
-            send_request.unwrap_or_else(|_| Err(format!("the request timed out after {REQUEST_TIMEOUT:?}")));
-        let code = send_request
-            .as_ref()
-            .map_or_else(|_| "error".to_owned(), |(status, _)| status.as_str().to_owned());
+        let result = timeout(REQUEST_TIMEOUT, self.exchange(method, path, path_segments, body)).await;
+        let result =
+            result.unwrap_or_else(|_| Err(format!("the request timed out after {REQUEST_TIMEOUT:?}")));
+        let code = match &result {
+            Ok((status, _)) => status.as_str().to_owned(),
+            Err(_) => "error".to_owned(),
+        };
         let names = ["/<namespace>", "/<group_name>"];
         let operation = format!("{path}{}", names[..path_segments.len().min(names.len())].concat());
         self.duration.with_label_values(&[&operation, &code]).observe(started_at.elapsed().as_secs_f64());
         let (status, body) =
-            send_request.map_err(|error| Failure::transient(format!("{}: {error}", self.address)))?;
+            result.map_err(|error| Failure::transient(format!("{}: {error}", self.address)))?;
         match status {
             status if status.is_success() => Ok(Some(body)),
             StatusCode::NOT_FOUND => Ok(None),

@@ -93,11 +93,9 @@ impl Sockets {
         let (handler, listen_address) = (self.handler.clone(), address.to_owned());
         let reader = component::spawn(async move {
             loop {
-                datagrams
-                    .next()
-                    .await
-                    .iter()
-                    .for_each(|(from, datagram)| handler(&listen_address, *from, datagram));
+                for (from, datagram) in datagrams.next().await {
+                    handler(&listen_address, from, &datagram);
+                }
             }
         });
         self.open.push((address.to_owned(), local, reader));

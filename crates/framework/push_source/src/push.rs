@@ -212,7 +212,10 @@ impl<P: Push> Handler for PushState<P> {
                 .await
             };
             let reply = self.supervisor.catch_async(handling).await;
-            reply.filter(|_| !is_rejected).unwrap_or_else(unavailable)
+            match reply {
+                Some(reply) if !is_rejected => reply,
+                _ => unavailable(),
+            }
         })
     }
 }

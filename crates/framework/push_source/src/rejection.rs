@@ -68,14 +68,14 @@ impl Rejection {
     /// Builds the HTTP response.
     #[must_use]
     pub fn to_response(&self) -> Reply {
-        let mut to_response = text_response(self.status(), &self.to_string());
+        let mut response = text_response(self.status(), &self.to_string());
         if self.is_retryable() {
-            to_response.headers_mut().insert(RETRY_AFTER, RETRY_AFTER_SECONDS);
+            response.headers_mut().insert(RETRY_AFTER, RETRY_AFTER_SECONDS);
         }
         if matches!(self, Self::Method) {
-            to_response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
         }
-        to_response
+        response
     }
 }
 

@@ -321,7 +321,8 @@ impl Controller {
         let path = path.trim_start_matches('/');
         let subpath = |id: &str| match path.strip_prefix(id)? {
             "" => Some("/".to_owned()),
-            rest => rest.starts_with('/').then(|| rest.to_owned()),
+            rest if rest.starts_with('/') => Some(rest.to_owned()),
+            _ => None,
         };
         let matching = graph.components().filter_map(|node| Some((node.id.len(), node, subpath(&node.id)?)));
         let (_, node, rest) = matching.max_by_key(|(length, _, _)| *length)?;

@@ -182,10 +182,10 @@ impl Graph {
             let Some(target) = self.get(id) else { return Err(MissingExports::NotBuilt(id.clone())) };
             match target.live.exports() {
                 Some(value) => Ok((&*dependency.name, value)),
-                None => Err(target
-                    .live
-                    .pending_dependency(id)
-                    .map_or_else(|| MissingExports::NotBuilt(id.clone()), MissingExports::Pending)),
+                None => match target.live.pending_dependency(id) {
+                    Some(pending_id) => Err(MissingExports::Pending(pending_id)),
+                    None => Err(MissingExports::NotBuilt(id.clone())),
+                },
             }
         };
         node.dependencies.iter().map(exports).collect()

@@ -149,21 +149,21 @@ pub(crate) fn missing_on_this_host(
     let ImportFile { filename, .. } = arguments.as_any_ref().downcast_ref()?;
     let path = Path::new(filename);
     let is_dir_missing = path.is_absolute() && path.parent().is_some_and(|dir| !dir.exists());
-    (is_dir_missing || filename.is_empty()).then(|| {
-        let message =
-            format!("{filename:?} does not exist on this machine, so its definitions are not checked");
-        let warning = Diagnostic::warning(block.file(), block.header_span(), message);
-        ImportError { findings: warning.into(), texts: Sources::new() }
-    })
+    if !is_dir_missing && !filename.is_empty() {
+        return None;
+    }
+    let message = format!("{filename:?} does not exist on this machine, so its definitions are not checked");
+    let warning = Diagnostic::warning(block.file(), block.header_span(), message);
+    Some(ImportError { findings: warning.into(), texts: Sources::new() })
 }
 
-/// Returns the offer in a component's exports, if there is one.
+/// Returns the module source in a component's exports, if there is one.
 pub(crate) fn module_source(exports: &Value) -> Option<Arc<ModuleSourceData>> {
     let source = exports.to_object()?.iter().find_map(|(_, value)| value.downcast::<ModuleSource>())?;
     Some(source.0.clone())
 }
 
-/// Parses the content that a component offers.
+/// Parses the content that a component provides.
 ///
 /// # Errors
 /// Fails if the content cannot be parsed.

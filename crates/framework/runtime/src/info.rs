@@ -235,8 +235,11 @@ fn redact_named(name: &str, value: &Value) -> Option<Value> {
     }
     match value {
         Value::Object(fields) if name.ends_with("params") => redact_fields(fields, |name, field| {
-            let is_secret = syntax::is_secret_parameter(name);
-            is_secret.then(|| Value::Secret(Secret::default())).or_else(|| redact_named(name, field))
+            if syntax::is_secret_parameter(name) {
+                Some(Value::Secret(Secret::default()))
+            } else {
+                redact_named(name, field)
+            }
         }),
         _ => redact(value),
     }
@@ -257,8 +260,13 @@ fn redact(value: &Value) -> Option<Value> {
         Value::Array(items) => {
             let changed = items.iter().enumerate().filter_map(|(index, item)| Some((index, redact(item)?)));
             let changed: Vec<(usize, Value)> = changed.collect();
-            let mut items = (!changed.is_empty()).then(|| items.to_vec())?;
-            changed.into_iter().for_each(|(index, item)| items[index] = item);
+            if changed.is_empty() {
+                return None;
+            }
+            let mut items = items.to_vec();
+            for (index, item) in changed {
+                items[index] = item;
+            }
             Some(Value::Array(Arc::new(items)))
         }
         Value::Object(fields) => redact_fields(fields, redact_named),
@@ -272,8 +280,13 @@ fn redact(value: &Value) -> Option<Value> {
 fn redact_fields(fields: &Object, redact: fn(&str, &Value) -> Option<Value>) -> Option<Value> {
     let changed = fields.iter().filter_map(|(name, field)| Some((name.clone(), redact(name, field)?)));
     let changed: Vec<(Arc<str>, Value)> = changed.collect();
-    let mut fields = (!changed.is_empty()).then(|| fields.clone())?;
-    changed.into_iter().for_each(|(name, field)| drop(fields.insert(name, field)));
+    if changed.is_empty() {
+        return None;
+    }
+    let mut fields = fields.clone();
+    for (name, field) in changed {
+        fields.insert(name, field);
+    }
     Some(Value::Object(Arc::new(fields)))
 }
 
@@ -305,9 +318,9 @@ fn exporting_nodes<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Node> {
 
 /// Iterates over the dependants of a node, each with the exporting node that it references.
 fn dependents_of<'a>(graph: &'a Graph, node: &'a Node) -> impl Iterator<Item = (&'a Arc<Node>, &'a Node)> {
-    exporting_nodes(graph, node).into_iter().flat_map(|exporting_nodes| {
-        let dependents_of = exporting_nodes.dependents.iter().filter_map(|id| graph.get(id));
-        dependents_of.filter(|reader| reader.kind.is_listed()).map(move |reader| (reader, exporting_nodes))
+    exporting_nodes(graph, node).into_iter().flat_map(|exporter| {
+        let dependents = exporter.dependents.iter().filter_map(|id| graph.get(id));
+        dependents.filter(|reader| reader.kind.is_listed()).map(move |reader| (reader, exporter))
     })
 }
 
@@ -386,11 +399,11 @@ fn data_flow(graph: &Graph, node: &Node) -> Vec<String> {
     let references = references(graph, node);
     let to_receivers = references
         .iter()
-        .filter(|to| graph.get(&to.id).is_some_and(|to_node| classify_reference(to_node, to).0));
+        .filter(|to| graph.get(&to.id).is_some_and(|to_node| classify_reference(to_node, to).names_receiver));
     let to_receivers = to_receivers.filter_map(|to| Some(owner(graph, &to.id)?.id.to_string()));
-    let to_readers = dependents_of(graph, node).filter(|(reader, exporting_nodes)| {
-        let reference = reader.dependencies.iter().find(|dependency| dependency.id == exporting_nodes.id);
-        reference.is_some_and(|reference| classify_reference(exporting_nodes, reference).1)
+    let to_readers = dependents_of(graph, node).filter(|(reader, exporter)| {
+        let reference = reader.dependencies.iter().find(|dependency| dependency.id == exporter.id);
+        reference.is_some_and(|reference| classify_reference(exporter, reference).names_other_export)
     });
     let to_readers = to_readers.map(|(reader, _)| outermost(graph, reader, &node.module).id.to_string());
     deduplicate(to_receivers.chain(to_readers))
@@ -404,19 +417,30 @@ fn receivers(graph: &Graph, node: &Node) -> Vec<String> {
         let Some(to) = graph.get(&reference.id) else { continue };
         match to.kind {
             Kind::Argument | Kind::Export if visited.insert(&to.id) => next.extend(&to.dependencies),
-            Kind::Component(_) if classify_reference(to, reference).0 => receiver_ids.push(to.id.to_string()),
+            Kind::Component(_) if classify_reference(to, reference).names_receiver => {
+                receiver_ids.push(to.id.to_string())
+            }
             _ => {}
         }
     }
     deduplicate(receiver_ids.into_iter())
 }
 
-/// Returns whether any reference to `node` names a receiver, and whether any names another export.
-fn classify_reference(node: &Node, reference: &Dependency) -> (bool, bool) {
+/// The kinds of exports that the references to a node name.
+struct ReferencedExports {
+    names_receiver: bool,
+    names_other_export: bool,
+}
+
+/// Returns which kinds of exports of `node` a dependency refers to.
+fn classify_reference(node: &Node, reference: &Dependency) -> ReferencedExports {
     let exports = node.live.exports().unwrap_or_default();
     let receives = |fields: &Vec<String>| field(&exports, fields).is_some_and(|value| value.is_sink());
     let receivers = reference.fields.iter().filter(|fields| receives(fields)).count();
-    (receivers > 0, receivers < reference.fields.len())
+    ReferencedExports {
+        names_receiver: receivers > 0,
+        names_other_export: receivers < reference.fields.len(),
+    }
 }
 
 /// Whether these exports contain a receiver.

@@ -7,7 +7,7 @@
 //!
 //! ```
 //! # use std::{sync::Arc, time::Duration};
-//! # async fn product(data: tokio::runtime::ThrottleHandle) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn product(data: tokio::runtime::Handle) -> Result<(), Box<dyn std::error::Error>> {
 //! static FAMILIES: &[&[component::Registration]] = &[];
 //! let controller = runtime::Controller::start(runtime::Options {
 //!     families: FAMILIES,

@@ -267,7 +267,9 @@ impl LiveState {
     pub fn export(&self, serial: u64, exports: Value) -> bool {
         let mut state = self.0.lock();
         let current = state.instance.as_ref().is_some_and(|instance| instance.serial == serial);
-        state.updated_at = state.updated_at.filter(|_| !current);
+        if current {
+            state.updated_at = None;
+        }
         let previous = if current { state.exports.replace(exports) } else { Some(exports) };
         // Release the lock first, because dropping thousands of targets is slow.
         drop(state);
@@ -314,7 +316,7 @@ impl LiveState {
             Ok(Err(error)) => Some(error.to_string()),
             Err(join) => Some(describe_join_error(join)),
         };
-        if let Some(error) = error.as_ref().filter(|_| !stopping) {
+        if !stopping && let Some(error) = &error {
             let backoff = restarts.schedule(id, &mut state.backoff);
             state.run = Health::now(HealthState::Unhealthy, format!("component failed: {error}"));
             drop(state);

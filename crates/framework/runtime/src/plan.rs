@@ -330,7 +330,7 @@ impl Draft {
         let diagnostics = unused.collector.finish().into_iter();
         self.collector.add(
             &self.root,
-            diagnostics.map(|diagnostics| Diagnostic { severity: Severity::Warning, ..diagnostics }),
+            diagnostics.map(|diagnostic| Diagnostic { severity: Severity::Warning, ..diagnostic }),
         );
     }
 

@@ -67,7 +67,9 @@ impl Restarts {
     /// Records a failure of the component `id` and schedules its restart.
     pub fn schedule(&self, id: &Arc<str>, backoff: &mut Backoff) -> Duration {
         let delay = backoff.failed();
-        self.pending.lock().extend(backoff.due().map(|due| (due, id.clone())));
+        if let Some(due) = backoff.due() {
+            self.pending.lock().insert((due, id.clone()));
+        }
         self.added.notify_one();
         delay
     }
@@ -106,7 +108,7 @@ mod tests {
         assert_eq!(delays, [1, 2, 4, 8, 16, 32, 60, 60]);
         tokio::time::advance(RESET_AFTER).await;
         assert_eq!(backoff.failed(), MIN_BACKOFF);
-        // A restart that fails is not a long run, however long ago the last successful one was.
+        // A failed restart does not reset the backoff, regardless of the elapsed time.
         tokio::time::advance(RESET_AFTER).await;
         assert_eq!((backoff.failed(), backoff.restarts()), (2 * MIN_BACKOFF, 8));
     }

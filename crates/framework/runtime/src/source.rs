@@ -146,7 +146,7 @@ impl Source {
         Self { origin, names, texts: texts.into_iter().collect(), hash, warnings: Diagnostics::new() }
     }
 
-    /// Creates a source from the content that a component offers.
+    /// Creates a source from the content that a component provides.
     pub(crate) fn from_module_source(module_source: &component::ModuleSourceData) -> Self {
         let origin = Origin::Component(module_source.directory.clone().into());
         Self::new(origin, module_source.files.clone())

@@ -157,7 +157,7 @@ async fn load(controller: &Controller, source: Source, path: &Path) {
         Ok(report) => {
             tracing::info!(config, components = report.components, "configuration changed and was reloaded");
             for warning in &report.warnings.diagnostics {
-                tracing::warn!(config, warning = warning.to_string(), "configuration");
+                tracing::warn!(config, warning = warning.to_string(), "configuration warning");
             }
         }
         Err(LoadError::Stopped) => {}
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_missing_file_changes_nothing_until_it_is_back() {
+    async fn missing_file_is_ignored_until_it_reappears() {
         let mut fixture = Fixture::start(POLLING_ONLY, plain_file).await;
         fs::remove_file(fixture.dir().join("config.alloy")).unwrap();
         sleep(POLLING_ONLY.poll * 5).await;

@@ -19,7 +19,7 @@ pub use disk_queue::DiskQueue;
 pub use names::{Addressed, validate_endpoints};
 pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
-pub use queue_dirs::endpoint_dir as queue_folder;
+pub use queue_dirs::endpoint_dir;
 pub use queued::QueuedEndpoint;
 pub use transfer::Transfer;
 pub use writer::{

@@ -37,17 +37,17 @@ pub fn validate_endpoints<E>(
 /// Assigns a unique name to each endpoint. If two would have the same name, as with two tenants of one
 /// receiver, the second gets a numeric suffix.
 pub(crate) fn assign_names<E: Addressed>(endpoints: Vec<E>) -> Vec<(String, E)> {
-    let mut assign_names: Vec<(String, E)> = Vec::with_capacity(endpoints.len());
+    let mut named: Vec<(String, E)> = Vec::with_capacity(endpoints.len());
     for endpoint in endpoints {
         let first = name(&endpoint);
         let mut numbered = (2..).map(|number| format!("{first}-{number}"));
         let mut name = first.clone();
-        while assign_names.iter().any(|(used, _)| *used == name) {
+        while named.iter().any(|(used, _)| *used == name) {
             name = numbered.next().unwrap_or_default();
         }
-        assign_names.push((name, endpoint));
+        named.push((name, endpoint));
     }
-    assign_names
+    named
 }
 
 /// Returns the configured name or, as in Prometheus, one derived from the URL that is stable across restarts.
@@ -77,7 +77,8 @@ pub(crate) fn match_successors<R>(
     let new: Vec<&String> = starting.iter().filter(is_new).copied().collect();
     let (mut new, mut replaced, mut removed) = (new.into_iter(), Vec::new(), Vec::new());
     for (name, running) in stopping {
-        match starting.iter().find(|starting_name| ***starting_name == name).copied().or_else(|| new.next()) {
+        let same_name = starting.iter().copied().find(|starting_name| **starting_name == name);
+        match same_name.or_else(|| new.next()) {
             Some(successor) => replaced.push((running, successor.clone())),
             None => removed.push(running),
         }

@@ -247,8 +247,10 @@ pub fn headers(configured: &BTreeMap<String, Secret>) -> Result<HeaderMap, Strin
 
 /// Describes the target of a redirect, without userinfo and query.
 fn redirect(status: StatusCode, headers: &HeaderMap) -> Option<String> {
-    let location: Uri =
-        headers.get(header::LOCATION).filter(|_| status.is_redirection())?.to_str().ok()?.parse().ok()?;
+    if !status.is_redirection() {
+        return None;
+    }
+    let location: Uri = headers.get(header::LOCATION)?.to_str().ok()?.parse().ok()?;
     let scheme = location.scheme_str().map(|scheme| format!("{scheme}://")).unwrap_or_default();
     let host =
         location.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();

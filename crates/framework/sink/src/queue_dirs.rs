@@ -165,7 +165,7 @@ pub(crate) fn orphaned_component_message(rows: &str) -> String {
     )
 }
 
-/// Returns a component's non-empty queues that match `wanted`, with the number of rows in each.
+/// Returns a component's non-empty queues that match `predicate`, with the number of rows in each.
 fn queues<P: Payload>(data_path: &Path, wanted: impl Fn(&PathBuf) -> bool) -> Vec<(PathBuf, u64)> {
     let dirs = subdirectories(&data_path.join(QUEUES)).into_iter().filter(wanted);
     let counted = dirs.filter_map(|dir| delivery::rows_on_disk::<P>(&dir).ok().map(|rows| (dir, rows)));

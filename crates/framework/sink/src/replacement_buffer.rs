@@ -126,7 +126,7 @@ impl<S: Owned> QueueControl for ReplacementBuffer<S> {
         }
     }
 
-    /// The successor may require senders to wait. If it does not, it settles their receipts when it starts.
+    /// The successor may require senders to wait. Otherwise it acknowledges their receipts when it starts.
     fn is_durable(&self) -> bool {
         true
     }

@@ -435,13 +435,11 @@ impl<W: Writer> WriterComponent<W> {
         let missing: Vec<(String, W::Endpoint)> = configured.into_iter().filter(is_missing).collect();
         self.endpoints = unchanged;
         let previous_buffers = std::mem::take(&mut self.buffers);
-        let buffer = |name: &String| match previous_buffers
-            .iter()
-            .find(|(previous_buffers, _)| previous_buffers == name)
-        {
-            Some((_, buffer)) => buffer.clone(),
-            None => ReplacementBuffer::new(W::MAX_BUFFERED_ROWS, self.outputs.dropped.clone()),
-        };
+        let buffer =
+            |name: &String| match previous_buffers.iter().find(|(buffer_name, _)| buffer_name == name) {
+                Some((_, buffer)) => buffer.clone(),
+                None => ReplacementBuffer::new(W::MAX_BUFFERED_ROWS, self.outputs.dropped.clone()),
+            };
         self.buffers = missing.iter().map(|(name, _)| (name.clone(), buffer(name))).collect();
         self.update_routes();
         let stopping: Vec<_> = stopping.into_iter().map(|running| (running.name.clone(), running)).collect();
@@ -474,15 +472,16 @@ impl<W: Writer> WriterComponent<W> {
                     self.endpoints.push(running);
                 }
                 Err(error) => {
-                    if !previous_buffers.iter().any(|(previous_buffers, _)| *previous_buffers == name) {
+                    if !previous_buffers.iter().any(|(buffer_name, _)| *buffer_name == name) {
                         tracing::warn!(%error, "failed to start an endpoint; buffering its data in memory");
                     }
                     self.buffers.push((name, buffer)); // until a later attempt succeeds
                 }
             }
         }
-        match self.rejected.clone().or_else(|| (!errors.is_empty()).then(|| errors.join("; "))) {
+        match self.rejected.clone() {
             Some(failure) => setup.health().update_failed(failure),
+            None if !errors.is_empty() => setup.health().update_failed(errors.join("; ")),
             None => setup.health().clear_update_failure(),
         }
         self.update_routes();

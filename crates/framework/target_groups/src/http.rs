@@ -69,10 +69,7 @@ fn check_content_type(headers: &HeaderMap) -> Result<(), String> {
         .split_once(';')
         .map_or((content_type, None), |(kind, rest)| (kind, Some(rest.trim_start())));
     let is_utf8 = charset.is_none_or(|text| {
-        let value = text.get(..8).filter(|name| name.eq_ignore_ascii_case("charset=")).map(|_| &text[8..]);
-        value.is_some_and(|value| {
-            value.eq_ignore_ascii_case("utf-8") || value.eq_ignore_ascii_case("\"utf-8\"")
-        })
+        text.eq_ignore_ascii_case("charset=utf-8") || text.eq_ignore_ascii_case("charset=\"utf-8\"")
     });
     if kind.eq_ignore_ascii_case("application/json") && is_utf8 {
         Ok(())

@@ -66,7 +66,7 @@ impl Example {
             let field = fields.iter().find(|field| field.name == *attribute.name.name)?;
             text = replace_span(&text, attribute.value.span, &format!("[{}]", receiver(&field.type_name)));
         }
-        Some(text).filter(|_| !attributes.is_empty())
+        if attributes.is_empty() { None } else { Some(text) }
     }
 
     /// Returns the fuller block with `statement` at the start of the nested block `path`. Missing blocks are

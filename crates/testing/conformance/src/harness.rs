@@ -109,7 +109,7 @@ impl Harness {
     }
 
     /// Whether a component receives data without supporting live debugging. This happens if its receiver was
-    /// filled neither by a base trait nor with `fill_last`.
+    /// filled neither by a base trait nor with `fill_terminal`.
     pub fn lacks_live_debugging(&self, id: &str) -> bool {
         let mut has_receiver = false;
         if let Some(exports) = self.exports(id) {
@@ -167,15 +167,18 @@ impl Harness {
             let component_lines = metrics.lines().filter(|line| line.contains("component_id=\""));
             // Components must not use the global registry, which is never exposed or cleaned up.
             let global = prometheus::gather();
-            let some: Vec<&str> = global
+            let leaked: Vec<&str> = global
                 .iter()
                 .map(|family| family.name())
                 .chain(component_lines)
                 .take(MAX_LISTED_METRICS)
                 .collect();
-            some.is_empty().then_some(()).ok_or_else(|| format!("metrics remain registered: {some:?}"))
+            if leaked.is_empty() { Ok(()) } else { Err(format!("metrics remain registered: {leaked:?}")) }
         };
-        poll_until(self.timeout, || leftover().ok()).is_none().then(|| leftover().err().unwrap_or_default())
+        if poll_until(self.timeout, || leftover().ok()).is_some() {
+            return None;
+        }
+        Some(leftover().err().unwrap_or_default())
     }
 
     /// Shuts down the runtime and describes the components or tasks that did not stop.

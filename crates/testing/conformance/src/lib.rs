@@ -62,9 +62,8 @@ impl Suite {
         let (text, line) = example.with_unknown_argument("no_such_argument");
         let found = harness::validate(self, &text);
         let location = format!(":{line}:");
-        let is_reported = found
-            .iter()
-            .any(|is_reported| is_reported.contains(&location) && is_reported.contains("no_such_argument"));
+        let is_reported =
+            found.iter().any(|message| message.contains(&location) && message.contains("no_such_argument"));
         (!is_reported)
             .then(|| format!("an unknown argument on line {line} is not reported at that line: {found:?}"))
     }

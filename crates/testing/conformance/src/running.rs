@@ -61,8 +61,10 @@ impl RunningComponent {
 
     /// Waits for the next changed exports.
     pub async fn next(&mut self) -> Value {
-        self.exports =
-            tokio::time::timeout(TIMEOUT, self.changed.recv()).await.expect("no new exports").unwrap();
+        self.exports = tokio::time::timeout(TIMEOUT, self.changed.recv())
+            .await
+            .expect("timed out waiting for new exports")
+            .unwrap();
         self.exports.clone()
     }
 

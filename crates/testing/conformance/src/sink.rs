@@ -52,7 +52,10 @@ impl Component for Sink {
         let logs = setup.receiver();
         let profiles = setup.receiver();
         let input = setup.receiver();
-        let collected = setup.services().get::<MockQueue>().ok_or_else(|| BuildError::new("no queue"))?;
+        let collected = setup
+            .services()
+            .get::<MockQueue>()
+            .ok_or_else(|| BuildError::new("the `MockQueue` service is not registered"))?;
         metrics.fill((*collected).clone());
         logs.fill(CollectedLines::with((*collected).clone()));
         profiles.fill(CollectedProfiles::with((*collected).clone()));

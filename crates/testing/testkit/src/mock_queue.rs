@@ -52,7 +52,7 @@ impl MockQueue {
     /// Returns the number of flush calls.
     #[must_use]
     pub fn flushes(&self) -> usize {
-        self.calls().iter().filter(|calls| *calls == "flush").count()
+        self.calls().iter().filter(|call| *call == "flush").count()
     }
 
     /// Returns the number of stored batches.

@@ -137,9 +137,9 @@ impl Cluster {
         self.now = end;
     }
 
-    pub(super) fn schedule_at(&mut self, schedule_at: u64, event: Event) {
+    pub(super) fn schedule_at(&mut self, time_ms: u64, event: Event) {
         self.event_sequence += 1;
-        self.queue.insert((schedule_at.max(self.now), self.event_sequence), event);
+        self.queue.insert((time_ms.max(self.now), self.event_sequence), event);
     }
 
     /// Schedules an event for a node's current incarnation, `delay` ms from now.
@@ -338,7 +338,7 @@ impl Cluster {
         self.promote_if_ready(node);
     }
 
-    /// Delivers later the facts that the node's seed did not know either.
+    /// Schedules the member states that the node's seed did not know either.
     fn catch_up(&mut self, node: usize) {
         for about in self.actual_states.keys().copied().collect::<Vec<_>>() {
             let delay = self.rng.random_range(0..PROPAGATION_MS);

@@ -14,7 +14,7 @@ pub(super) const DETECT_MS: std::ops::RangeInclusive<u64> = 4_000..=6_000;
 /// The time within which a dead node's keys are claimed after detection, in ms.
 pub(super) const CONVERGE_MS: u64 = 2_000;
 
-/// A gossiped fact about a node. Later facts compare greater.
+/// The gossiped state of a node. Later states compare greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct MemberState {
     pub(super) incarnation: u64,
@@ -30,7 +30,7 @@ pub(super) enum Stage {
     Left,
 }
 
-/// One node's beliefs.
+/// One node's view of the membership.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MembershipView {
     pub(super) members: BTreeMap<usize, MemberState>,
@@ -39,7 +39,7 @@ pub(super) struct MembershipView {
 }
 
 impl MembershipView {
-    /// Records a fact. Returns whether it was new.
+    /// Records a member's state. Returns whether it was new.
     pub(super) fn learn(&mut self, about: usize, member: MemberState) -> bool {
         let known = self.members.get(&about).copied();
         if known.is_some_and(|known| known >= member) {
@@ -49,7 +49,7 @@ impl MembershipView {
         true
     }
 
-    /// Merges another node's beliefs.
+    /// Merges another node's view.
     pub(super) fn merge(&mut self, other: &Self) {
         for (about, member) in &other.members {
             self.learn(*about, *member);

@@ -171,7 +171,7 @@ impl Cluster {
         if seen {
             running.keys.insert((plan.domain, plan.key), plan.interval_ms);
         } else if running.keys.remove(&(plan.domain, plan.key)).is_some() {
-            // The key is free immediately, but the claimer may have to wait for an acquaintance.
+            // The key is free immediately, but the claimer may have to wait for a provisional peer.
             self.log.key_fault(plan.key, self.now, self.now + 7_000);
         }
         self.update_keys(node, plan.domain);

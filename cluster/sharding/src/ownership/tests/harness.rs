@@ -1,4 +1,4 @@
-//! A test rig whose messages arrive immediately unless a test holds them back.
+//! A test harness whose messages arrive immediately unless a test holds them back.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -224,7 +224,7 @@ pub(super) fn keys_owned_by(owner: &str, names: &[&str], count: usize) -> Vec<u6
     (1..).filter(|key| ring.owner(*key) == Some(owner)).take(count).collect()
 }
 
-/// Returns a rig in which `b` is taking over `key` from `a`, whose driver has not responded to the stop yet.
+/// Returns a harness in which `b` is taking over `key` from `a`, whose driver has not completed the stop.
 pub(super) fn releasing() -> (Harness, u64) {
     let mut harness = Harness::new(&["a", "b"]);
     let key = keys_owned_by("b", &["a", "b"], 1)[0];

@@ -243,9 +243,9 @@ impl Cluster {
             .ok_or("no plan was produced")?;
         self.table = plan.table;
         let moved = self.apply_proposal();
-        (moved.values().sum::<usize>() == plan.moved)
-            .then_some(plan.moved)
-            .ok_or("the moved keys differ from the plan".to_owned())?;
+        if moved.values().sum::<usize>() != plan.moved {
+            return Err("the moved keys differ from the plan".to_owned());
+        }
         match moved.values().max() {
             Some(max) if *max > MAX_REPORTED_KEYS => Err(format!("{max} keys left a node at once")),
             _ => Ok(plan.moved),

@@ -114,7 +114,7 @@ impl Info {
                 1.0,
             );
         }
-        let family = out.gauge("node_cpu_frequency_hertz", "Frequency of a CPU.");
+        let family = out.gauge("node_cpu_frequency_hertz", "Frequency of the CPU in hertz.");
         for cpu in &cpus {
             if let Ok(megahertz) = number(&field(cpu, "cpu MHz")) {
                 let labels = [("package", "physical id"), ("core", "core id"), ("cpu", "processor")];
@@ -132,7 +132,13 @@ impl Info {
                 "node_cpu_flag_info",
                 "Feature flags of the first CPU. The value is always 1.",
             ),
-            (&self.bugs, "bugs", "bug", "node_cpu_bug_info", "Known bugs of the first CPU; the value is 1."),
+            (
+                &self.bugs,
+                "bugs",
+                "bug",
+                "node_cpu_bug_info",
+                "Known bugs of the first CPU. The value is always 1.",
+            ),
         ] {
             let Some(filter) = filter else { continue };
             let family = out.gauge(name, help);

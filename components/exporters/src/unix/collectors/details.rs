@@ -13,7 +13,7 @@ use super::attributes::{Attribute, add, is_numbered, write_attributes};
 pub fn interrupts(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("interrupts")?;
     let cpus = text.lines().next().unwrap_or_default().split_whitespace().count();
-    let family = out.counter("node_interrupts_total", "Interrupts that each CPU has handled.");
+    let family = out.counter("node_interrupts_total", "Total number of interrupts handled per CPU.");
     for (kind, rest) in text.lines().filter_map(|line| line.trim_start().split_once(':')) {
         let words: Vec<&str> = rest.split_whitespace().collect();
         // Skip the lines that hold only one total for all CPUs.
@@ -34,7 +34,8 @@ pub fn interrupts(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 pub fn softirqs(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("softirqs")?;
-    let family = out.counter("node_softirqs_functions_total", "Soft interrupts that each CPU has handled.");
+    let family =
+        out.counter("node_softirqs_functions_total", "Total number of soft interrupts handled per CPU.");
     for (kind, counts) in text.lines().filter_map(|line| line.trim_start().split_once(':')) {
         for (cpu, count) in counts.split_whitespace().enumerate() {
             family.add(&[("cpu", &cpu.to_string()), ("type", kind)], number(count)?);

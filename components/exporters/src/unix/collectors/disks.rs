@@ -12,22 +12,22 @@ use super::super::host::{Host, invalid_data, number};
 /// The columns of `/proc/diskstats` after the device name, with their scale factors. Sectors are always 512
 /// bytes, and times are in milliseconds (<https://docs.kernel.org/admin-guide/iostats.html>).
 const COLUMNS: [(&str, f64, &str); 17] = [
-    ("reads_completed_total", 1.0, "Reads."),
+    ("reads_completed_total", 1.0, "Total number of completed reads."),
     ("reads_merged_total", 1.0, "Total number of merged reads."),
     ("read_bytes_total", 512.0, "Total bytes read."),
     ("read_time_seconds_total", 1e-3, "Total time spent reading, in seconds."),
-    ("writes_completed_total", 1.0, "Writes."),
+    ("writes_completed_total", 1.0, "Total number of completed writes."),
     ("writes_merged_total", 1.0, "Total number of merged writes."),
     ("written_bytes_total", 512.0, "Total bytes written."),
     ("write_time_seconds_total", 1e-3, "Total time spent writing, in seconds."),
     ("io_now", 1.0, "Number of I/O operations in progress."),
     ("io_time_seconds_total", 1e-3, "Total time spent on I/O, in seconds."),
     ("io_time_weighted_seconds_total", 1e-3, "Total weighted I/O time in seconds."),
-    ("discards_completed_total", 1.0, "Discards."),
+    ("discards_completed_total", 1.0, "Total number of completed discards."),
     ("discards_merged_total", 1.0, "Total number of merged discards."),
     ("discarded_sectors_total", 1.0, "Total number of sectors discarded."),
     ("discard_time_seconds_total", 1e-3, "Total time spent on discards, in seconds."),
-    ("flush_requests_total", 1.0, "Flushes."),
+    ("flush_requests_total", 1.0, "Total number of completed flush requests."),
     ("flush_requests_time_seconds_total", 1e-3, "Total time spent on flush requests, in seconds."),
 ];
 
@@ -91,7 +91,7 @@ fn write_info_metrics(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
     for (name, help, required_key, labels) in [
         (
             "node_disk_filesystem_info",
-            "The file system on a disk; the value is 1.",
+            "File system information of the disk. The value is always 1.",
             "ID_FS_TYPE",
             &[
                 ("type", "ID_FS_TYPE"),
@@ -188,8 +188,8 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
             "Number of disks that the array requires.",
             (|array| array.required) as fn(&Array<'_>) -> f64,
         ),
-        ("node_md_blocks", "Blocks of an array.", |array| array.blocks),
-        ("node_md_blocks_synced", "Blocks of an array that are in sync.", |array| array.synced),
+        ("node_md_blocks", "Number of blocks in the array.", |array| array.blocks),
+        ("node_md_blocks_synced", "Number of synchronized blocks in the array.", |array| array.synced),
     ] {
         let family = out.gauge(name, help);
         arrays.iter().for_each(|array| family.add(&[("device", array.name)], value(array)));
@@ -206,7 +206,8 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
             let text = host.sys(&format!("block/{device}/md/{file}")).unwrap_or_default();
             let count = number(text.split(' ').next().unwrap_or_default()).ok();
             // An array without redundancy has no `degraded` file, which counts as 0.
-            if let Some(count) = count.or((file == "degraded").then_some(0.0)) {
+            let default = if file == "degraded" { Some(0.0) } else { None };
+            if let Some(count) = count.or(default) {
                 family.add(&[("device", device)], count);
             }
         }
@@ -238,8 +239,7 @@ fn arrays(text: &str) -> io::Result<Vec<Array<'_>>> {
         } else {
             disks(status).ok_or_else(|| invalid_data("mdstat has no disk count for an array"))?
         };
-        let (state, synced) =
-            sync_progress(&after[1..]).map_or((state, blocks), |(state, synced)| (state, synced));
+        let (state, synced) = sync_progress(&after[1..]).unwrap_or((state, blocks));
         let [failed, spare] = ["(F)", "(S)"].map(|mark| description.matches(mark).count() as f64);
         arrays.push(Array { name, state, active, failed, spare, required, blocks, synced });
     }

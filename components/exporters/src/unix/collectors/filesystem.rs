@@ -123,7 +123,8 @@ impl Filesystem {
             // a change just before it started.
             if std::mem::take(&mut self.is_new) {
                 let watch = MountWatcher::new(table, &self.mounts, host);
-                self.watch = watch.filter(|_| host.proc(table).is_ok_and(|now| now == text));
+                let is_current = watch.is_some() && host.proc(table).is_ok_and(|now| now == text);
+                self.watch = if is_current { watch } else { None };
             }
             return Ok(false);
         }
@@ -162,8 +163,12 @@ fn write_metrics(mounts: &[Mount], states: &[StatfsResult], out: &mut Page) {
     });
     type StatField = fn(&StatFs) -> f64;
     let parts: [(&str, &str, StatField); 5] = [
-        ("size_bytes", "Size of a file system.", |state| state.f_blocks as f64 * state.f_bsize as f64),
-        ("free_bytes", "Free space of a file system.", |state| state.f_bfree as f64 * state.f_bsize as f64),
+        ("size_bytes", "Size of the file system in bytes.", |state| {
+            state.f_blocks as f64 * state.f_bsize as f64
+        }),
+        ("free_bytes", "Free space of the file system in bytes.", |state| {
+            state.f_bfree as f64 * state.f_bsize as f64
+        }),
         ("avail_bytes", "Space available to non-root users, in bytes.", |state| {
             state.f_bavail as f64 * state.f_bsize as f64
         }),

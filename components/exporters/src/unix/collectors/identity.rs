@@ -75,7 +75,7 @@ fn os(text: &str, out: &mut Page) -> io::Result<()> {
         let found = lines.iter().rfind(|(key, _)| key.eq_ignore_ascii_case(label));
         found.map_or("", |(_, value)| value.trim_matches(['"', '\'']))
     };
-    out.gauge("node_os_info", "The operating system; the value is 1.")
+    out.gauge("node_os_info", "Operating system information. The value is always 1.")
         .add(&LABELS.map(|label| (label, field(label))), 1.0);
     // Only the first two parts count: `12.04.5` becomes 12.04.
     let version: Vec<&str> = field("version_id").splitn(3, '.').take(2).collect();
@@ -84,9 +84,7 @@ fn os(text: &str, out: &mut Page) -> io::Result<()> {
         out.gauge("node_os_version", "Major and minor version of the operating system.")
             .add(&labels, version);
     }
-    if let Some(Ok(end)) =
-        Some(field("support_end")).filter(|end| !end.is_empty()).map(str::parse::<jiff::civil::Date>)
-    {
+    if let Ok(end) = field("support_end").parse::<jiff::civil::Date>() {
         let end = end.to_zoned(jiff::tz::TimeZone::UTC).map_err(|error| invalid_data(&error.to_string()))?;
         let help = "Unix time at which support for the operating system ends.";
         out.gauge("node_os_support_end_timestamp_seconds", help)
@@ -140,10 +138,10 @@ pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
         ("status", "Clock status bits.", clock.status),
         ("loop_time_constant", "Time constant of the phase-locked loop.", clock.constant),
         ("tick_seconds", "Seconds between ticks.", clock.tick),
-        ("pps_frequency_hertz", "Frequency of the pulse per second.", clock.pps_frequency),
-        ("pps_jitter_seconds", "Jitter of the pulse per second.", clock.pps_jitter),
-        ("pps_shift_seconds", "Interval of the pulse per second.", clock.pps_shift),
-        ("pps_stability_hertz", "Stability of the pulse per second.", clock.pps_stability),
+        ("pps_frequency_hertz", "PPS signal frequency in hertz.", clock.pps_frequency),
+        ("pps_jitter_seconds", "PPS signal jitter in seconds.", clock.pps_jitter),
+        ("pps_shift_seconds", "PPS interval duration in seconds.", clock.pps_shift),
+        ("pps_stability_hertz", "PPS signal stability in hertz.", clock.pps_stability),
         ("tai_offset_seconds", "Offset of International Atomic Time (TAI), in seconds.", clock.tai_offset),
         (
             "sync_status",
@@ -212,10 +210,10 @@ pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
         return Ok(());
     }
     for (file, name, help) in [
-        ("cpuinfo_cur_freq", "node_cpu_frequency_hertz", "Frequency of a CPU."),
+        ("cpuinfo_cur_freq", "node_cpu_frequency_hertz", "Frequency of the CPU in hertz."),
         ("cpuinfo_avg_freq", "node_cpu_frequency_avg_hertz", "Average frequency of the CPU."),
-        ("cpuinfo_min_freq", "node_cpu_frequency_min_hertz", "Lowest frequency of a CPU."),
-        ("cpuinfo_max_freq", "node_cpu_frequency_max_hertz", "Highest frequency of a CPU."),
+        ("cpuinfo_min_freq", "node_cpu_frequency_min_hertz", "Minimum frequency of the CPU."),
+        ("cpuinfo_max_freq", "node_cpu_frequency_max_hertz", "Maximum frequency of the CPU."),
         ("scaling_cur_freq", "node_cpu_scaling_frequency_hertz", "Current scaled frequency of the CPU."),
         ("scaling_min_freq", "node_cpu_scaling_frequency_min_hertz", "Minimum scaled frequency of the CPU."),
         ("scaling_max_freq", "node_cpu_scaling_frequency_max_hertz", "Maximum scaled frequency of the CPU."),

@@ -24,7 +24,7 @@ pub fn filefd(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let [open, _, max] = text.split_ascii_whitespace().collect::<Vec<_>>()[..] else {
         return Err(invalid_data("expected three numbers in file-nr"));
     };
-    out.gauge("node_filefd_allocated", "Open files.").add_unlabeled(number(open)?);
+    out.gauge("node_filefd_allocated", "Number of allocated file descriptors.").add_unlabeled(number(open)?);
     out.gauge("node_filefd_maximum", "Maximum number of open files.").add_unlabeled(number(max)?);
     Ok(())
 }
@@ -47,8 +47,8 @@ pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
         number(values.split(' ').next().unwrap_or_default())
     };
     for (key, name, help) in [
-        ("intr", "node_intr_total", "Interrupts."),
-        ("ctxt", "node_context_switches_total", "Context switches."),
+        ("intr", "node_intr_total", "Total number of interrupts handled."),
+        ("ctxt", "node_context_switches_total", "Total number of context switches."),
         ("processes", "node_forks_total", "Total number of forks."),
     ] {
         out.counter(name, help).add_unlabeled(first(key)?);
@@ -70,9 +70,19 @@ pub fn schedstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let cpus: Vec<(&str, Vec<&str>)> = cpus.map(|(cpu, rest)| (cpu, rest.split(' ').collect())).collect();
     // These are the last three of nine fields (https://docs.kernel.org/scheduler/sched-stats.html).
     for (index, unit, name, help) in [
-        (6, 1e9, "node_schedstat_running_seconds_total", "Seconds for which a CPU ran processes."),
-        (7, 1e9, "node_schedstat_waiting_seconds_total", "Seconds for which processes waited for a CPU."),
-        (8, 1.0, "node_schedstat_timeslices_total", "Time slices that a CPU ran."),
+        (
+            6,
+            1e9,
+            "node_schedstat_running_seconds_total",
+            "Total time the CPU spent running processes, in seconds.",
+        ),
+        (
+            7,
+            1e9,
+            "node_schedstat_waiting_seconds_total",
+            "Total time processes spent waiting for the CPU, in seconds.",
+        ),
+        (8, 1.0, "node_schedstat_timeslices_total", "Total number of time slices run by the CPU."),
     ] {
         let family = out.counter(name, help);
         for (cpu, fields) in &cpus {
@@ -105,13 +115,13 @@ pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
         }
     }
     for (name, help, value) in [
-        ("node_processes_threads", "Threads.", threads),
+        ("node_processes_threads", "Number of threads.", threads),
         (
             "node_processes_max_threads",
             "Maximum number of threads.",
             number(&host.proc_whole("sys/kernel/threads-max")?)?,
         ),
-        ("node_processes_pids", "Processes.", pids),
+        ("node_processes_pids", "Number of processes.", pids),
         (
             "node_processes_max_processes",
             "Maximum number of processes.",
@@ -121,8 +131,8 @@ pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
         out.gauge(name, help).add_unlabeled(value);
     }
     for (name, label, help, states) in [
-        ("node_processes_state", "state", "Processes in each state.", states),
-        ("node_processes_threads_state", "thread_state", "Threads in each state.", thread_states),
+        ("node_processes_state", "state", "Number of processes in each state.", states),
+        ("node_processes_threads_state", "thread_state", "Number of threads in each state.", thread_states),
     ] {
         let family = out.gauge(name, help);
         states.iter().for_each(|(state, count)| family.add(&[(label, &state.to_string())], *count));

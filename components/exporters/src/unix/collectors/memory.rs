@@ -51,7 +51,7 @@ pub fn pressure(host: &mut Host, out: &mut Page) -> io::Result<()> {
             }
             let (word, subject) =
                 if kind == "full" { ("stalled", "all processes") } else { ("waiting", "some process") };
-            let help = format_args!("Seconds for which {subject} had to wait for {resource}.");
+            let help = format_args!("Total time in seconds that {subject} waited for {resource}.");
             let name = format_args!("node_pressure_{resource}_{word}_seconds_total");
             out.counter(name, help).add_unlabeled(number(total)? / 1000.0 / 1000.0);
             result = Ok(());

@@ -138,8 +138,9 @@ fn dump_matches_devices(links: &[u8], count: usize, devices: &[Device]) -> bool 
     all.sort_by_key(|(_, name, _)| *name);
     let is_in_dump = |device: &Device| {
         let position = all.binary_search_by_key(&device.name.as_bytes(), |(_, name, _)| name);
-        position
-            .is_ok_and(|index| all[index].0 == device.properties[IFINDEX] && all[index].2 == device.texts[0])
+        let Ok(index) = position else { return false };
+        let (ifindex, _, address) = &all[index];
+        *ifindex == device.properties[IFINDEX] && *address == device.texts[0]
     };
     all.len() == count && devices.iter().all(is_in_dump)
 }

@@ -37,7 +37,7 @@ pub fn netdev(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Resu
         .map(|(device, numbers)| (device, numbers.split_ascii_whitespace().collect()))
         .collect();
     for (index, column) in COLUMNS.iter().enumerate() {
-        let help = format_args!("The column {column} of /proc/net/dev.");
+        let help = format_args!("Network device statistic {column}.");
         let family = out.counter(format_args!("node_network_{column}_total"), help);
         for (device, numbers) in &lines {
             family.add(&[("device", device)], number(numbers.get(index).copied().unwrap_or_default())?);
@@ -61,7 +61,7 @@ impl Netstat {
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
-        const HELP: &str = "A counter of a network protocol.";
+        const HELP: &str = "Network protocol statistic.";
         let text = host.proc_whole("net/netstat")? + &host.proc_whole("net/snmp")?;
         let (mut lines, mut line_index) = (text.lines(), 0);
         while let (Some(names), Some(values)) = (lines.next(), lines.next()) {
@@ -133,8 +133,8 @@ pub fn softnet(host: &mut Host, out: &mut Page) -> io::Result<()> {
         cpus.push((words.get(12).map_or(line.to_string(), ToString::to_string), words));
     }
     for (index, name, kind, help) in [
-        (0, "processed_total", Kind::Counter, "Packets that a CPU has handled."),
-        (1, "dropped_total", Kind::Counter, "Packets that a CPU has dropped."),
+        (0, "processed_total", Kind::Counter, "Total number of packets processed by the CPU."),
+        (1, "dropped_total", Kind::Counter, "Total number of packets dropped by the CPU."),
         (
             2,
             "times_squeezed_total",
@@ -167,7 +167,7 @@ pub fn arp(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<
             *entries.entry(device).or_default() += 1.0;
         }
     }
-    let family = out.gauge("node_arp_entries", "ARP entries of a network device.");
+    let family = out.gauge("node_arp_entries", "Number of ARP entries per network device.");
     entries.iter().for_each(|(device, count)| family.add(&[("device", device)], *count));
     Ok(())
 }
@@ -188,8 +188,8 @@ pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("found", "Number of successful entry lookups."),
         ("invalid", "Number of packets that could not be tracked."),
         ("ignore", "Number of packets that were already tracked."),
-        ("insert", "Entries that were added."),
-        ("insert_failed", "Entries that could not be added."),
+        ("insert", "Number of entries inserted."),
+        ("insert_failed", "Number of entries that could not be inserted."),
         ("drop", "Number of packets dropped because no entry could be created."),
         ("early_drop", "Number of entries dropped to free space for new ones."),
         ("search_restart", "Number of lookups that had to be restarted."),

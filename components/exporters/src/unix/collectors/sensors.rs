@@ -153,7 +153,9 @@ fn element(chip: &str, dir: &Path, file: &str, out: &mut Page) {
     let Ok(value) = number(&text) else { return };
     if *kind == "freq" {
         // A frequency sensor is named by its label, and skipped if it has none.
-        if let Some(label) = read(&format!("freq{index}_label")).filter(|_| element == "input") {
+        if let Some(label) = read(&format!("freq{index}_label"))
+            && element == "input"
+        {
             out.get_or_create("node_hwmon_freq_freq_mhz", "Frequency of a graphics card.", Kind::Gauge)
                 .add(&[("chip", chip), ("sensor", &sanitize(&label))], value / 1e6);
         }
@@ -270,7 +272,7 @@ pub fn powersupplyclass(filter: &mut Filter, host: &mut Host, out: &mut Page) ->
         return Ok(());
     }
     for (file, name, unit) in SUPPLIES {
-        let help = format_args!("The file {file} below /sys/class/power_supply.");
+        let help = format_args!("Value of {file} in /sys/class/power_supply.");
         let family = out.gauge(format_args!("node_power_supply_{name}"), help);
         for supply in &supplies {
             if let Ok(value) = host.sys_number(&format!("{DIR}/{supply}/{file}")) {

@@ -111,7 +111,7 @@ impl Systemd {
         let units = units.ok_or_else(|| invalid_data("the unit list is truncated"))?;
         let mut counts: BTreeMap<&str, f64> = STATES.into_iter().map(|state| (state, 0.0)).collect();
         units.iter().for_each(|unit| *counts.entry(&unit.state).or_default() += 1.0);
-        let family = out.gauge("node_systemd_units", "Units in each state.");
+        let family = out.gauge("node_systemd_units", "Number of units in each state.");
         counts.iter().for_each(|(state, count)| family.add(&[("state", state)], *count));
         write_manager_metrics(systemd, out)?;
         for unit in &units {
@@ -151,7 +151,9 @@ impl Systemd {
             };
             let help = "Unix time at which the unit became active, or 0 if it is not active.";
             let family = out.get_or_create("node_systemd_unit_start_time_seconds", help, Kind::Gauge);
-            start.into_iter().for_each(|start| family.add(&[name], start / 1e6));
+            if let Some(start) = start {
+                family.add(&[name], start / 1e6);
+            }
         }
         Ok(())
     }

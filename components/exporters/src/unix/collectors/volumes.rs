@@ -33,7 +33,7 @@ pub fn xfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
             };
             for (column, value) in columns.split(' ').zip(values.split(' ')) {
                 let name = format!("node_xfs_{start}{column}_total");
-                add(name, "A counter of an XFS file system.", &[("device", device)], number(value)?, out);
+                add(name, "XFS file system statistic.", &[("device", device)], number(value)?, out);
             }
         }
     }
@@ -55,10 +55,16 @@ pub fn btrfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
         let [uuid, label, commits] = ["metadata_uuid", "label", "commit_stats"]
             .map(|file| host.sys(&format!("{dir}/{file}")).unwrap_or_default());
         let uuid = ("uuid", if uuid.is_empty() { &**name } else { &*uuid });
-        add("node_btrfs_info", "A file system; the value is 1.", &[uuid, ("label", &label)], 1.0, out);
+        add(
+            "node_btrfs_info",
+            "Btrfs file system information. The value is always 1.",
+            &[uuid, ("label", &label)],
+            1.0,
+            out,
+        );
         for (key, name, per_unit) in COMMITS {
             let value = commits.lines().find_map(|line| line.strip_prefix(key)).map_or(Ok(0.0), number)?;
-            add(format!("node_btrfs_{name}"), "A line of commit_stats.", &[uuid], value / per_unit, out);
+            add(format!("node_btrfs_{name}"), "Btrfs commit statistic.", &[uuid], value / per_unit, out);
         }
         let reserve = [("allocation/global_rsv_size", "global_rsv_size_bytes", 1.0)];
         write_attributes("node_btrfs", (&dir, &reserve), &[uuid], host, out);
@@ -173,6 +179,9 @@ fn parse_kstat(text: &str) -> impl Iterator<Item = (&str, f64)> {
     text.lines().skip(2).filter_map(|line| {
         let mut words = line.split_ascii_whitespace();
         let (name, kind, value) = (words.next()?, words.next()?, words.next()?);
-        Some((name, value.parse().ok().filter(|_| matches!(kind, "3" | "4"))?))
+        if !matches!(kind, "3" | "4") {
+            return None;
+        }
+        Some((name, value.parse().ok()?))
     })
 }

@@ -101,7 +101,8 @@ async fn ingest(
         let body = request::decompress(body, format, options.max_bytes)?;
         let (streams, error) = request::streams(&body, format)?;
         intake.check_capacity(())?;
-        forward(intake, &options, &streams, (format != Format::Raw).then_some(tenant).flatten())?;
+        let tenant = if format == Format::Raw { None } else { tenant };
+        forward(intake, &options, &streams, tenant)?;
         error.map_or(Ok(()), |error| Err(Rejection::Malformed(error)))
     });
     result.await?;

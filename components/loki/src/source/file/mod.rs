@@ -135,8 +135,10 @@ impl Tailer {
                 dir.display()
             )
         };
-        let corruption = (corrupt_count > 0).then(own_corruption).or(imported_corruption);
-        corruption.iter().for_each(|corruption| tracing::warn!(component_id = setup.id(), "{corruption}"));
+        let corruption = if corrupt_count > 0 { Some(own_corruption()) } else { imported_corruption };
+        if let Some(corruption) = &corruption {
+            tracing::warn!(component_id = setup.id(), cause = %corruption, "found corrupt positions");
+        }
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
         let mut tailer = Self {
             files,
@@ -186,9 +188,9 @@ impl Tailer {
                 self.target_errors.extend(paths(labels, &self.arguments, add_file));
             }
         });
-        self.target_errors
-            .difference(&previous_errors)
-            .for_each(|target_errors| tracing::warn!(component_id = &*self.id, "{target_errors}"));
+        for error in self.target_errors.difference(&previous_errors) {
+            tracing::warn!(component_id = &*self.id, %error, "failed to resolve a target");
+        }
     }
 
     fn poll_round(&mut self) -> Duration {
@@ -223,7 +225,9 @@ impl Tailer {
                 text_problems.insert(file.path.into(), problem);
             }
             let Some(read_problem) = file.error else {
-                missing.extend(file.offset.is_none().then(|| file.path.to_owned()));
+                if file.offset.is_none() {
+                    missing.push(file.path.to_owned());
+                }
                 continue;
             };
             let text = format!("{}: {}", file.path, read_problem.text);
@@ -313,7 +317,7 @@ fn paths(target: &Labels, arguments: &Arguments, add_file: &mut dyn FnMut(&str, 
         let is_pattern = path.contains('*') && !Path::new(path).exists();
         let hint =
             "looks like a glob pattern but is treated as a file name; set file_match { enabled = true }";
-        return is_pattern.then(|| format!("{path} {hint}")).into_iter().collect();
+        return if is_pattern { vec![format!("{path} {hint}")] } else { Vec::new() };
     }
     let exclude = target.get("__path_exclude__").unwrap_or_default();
     match Search::new(path, exclude, arguments.file_match.ignore_older_than) {

@@ -179,7 +179,7 @@ impl JournalFile {
             let (size, next) = (number(&header[8..16]), number(&header[16..24]));
             // Objects are only appended, so a chain that does not move forward is corrupt.
             let is_valid = header[0] == ENTRY_ARRAY && (next == 0 || next > array);
-            let items = size.checked_sub(ARRAY_HEADER as u64).filter(|_| is_valid);
+            let items = if is_valid { size.checked_sub(ARRAY_HEADER as u64) } else { None };
             let capacity = items.ok_or_else(|| corrupt("an entry array is invalid"))? / width;
             if index < capacity {
                 let mut bytes = vec![0; ((capacity - index).min(OFFSETS_PER_READ) * width) as usize];

@@ -178,7 +178,7 @@ async fn max_age_applies_to_archives_but_not_new_active_files() {
 }
 
 #[tokio::test]
-async fn a_position_that_names_one_entry_resumes_after_it() {
+async fn single_entry_cursor_resumes_after_that_entry() {
     let directory = tempfile::tempdir().unwrap();
     let mut earlier = Fixture::new(1);
     earlier.add(-30, "a").add(-10, "c").add(3600, "future").write(directory.path(), "system@1.journal");

@@ -63,15 +63,16 @@ impl<L: Log> Follower<L> {
             let _ = previous_task.await; // it was aborted
         }
         let mut cursor = self.ledger.end();
-        let (mut backoff, mut attempts_left) = (BACKOFF_RANGE.0, DRAIN_ATTEMPTS);
+        let (min_backoff, max_backoff) = BACKOFF_RANGE;
+        let (mut backoff, mut attempts_left) = (min_backoff, DRAIN_ATTEMPTS);
         let mut watchdog = Watchdog::default();
         loop {
             let end = match self.log.open(&cursor).await {
                 Ok(Some(open)) => {
                     let opened = Instant::now();
                     let end = self.read(open, &mut cursor, &mut watchdog).await;
-                    if opened.elapsed() > BACKOFF_RANGE.1 {
-                        backoff = BACKOFF_RANGE.0;
+                    if opened.elapsed() > max_backoff {
+                        backoff = min_backoff;
                     }
                     end
                 }
@@ -99,8 +100,8 @@ impl<L: Log> Follower<L> {
                         }
                     }
                     backoff = tokio::select! {
-                        () = sleep(backoff) => (backoff * 2).min(BACKOFF_RANGE.1),
-                        Ok(()) = self.is_removed.changed() => BACKOFF_RANGE.0,
+                        () = sleep(backoff) => (backoff * 2).min(max_backoff),
+                        Ok(()) = self.is_removed.changed() => min_backoff,
                     };
                 }
             }

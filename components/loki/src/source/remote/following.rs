@@ -201,12 +201,9 @@ impl<R: Remote> RemoteSource<R> {
             Ok(discovered) => discovered,
             Err(error) => return setup.health().unhealthy(error),
         };
-        self.ownership.set(
-            R::is_clustered(&self.arguments),
-            discovered.iter().map(|discovered| discovered.key.as_str()),
-        );
-        self.discovered =
-            discovered.into_iter().map(|discovered| (discovered.key.clone(), discovered)).collect();
+        self.ownership
+            .set(R::is_clustered(&self.arguments), discovered.iter().map(|target| target.key.as_str()));
+        self.discovered = discovered.into_iter().map(|target| (target.key.clone(), target)).collect();
         let mut previous = std::mem::take(&mut self.running);
         let owned: Vec<String> =
             self.discovered.keys().filter(|key| self.ownership.is_owned(key)).cloned().collect();

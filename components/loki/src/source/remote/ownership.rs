@@ -69,7 +69,8 @@ impl LogOwnership {
 
     /// Sets the discovered logs. If `is_clustered` is set, they are distributed across the cluster.
     pub fn set<'a>(&mut self, is_clustered: bool, keys: impl Iterator<Item = &'a str>) {
-        let Some(cluster) = self.cluster.as_ref().filter(|_| is_clustered) else {
+        let cluster = if is_clustered { self.cluster.as_ref() } else { None };
+        let Some(cluster) = cluster else {
             self.claims = None;
             self.leases.clear();
             return;
@@ -113,7 +114,7 @@ impl LogOwnership {
         Some(key)
     }
 
-    /// Returns where to start reading, or `None` to use the `local` local position. A handover includes the
+    /// Returns where to start reading, or `None` to use the `local` position. A handover includes the
     /// exact position. After a crash, only the time until which the previous owner had the log is known.
     pub fn cursor(&self, start: &StartEvent, local: Option<Cursor>) -> Option<Cursor> {
         if let Some(state) = &start.state {

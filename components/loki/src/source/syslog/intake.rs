@@ -124,7 +124,9 @@ impl Intake {
         let mut names = self.names.lock();
         if names.len() >= MAX_CACHED_HOSTNAMES {
             let oldest = names.iter().min_by_key(|(_, (since, _))| *since).map(|(from, _)| *from);
-            oldest.map(|oldest| names.remove(&oldest));
+            if let Some(oldest) = oldest {
+                names.remove(&oldest);
+            }
         }
         names.insert(from, (Instant::now(), name.clone()));
         name
@@ -151,7 +153,7 @@ impl Intake {
         }
         let Some(labels) = self.labels(listener, sender, &message) else { return };
         let line = if listener.use_rfc5424_message && message.is_rfc5424 { whole } else { message.text };
-        let time = message.time.filter(|_| listener.use_incoming_timestamp).unwrap_or(now);
+        let time = if listener.use_incoming_timestamp { message.time.unwrap_or(now) } else { now };
         let stream = batch.stream(labels);
         batch.lines.push(Line { time, text: line.to_owned(), stream });
     }

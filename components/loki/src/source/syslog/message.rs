@@ -261,7 +261,7 @@ mod tests {
     const NOW: i64 = 1_768_478_400 * SECOND;
 
     #[test]
-    fn messages_of_rfc_5424_are_read() {
+    fn rfc_5424_messages_are_parsed() {
         let text = "<165>1 2003-10-11T22:14:15.003Z mymachine.example.com evntslog 12 ID47 \
                     [exampleSDID@32473 iut=\"3\" eventSource=\"a\\\"]b\\c\"][x@1] \u{feff}An application event";
         let message = Message::parse(text, NOW);
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_rfc_3164_are_read_with_the_nearest_year() {
+    fn rfc_3164_messages_are_parsed_with_the_nearest_year() {
         let message = Message::parse("<34>Dec 11 22:14:15 mymachine su[7]: 'su root' failed", NOW);
         assert_eq!(
             (message.host, message.app, message.process, message.text),

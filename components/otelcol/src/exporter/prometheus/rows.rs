@@ -236,7 +236,8 @@ impl<'a, 'r> Rows<'a, 'r> {
             }
         }
         if with_start_times && (is_counter || !matches!(point.shape, MetricKind::Gauge | MetricKind::Sum)) {
-            let created = Some(point.message.number(2) / 1_000_000).filter(|at| *at > 0).map(|at| at as i64);
+            let start_millis = point.message.number(2) / 1_000_000;
+            let created = if start_millis > 0 { Some(start_millis as i64) } else { None };
             self.rows[from..].iter_mut().for_each(|row| row.created = created);
         }
     }

@@ -73,11 +73,8 @@ fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, T
         return vec![((*only).clone(), telemetry)];
     }
     let share = |owner: &&Arc<str>| {
-        let mut at = 0;
-        let share = telemetry.clone().rewrite(level, &mut |_| {
-            at += 1;
-            owners.get(at - 1) == Some(owner)
-        });
+        let mut entry_owners = owners.iter();
+        let share = telemetry.clone().rewrite(level, &mut |_| entry_owners.next() == Some(owner));
         ((*owner).clone(), share)
     };
     let shares = all.iter().map(share).collect();

@@ -233,7 +233,9 @@ impl Filter {
         let labels = self.label.iter().map(|label| condition(label, true)).collect::<Result<Vec<_>, _>>()?;
         let mut fields =
             self.field.iter().map(|field| condition(field, false)).collect::<Result<Vec<_>, _>>()?;
-        fields.extend((!self.node.is_empty()).then(|| format!("spec.nodeName={}", self.node)));
+        if !self.node.is_empty() {
+            fields.push(format!("spec.nodeName={}", self.node));
+        }
         Ok(Query { namespace: self.namespace.clone(), labels: labels.join(","), fields: fields.join(",") })
     }
 }

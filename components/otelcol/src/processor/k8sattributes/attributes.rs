@@ -126,9 +126,8 @@ impl Rules {
 
     /// Returns the kinds of objects, other than pods, that must be watched.
     pub fn kinds(&self) -> Vec<&'static str> {
-        let has_rule_for = |kind: &str| {
-            self.labels.iter().chain(&self.annotations).any(|copy_rules| copy_rules.from == kind)
-        };
+        let has_rule_for =
+            |kind: &str| self.labels.iter().chain(&self.annotations).any(|rule| rule.from == kind);
         let needs = |kind: &&str| match *kind {
             "namespace" => has_rule_for(kind) || self.is_enabled("k8s.cluster.uid"),
             "node" => has_rule_for(kind) || self.is_enabled("k8s.node.uid"),
@@ -170,14 +169,16 @@ impl Rules {
                     .as_ref()
                     .map_or_else(String::new, |owner| self.owner(name, meta, owner, related)),
             };
-            attributes.extend((!value.is_empty()).then(|| (name.clone(), value)));
+            if !value.is_empty() {
+                attributes.push((name.clone(), value));
+            }
         }
         self.labels(pod, related, &mut attributes);
         if self.has_otel_annotations {
             for (key, value) in meta.annotations.iter() {
-                attributes.extend(
-                    key.strip_prefix(OTEL_ANNOTATION).map(|name| (name.to_owned(), value.to_owned())),
-                );
+                if let Some(name) = key.strip_prefix(OTEL_ANNOTATION) {
+                    attributes.push((name.to_owned(), value.to_owned()));
+                }
             }
         }
         attributes
@@ -231,8 +232,8 @@ impl Rules {
     /// Adds the labels and annotations of the pod and its related objects.
     fn labels(&self, pod: &Pod, related: &RelatedViews, attributes: &mut AttributeList) {
         let meta = &pod.metadata;
-        for (copy_rules, is_label) in self.copy_rules().filter(|(copy_rules, _)| copy_rules.from == "pod") {
-            copy_rules.copy_from(meta, is_label, attributes);
+        for (rule, is_label) in self.copy_rules().filter(|(rule, _)| rule.from == "pod") {
+            rule.copy_from(meta, is_label, attributes);
         }
         let owner = |kind: &str| {
             let owner = meta.controller.as_deref().filter(|owner| owner.kind.eq_ignore_ascii_case(kind));
@@ -275,21 +276,19 @@ impl Rules {
         attributes: &mut AttributeList,
     ) {
         let namespace = name("namespace");
-        for (copy_rules, is_label) in self.copy_rules().filter(|(copy_rules, _)| copy_rules.from != "pod") {
-            let key = match &*copy_rules.from {
-                "namespace" | "node" => name(&copy_rules.from).into(),
+        for (rule, is_label) in self.copy_rules().filter(|(rule, _)| rule.from != "pod") {
+            let key = match &*rule.from {
+                "namespace" | "node" => name(&rule.from).into(),
                 kind => key(&namespace, &name(kind)),
             };
-            related.visit_meta(&copy_rules.from, &key, &mut |meta| {
-                copy_rules.copy_from(meta, is_label, attributes)
-            });
+            related.visit_meta(&rule.from, &key, &mut |meta| rule.copy_from(meta, is_label, attributes));
         }
     }
 
     /// Iterates over the label and annotation rules. The flag is `true` for labels.
     fn copy_rules(&self) -> impl Iterator<Item = (&CopyRule, bool)> {
-        let annotations = self.annotations.iter().map(|copy_rules| (copy_rules, false));
-        self.labels.iter().map(|copy_rules| (copy_rules, true)).chain(annotations)
+        let annotations = self.annotations.iter().map(|rule| (rule, false));
+        self.labels.iter().map(|rule| (rule, true)).chain(annotations)
     }
 
     fn deployment(&self, pod: &Meta, related: &RelatedViews) -> String {
@@ -334,7 +333,9 @@ impl Rules {
                 }
                 _ => continue,
             };
-            attributes.extend((!value.is_empty()).then(|| (enabled.clone(), value)));
+            if !value.is_empty() {
+                attributes.push((enabled.clone(), value));
+            }
         }
     }
 }
@@ -366,7 +367,7 @@ fn cron_job(job: &str) -> &str {
 fn image(container: &Container) -> (&str, &str) {
     let name = container.image.split_once('@').map_or(&*container.image, |(name, _)| name);
     match name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')) {
-        Some(attributes) => attributes,
+        Some(repository_and_tag) => repository_and_tag,
         None if name.len() < container.image.len() => (name, ""),
         None => (name, "latest"),
     }

@@ -121,10 +121,10 @@ impl Transform for K8sAttributes {
         if is_complete && (has_changes || self.index.load().is_none()) {
             let before = Arc::into_inner(self.index.swap(Arc::new(None))).flatten().unwrap_or_default();
             let attribute = |pod: &Pod, name: &str| {
-                let lookups = self.rules.pod_attributes(pod, related);
-                lookups
+                let pod_attributes = self.rules.pod_attributes(pod, related);
+                pod_attributes
                     .into_iter()
-                    .find(|(lookups, _)| lookups == name)
+                    .find(|(key, _)| key == name)
                     .map(|(_, value)| value)
                     .unwrap_or_default()
             };
@@ -194,16 +194,19 @@ impl K8sAttributes {
     fn add_attributes(&self, entry: &mut Entry<'_>, pods: &PodIndex, views: &Views) {
         let pod = self.matcher.find(pods, entry);
         self.lookups[usize::from(pod.is_none())].inc();
-        let index = |name: &str| entry.resource.attribute(1, name).unwrap_or_default().to_text().into_owned();
-        let lookups = match pod {
+        let existing =
+            |name: &str| entry.resource.attribute(1, name).unwrap_or_default().to_text().into_owned();
+        let new_attributes = match pod {
             Some(pod) => {
-                let mut lookups = self.rules.pod_attributes(&pod, &views.related);
-                self.rules.add_container_attributes(&pod, &index, &mut lookups);
-                lookups
+                let mut pod_attributes = self.rules.pod_attributes(&pod, &views.related);
+                self.rules.add_container_attributes(&pod, &existing, &mut pod_attributes);
+                pod_attributes
             }
-            None => self.rules.without_pod(&index, &views.related),
+            None => self.rules.without_pod(&existing, &views.related),
         };
-        lookups.iter().for_each(|(name, value)| add(entry, name, value));
+        for (name, value) in &new_attributes {
+            add(entry, name, value);
+        }
     }
 }
 

@@ -89,7 +89,10 @@ impl PodMatcher {
 
 /// Returns the pod's IP address, unless the pod uses the host network and so shares its address.
 fn address(pod: &Pod) -> Option<String> {
-    (!pod.status.pod_ip.is_empty() && !pod.spec.host_network).then(|| pod.status.pod_ip.to_string())
+    if pod.status.pod_ip.is_empty() || pod.spec.host_network {
+        return None;
+    }
+    Some(pod.status.pod_ip.to_string())
 }
 
 /// Returns the index keys of a pod for one rule. A rule on `container.id` yields one key per container.

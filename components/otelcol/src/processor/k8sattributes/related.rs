@@ -81,10 +81,10 @@ impl RelatedViews {
         result
     }
 
-    /// Calls `visit_meta` with an object's metadata, if the object is known.
-    pub fn visit_meta(&self, kind: &str, key: &str, visit_meta: &mut dyn FnMut(&Meta)) {
+    /// Calls `visit` with an object's metadata, if the object is known.
+    pub fn visit_meta(&self, kind: &str, key: &str, visit: &mut dyn FnMut(&Meta)) {
         if let Some(view) = self.0.get(kind) {
-            view.find(key, visit_meta);
+            view.find(key, visit);
         }
     }
 

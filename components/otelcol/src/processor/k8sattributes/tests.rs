@@ -39,7 +39,7 @@ impl Harness {
             Capacity::Blocked,
             "backpressure must apply until the pods are listed"
         );
-        until("the pods", || {
+        until("the initial pod listing", || {
             harness.component.release(false, &harness.next);
             harness.component.capacity() == Capacity::Available
         })
@@ -103,7 +103,7 @@ async fn adds_attributes_of_matching_pod() {
     // A deleted pod is still matched during the grace period, next to a new pod.
     server.delete("pods", "shop", "web-1");
     server.apply(pod("web-2", "10.0.0.2"));
-    until("the change", || {
+    until("the new pod to be indexed", || {
         harness.component.release(false, &harness.next);
         harness.process(&[], "10.0.0.2")["k8s.pod.name"] == "web-2"
     })

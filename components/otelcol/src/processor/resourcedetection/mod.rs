@@ -164,7 +164,7 @@ async fn run_detector(
                 return Err(format!("the environment variable {} is not set", settings.node_from_env_var));
             }
             let is_enabled = settings.resource_attributes.is_enabled("k8s.node.name");
-            Ok(is_enabled.then(|| ("k8s.node.name".to_owned(), node.into())).into_iter().collect())
+            Ok(if is_enabled { vec![("k8s.node.name".to_owned(), node.into())] } else { Vec::new() })
         }
         Detector::Ec2 => MetadataClient::new(link_local)?.ec2(&arguments.ec2).await,
         Detector::Gcp => MetadataClient::new(google)?.gcp(&arguments.gcp).await,

@@ -84,10 +84,10 @@ fn logs(task: &Json, own_container: &str, account: &str) -> DetectedAttributes {
         let options = &container["LogOptions"];
         let group = text(options, "awslogs-group");
         let field_equals = |name, value| text(container, name) == value;
-        let logs = field_equals("Type", "NORMAL")
+        let uses_awslogs = field_equals("Type", "NORMAL")
             && field_equals("KnownStatus", "RUNNING")
             && field_equals("LogDriver", "awslogs");
-        if !logs || field_equals("DockerId", own_container) || group.is_empty() {
+        if !uses_awslogs || field_equals("DockerId", own_container) || group.is_empty() {
             continue;
         }
         let stream = text(options, "awslogs-stream");

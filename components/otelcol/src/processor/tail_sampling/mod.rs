@@ -74,7 +74,9 @@ impl TraceIdCache {
             self.order.push_back(id);
         }
         while self.order.len() > max {
-            self.order.pop_front().map(|oldest| self.ids.remove(&oldest));
+            if let Some(oldest) = self.order.pop_front() {
+                self.ids.remove(&oldest);
+            }
         }
     }
 }
@@ -165,7 +167,7 @@ impl Transform for TailSampling {
         }
     }
 
-    /// Decides the traces that are due. `all` is set when the component stops or its arguments change.
+    /// Decides the traces that are due. `flush_all` is set when the component stops or its arguments change.
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
         let due_traces = self.take_due(all);
         let mut kept = Telemetry::empty(Kind::Traces);
@@ -210,13 +212,13 @@ impl TailSampling {
                 let mut traces: HashMap<Id, (Vec<u8>, usize, bool)> = HashMap::new();
                 for span in scope.items() {
                     let id = span.bytes(TRACE);
-                    let trace = match traces.get_mut(&*id) {
+                    let (encoded_spans, span_count, has_root) = match traces.get_mut(&*id) {
                         Some(trace) => trace,
                         None => traces.entry((&*id).into()).or_default(),
                     };
-                    write::bytes(2, span.content(), &mut trace.0);
-                    trace.1 += 1;
-                    trace.2 |= span.bytes(PARENT).iter().all(|byte| *byte == 0);
+                    write::bytes(2, span.content(), encoded_spans);
+                    *span_count += 1;
+                    *has_root |= span.bytes(PARENT).iter().all(|byte| *byte == 0);
                 }
                 for (id, (spans, count, has_root)) in traces {
                     let frame =
@@ -271,7 +273,7 @@ impl TailSampling {
         let Arguments { decision_wait, decision_wait_after_root_received: after_root, num_traces, .. } =
             &self.arguments;
         let mut state = self.state.lock();
-        let mut take_due = Vec::new();
+        let mut due = Vec::new();
         while let Some((_, since)) = state.order.front() {
             let is_due = all || since.elapsed() >= *decision_wait;
             let is_early = !is_due && (state.buffered.len() > *num_traces || state.bytes > MAX_BYTES);
@@ -279,18 +281,19 @@ impl TailSampling {
                 break;
             }
             self.metrics.early.inc_by(u64::from(is_early));
-            let next = state.order.pop_front();
-            take_due.extend(next.and_then(|(id, since)| state.remove(id, since)));
+            if let Some((id, since)) = state.order.pop_front() {
+                due.extend(state.remove(id, since));
+            }
         }
         while state.rooted.front().is_some_and(|(_, since)| since.elapsed() >= *after_root) {
-            let next = state.rooted.pop_front();
-            take_due.extend(next.and_then(|(id, _)| {
-                let since = state.buffered.get(&id)?.since;
-                state.remove(id, since)
-            }));
+            if let Some((id, _)) = state.rooted.pop_front()
+                && let Some(since) = state.buffered.get(&id).map(|trace| trace.since)
+            {
+                due.extend(state.remove(id, since));
+            }
         }
         self.metrics.buffered.set(state.buffered.len() as i64);
-        take_due
+        due
     }
 
     /// Evaluates the policies and returns whether to keep the trace (`makeDecision` in
@@ -322,7 +325,7 @@ impl State {
         [true, false].into_iter().find(|kept| self.decided[usize::from(*kept)].ids.contains(id))
     }
 
-    /// Removes a buffered trace if it arrived at `since`. A newer trace with the same ID is left in place.
+    /// Removes a buffered trace with this arrival time. A newer trace with the same ID is left in place.
     fn remove(&mut self, id: Id, since: Instant) -> Option<(Id, BufferedTrace)> {
         if self.buffered.get(&id)?.since != since {
             return None;

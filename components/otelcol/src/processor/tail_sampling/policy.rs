@@ -249,10 +249,10 @@ fn compile_simple(policy: &Shared) -> Result<CompiledPolicy, String> {
         }
         other => {
             let nearest = syntax::nearest(TYPES.iter().map(|candidate| (other, *candidate)));
-            let compile_all = || format!("expected one of {}", TYPES.join(", "));
+            let list_types = || format!("expected one of {}", TYPES.join(", "));
             return Err(format!(
                 "policy {name:?}: unknown type {other:?}; {}",
-                nearest.unwrap_or_else(compile_all)
+                nearest.unwrap_or_else(list_types)
             ));
         }
     })
@@ -321,17 +321,17 @@ impl CompiledPolicy {
                 let state = span.text(STATE);
                 let found =
                     state.split(',').find_map(|member| member.trim().strip_prefix(&**key)?.strip_prefix('='));
-                found.is_some_and(|value| values.iter().any(|settings| settings == value))
+                found.is_some_and(|value| values.iter().any(|expected| expected == value))
             })),
-            Self::And(compile_all) => keep(compile_all.iter().all(|policy| policy.is_match(trace, failures))),
+            Self::And(policies) => keep(policies.iter().all(|policy| policy.is_match(trace, failures))),
             Self::Not(policy) => keep(!policy.is_match(trace, failures)),
-            Self::Drop(compile_all) if compile_all.iter().all(|policy| policy.is_match(trace, failures)) => {
+            Self::Drop(policies) if policies.iter().all(|policy| policy.is_match(trace, failures)) => {
                 Decision::Drop
             }
             Self::Drop(_) => Decision::NoMatch,
             Self::Composite { total, parts } => {
-                let is_match = parts.iter().find(|(policy, _)| policy.is_match(trace, failures));
-                keep(is_match.is_some_and(|(_, bucket)| {
+                let first_match = parts.iter().find(|(policy, _)| policy.is_match(trace, failures));
+                keep(first_match.is_some_and(|(_, bucket)| {
                     bucket.lock().try_take(trace.spans) && total.lock().try_take(trace.spans)
                 }))
             }

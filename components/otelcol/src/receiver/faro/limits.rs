@@ -66,7 +66,9 @@ impl TokenBucket {
         self.tokens = (self.tokens + refill).min(limit.burst_size);
         self.refilled_at = now;
         let has_token = self.tokens >= 1.0;
-        self.tokens -= f64::from(u8::from(has_token));
+        if has_token {
+            self.tokens -= 1.0;
+        }
         has_token
     }
 }

@@ -107,7 +107,7 @@ impl Location {
         let script = script.split('?').next().unwrap_or_default();
         script
             .strip_prefix(&self.minified_path_prefix)
-            .filter(|strip_prefix| !strip_prefix.is_empty() && !strip_prefix.ends_with('/'))
+            .filter(|rest| !rest.is_empty() && !rest.ends_with('/'))
     }
 }
 
@@ -182,11 +182,11 @@ impl SourceMaps {
 
     async fn find(&self, config: &SourceMapsConfig, script: &str, release: &str) -> LoadedMap {
         let key = (script.to_owned(), release.to_owned());
-        if let Some(cache) = self.cache.lock().get_mut(&key) {
-            if cache.loaded.is_some() {
-                cache.last_used = Instant::now();
+        if let Some(entry) = self.cache.lock().get_mut(&key) {
+            if entry.loaded.is_some() {
+                entry.last_used = Instant::now();
             }
-            return cache.loaded.clone();
+            return entry.loaded.clone();
         }
         let read = self.read(config, script, release).await;
         let bytes = read.as_ref().map_or(0, |(bytes, _)| bytes.len());
@@ -240,7 +240,8 @@ impl SourceMaps {
         let mut cache = self.cache.lock();
         cache.retain(|_, entry| {
             let Cache { ttl, error_cleanup_interval, .. } = config.cache;
-            entry.last_used.elapsed() < if entry.loaded.is_some() { ttl } else { error_cleanup_interval }
+            let max_age = if entry.loaded.is_some() { ttl } else { error_cleanup_interval };
+            entry.last_used.elapsed() < max_age
         });
         self.update_size_metric(&cache);
     }
@@ -342,8 +343,10 @@ fn may_fetch(url: &str, patterns: &[String]) -> bool {
 }
 
 fn origin(url: &str) -> String {
-    let origins = url.parse::<Url>().ok().filter(Url::has_host);
-    origins.map_or_else(|| "?".to_owned(), |url| url.origin().ascii_serialization())
+    match url.parse::<Url>() {
+        Ok(url) if url.has_host() => url.origin().ascii_serialization(),
+        _ => "?".to_owned(),
+    }
 }
 
 /// Maps one frame to its source location. Line numbers start at 1 in browsers and at 0 in source maps.

@@ -119,7 +119,7 @@ fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>
     span.end = span.start.saturating_add(duration);
     span::apply_references(&mut span, &references);
     let scope = span::extract_special_tags(&mut span);
-    Ok((span.id != 0).then_some((span, scope)))
+    Ok(if span.id == 0 { None } else { Some((span, scope)) })
 }
 
 fn nanos(micros: i64) -> u64 {

@@ -116,7 +116,9 @@ impl<'a> Point<'a> {
             bucket += usize::try_from(span.offset).unwrap_or(0);
             for count in absolute.by_ref().take(span.length as usize) {
                 // The last bucket (`+Inf`) has no entry in `bucket_counts`.
-                bucket_counts.get_mut(bucket).into_iter().for_each(|existing| *existing = *count);
+                if let Some(existing) = bucket_counts.get_mut(bucket) {
+                    *existing = *count;
+                }
                 bucket += 1;
             }
         }
@@ -274,9 +276,10 @@ fn write_exemplar(exemplar: &Exemplar, out: &mut Vec<u8>) {
     for (name, value) in exemplar.labels.iter() {
         let id = |len: usize| {
             let digit = |at: usize| u8::from_str_radix(value.get(at..at + 2)?, 16).ok();
-            (value.len() == 2 * len)
-                .then(|| (0..len).map(|at| digit(2 * at)).collect::<Option<Vec<u8>>>())
-                .flatten()
+            if value.len() != 2 * len {
+                return None;
+            }
+            (0..len).map(|at| digit(2 * at)).collect::<Option<Vec<u8>>>()
         };
         match (name, id(8), id(16)) {
             ("span_id", Some(id), _) => write::bytes(4, &id, out),

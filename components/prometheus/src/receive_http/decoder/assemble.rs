@@ -84,11 +84,9 @@ impl<'a> Assembler<'a> {
                 rejections,
             )?;
             if has_details {
-                scratch
-                    .accepted
-                    .iter()
-                    .zip(0..)
-                    .for_each(|(row, batch_row)| scratch.batch_rows[*row as usize] = batch_row);
+                for (row, batch_row) in scratch.accepted.iter().zip(0..) {
+                    scratch.batch_rows[*row as usize] = batch_row;
+                }
             }
             if !batch.is_empty() {
                 decoded.samples += batch.len() as u64;
@@ -203,8 +201,12 @@ impl<'a> Assembler<'a> {
             )
         };
         rejections.invalid(conflicts, reason);
-        let mut index = 0..;
-        accepted.retain(|_| index.next().is_some_and(|index| rows.binary_search(&index).is_err()));
+        let mut index = 0;
+        accepted.retain(|_| {
+            let keep = rows.binary_search(&index).is_err();
+            index += 1;
+            keep
+        });
         filtered
     }
 
@@ -414,7 +416,7 @@ impl<'a> CurrentSeries<'a> {
         let series = &assembler.parsed.series[series_index as usize];
         self.series_index = Some(series_index);
         self.labels = assembler.label_reader.series_labels(series, type_and_unit_labels)?;
-        if let (true, Ok(labels)) = (append_metadata, &self.labels) {
+        if append_metadata && let Ok(labels) = &self.labels {
             let name = labels
                 .iter()
                 .find(|(name, _)| *name == model::labels::METRIC_NAME)

@@ -38,7 +38,7 @@ impl SeriesHasher {
 }
 
 /// The labels that assign a series to one of the [`SOURCES`]. The result does not depend on sender,
-/// connection or encoding, so the samples of a series stay in order (see `mock_resolver::Batch::source`). Series are
+/// connection or encoding, so the samples of a series stay in order (see `model::Batch::source`). Series are
 /// grouped by target, because they arrive and are cached together. Without an `instance` label, they are
 /// grouped by metric.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -234,7 +234,10 @@ fn identify<'a>(
             .into_iter()
             .fold(key, |key, part| hasher.combine(key, part));
     }
-    Ok(error.map_or(Ok((key, routing)), Err))
+    Ok(match error {
+        Some(reason) => Err(reason),
+        None => Ok((key, routing)),
+    })
 }
 
 fn symbol_at(symbols: &[Symbol], number: u64) -> Option<&Symbol> {

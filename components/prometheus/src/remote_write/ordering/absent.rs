@@ -16,12 +16,12 @@ use cluster::{LostNode, Peer, State};
 use tokio::time::Instant;
 
 const FILE: &str = "peers";
-/// How long a node is remembered, as the cluster remembers lost ones.
+/// How long an absent node is tracked. It matches the cluster's retention of lost nodes.
 const RETENTION: Duration = Duration::from_secs(3600);
-/// The most nodes that are expected back.
+/// The maximum number of nodes that are expected to return.
 const MAX_EXPECTED: usize = 1024;
 
-/// A node that had been absent for `ago` at the instant `at`.
+/// How long a node had been absent at a given instant.
 #[derive(Clone, Copy)]
 struct Absence {
     at: Instant,
@@ -34,7 +34,7 @@ impl Absence {
     }
 }
 
-/// See the module.
+/// The nodes that are not members but may return with a backlog.
 #[derive(Default)]
 pub(super) struct AbsentNodes {
     /// Nodes that the cluster does not list as lost.
@@ -53,7 +53,9 @@ impl AbsentNodes {
         for line in std::fs::read_to_string(&path).unwrap_or_default().lines().take(MAX_EXPECTED) {
             let (name, since) = line.split_once('\t').unwrap_or((line, ""));
             let since = since.parse().ok().and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
-            members.extend(since.is_none().then(|| name.to_owned()));
+            if since.is_none() {
+                members.insert(name.to_owned());
+            }
             let ago = since.and_then(|since| since.elapsed().ok()).unwrap_or_default();
             absent.expected.insert(name.to_owned(), Absence { at: now, ago });
         }
@@ -74,7 +76,7 @@ impl AbsentNodes {
 
     /// Forgets the nodes that have returned, and adds those that were lost.
     pub(super) fn update(&mut self, members: &[Peer], lost: Vec<LostNode>, now: Instant) {
-        // A peer that has run all along knows which of the previous members may still have a backlog.
+        // A peer that started before the file was written reports which previous members may have a backlog.
         let has_witness = |(_, written): &mut (_, SystemTime)| {
             members.iter().any(|member| !member.is_self && member.started < *written)
         };

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wire_format_is_stable_and_extensible() {
+    fn wire_format_is_stable_and_extensible() {
         let request = Request::Oldest { endpoint: "e".to_owned(), sources: vec![u64::MAX] };
         assert_eq!(encode(&request), r#"{"oldest":{"endpoint":"e","sources":[18446744073709551615]}}"#);
         let body = r#"{"delivering":false,"failing":true,"oldest":[[7,-1]],"absent":[["a",1500]],"later":1}"#;

@@ -30,7 +30,7 @@ use rounds::Rounds;
 /// A stopped endpoint reports its backlog for this long: until its replacement has started, or its node has
 /// transferred the backlog and left.
 const REPORTS_AFTER_STOP: Duration = Duration::from_secs(30);
-/// How long a node that leaves waits for its peers to note that it keeps a backlog.
+/// How long a leaving node waits for its peers to acknowledge that it keeps a backlog.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A backlog transfer that takes longer may be cut short by the shutdown deadline.
 const SLOW_TRANSFER: Duration = Duration::from_secs(9);
@@ -52,7 +52,7 @@ pub(super) struct Ordering {
     endpoints: Arc<Endpoints>,
 }
 
-/// The same component on the other nodes.
+/// Sends requests to the same component on the other nodes.
 #[derive(Clone)]
 struct Peers {
     cluster: Cluster,
@@ -63,7 +63,7 @@ struct Peers {
 #[derive(Default)]
 struct Endpoints(Mutex<HashMap<String, Arc<Reporter>>>);
 
-/// What one endpoint reports to peers.
+/// The backlog state that one endpoint reports to peers.
 struct Reporter {
     backlog: Mutex<Backlog>,
     absent: Mutex<AbsentNodes>,
@@ -158,7 +158,7 @@ impl Reporter {
     }
 }
 
-/// An endpoint's part in the ordering.
+/// An endpoint's registration for sample ordering. Dropping it stops the ordering task.
 pub(super) struct Registration {
     peers: Peers,
     endpoint: String,

@@ -17,12 +17,12 @@ use super::{Peers, Reporter, absent};
 /// The interval between rounds while the limits advance. It doubles up to [`MAX_INTERVAL`] while they do not.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
-/// The least interval per member. It limits each node of a large cluster to 100 requests per second.
+/// The minimum interval per member. It limits each node of a large cluster to 100 requests per second.
 const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(10);
 /// A shorter wait is part of every move, and is not logged.
 const LOG_AFTER: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// Queries the peers in rounds on behalf of one endpoint.
 pub(super) struct Rounds {
     peers: Peers,
     endpoint: String,
@@ -134,8 +134,9 @@ impl Rounds {
             states.insert(own.name.clone(), PeerState::Unresponsive);
         }
         // A member that has restarted during the round may have responded as its previous process.
-        let is_known =
-            |now: &Peer| members.iter().any(|then| then.name == now.name && then.started == now.started);
+        let is_known = |peer: &Peer| {
+            members.iter().any(|member| member.name == peer.name && member.started == peer.started)
+        };
         for peer in cluster.peers().iter().filter(|peer| !peer.is_self && !is_known(peer)) {
             states.insert(peer.name.clone(), PeerState::Unresponsive);
         }

@@ -183,7 +183,7 @@ async fn backlog_of_restarted_node_arrives_first() {
 }
 
 #[tokio::test]
-async fn fresh_samples_are_sent_if_a_lost_node_does_not_return() {
+async fn new_samples_are_sent_if_lost_node_does_not_return() {
     let nodes = Nodes::new(Duration::from_millis(300));
     let a = nodes.start(1, &[], false).await;
     let b = nodes.start(2, &[1], true).await;

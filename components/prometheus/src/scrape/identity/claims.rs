@@ -15,7 +15,7 @@ use super::domain::{Domain, Member, Message};
 /// Messages that can wait for a replica. When the channel is full, events wait in the cluster's inbox.
 const CAPACITY: usize = 256;
 
-/// See the module. Dropping it releases the keys.
+/// The claims of one replica. Dropping it releases the keys.
 pub(in crate::scrape) struct ReplicaClaims {
     keys: Arc<ReplicaKeys>,
     engine: Arc<Engine>,

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 /// How long the node keeps a key that a component has dropped, in case another component adds it in the same
 /// reload. A peer that takes over the key scrapes it up to this much later.
 const LINGER: Duration = Duration::from_millis(200);
-/// The same without peers, where the cluster would end the series immediately afterwards.
+/// The linger time without peers, where the cluster would end the series immediately afterwards.
 const LINGER_WITHOUT_PEERS: Duration = Duration::from_secs(2);
 /// How long the last user of a stopped key is remembered: a declined handover returns the key.
 const STOPPED_KEY_RETENTION: Duration = Duration::from_secs(60);
@@ -249,13 +249,14 @@ impl Router {
         if let ClaimEvent::Start(start) = event {
             return self.start(start).await;
         }
-        let member = self.shared.routes.lock().holders.get_mut(&key).map(|holder| {
-            (holder.lease, holder.idle_since) = (None, Some(Instant::now()));
+        let member = {
+            let mut routes = self.shared.routes.lock();
+            let Some(holder) = routes.holders.get_mut(&key) else { return };
+            holder.lease = None;
+            holder.idle_since = Some(Instant::now());
             holder.member
-        });
-        if let Some(member) = member {
-            self.deliver(member, event).await;
-        }
+        };
+        self.deliver(member, event).await;
     }
 
     async fn start(&mut self, mut start: StartEvent) {
@@ -302,7 +303,8 @@ impl Router {
 
     /// Waits for capacity. A message for a member that has left is dropped, which closes its reply channel.
     fn send(&self, member: u64, message: Message) -> impl Future<Output = ()> + use<> {
-        let messages = self.shared.routes.lock().members.get(&member).map(|(to, _)| to.messages.clone());
+        let messages =
+            self.shared.routes.lock().members.get(&member).map(|(recipient, _)| recipient.messages.clone());
         async move {
             if let Some(messages) = messages {
                 drop(messages.send(message).await);

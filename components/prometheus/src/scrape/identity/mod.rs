@@ -122,7 +122,11 @@ impl ReplicaKeys {
     /// The aliases for the engine's new targets; `hints` is `None` if they are not shared. The first replica
     /// registers the targets, and the others use its claims so that the copies stay on different nodes.
     pub(super) fn assign(&self, hints: Option<&dyn Fn() -> Vec<KeyHint>>) -> HashMap<u64, Alias> {
-        let registered = (self.rank == 0).then(|| hints.map(|hints| hints()).unwrap_or_default());
+        let registered = match hints {
+            _ if self.rank != 0 => None,
+            Some(hints) => Some(hints()),
+            None => Some(Vec::new()),
+        };
         let assignment = {
             let mut table = self.pool.directory.0.table.lock();
             if let Some(hints) = registered {

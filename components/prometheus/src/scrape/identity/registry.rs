@@ -60,7 +60,7 @@ struct Binding {
     expires: Option<Instant>,
 }
 
-/// See the module.
+/// Maps natural claims to the claims that the cluster uses.
 #[derive(Default)]
 pub(super) struct Registry {
     bindings: HashMap<Claim, Binding>,
@@ -132,7 +132,7 @@ impl Registry {
         self.bindings.insert(natural.clone(), Binding { claim, series, path, sequence, expires });
     }
 
-    /// Whether a rival's binding that is older than `sequence` conflicts with `claim`.
+    /// Whether a competing binding that is older than `sequence` conflicts with `claim`.
     fn is_taken(&self, query: &Query, claim: &Claim, sequence: u64) -> bool {
         query.rivals.iter().any(|rival| {
             self.bindings.get(rival).is_some_and(|binding| {
@@ -169,7 +169,7 @@ impl Registry {
         is_unique.then(|| (*claim).clone())
     }
 
-    /// A claim that no rival has: preferably the one in use, then the natural one.
+    /// Returns a claim without conflicts: preferably the one in use, then the natural one.
     fn unused(&self, query: &Query) -> Claim {
         let mut claim = query.current.clone();
         if self.is_taken(query, &claim, u64::MAX) {
@@ -224,14 +224,14 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_path_decides_between_targets_with_the_same_labels() {
+    fn path_disambiguates_targets_with_same_labels() {
         let registry = registry_with(&[query("a", 1, 1), query("a", 2, 2)]);
         assert_eq!(registry.lookup(&query("a", 3, 2)), Some(claim("a", 2)));
         assert_eq!(registry.lookup(&query("a", 3, 3)), None, "the match is ambiguous");
     }
 
     #[test]
-    fn the_newer_binding_loses_a_conflict() {
+    fn newer_binding_loses_conflict() {
         let now = Instant::now();
         let mut registry = registry_with(&[Query { current: claim("a", 1), ..query("a", 2, 1) }]);
         // Another target now has the URL that the first one had before.

@@ -76,7 +76,7 @@ pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<Table>
         if !compared.as_ref().is_some_and(is_current) {
             table.lock().registry.prune(started_at);
             outcome = compare(&cluster, coordinator, &table).await;
-            compared = outcome.is_ok().then(|| (process(coordinator), started_at));
+            compared = if outcome.is_ok() { Some((process(coordinator), started_at)) } else { None };
         }
         if outcome.is_ok() {
             outcome = resolve(&cluster, coordinator, &table).await;

@@ -53,7 +53,7 @@ struct Pool {
     changed: watch::Sender<()>,
 }
 
-/// See the module.
+/// The clustered targets of this node and their claims.
 pub(super) struct Table {
     pub(super) registry: Registry,
     pools: HashMap<u64, Pool>,
@@ -119,7 +119,9 @@ impl Table {
         outdated.into_iter().for_each(|key| self.remove((pool, key), now));
         for (key, (series, path)) in added.iter().copied() {
             let entry = Entry { series, path, claim: None, rival: None, added: now };
-            self.pools.get_mut(&pool).map(|pool| pool.entries.insert(key, entry));
+            if let Some(pool) = self.pools.get_mut(&pool) {
+                pool.entries.insert(key, entry);
+            }
             self.by_series.insert((series, (pool, key)));
             self.unconfirmed.insert((pool, key));
         }
@@ -289,7 +291,9 @@ impl Table {
         });
         if let Some((other, other_natural)) = user {
             for (id, rival) in [(id, other_natural), (other, natural)] {
-                self.entry_mut(id).map(|entry| entry.rival.replace(rival));
+                if let Some(entry) = self.entry_mut(id) {
+                    entry.rival = Some(rival);
+                }
                 self.unconfirmed.insert(id);
             }
             return;
@@ -372,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn two_components_with_the_same_target_keep_separate_claims() {
+    fn components_with_same_target_keep_separate_claims() {
         let mut coordinator = node("a", &[hint(1, 7)]);
         converge(&mut coordinator, None);
         // This node discovers the target in the second component first, so it looks like a move.
@@ -397,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_decided_separately_converge_after_a_comparison() {
+    fn diverged_nodes_converge_after_digest_comparison() {
         let (mut coordinator, mut table) = (node("a", &[hint(1, 7)]), node("b", &[hint(2, 7)]));
         converge(&mut coordinator, None);
         converge(&mut table, None);

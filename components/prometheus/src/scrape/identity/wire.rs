@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_format_is_stable() {
+    fn wire_format_is_stable() {
         let claim = Claim { key: 1, domain: "a".into() };
         let bytes = b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01a\0\0\0\0\0\0\0\x01\0\0\0\0";
         assert_eq!(&encode_claims(&[claim.clone(), claim])[..], bytes);

@@ -1,5 +1,5 @@
 //! The start of the ordering when a node acquires a target, and the handshake with earlier releases. Mock
-//! request handlers play those releases.
+//! request handlers simulate those releases.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -124,7 +124,7 @@ impl Nodes {
 
     fn assert_one_writer(&self) {
         let (samples, markers) = self.up();
-        assert_eq!(markers, 0, "staleness markers");
+        assert_eq!(markers, 0, "expected no staleness markers");
         for (series, mut times) in samples {
             times.sort_unstable();
             let slots = (times[times.len() - 1] - times[0]) / INTERVAL_MS + 2;
@@ -169,18 +169,18 @@ async fn roll_out(size: usize, before: &[Block], after: &[Block], copies: usize)
 }
 
 #[tokio::test]
-async fn a_new_url_keeps_one_writer_per_series() {
+async fn url_change_keeps_one_writer_per_series() {
     let changes = ["params = {detail = [\"full\"]}", "metrics_path = \"/other\"", "scheme = \"https\""];
     join_all(changes.map(async |change| roll_out(2, BEFORE, &[("a", 0..TARGETS, change)], 1).await)).await;
 }
 
 #[tokio::test]
-async fn a_renamed_component_continues_its_series() {
+async fn renamed_component_continues_series() {
     join_all([1, 2].map(|size| roll_out(size, BEFORE, &[("b", 0..TARGETS, "")], 1))).await;
 }
 
 #[tokio::test]
-async fn a_renamed_component_finishes_its_running_scrape() {
+async fn renamed_component_finishes_running_scrape() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let collected = MockQueue::default();
     let interval = Duration::from_secs(2);
@@ -211,18 +211,18 @@ async fn a_renamed_component_finishes_its_running_scrape() {
     let (timestamp, value) = first_up().unwrap();
     assert!(
         timestamp < renamed_at + 100 && value == 0.0,
-        "the running scrape was cancelled: {timestamp} {value}"
+        "the running scrape was canceled: {timestamp} {value}"
     );
 }
 
 #[tokio::test]
-async fn a_renamed_component_continues_the_series_of_each_replica() {
+async fn renamed_component_continues_series_of_each_replica() {
     const TWO_REPLICAS: &str = "clustering {\nenabled = true\nreplication_factor = 2\n}";
     roll_out(3, &[("a", 0..TARGETS, TWO_REPLICAS)], &[("b", 0..TARGETS, TWO_REPLICAS)], 2).await;
 }
 
 #[tokio::test]
-async fn targets_that_move_between_components_continue_their_series() {
+async fn targets_moved_between_components_continue_series() {
     const SPLIT: &[Block] = &[("b", 4..TARGETS, ""), ("a", 0..4, "")];
     const MOVED: &[Block] = &[("b", 1..TARGETS, ""), ("a", 0..1, "")];
     join_all([1, 2].map(|size| roll_out(size, SPLIT, MOVED, 1))).await;

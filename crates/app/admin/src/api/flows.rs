@@ -119,11 +119,11 @@ impl Flows {
             .filter_map(|(at, disk_usage)| Some((at, *disk_usage.get(&key)?)));
         let (first_step, first) = known.next()?;
         let (last_step, last) = known.next_back()?;
-        let (delta, seconds) =
-            (last.checked_sub(first).filter(|delta| *delta > 0)?, (last_step - first_step) as u64 * STEP);
-        let rest = max_bytes.checked_sub(last)?;
-        Some((rest as f64 / delta as f64 * seconds as f64) as u64)
-            .filter(|seconds| *seconds < FULL_WARNING_SECONDS)
+        let growth = last.checked_sub(first).filter(|growth| *growth > 0)?;
+        let elapsed_seconds = (last_step - first_step) as u64 * STEP;
+        let free_bytes = max_bytes.checked_sub(last)?;
+        let estimate = (free_bytes as f64 / growth as f64 * elapsed_seconds as f64) as u64;
+        (estimate < FULL_WARNING_SECONDS).then_some(estimate)
     }
 
     fn local_steps(&self) -> Steps {
@@ -140,7 +140,7 @@ impl FlowHistory {
         endpoints: &[Value],
     ) {
         let before = std::mem::take(&mut self.last_totals);
-        // A total below `least(before)` means that the counter was reset.
+        // A total below `reset_threshold(before)` means that the counter was reset.
         let mut delta = |owner: &str, counter: &str, total: u64, reset_threshold: fn(u64) -> u64| {
             let key = (owner.to_owned(), counter.to_owned());
             let since =
@@ -166,8 +166,8 @@ impl FlowHistory {
             let flow = flows.entry(kind.to_owned()).or_default();
             if links.get(id).is_none_or(|link| !link.takes_data) {
                 flow.came += count;
-            } else if let Some(received) =
-                received.get(&(id, kind)).filter(|_| !OPEN_TELEMETRY.contains(&kind))
+            } else if !OPEN_TELEMETRY.contains(&kind)
+                && let Some(received) = received.get(&(id, kind))
             {
                 flow.left_out += *received as i64 - count as i64;
             }

@@ -52,9 +52,9 @@ fn threads() -> Vec<(String, (usize, f64))> {
         else {
             continue;
         };
-        let entry = names.entry(name).or_default();
-        entry.0 += 1;
-        entry.1 += ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
+        let (count, seconds) = names.entry(name).or_default();
+        *count += 1;
+        *seconds += ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
     }
     let mut threads: Vec<_> = names.into_iter().collect();
     threads.sort_by(|(_, (_, one)), (_, (_, other))| other.total_cmp(one));
@@ -66,7 +66,7 @@ fn threads() -> Vec<(String, (usize, f64))> {
 fn parse_cpu_ticks(stat: &str) -> Option<(String, u64)> {
     let (head, fields) = stat.rsplit_once(") ")?;
     let name = head.split_once('(')?.1;
-    // The first one after the name is the third of the file.
+    // `fields` starts at field 3, and `utime` is field 14.
     let mut times = fields.split(' ').skip(14 - 3);
     let (user, system): (u64, u64) = (times.next()?.parse().ok()?, times.next()?.parse().ok()?);
     Some((name.to_owned(), user + system))

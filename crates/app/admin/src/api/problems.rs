@@ -183,7 +183,9 @@ fn mergeable_problems(api: &Api) -> Vec<Problem> {
     let mut problems = local_problems_with_queues(api);
     for pool in api.targets.pools().iter().filter(|pool| pool.is_shared) {
         let targets = target_problem(api, pool);
-        problems.extend(targets.nodes.is_empty().then_some(targets));
+        if targets.nodes.is_empty() {
+            problems.push(targets);
+        }
     }
     problems
 }
@@ -251,7 +253,9 @@ fn target_problem(api: &Api, pool: &PoolTargets) -> Problem {
     }
     base.set_down_count((down.len() as u64, (down.len() + others.len()) as u64));
     base.since_ms = down.iter().filter_map(|status| u64::try_from(status.since).ok()).min();
-    base.nodes.retain(|_| !down.is_empty());
+    if down.is_empty() {
+        base.nodes.clear();
+    }
     base
 }
 

@@ -92,22 +92,13 @@ fn next_names(nodes: &[String], count: usize) -> Vec<String> {
 }
 
 fn forecast_json(api: &Api, forecast: &Forecast) -> Value {
-    let urls: BTreeMap<(String, u64), (String, String)> = api
-        .targets
-        .pools()
-        .iter()
-        .flat_map(|pool| {
-            pool.targets
-                .iter()
-                .map(|target| {
-                    (
-                        (crate::api::targets::domain_of(&pool.pool, target), target.key),
-                        (pool.pool.clone(), target.url.to_string()),
-                    )
-                })
-                .collect::<Vec<_>>()
-        })
-        .collect();
+    let mut urls: BTreeMap<(String, u64), (String, String)> = BTreeMap::new();
+    for pool in api.targets.pools() {
+        for target in pool.targets.iter() {
+            let domain = crate::api::targets::domain_of(&pool.pool, target);
+            urls.insert((domain, target.key), (pool.pool.clone(), target.url.to_string()));
+        }
+    }
     let moves: Vec<Value> = forecast
         .moves
         .iter()

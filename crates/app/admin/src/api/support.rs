@@ -126,8 +126,8 @@ fn metadata() -> String {
 
 /// Converts a file name or URL to a path that cannot escape the archive.
 fn file_name(name: &str) -> String {
-    let part = |part: &str| !["", ".", ".."].contains(&part);
-    name.split(['/', '\\', ':']).filter(|name| part(name)).collect::<Vec<_>>().join("/")
+    let is_safe = |segment: &&str| !["", ".", ".."].contains(segment);
+    name.split(['/', '\\', ':']).filter(is_safe).collect::<Vec<_>>().join("/")
 }
 
 fn zip_files(files: Files) -> ZipResult<Vec<u8>> {

@@ -218,7 +218,13 @@ fn unowned(all: &NodeTargets, complete: bool) -> Vec<Value> {
     }
     let is_scraped = |target: &&Value| {
         let same = scraped.get_mut(&key(target)).and_then(|targets| targets.get_mut(&identity(target)));
-        same.filter(|same| **same > 0).map(|same| *same -= 1).is_some()
+        match same {
+            Some(remaining) if *remaining > 0 => {
+                *remaining -= 1;
+                true
+            }
+            _ => false,
+        }
     };
     let (_, mut rest): (Vec<&Value>, Vec<&Value>) = all.known.iter().partition(is_scraped);
     let mut unmatched: HashMap<Key, usize> =
@@ -251,7 +257,7 @@ fn with_owner(mut target: Value, owner: &str) -> Value {
     target
 }
 
-/// What this node scrapes and knows.
+/// Returns this node's active, dropped and not owned targets.
 fn local_targets(board: &TargetRegistry, owners: &Owners, node_name: &str) -> NodeTargets {
     let mut node = NodeTargets::default();
     for pool in board.pools() {

@@ -254,7 +254,7 @@ mod tests {
         let streams: Vec<_> =
             (0..2).map(|_| all.acquire().unwrap().begin_request(RequestKind::Stream)).collect();
         assert_eq!(evicted(&three), [1, 2]);
-        assert!(all.acquire().is_none(), "three streams");
+        assert!(all.acquire().is_none(), "all three slots are held by streams");
         drop(stream);
         assert!(all.acquire().is_some());
         assert_eq!(evicted(&three), [0], "a connection is evictable once its stream ends");

@@ -36,7 +36,8 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const TLS_HANDSHAKE: u8 = 0x16;
 /// The time and bytes spent draining a connection after a failed handshake. Closing with unread data would
 /// discard the alert before the client reads it.
-const LINGER: (Duration, u64) = (Duration::from_secs(1), 64 << 10);
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
+const LINGER_BYTES: u64 = 64 << 10;
 /// Streams in one HTTP/2 connection: a peer needs two.
 const MAX_STREAMS: u32 = 64;
 /// The delay after a failed accept, usually caused by a lack of file descriptors.
@@ -338,10 +339,9 @@ fn builder() -> auto::Builder<TokioExecutor> {
 
 /// Lets a client read why its handshake failed.
 async fn linger(mut stream: TcpStream) {
-    let (time, bytes) = LINGER;
     let _ = stream.shutdown().await; // may be closed already
-    let drain = async { tokio::io::copy(&mut stream.take(bytes), &mut tokio::io::sink()).await };
-    let _ = tokio::time::timeout(time, drain).await; // best effort
+    let drain = async { tokio::io::copy(&mut stream.take(LINGER_BYTES), &mut tokio::io::sink()).await };
+    let _ = tokio::time::timeout(LINGER_TIMEOUT, drain).await; // best effort
 }
 
 /// Waits for the stop signal. A dropped sender counts as one.

@@ -43,7 +43,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         control: Control::Search("address, label, job"),
     };
     parts.push(Part::Form(Form { action: Some("/targets"), fields: vec![find], button: "Find" }));
-    let load_note = "Load is the quantity that nodes balance: samples, plus 100 for each scrape.";
+    let load_note = "Load is the cost that is balanced across nodes: 1 per sample plus 100 per scrape.";
     let load_note = Part::Text(vec![Inline::Muted(load_note.to_owned())]);
     parts.push(Part::Section("Nodes", vec![Part::Table(nodes(&peers, &stats, mean)), load_note]));
     let moves_table = Part::Section("Recent moves", vec![Part::Table(moves_table(&moves))]);
@@ -150,11 +150,11 @@ fn nodes(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Tabl
             "~",
             "Lag#",
             "Memory#",
-            "~Clock#",
+            "~Clock skew#",
             "Zone",
             "~Configuration",
             "~Version",
-            "~Since#",
+            "~Started#",
         ],
         rows: peers.iter().map(row).collect(),
         ..Table::default()

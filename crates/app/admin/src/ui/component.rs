@@ -89,8 +89,8 @@ fn summary(api: &Api, component: &ComponentDetail, has_problems: bool, entries: 
     health.extend(page::since(info.health.since));
     health.push(Inline::Text(format!(": {}", info.health.message)));
     let mut more = vec![health];
-    if let Some(last) =
-        entries.iter().find(|entries| is_warning_or_error(entries)).filter(|_| state == State::Healthy)
+    if state == State::Healthy
+        && let Some(last) = entries.iter().find(|entry| is_warning_or_error(entry))
     {
         let (before, error) = ("Last error at ".to_owned(), format!(": {}", last.text));
         more.push(vec![Inline::Text(before), Inline::Time(last.at), Inline::Text(error)]);
@@ -191,12 +191,12 @@ fn is_warning_or_error(entries: &LogEntry) -> bool {
 
 /// The last lines of the log.
 fn log_table(entries: &[LogEntry], max: usize) -> Table {
-    let row = |entries: &LogEntry| {
-        let level = entries.level.to_owned();
+    let row = |entry: &LogEntry| {
+        let level = entry.level.to_owned();
         vec![
-            vec![Inline::Time(entries.at)],
-            vec![if is_warning_or_error(entries) { Inline::Alert(level) } else { Inline::Muted(level) }],
-            vec![Inline::Code(entries.text.clone())],
+            vec![Inline::Time(entry.at)],
+            vec![if is_warning_or_error(entry) { Inline::Alert(level) } else { Inline::Muted(level) }],
+            vec![Inline::Code(entry.text.clone())],
         ]
     };
     Table {

@@ -16,7 +16,7 @@ pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page>
         };
         let table = Table {
             id: "all",
-            columns: &["Component", ""],
+            columns: &["Component", "Description"],
             rows: all.iter().map(row).collect(),
             ..Table::default()
         };
@@ -81,7 +81,7 @@ fn schema_sections(schema: &Schema, request: &PageRequest) -> Vec<Part> {
     };
     let rows: Vec<Vec<Line>> = schema.fields.iter().filter(|field| field.nested.is_some()).map(row).collect();
     if !rows.is_empty() {
-        let table = Table { id: "blocks", columns: &["Block", ""], rows, ..Table::default() };
+        let table = Table { id: "blocks", columns: &["Block", "Description"], rows, ..Table::default() };
         parts.push(Part::Section("Blocks", vec![Part::Table(table)]));
     }
     parts
@@ -103,6 +103,11 @@ fn attributes(schema: &Schema, id: &'static str) -> Option<Part> {
         ]
     };
     let rows: Vec<Vec<Line>> = fields.map(row).collect();
-    let table = Table { id, columns: &["Name", "Type", "Default", "Required", ""], rows, ..Table::default() };
+    let table = Table {
+        id,
+        columns: &["Name", "Type", "Default", "Required", "Description"],
+        rows,
+        ..Table::default()
+    };
     (!table.rows.is_empty()).then_some(Part::Table(table))
 }

@@ -125,7 +125,7 @@ fn last_scrape(row: &TargetRow, url: &str) -> Vec<(String, Line)> {
         ("Time", ago.map_or("not yet".to_owned(), |ago| format!("{} ago", page::format_duration(ago)))),
         ("Duration", format!("{} ms", row.took_ms)),
         ("Result", page::count(row.samples, "sample")),
-        ("Try it", format!("curl '{}'", url.replace('\'', "%27"))),
+        ("Test command", format!("curl '{}'", url.replace('\'', "%27"))),
     ])
 }
 

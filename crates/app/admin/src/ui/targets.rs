@@ -192,8 +192,9 @@ pub(super) fn causes(listing: &TargetListing) -> Table {
     };
     causes.truncate(MAX_CAUSES);
     let rest = listing.down.saturating_sub(causes.iter().map(|(count, ..)| count).sum()) as u64;
-    let rest =
-        (rest > 0).then(|| vec![text("others"), text(number(rest)), text("Filter to see their causes.")]);
+    let rest = (rest > 0).then(|| {
+        vec![text("Other causes"), text(number(rest)), text("Filter the targets to see these causes.")]
+    });
     let rows = causes.into_iter().map(row).chain(rest).collect();
     Table { id: "causes", columns: &["Job", "Down#", "Cause"], rows, ..Table::default() }
 }

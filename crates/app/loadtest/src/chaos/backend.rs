@@ -110,7 +110,8 @@ impl State {
     /// Returns whether `replica` is elected. The first replica wins until it is silent for the timeout.
     fn elect(&mut self, cluster: &str, replica: usize, now_ms: i64) -> bool {
         let elected = self.elected.entry(cluster.to_owned()).or_insert((replica, now_ms));
-        let wins = elected.0 == replica || now_ms - elected.1 >= FAILOVER_TIMEOUT_MS;
+        let (elected_replica, last_request_ms) = *elected;
+        let wins = elected_replica == replica || now_ms - last_request_ms >= FAILOVER_TIMEOUT_MS;
         if wins {
             *elected = (replica, now_ms);
         }

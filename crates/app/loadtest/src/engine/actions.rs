@@ -25,12 +25,12 @@ impl TestEnvironment {
     /// Selects the nodes for a step and records the state immediately before it.
     pub(super) async fn begin(&self, number: usize) -> Result<NodeIndices, EngineError> {
         let action = &self.scenario.steps[number].action;
-        let select_nodes = self.select_nodes(number, action)?;
-        let targets_of = if action.is_fault() { Some(self.targets_of(&select_nodes).await) } else { None };
-        let nodes = select_nodes.iter().map(|index| format!("node-{}", index + 1)).collect();
+        let indices = self.select_nodes(number, action)?;
+        let share = if action.is_fault() { Some(self.targets_of(&indices).await) } else { None };
+        let nodes = indices.iter().map(|index| format!("node-{}", index + 1)).collect();
         self.mark(CheckpointKind::Step(number));
-        self.timeline.begin(number, StepResult { at_ms: now_ms(), nodes, share: targets_of, took: None });
-        Ok(select_nodes)
+        self.timeline.begin(number, StepResult { at_ms: now_ms(), nodes, share, took: None });
+        Ok(indices)
     }
 
     fn select_nodes(&self, number: usize, action: &Action) -> Result<NodeIndices, EngineError> {

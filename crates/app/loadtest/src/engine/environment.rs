@@ -1,4 +1,4 @@
-//! The test environment (targets, judge, receiver and cluster) and the schedule of a scenario's steps.
+//! The test environment (targets, verifier, receiver and cluster) and the schedule of a scenario's steps.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +33,9 @@ const LAST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(60);
 const DEFAULT_BATCH_DEADLINE: Duration = Duration::from_secs(5);
 /// The time allowed for a scrape and a request in flight.
 const IN_FLIGHT_MARGIN: Duration = Duration::from_millis(500);
-/// The minimum and maximum number of samples that the judge keeps per series.
-const HISTORY: (usize, usize) = (128, 4096);
+/// The minimum and maximum number of samples that the verifier keeps per series.
+const MIN_HISTORY: usize = 128;
+const MAX_HISTORY: usize = 4096;
 
 /// The running test environment.
 pub(crate) struct TestEnvironment {
@@ -301,14 +302,14 @@ async fn first_samples(
     }
 }
 
-/// Returns judge options that retain the whole scenario, within bounds.
+/// Returns verifier options that retain the whole scenario, within bounds.
 fn verifier_options(scenario: &Scenario, targets: &Targets) -> VerifierOptions {
     let defaults = VerifierOptions::new(scenario.interval());
     let slots = scenario.length().as_nanos() / scenario.interval().as_nanos().max(1);
     let series: usize = (0..targets.len()).map(|t| targets.series(t)).sum();
     VerifierOptions {
         // Add slots for the time before the start and after the end.
-        max_samples: usize::try_from(slots + slots / 4).unwrap_or(usize::MAX).clamp(HISTORY.0, HISTORY.1),
+        max_samples: usize::try_from(slots + slots / 4).unwrap_or(usize::MAX).clamp(MIN_HISTORY, MAX_HISTORY),
         // A churning series has several identities over time.
         max_series: defaults.max_series.max(series * 3),
         max_targets: defaults.max_targets.max(targets.len()),

@@ -1,5 +1,5 @@
 //! Polls the nodes during a scenario, for the live table and for the per-node costs in the report. Gaps and
-//! duplicates that the judge finds between polls are attributed to the target's current owner.
+//! duplicates that the verifier finds between polls are attributed to the target's current owner.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! Terminal output: a table that is redrawn in place, or plain lines if the output is not a terminal. It uses
-//! no colours and at most 79 columns.
+//! no colors and at most 79 columns.
 
 use std::io::IsTerminal as _;
 

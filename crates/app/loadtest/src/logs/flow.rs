@@ -17,7 +17,7 @@ use crate::engine::EngineError;
 use crate::local_cluster::{Node, system};
 use crate::receiver::Receiver;
 
-/// The maximum number of lines in a run. The judge keeps 16 bytes per line.
+/// The maximum number of lines in a run. The verifier keeps 16 bytes per line.
 const MAX_LINES: usize = 200_000_000;
 /// How long the final drain waits without progress while lines are missing.
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -65,7 +65,7 @@ impl LogLoad {
     }
 }
 
-/// Writer, receiver and judge of a run.
+/// Writer, receiver and verifier of a run.
 pub(crate) struct LogFlow {
     plan: WritePlan,
     verifier: Arc<LogVerifier>,

@@ -41,7 +41,7 @@ pub struct Missing {
     pub last: usize,
 }
 
-/// The judge of one run.
+/// The verifier of one run.
 pub(super) struct LogVerifier {
     state: Mutex<State>,
 }

@@ -40,7 +40,7 @@ pub struct CompareOptions {
 }
 
 impl CompareOptions {
-    /// One endpoint, no relabelling.
+    /// One endpoint, no relabeling.
     #[must_use]
     pub fn new(targets: TargetOptions, interval: Duration, warmup: Duration, measure: Duration) -> Self {
         Self { targets, interval, warmup, measure, parallel: false, endpoints: 1, relabel_rules: 0 }
@@ -67,7 +67,7 @@ pub enum CompareError {
     /// A comparison needs an agent.
     #[error("no agent to measure: pass the path of at least one")]
     NoAgent,
-    /// A measurement task panicked or was cancelled.
+    /// A measurement task panicked or was canceled.
     #[error("a measurement was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
@@ -123,8 +123,10 @@ pub async fn compare(
         let share = if options.parallel { agents.len() as u64 } else { 1 };
         let one = measure(agent.clone(), options.clone(), Arc::clone(&targets), share, progress);
         all.spawn(async move { (index, one.await) });
-        while let Some(done) = if options.parallel { None } else { all.join_next().await } {
-            measured.push(done?);
+        if !options.parallel {
+            while let Some(done) = all.join_next().await {
+                measured.push(done?);
+            }
         }
     }
     while let Some(done) = all.join_next().await {

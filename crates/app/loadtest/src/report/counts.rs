@@ -65,7 +65,7 @@ impl PeriodCounts {
         }
     }
 
-    /// Adds the difference between two snapshots of the judge's totals.
+    /// Adds the difference between two snapshots of the verifier's totals.
     pub(super) fn add_totals(&mut self, before: &Totals, after: &Totals) {
         let violations = |totals: &Totals| totals.disorders + totals.conflicts;
         self.duplicate_samples += after.duplicates.saturating_sub(before.duplicates);

@@ -6,7 +6,7 @@ use super::{NodeCost, Report};
 /// A row each for the collector and for Alloy, without a newline at its end.
 #[must_use]
 pub fn side_by_side(collector: &Report, alloy: &Report) -> String {
-    let headings = ["", "slots", "gaps", "worst", "dupes", "rejected", "markers", "µs/sample", "peak RSS"];
+    let headings = ["", "slots", "gaps", "max gap", "dupes", "rejected", "markers", "µs/sample", "peak RSS"];
     let rows = [headings.map(str::to_owned), row("collector", collector), row("Alloy", alloy)];
     columns(&rows).join("\n")
 }
@@ -54,9 +54,9 @@ mod tests {
                 .into(),
             ..Report::default()
         };
-        let expected = "           slots  gaps   worst  dupes  rejected  markers  µs/sample  peak RSS
-collector    900     0       -      0         0        0       0.50    64 MiB
-Alloy        900    50  50.0 s      0         0        0       5.00    64 MiB";
+        let expected = "           slots  gaps  max gap  dupes  rejected  markers  µs/sample  peak RSS
+collector    900     0        -      0         0        0       0.50    64 MiB
+Alloy        900    50   50.0 s      0         0        0       5.00    64 MiB";
         assert_eq!(side_by_side(&report(0, 0.25), &report(50, 2.5)), expected);
     }
 }

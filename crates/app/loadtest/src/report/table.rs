@@ -60,8 +60,8 @@ fn head(report: &Report) -> String {
 
 fn steps(report: &Report) -> Vec<String> {
     let head = [
-        "step", "at", "took", "takeover", "slots", "gaps", "worst", "dupes", "rejected", "markers", "moved",
-        "",
+        "step", "at", "took", "takeover", "slots", "gaps", "max gap", "dupes", "rejected", "markers",
+        "moved", "",
     ];
     let mut rows = vec![head.map(str::to_owned)];
     rows.extend(report.steps.iter().map(step));
@@ -109,10 +109,10 @@ fn growth(nodes: &[Growth]) -> Vec<String> {
             format!("{} → {} MiB", before.rss_bytes >> 20, after.rss_bytes >> 20),
             format!("{} → {}", before.descriptors, after.descriptors),
             format!("{} → {} KiB", before.disk_bytes >> 10, after.disk_bytes >> 10),
-            if *steady { "steady" } else { "GROWN" }.to_owned(),
+            if *steady { "steady" } else { "GREW" }.to_owned(),
         ]
     };
-    let mut rows = vec![["warm → end", "RSS", "descriptors", "disk", ""].map(str::to_owned)];
+    let mut rows = vec![["baseline → end", "RSS", "descriptors", "disk", ""].map(str::to_owned)];
     rows.extend(nodes.iter().map(row));
     [String::new()].into_iter().chain(columns(&rows)).collect()
 }
@@ -296,10 +296,10 @@ mod tests {
         let expected = "\
 kill: 60 s, 60 targets, 30300 series, 0 samples in 0 requests, 0.0 bytes per sample
 
-step            at  took  takeover  slots  gaps  worst  dupes  rejected  markers  moved
-start        00:00     -         -    900     0      -      0         0        0     20      held
-kill node-1  00:45     -     1.3 s    900     4  8.0 s      0         0        0     20  VIOLATED
-total                  -         -    900     4  8.0 s      0         0        0     20
+step            at  took  takeover  slots  gaps  max gap  dupes  rejected  markers  moved
+start        00:00     -         -    900     0        -      0         0        0     20      held
+kill node-1  00:45     -     1.3 s    900     4    8.0 s      0         0        0     20  VIOLATED
+total                  -         -    900     4    8.0 s      0         0        0     20
 
 node     state  targets  samples/s  CPU s  µs/sample  cores     RSS    peak
 node-1  killed        -      10.0k   0.90       2.00  0.020  21 MiB  22 MiB

@@ -98,7 +98,7 @@ fn value(pattern: ValuePattern, index: u64, first: u64, version: TextVersion) ->
     }
 }
 
-/// Hashes two numbers with the finaliser of splitmix64.
+/// Hashes two numbers with the finalizer of splitmix64.
 pub(crate) fn mix(a: u64, b: u64) -> u64 {
     let mut z = a.wrapping_add(b.wrapping_mul(0x9e37_79b9_7f4a_7c15)).wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -136,8 +136,8 @@ mod tests {
         lines
             .map(|l| {
                 l.rsplit_once(' ')
-                    .map(|(series, value)| (series, value.parse().expect("a float")))
-                    .expect("a sample")
+                    .map(|(series, value)| (series, value.parse().expect("the value is a float")))
+                    .expect("the line has a series and a value")
             })
             .collect()
     }
@@ -167,7 +167,7 @@ mod tests {
         let text = render(&Shape::new(1000, 0.0), FIRST);
         assert_eq!(samples(&text).len(), 1000);
         let per_sample = text.len() as f64 / 1000.0;
-        assert!((76.0..=88.0).contains(&per_sample), "{per_sample} bytes a sample, not about 82");
+        assert!((76.0..=88.0).contains(&per_sample), "{per_sample} bytes per sample, expected about 82");
     }
 
     #[test]
@@ -217,6 +217,6 @@ mod tests {
         let mut plain = plain;
         plain.sort_by(|a, b| a.0.cmp(b.0));
         shuffled.sort_by(|a, b| a.0.cmp(b.0));
-        assert_eq!(plain, shuffled, "nothing lost or changed");
+        assert_eq!(plain, shuffled, "shuffling must not lose or change samples");
     }
 }

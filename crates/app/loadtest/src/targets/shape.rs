@@ -245,7 +245,7 @@ mod tests {
                 .iter()
                 .flat_map(|f| f.series.iter().map(|s| (f.name, s.labels.clone())))
                 .collect();
-            assert_eq!(names.len(), expected, "no series twice");
+            assert_eq!(names.len(), expected, "series must be unique");
         }
     }
 
@@ -276,7 +276,7 @@ mod tests {
             .flat_map(|f| &f.series)
             .filter_map(|s| s.labels.split("uid=").nth(1))
             .collect();
-        assert_eq!(uids.len(), 4, "one for each pod");
+        assert_eq!(uids.len(), 4, "each pod must have one UID");
     }
 
     #[test]
@@ -286,7 +286,7 @@ mod tests {
         assert!((99..=100).contains(&churning), "{churning} of 1000 churn");
         assert!(
             shape.families.iter().filter(|f| f.series.iter().any(|s| s.churns)).count() > 20,
-            "spread, not in one block"
+            "churning series must be spread over many families"
         );
     }
 }

@@ -8,12 +8,12 @@ use std::hash::{BuildHasherDefault, Hasher};
 use model::stale::STALE_NAN_BITS;
 use serde::Serialize;
 
-/// Totals over all series since the judge started.
+/// Totals over all series since the verifier started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Totals {
     /// Series that were seen.
     pub series: u64,
-    /// Samples of series beyond the judge's limit, which are counted but not verified.
+    /// Samples of series beyond the verifier's limit, which are counted but not verified.
     pub unjudged_series_samples: u64,
     /// Samples that were stored, staleness markers included.
     pub samples: u64,
@@ -199,7 +199,7 @@ mod tests {
         let mut ledger = Ledger::new(10, 1000);
         samples
             .iter()
-            .map(|(ts, bits)| ledger.write(1, 0, *ts, *bits).expect("the ledger has capacity"))
+            .map(|(ts, bits)| ledger.write(1, 0, *ts, *bits).expect("the series limit is not reached"))
             .collect()
     }
 

@@ -1,4 +1,4 @@
-//! The judge's results: the scores of a window, in total and for the worst targets. Serializable as JSON.
+//! The verifier's results: the scores of a window, in total and for the worst targets. Serializable as JSON.
 
 use serde::Serialize;
 
@@ -87,7 +87,7 @@ pub struct Report {
     pub lag_ms: i64,
     /// Series that ended without a marker, over all series and all time.
     pub missing_stale: u64,
-    /// Totals over all series since the judge started.
+    /// Totals over all series since the verifier started.
     pub totals: Totals,
     /// Up to 10 targets with the most gaps, duplicates and partial scrapes. Targets with none are omitted.
     pub worst: Vec<TargetScore>,

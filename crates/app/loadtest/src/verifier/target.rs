@@ -1,4 +1,4 @@
-//! The judge's per-target state, and the scoring of a window from the tracked series.
+//! The verifier's per-target state, and the scoring of a window from the tracked series.
 
 use std::collections::{HashMap, VecDeque};
 

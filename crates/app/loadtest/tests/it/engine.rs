@@ -14,7 +14,7 @@ use loadtest::scenario::{Scenario, parse};
 /// The variable with the directory of a run in a subprocess. If it is unset, [`run_process`] does nothing.
 const RUN_DIR: &str = "RUN_DIR";
 
-/// The entry point of a run in a subprocess that can be signalled. It does nothing in a normal test run.
+/// The entry point of a run in a subprocess that can be signaled. It does nothing in a normal test run.
 #[tokio::test]
 async fn run_process() {
     let Some(dir) = std::env::var_os(RUN_DIR) else { return };
@@ -173,7 +173,7 @@ async fn target_and_receiver_steps_follow_the_file() {
     );
     assert!(steps[1].1 >= Some(1000) && steps[3].1.is_some(), "{steps:?}");
     assert_eq!(report.targets, 3);
-    // The mock reads its targets once and writes no staleness markers, which the judge detects.
+    // The mock reads its targets once and writes no staleness markers, which the verifier detects.
     assert!(violations(&report).iter().all(|(_, p)| p.of == "markers"), "{}", table(&report));
     // Based on the actual step times, a target has as many slots as fit, or one more.
     let end_ms = (report.seconds * 1000.0) as i64;
@@ -182,7 +182,7 @@ async fn target_and_receiver_steps_follow_the_file() {
         let fit = (until - report.steps[at].at_ms) as u64 / 400;
         assert!(
             (targets * fit..=targets * (fit + 1)).contains(&slots),
-            "{at}: {slots} slots, {fit} for each of {targets}"
+            "step {at}: {slots} slots, expected {fit} for each of {targets} targets"
         );
     }
 }

@@ -72,7 +72,7 @@ async fn restart_keeps_name_and_address() {
     assert!(!node.is_alive());
     assert!(
         matches!(cluster.stop(1).await, Err(ClusterError::Process(ProcessError::Exited { .. }))),
-        "there is nothing left to stop"
+        "stopping an exited node must fail"
     );
     cluster.restart(1).await.unwrap();
     assert_eq!((node.state(), node.address()), (State::Running, address));

@@ -55,7 +55,7 @@ async fn service_discovery_lists_every_target_with_its_path_and_instance() {
     }
     assert_eq!(instances.len(), 3);
     assert!(instances.iter().all(|i| targets.by_instance(i).is_some()));
-    assert_ne!(groups[0]["targets"], groups[1]["targets"], "spread over both listeners");
+    assert_ne!(groups[0]["targets"], groups[1]["targets"], "targets must be spread over both listeners");
 }
 
 #[tokio::test]
@@ -96,7 +96,10 @@ async fn gzip_response_decompresses_to_the_plain_text() {
         String::from_utf8(plain.to_vec()).unwrap()
     );
     let per_sample = compressed.len() as f64 / 1000.0;
-    assert!((8.0..=15.0).contains(&per_sample), "{per_sample} compressed bytes a sample, not about 11");
+    assert!(
+        (8.0..=15.0).contains(&per_sample),
+        "{per_sample} compressed bytes per sample, expected about 11"
+    );
     let (_, headers, _) = scrape(&targets, 0, &[("accept-encoding", "gzip;q=0, deflate")]).await;
     assert!(!headers.contains_key("content-encoding"), "q=0 disables gzip");
     assert_eq!(targets.body_bytes() as usize, 2 * plain.len() + compressed.len());

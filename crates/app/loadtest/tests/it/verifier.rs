@@ -1,4 +1,4 @@
-//! Tests the judge with scripted sample streams, one kind of defect at a time.
+//! Tests the verifier with scripted sample streams, one kind of defect at a time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 
 const I: i64 = 10_000;
-/// An arbitrary time that is not aligned to the interval. Slot n of a script is at `T + n * I`.
+/// An arbitrary time that is not aligned to the interval. Slot n of a script is n intervals later.
 const T: i64 = 1_760_000_003_210;
 
 /// Simulates a cluster that sends `up`, `probe_seq` and one more series per target.
@@ -117,7 +117,7 @@ fn unscraped_slot_is_a_never_scraped_gap() {
     assert_eq!((report.gaps, report.never_scraped, report.lost, report.longest_gap), (2, 2, 0, 2));
     assert_eq!(report.worst[0].missing_at_ms, [T + 4 * I, T + 5 * I]);
     assert_eq!(report.completeness, 0.8);
-    assert_eq!(report.totals.gaps, 6, "two slots of three series");
+    assert_eq!(report.totals.gaps, 6, "two missed slots in each of three series");
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn second_timestamp_in_a_slot_is_a_duplicate() {
     script.scrape("a", 3..6);
     let report = script.report(0..6);
     assert_eq!((report.duplicates, report.gaps), (1, 0));
-    assert_eq!(report.totals.duplicates, 3, "of three series");
+    assert_eq!(report.totals.duplicates, 3, "one duplicate in each of three series");
     assert_eq!(script.verifier.live()["a"].duplicates, 1);
 }
 

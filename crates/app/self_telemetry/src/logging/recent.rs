@@ -37,12 +37,10 @@ pub struct RecentLogs(Mutex<HashMap<String, VecDeque<LogEntry>>>);
 impl RecentLogs {
     /// Records a line if it has a component. Debug lines are skipped, because they would displace the others.
     pub fn add(&self, record: &Record) {
-        let Some(id) = record
-            .component()
-            .filter(|_| *record.origin.level() <= Level::INFO && record.origin.target() != USER_DATA_TARGET)
-        else {
+        let Some(id) = record.component() else { return };
+        if *record.origin.level() > Level::INFO || record.origin.target() == USER_DATA_TARGET {
             return;
-        };
+        }
         let entry = LogEntry {
             at: record.at.into(),
             level: level_name(*record.origin.level()),
@@ -51,8 +49,9 @@ impl RecentLogs {
         let mut all = self.0.lock();
         if !all.contains_key(id) && all.len() >= MAX_COMPONENTS {
             let oldest = all.iter().min_by_key(|(_, entry)| entry.front().map(|entry| entry.at));
-            let oldest = oldest.map(|(id, _)| id.clone());
-            oldest.and_then(|id| all.remove(&id));
+            if let Some(oldest_id) = oldest.map(|(id, _)| id.clone()) {
+                all.remove(&oldest_id);
+            }
         }
         let lines = all.entry(id.to_owned()).or_default();
         lines.push_front(entry);

@@ -63,9 +63,9 @@ pub struct Load {
 /// How many targets a node's load is made of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Targets {
-    /// Those that count towards its load.
+    /// The number of targets that count toward the node's load.
     pub counted: usize,
-    /// Those that it has discovered, whichever node scrapes them.
+    /// The number of targets that the node has discovered, regardless of their owner.
     pub known: usize,
 }
 
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn no_scale_down_while_a_node_is_strained_or_silent() {
+    fn no_scale_down_while_a_node_is_strained_or_unresponsive() {
         let strained = Some(Load { load: 0.1, strained: true, targets: None });
         let recommendation = Recommendation::from_loads(&[node(0.1), node(0.1), strained]);
         assert_eq!(recommendation.desired_replicas, 3);
@@ -235,7 +235,7 @@ mod tests {
         assert_eq!(
             Recommendation::from_loads(&[with(2.0, 10), None]).load,
             2.0,
-            "the silent node has no targets"
+            "the unresponsive node has no targets"
         );
         assert_eq!(Recommendation::from_loads(&[with(1.0, 5), None]).load, 2.0);
     }

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_become_smaller_or_vanish() {
+    fn reducing_resolution_shrinks_gaps() {
         let mut histogram = float(1, &[span(1, 1), span(1, 1), span(8, 2)], &[1.0, 2.0, 3.0, 4.0]);
         histogram.reduce_resolution(0).unwrap();
         // Indices 1 3 12 13 become 1 2 6 7.
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schema_limit_touches_only_finer_exponential_buckets() {
+    fn schema_limit_reduces_only_higher_exponential_schemas() {
         let mut fine = integer(20, &[span(1, 2)], &[1, 0]);
         fine.limit_schema(8).unwrap();
         assert_eq!((fine.schema, fine.counts.buckets()), (8, 1), "reserved schemas can be reduced");

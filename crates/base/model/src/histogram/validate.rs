@@ -230,7 +230,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_total_is_the_sum_of_the_buckets_unless_nan_was_observed() {
+    fn count_equals_bucket_total_unless_sum_is_nan() {
         let mut histogram = integer(0, &[span(0, 2)], &[2, 1]);
         histogram.negative_spans = Box::new([span(0, 1)]);
         histogram.counts =

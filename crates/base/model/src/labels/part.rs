@@ -13,7 +13,7 @@ pub(super) struct LabelStorage {
 }
 
 impl LabelStorage {
-    /// Creates a part from the differences to `base`, sorted by name. An empty value hides a label of the
+    /// Creates storage from the differences to `base`, sorted by name. An empty value hides a label of the
     /// base.
     pub fn new<'a>(base: Option<&Self>, pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Self {
         let mut summary = base.map(|base| base.summary).unwrap_or_default();

@@ -69,7 +69,7 @@ fn group_names_keep_their_numbers() {
 }
 
 #[test]
-fn an_error_names_the_part() {
+fn error_quotes_the_invalid_part() {
     let error = translate_anchored("a(b[z-a]").unwrap_err();
     assert_eq!(error.to_string(), "error parsing regexp: invalid character class range: `z-a`");
 }

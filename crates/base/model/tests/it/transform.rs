@@ -95,7 +95,7 @@ fn symbol_overflow_splits_the_chunk() {
 }
 
 #[test]
-fn a_series_that_no_chunk_can_hold_is_dropped_and_counted() {
+fn series_too_wide_for_a_chunk_is_dropped_and_counted() {
     let mapped = map_chunk(&chunk(&["a", "b", "c"]), &mut |labels| {
         if labels.get("__name__") == Some("b") {
             for index in 0..33_000 {

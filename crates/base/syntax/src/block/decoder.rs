@@ -77,7 +77,7 @@ impl<'a> Decoder<'a> {
                 && self.nested.is_empty())
     }
 
-    /// Returns the errors of statements and nested blocks in source order, followed by the late errors.
+    /// Returns the errors of statements and nested blocks in source order, then the deferred errors.
     fn into_diagnostics(self) -> Diagnostics {
         let mut groups = self.nested;
         groups.extend(self.structure.errors.into_iter().map(|error| (error.span.start.offset, error.into())));
@@ -245,21 +245,26 @@ impl<'a> Decoder<'a> {
     }
 
     fn record_nested<T>(&mut self, block: &ast::Block, result: Result<T, Diagnostics>) -> Option<T> {
-        result.map_err(|errors| self.nested.push((block.span().start.offset, errors))).ok()
+        match result {
+            Ok(value) => Some(value),
+            Err(errors) => {
+                self.nested.push((block.span().start.offset, errors));
+                None
+            }
+        }
     }
 
     /// Decodes the label.
     pub fn label<T: FromValue>(&mut self) -> Option<T> {
         let label = self.label?;
-        T::from_value(&Value::String(label.name.clone()))
-            .map_err(|error| {
-                self.structure.errors.push(Diagnostic::error(
-                    self.file,
-                    label.span,
-                    format!("label {error}"),
-                ));
-            })
-            .ok()
+        match T::from_value(&Value::String(label.name.clone())) {
+            Ok(value) => Some(value),
+            Err(error) => {
+                let message = format!("label {error}");
+                self.structure.errors.push(Diagnostic::error(self.file, label.span, message));
+                None
+            }
+        }
     }
 
     /// Records the result of a validation hook.

@@ -38,7 +38,10 @@ pub(super) fn has_known_type(expr: &Expr, scope: &Scope) -> bool {
 /// the expression refers to a pending value. Returns `None` if no example can be derived.
 #[must_use]
 pub fn example_value(expr: &Expr, scope: &Scope) -> Option<(Value, bool)> {
-    let value = has_known_type(expr, scope).then(|| evaluate(expr, scope).ok())??;
+    if !has_known_type(expr, scope) {
+        return None;
+    }
+    let value = evaluate(expr, scope).ok()?;
     Some((value, !scope.depends_on_pending(expr)))
 }
 

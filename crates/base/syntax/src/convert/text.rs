@@ -190,11 +190,11 @@ macro_rules! impl_text_value {
 ///
 /// ```
 /// syntax::text_enum! {
-///     /// EventKind to do with a label.
+///     /// The action to apply to a label.
 ///     pub enum Action {
-///         /// Keeps it.
+///         /// Keeps the label.
 ///         Keep = "keep",
-///         /// Drops it.
+///         /// Drops the label.
 ///         Drop = "drop",
 ///     }
 /// }

@@ -47,7 +47,8 @@ impl Gap {
     fn enter(&mut self) -> Vec<Space> {
         let first = self.space.iter().position(|space| !is_indentation(*space));
         match first {
-            Some(first) if !std::mem::replace(&mut self.entered, true) => {
+            Some(first) if !self.entered => {
+                self.entered = true;
                 let mut indentation: Vec<Space> = self.space.drain(..=first).collect();
                 indentation.pop();
                 indentation

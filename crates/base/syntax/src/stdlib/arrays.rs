@@ -52,9 +52,11 @@ pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError>
     let mut combined = Vec::new();
     for (index, left_object) in left.iter().enumerate() {
         for right_object in &right {
-            if keys.iter().all(|key| {
-                left_object.get(key).zip(right_object.get(key)).is_some_and(|(a, b)| strictly_equal(a, b))
-            }) {
+            let keys_match = keys.iter().all(|key| match (left_object.get(key), right_object.get(key)) {
+                (Some(left_value), Some(right_value)) => strictly_equal(left_value, right_value),
+                _ => false,
+            });
+            if keys_match {
                 combined.push(merge(left_object, right_object));
             } else if passthrough {
                 combined.extend(arguments.array(0)?.get(index).cloned());

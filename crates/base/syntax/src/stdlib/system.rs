@@ -65,7 +65,7 @@ pub(super) fn env(arguments: Arguments<'_>) -> Result<Value, CallError> {
 pub(crate) fn variable(name: &str) -> Option<std::ffi::OsString> {
     // Such names cannot be set, and looking them up may panic.
     let is_valid_name = !name.is_empty() && !name.contains(['=', '\0']);
-    is_valid_name.then(|| std::env::var_os(name)).flatten()
+    if is_valid_name { std::env::var_os(name) } else { None }
 }
 
 /// Joins the non-empty parts with `/`, and resolves `.` and `..` lexically.

@@ -73,7 +73,7 @@ fn normalize_time(text: &str) -> Option<String> {
 
 fn number(digits: &str, max_digits: usize) -> Option<u32> {
     let fits = (1..=max_digits).contains(&digits.len()) && digits.bytes().all(|digit| digit.is_ascii_digit());
-    fits.then(|| digits.parse().ok()).flatten()
+    if fits { digits.parse().ok() } else { None }
 }
 
 const fn days(year: u32, month: u32) -> u32 {

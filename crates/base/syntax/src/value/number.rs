@@ -17,7 +17,7 @@ pub enum Number {
 impl Number {
     /// Converts to the nearest float.
     #[must_use]
-    #[expect(clippy::cast_precision_loss, reason = "the language's own conversion")]
+    #[expect(clippy::cast_precision_loss, reason = "the configuration language defines this conversion")]
     pub const fn to_f64(self) -> f64 {
         match self {
             Self::Int(n) => n as f64,
@@ -32,7 +32,10 @@ impl Number {
         match self {
             Self::Int(n) => n,
             Self::Uint(n) => n.cast_signed(),
-            #[expect(clippy::cast_possible_truncation, reason = "the language's own conversion")]
+            #[expect(
+                clippy::cast_possible_truncation,
+                reason = "the configuration language defines this conversion"
+            )]
             Self::Float(n) => n as i64,
         }
     }
@@ -43,7 +46,7 @@ impl Number {
         match self {
             Self::Int(n) => n.cast_unsigned(),
             Self::Uint(n) => n,
-            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the language's own")]
+            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "matches Alloy")]
             Self::Float(n) => n as u64,
         }
     }

@@ -235,7 +235,7 @@ impl fmt::Display for Celsius {
 syntax::impl_text_value!(Celsius, "temperature");
 
 syntax::text_enum! {
-    /// What to do.
+    /// The action to apply.
     pub enum Action {
         /// Keeps.
         Keep = "keep",

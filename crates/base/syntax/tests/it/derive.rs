@@ -28,10 +28,10 @@ fn the_schema_lists_fields_in_order_with_docs_and_defaults() {
             "labels"
         ]
     );
-    assert_eq!(schema.doc, "Fetches things.\nFrom far away.");
+    assert_eq!(schema.doc, "Fetches a URL.\nSupports basic auth.");
     let field = |name: &str| schema.field(name).unwrap();
     assert_eq!(field("interval").default.as_deref(), Some("\"1m0s\""));
-    assert_eq!(field("interval").doc, "How often.");
+    assert_eq!(field("interval").doc, "The fetch interval.");
     assert_eq!(field("type").default.as_deref(), Some("\"plain\""));
     assert_eq!(field("limit").default, None);
     assert_eq!(field("headers").type_name, "map(secret)");
@@ -123,7 +123,7 @@ fn rendered_body_round_trips() {
 }
 
 #[test]
-fn bodies_become_json_in_alloys_shape() {
+fn json_body_matches_alloy_api_format() {
     let arguments =
         decode("url = \"x\"\nlimit = 5\nheaders = {b = \"hunter2\", a = \"hunter2\"}\nrule \"r\" { }")
             .unwrap();

@@ -96,7 +96,7 @@ fn color_highlights_severity_and_message() {
 }
 
 #[test]
-fn a_list_prints_its_first_and_counts_the_rest() {
+fn list_displays_first_diagnostic_and_remaining_count() {
     let mut all = Diagnostics::new();
     assert_eq!(all.to_string(), "no errors");
     all.push(diagnostic("t", (1, 2), (1, 3), "one"));

@@ -190,7 +190,7 @@ fn quoted_keys_are_not_unescaped() {
 }
 
 #[test]
-fn a_missing_name_suggests_the_nearest_one() {
+fn unknown_name_suggests_closest_match() {
     let failed = crate::expressions::evaluate("constnts.os").unwrap_err();
     let first = failed.iter().next().unwrap();
     assert_eq!(first.help.as_deref(), Some("did you mean `constants`?"));

@@ -25,7 +25,7 @@ fn constants_use_go_names() {
 }
 
 #[test]
-fn an_unknown_version_is_v0() {
+fn empty_version_defaults_to_v0() {
     let scope = stdlib::root(&StdlibOptions::default());
     assert_eq!(evaluate_in("constants.version", &scope).unwrap().to_string(), "\"v0.0.0\"");
 }

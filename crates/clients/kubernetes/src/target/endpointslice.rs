@@ -22,7 +22,10 @@ impl Source for EndpointSlice {
             namespace: lookup.namespace(&metadata.namespace),
             service: service.and_then(|name| lookup.service(&metadata.namespace, name)),
             pods: endpoints.iter().map(|endpoint| lookup.pod(endpoint.target_ref.as_deref())).collect(),
-            nodes: lookup.nodes.iter().flat_map(|_| endpoints.iter().map(node)).collect(),
+            nodes: match lookup.nodes {
+                Some(_) => endpoints.iter().map(node).collect(),
+                None => Vec::new(),
+            },
         }
     }
 

@@ -47,9 +47,11 @@ impl Source for Ingress {
 
 /// Returns whether a certificate name, which may start with `*.`, matches the host.
 fn matches_host(pattern: &str, host: &str) -> bool {
-    let rest = |name: &str| name.split_once('.').map(|(_, rest)| rest.to_owned());
-    pattern == host
-        || pattern
-            .strip_prefix("*.")
-            .is_some_and(|rest_of_pattern| rest(host).as_deref() == Some(rest_of_pattern))
+    if pattern == host {
+        return true;
+    }
+    match (pattern.strip_prefix("*."), host.split_once('.')) {
+        (Some(pattern_domain), Some((_, host_domain))) => pattern_domain == host_domain,
+        _ => false,
+    }
 }

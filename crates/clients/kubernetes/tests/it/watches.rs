@@ -27,7 +27,7 @@ fn set(pods: &[(&str, &str)]) -> BTreeMap<String, String> {
 /// Returns the numbers of full lists and of resumed watches.
 fn request_counts(server: &ApiServer) -> (usize, usize) {
     let requests = server.requests();
-    let count = |part: &str| requests.iter().filter(|requests| requests.uri.contains(part)).count();
+    let count = |part: &str| requests.iter().filter(|request| request.uri.contains(part)).count();
     (count("sendInitialEvents") + count("limit="), count("resourceVersion="))
 }
 
@@ -49,12 +49,7 @@ async fn view_tracks_creation_update_and_deletion() {
         (2, 1, 1, 1)
     );
     assert_eq!(request_counts(&server), (1, 0), "one watch delivered all events");
-    assert!(
-        server
-            .requests()
-            .iter()
-            .all(|request_counts| !request_counts.headers.contains_key("accept-encoding"))
-    );
+    assert!(server.requests().iter().all(|request| !request.headers.contains_key("accept-encoding")));
 }
 
 #[tokio::test]
@@ -63,9 +58,8 @@ async fn identical_queries_share_one_watch() {
     let views = [view::<Pod>(&server), view::<Pod>(&server)];
     let query = Query { namespace: "a".to_owned(), labels: "x in (1,2)".to_owned(), fields: String::new() };
     let other = Watches::shared().view::<Pod>(&access(&server), query);
-    until("sets", || views.iter().chain([&other]).all(View::is_complete)).await;
-    let mut uris: Vec<String> =
-        server.requests().into_iter().map(|request_counts| request_counts.uri).collect();
+    until("the initial lists", || views.iter().chain([&other]).all(View::is_complete)).await;
+    let mut uris: Vec<String> = server.requests().into_iter().map(|request| request.uri).collect();
     uris.sort();
     assert_eq!(uris.len(), 2, "{uris:?}");
     assert!(
@@ -253,12 +247,7 @@ async fn invalid_selector_does_not_affect_other_watches() {
     until("a watch error", || invalid.last_error().is_some()).await;
     let services = view::<Service>(&server);
     until("the initial list", || services.is_complete()).await;
-    assert!(
-        server
-            .requests()
-            .iter()
-            .any(|request_counts| request_counts.uri.starts_with("/api/v1/services?watch=1"))
-    );
+    assert!(server.requests().iter().any(|request| request.uri.starts_with("/api/v1/services?watch=1")));
     let mut late_view = view::<Service>(&server);
     assert_eq!(
         kubernetes::AnyView::take_status(&mut late_view).events.added,
@@ -345,6 +334,6 @@ async fn brief_throttling_of_the_first_request_is_not_reported() {
     }
     assert!(
         server.requests().iter().all(|request| request.uri.contains("watch=")),
-        "no list request adds load"
+        "throttling must not trigger a fallback list request"
     );
 }

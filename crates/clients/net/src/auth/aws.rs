@@ -73,13 +73,11 @@ pub fn endpoint(service: &str, region: &str) -> String {
 /// Fails if none of them provides a region.
 pub async fn region(config: &SigV4Config) -> Result<String, String> {
     let chain = Chain::new(config, &ClientOptions::default()).map_err(|error| error.to_string())?;
-    let into_cause = |error: StepError| error.cause;
     match chain.region() {
         Ok(region) => Ok(region),
-        Err(_) => chain
-            .instance_region()
-            .await
-            .map_err(|error| format!("no region is configured: {}", into_cause(error))),
+        Err(_) => {
+            chain.instance_region().await.map_err(|error| format!("no region is configured: {}", error.cause))
+        }
     }
 }
 

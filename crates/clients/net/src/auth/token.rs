@@ -36,7 +36,7 @@ pub(crate) struct TokenResponse {
     pub(crate) body: Bytes,
 }
 
-/// Creates a credentials error with the message `who: cause`.
+/// Creates a credentials error with the message `prefix: cause`.
 pub(crate) fn credentials_error(prefix: &str, cause: impl std::fmt::Display) -> StepError {
     StepError::new(Step::Credentials, format!("{prefix}: {cause}"))
 }
@@ -90,7 +90,7 @@ impl TokenResponse {
         // Some old servers respond with a form. Go detects that by the same content types.
         let is_form = ["application/x-www-form-urlencoded", "text/plain"]
             .iter()
-            .any(|form| kind.eq_ignore_ascii_case(form));
+            .any(|form_type| kind.eq_ignore_ascii_case(form_type));
         let body =
             read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| credentials_error(prefix, error))?;
         Ok(Self { prefix, status, is_form, body })

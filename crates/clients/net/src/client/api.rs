@@ -55,7 +55,7 @@ impl Api {
     }
 
     /// Fetches all pages of a list. `next` returns the URL of the next page, given the current page's URL,
-    /// response and JSON. The timeout `timeout` applies to each page.
+    /// response and JSON. `timeout` applies to each page.
     ///
     /// # Errors
     /// Fails if any page fails, because a partial list would remove the missing items. Also fails if the next

@@ -57,7 +57,7 @@ impl Connector {
     /// Returns the step that failed, or a timeout.
     pub(crate) async fn connect(&self, uri: &Uri) -> Result<Stream, StepError> {
         let (timeout, deadline) = (self.0.timeout, Instant::now() + self.0.timeout);
-        tokio::time::timeout_at(deadline, self.0.open_connections(uri, deadline)).await.unwrap_or_else(|_| {
+        tokio::time::timeout_at(deadline, self.0.open_stream(uri, deadline)).await.unwrap_or_else(|_| {
             Err(StepError::new(Step::Connect, format!("no connection within {timeout:?}")))
         })
     }
@@ -66,10 +66,13 @@ impl Connector {
 impl ConnectorState {
     /// The proxy for a request to `uri`.
     pub(crate) fn route(&self, uri: &Uri) -> Result<Option<Arc<Route>>, StepError> {
-        self.proxy.as_ref().filter(|_| self.socket.is_none()).map_or(Ok(None), |proxy| proxy.route(uri))
+        match &self.proxy {
+            Some(proxy) if self.socket.is_none() => proxy.route(uri),
+            _ => Ok(None),
+        }
     }
 
-    async fn open_connections(&self, uri: &Uri, deadline: Instant) -> Result<Stream, StepError> {
+    async fn open_stream(&self, uri: &Uri, deadline: Instant) -> Result<Stream, StepError> {
         let is_tls = uri.scheme_str() == Some("https");
         let (host, port) = host_and_port(uri)?;
         let host = &*host;
@@ -156,7 +159,9 @@ impl ConnectorState {
         deadline: Instant,
     ) -> Result<TcpStream, StepError> {
         let socket = self.resolve_and_dial(host, port, deadline).await?;
-        if let Some(Err(error)) = self.liveness.map(|liveness| liveness.apply(&socket)) {
+        if let Some(liveness) = self.liveness
+            && let Err(error) = liveness.apply(&socket)
+        {
             // Some sandboxes lack these socket options. The connection works without them.
             tracing::debug!(%error, "failed to enable TCP keepalive");
         }
@@ -237,7 +242,7 @@ mod tests {
     use crate::config::TlsConfig;
 
     /// Sets up a host with two addresses and listens on those selected by `listening`. Returns the connector
-    /// parts, the port and the listeners.
+    /// state, the port and the listeners.
     async fn host(
         listening: [bool; 2],
         round_robin_dns: bool,

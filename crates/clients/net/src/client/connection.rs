@@ -83,8 +83,11 @@ impl Http1 {
         self.drive(&mut Context::from_waker(Waker::noop()));
         // A ready sender means that the last request was fully written. The streams support vectored writes,
         // so hyper keeps no copy in its own buffer.
-        let parts = self.driver.filter(|_| self.sender.is_ready())?.into_parts();
-        parts.io.into_stream().filter(|_| parts.read_buf.is_empty())
+        if !self.sender.is_ready() {
+            return None;
+        }
+        let parts = self.driver?.into_parts();
+        if parts.read_buf.is_empty() { parts.io.into_stream() } else { None }
     }
 }
 

@@ -42,7 +42,7 @@ pub enum FetchError {
 }
 
 impl Client {
-    /// Sends a request and reads the response. The timeout `timeout` covers both.
+    /// Sends a request and reads the response. `timeout` covers both.
     ///
     /// # Errors
     /// Any status other than 2xx is an error. Messages contain the URL without userinfo and query.

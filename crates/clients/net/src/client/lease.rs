@@ -65,7 +65,7 @@ impl<T: Clone> LeaseCache<T> {
         if let Some(lease) = state.lease.as_ref().filter(|lease| is_before(&lease.renew_at)) {
             return Ok(lease.value.clone());
         }
-        let recent = state.failed.take().filter(|(deadline, _)| deadline.elapsed() < RETRY_BACKOFF);
+        let recent = state.failed.take().filter(|(failed_at, _)| failed_at.elapsed() < RETRY_BACKOFF);
         let fetched = match recent.clone() {
             Some((_, error)) => Err(error),
             None => fetch().await,

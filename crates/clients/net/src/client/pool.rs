@@ -306,7 +306,9 @@ impl Drop for IdleConnections {
 impl PoolSlot {
     /// Returns an idle connection to the pool, if the pool has capacity.
     pub(crate) fn release(self, stream: Stream) {
-        if let Some(idle_connections) = self.idle_connections.upgrade().filter(|_| !self.is_surplus) {
+        if !self.is_surplus
+            && let Some(idle_connections) = self.idle_connections.upgrade()
+        {
             idle_connections.release(self.peer, self.generation, stream);
         }
     }
@@ -352,7 +354,10 @@ fn host(uri: &Uri) -> Option<HeaderValue> {
 
 /// Strips the zone from an IPv6 address, because it is only meaningful locally (RFC 6874, 4).
 fn without_zone(host: &str) -> Cow<'_, str> {
-    host.split_once('%').map_or(host.into(), |(prepare_http1, _)| format!("{prepare_http1}]").into())
+    match host.split_once('%') {
+        Some((address, _)) => format!("{address}]").into(),
+        None => host.into(),
+    }
 }
 
 /// Whether the connection closed before the response. This happens when a server closes an idle connection

@@ -105,7 +105,7 @@ impl Proxy {
     pub(crate) fn route(&self, uri: &Uri) -> Result<Option<Arc<Route>>, StepError> {
         let is_https = uri.scheme_str() == Some("https");
         let Some(route) = (if is_https { &self.https } else { &self.http }) else { return Ok(None) };
-        if let Some(cause) = self.forbidden_reason.filter(|_| !is_https) {
+        if !is_https && let Some(cause) = self.forbidden_reason {
             return Err(StepError::new(Step::Proxy, cause));
         }
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');

@@ -86,8 +86,9 @@ impl Resolver {
         if cache.len() >= MAX_NAMES {
             let now = Instant::now();
             // A locked slot has a lookup in progress.
-            cache.retain(|_, slot| {
-                slot.try_lock().map_or(true, |slot| slot.as_ref().is_some_and(|(until, _)| now < *until))
+            cache.retain(|_, slot| match slot.try_lock() {
+                Ok(entry) => entry.as_ref().is_some_and(|(until, _)| now < *until),
+                Err(_) => true,
             });
         }
         if cache.len() >= MAX_NAMES {

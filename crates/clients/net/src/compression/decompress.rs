@@ -83,15 +83,17 @@ fn inflate(body: &[u8], encoding: Encoding, max: usize) -> Result<Vec<u8>, Decom
     let mut output = vec![0; OUTPUT_BUFFER];
     let mut decoder = Decoder::new(encoding);
     decoder.feed(body, &mut output, |chunk| {
-        let fits = plain.len() + chunk.len() <= max;
-        plain.extend_from_slice(if fits { chunk } else { &[] });
-        if fits { Ok(()) } else { Err(DecompressError::TooLarge(max)) }
+        if plain.len() + chunk.len() > max {
+            return Err(DecompressError::TooLarge(max));
+        }
+        plain.extend_from_slice(chunk);
+        Ok(())
     })?;
     decoder.finish()?;
     Ok(plain)
 }
 
-/// Appends decompressed data to `plain`, and fails if that would exceed `max` bytes.
+/// Appends decompressed data to the buffer, and fails if that would exceed the size limit.
 fn read(
     name: &'static str,
     compressed: impl Read,

@@ -178,7 +178,8 @@ impl Acceptor {
         let mut open = self.budget.open.lock();
         if is_listener_full || open.len() >= capacity {
             drop(open);
-            self.budget.evict(is_listener_full.then_some(&self.open));
+            let listener = if is_listener_full { Some(&self.open) } else { None };
+            self.budget.evict(listener);
             if self.should_warn() {
                 tracing::warn!(
                     address = self.address(),

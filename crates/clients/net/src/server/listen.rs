@@ -19,7 +19,7 @@ const BACKLOG: i32 = 4096;
 /// # Errors
 /// Fails if the address is invalid, cannot be resolved, is in use or is not local.
 pub fn listen(address: &str) -> io::Result<TcpListener> {
-    let listener: TcpListener = bound(address, SocketType::STREAM, |to| TcpListener::bind(to))?;
+    let listener: TcpListener = bind_address(address, SocketType::STREAM, |to| TcpListener::bind(to))?;
     listener.set_nonblocking(true)?;
     // Raise the backlog above the standard library's default.
     rustix::net::listen(&listener, BACKLOG)?;
@@ -32,13 +32,13 @@ pub fn listen(address: &str) -> io::Result<TcpListener> {
 /// # Errors
 /// Fails if the address is invalid, cannot be resolved, is in use or is not local.
 pub fn bind_udp(address: &str, buffer: usize) -> io::Result<UdpSocket> {
-    let socket: UdpSocket = bound(address, SocketType::DGRAM, |to| UdpSocket::bind(to))?;
+    let socket: UdpSocket = bind_address(address, SocketType::DGRAM, |to| UdpSocket::bind(to))?;
     socket.set_nonblocking(true)?;
     sockopt::set_socket_recv_buffer_size(&socket, buffer)?;
     Ok(socket)
 }
 
-fn bound<S: From<OwnedFd>>(
+fn bind_address<S: From<OwnedFd>>(
     address: &str,
     kind: SocketType,
     bind: impl Fn(&[SocketAddr]) -> io::Result<S>,
@@ -57,7 +57,7 @@ fn bound<S: From<OwnedFd>>(
         Err(error) if !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied) => {
             bind(&[(Ipv4Addr::UNSPECIFIED, port).into()])
         }
-        bound => bound.map(S::from),
+        result => result.map(S::from),
     }
 }
 

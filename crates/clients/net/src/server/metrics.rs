@@ -135,14 +135,14 @@ impl ServerMetrics {
         route: &str,
         status: StatusCode,
         elapsed: Duration,
-        sizes: (u64, u64),
+        (request_bytes, response_bytes): (u64, u64),
     ) {
         // The `ws` label is always false, because these servers do not support WebSocket.
         self.durations
             .with_label_values(&[method, route, status.as_str(), "false"])
             .observe(elapsed.as_secs_f64());
-        self.requests.with_label_values(&[method, route]).observe(sizes.0 as f64);
-        self.responses.with_label_values(&[method, route]).observe(sizes.1 as f64);
+        self.requests.with_label_values(&[method, route]).observe(request_bytes as f64);
+        self.responses.with_label_values(&[method, route]).observe(response_bytes as f64);
     }
 
     pub(super) fn broken(&self, reason: AbortReason) {

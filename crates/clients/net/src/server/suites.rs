@@ -7,7 +7,7 @@ use rustls::{ProtocolVersion, SupportedCipherSuite, SupportedProtocolVersion};
 
 use super::config::ServerTlsConfig;
 use crate::error::ConfigError;
-use crate::tls::provider as usual;
+use crate::tls::provider as base_provider;
 
 const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
 
@@ -31,7 +31,7 @@ pub(super) fn versions(min_version: &str) -> Result<&'static [&'static Supported
 /// # Errors
 /// Fails if none of the listed suites is supported.
 pub(super) fn provider(config: &ServerTlsConfig) -> Result<Arc<CryptoProvider>, ConfigError> {
-    let default_provider = usual();
+    let default_provider = base_provider();
     if config.cipher_suites.is_empty() || config.min_version == "VersionTLS13" {
         return Ok(default_provider);
     }

@@ -249,7 +249,7 @@ mod tests {
         // hyper keeps reading during a request to detect a disconnect.
         assert!(
             tokio::time::timeout(Duration::from_secs(1000), read(&mut server)).await.is_err(),
-            "a running request has no deadline here"
+            "the stream must not time out while a request is in progress"
         );
         drop(running);
         assert_eq!(seconds_until_timeout(&mut server).await, 120);

@@ -40,14 +40,15 @@ impl TlsSource {
     /// replacement, returns the last good configuration and the error.
     pub fn current(&self) -> (Arc<rustls::ServerConfig>, Option<ConfigError>) {
         let mut cached = self.cached.lock();
-        let reloaded = stamps(&self.config).and_then(|stamps| {
-            if stamps == cached.0 {
-                return Ok(());
+        let (cached_stamps, tls) = &mut *cached;
+        let reloaded = stamps(&self.config).and_then(|current_stamps| {
+            if current_stamps != *cached_stamps {
+                *tls = Arc::new(build(&self.config)?);
+                *cached_stamps = current_stamps;
             }
-            *cached = (stamps, Arc::new(build(&self.config)?));
             Ok(())
         });
-        (cached.1.clone(), reloaded.err())
+        (tls.clone(), reloaded.err())
     }
 }
 

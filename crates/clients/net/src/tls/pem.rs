@@ -113,10 +113,8 @@ impl<'a> Pem<'a> {
                  P-384, or Ed25519",
             )
         })?;
-        let key_spki = signing.public_key();
-        if key_spki
-            .is_some_and(|key_spki| chain.first().and_then(|leaf| public_key(leaf)) != Some(&*key_spki))
-        {
+        let certificate_spki = chain.first().and_then(|leaf| public_key(leaf));
+        if signing.public_key().is_some_and(|key_spki| certificate_spki != Some(&*key_spki)) {
             return Err(self.error("the first certificate does not match the private key"));
         }
         Ok(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signing))))

@@ -113,11 +113,13 @@ pub(crate) fn verify_tls12_with_key(
     let key = public_key(cert)?;
     let key = RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
     let schemes = provider.signature_verification_algorithms.mapping;
-    let algorithms =
+    let mut algorithms =
         schemes.iter().filter(|(scheme, _)| *scheme == dss.scheme).flat_map(|(_, algorithms)| *algorithms);
-    let mut matching =
-        algorithms.filter(|algorithm| key.verify_signature(**algorithm, message, dss.signature()).is_ok());
-    matching.next().map(|_| HandshakeSignatureValid::assertion()).ok_or(CertificateError::BadSignature.into())
+    if algorithms.any(|algorithm| key.verify_signature(*algorithm, message, dss.signature()).is_ok()) {
+        Ok(HandshakeSignatureValid::assertion())
+    } else {
+        Err(CertificateError::BadSignature.into())
+    }
 }
 
 /// Verifies a TLS 1.3 handshake signature, using only the certificate's public key.

@@ -125,7 +125,7 @@ async fn decompression_bomb_stops_at_limit() {
     assert_eq!(
         read_body(response("gzip", &nested_empty, 4096), 10).await,
         Err(BodyError::TooLarge { limit: 10 }),
-        "no output, endless input"
+        "the limit also applies to input that produces no output"
     );
     // Skippable frames (RFC 8878 §3.1.2).
     let skipped: Vec<u8> = [0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0, 1, 2, 3, 4].repeat(8_000);

@@ -50,8 +50,8 @@ async fn handshake(from: &MutualTls, to: &MutualTls) -> Result<bool, String> {
         Ok::<_, std::io::Error>(stream.get_ref().1.peer_certificates().is_some())
     };
     let (client_result, accepted) = tokio::join!(dial, accept);
-    client_result.map_err(|error| format!("dialling: {error}"))?;
-    accepted.map_err(|error| format!("accepting: {error}"))
+    client_result.map_err(|error| format!("client handshake: {error}"))?;
+    accepted.map_err(|error| format!("server handshake: {error}"))
 }
 
 #[tokio::test]
@@ -70,7 +70,7 @@ async fn peers_verify_each_other() {
     );
     let untrusted = Authority::new();
     let (_c, untrusted) = load_tls(&untrusted.pem, &untrusted.sign("node.example"));
-    assert!(handshake(&one, &untrusted.unwrap()).await.unwrap_err().starts_with("dialling"));
+    assert!(handshake(&one, &untrusted.unwrap()).await.unwrap_err().starts_with("client handshake"));
 }
 
 #[test]
@@ -82,8 +82,8 @@ fn rejects_certificate_that_peers_would_reject() {
     ] {
         let (dir, tls) = load_tls(trusted, &own);
         let error = tls.unwrap_err().to_string();
-        let replace_file = format!("--cert: {}: ", dir.path().join("cert.pem").display());
-        assert!(error.starts_with(&replace_file) && error.contains(part), "{error}");
+        let prefix = format!("--cert: {}: ", dir.path().join("cert.pem").display());
+        assert!(error.starts_with(&prefix) && error.contains(part), "{error}");
     }
     let (_dir, tls) = load_tls(&ca.pem, &ca.sign_until("node.example", 2020));
     assert!(

@@ -191,7 +191,7 @@ async fn socks_proxy_receives_host_name_and_credentials() {
     let ca = Authority::new();
     let plain = Server::plain(|request| ok(&request.uri.to_string())).await;
     let tls = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
-    let (proxy, request) = socks_proxy(plain.address, Some(("me", "p@ss"))).await;
+    let (proxy, plain_destinations) = socks_proxy(plain.address, Some(("me", "p@ss"))).await;
     let client =
         client_with(&format!("proxy_url = \"socks5://me:p%40ss@{proxy}\""), ClientOptions::default());
     assert_eq!(
@@ -208,7 +208,7 @@ async fn socks_proxy_receives_host_name_and_credentials() {
         "inside"
     );
     assert_eq!(
-        (request.lock()[0].as_str(), tls_destinations.lock()[0].as_str()),
+        (plain_destinations.lock()[0].as_str(), tls_destinations.lock()[0].as_str()),
         ("target.invalid:80", "target.invalid:8443")
     );
 }

@@ -179,7 +179,7 @@ async fn assumed_role_credentials_are_cached() {
     tokio::time::advance(Duration::from_secs(3550)).await;
     tokio::time::resume();
     fetch(&client, &server.url("/")).await.unwrap();
-    assert_eq!(sts.count(), 2, "renewed before the keys expire");
+    assert_eq!(sts.count(), 2, "the keys must be renewed before they expire");
 }
 
 #[tokio::test]

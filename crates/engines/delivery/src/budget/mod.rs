@@ -52,11 +52,12 @@ impl Volume {
         let (device, space) = (fs::metadata(directory)?.dev(), measure(directory)?);
         let mut volumes = VOLUMES.lock();
         volumes.retain(|_, volume| volume.strong_count() > 0);
-        Ok(volumes.get(&device).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let volume = Self::new(space, Box::new(measure));
-            volumes.insert(device, Arc::downgrade(&volume));
-            volume
-        }))
+        if let Some(volume) = volumes.get(&device).and_then(Weak::upgrade) {
+            return Ok(volume);
+        }
+        let volume = Self::new(space, Box::new(measure));
+        volumes.insert(device, Arc::downgrade(&volume));
+        Ok(volume)
     }
 
     /// Measures the free space again. On an error, the previous estimate remains in effect.

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::{Activity, BacklogReport, Round};
 
-/// What a round has found out about another node.
+/// The state of another node, as observed in one round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerState {
     /// The node has reported its backlog.
@@ -26,7 +26,7 @@ pub struct Decision {
     pub limits: Vec<(u64, i64)>,
     /// The nodes that this one waits for.
     pub awaited: BTreeSet<String>,
-    /// The nodes that it waited for until this round, in vain. The receiver may reject their older data.
+    /// The nodes whose wait timed out in this round. The receiver may reject their older data.
     pub abandoned: BTreeSet<String>,
     /// Whether the limits differ from those of the previous round.
     pub has_changed: bool,
@@ -69,7 +69,7 @@ impl Coordinator {
     pub fn decide(&mut self, round: &Round, peers: &BTreeMap<String, PeerState>, now: Instant) -> Decision {
         let mut elapsed = self.last_round.replace(now).map_or(Duration::ZERO, |last| now - last);
         if std::mem::take(&mut self.is_suspended) {
-            // An unavailable peer may have recovered unnoticed during a long rest.
+            // An unavailable peer may have recovered unnoticed during a long suspension.
             if elapsed > self.timeout {
                 self.unavailable_for.clear();
             }

@@ -25,7 +25,7 @@ pub use coordinator::{Coordinator, Decision, PeerState};
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
 
-/// The most sources in one round. The others follow as the holds of these end.
+/// The maximum number of sources per round. The remaining sources follow as holds end.
 pub const MAX_ROUND_SOURCES: usize = 100_000;
 /// A node counts as delivering for this long after a successful request. It exceeds the default batch
 /// deadline.

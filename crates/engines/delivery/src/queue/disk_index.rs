@@ -63,7 +63,9 @@ impl DiskIndex {
     /// Returns a lower and an upper bound of the timestamps of the unread records of `source`.
     pub fn range(&self, source: u64) -> Option<(i64, i64)> {
         let unread = self.sources.get(&source)?.iter().filter(|run| run.last_record >= self.cursor);
-        unread.map(|run| (run.oldest, run.newest)).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+        unread.map(|run| (run.oldest, run.newest)).reduce(|(oldest, newest), (run_oldest, run_newest)| {
+            (oldest.min(run_oldest), newest.max(run_newest))
+        })
     }
 
     /// Returns the sources that have records.

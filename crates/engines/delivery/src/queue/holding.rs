@@ -32,7 +32,12 @@ pub(crate) enum Coordination {
 type TimeRange = (i64, i64);
 
 fn union(a: Option<TimeRange>, b: Option<TimeRange>) -> Option<TimeRange> {
-    a.into_iter().chain(b).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+    match (a, b) {
+        (Some((a_oldest, a_newest)), Some((b_oldest, b_newest))) => {
+            Some((a_oldest.min(b_oldest), a_newest.max(b_newest)))
+        }
+        _ => a.or(b),
+    }
 }
 
 impl<P: Payload> Queue<P> {
@@ -174,8 +179,9 @@ impl<P: Payload> Queue<P> {
 
     /// Returns whether the unread part of the log may have older data than the held payloads of a source.
     pub fn waits_for_own_log(&self) -> bool {
-        self.holds.iter().any(|(source, hold)| {
-            hold.range().zip(self.disk_time_range(source)).is_some_and(|(held, unread)| unread.0 < held.0)
+        self.holds.iter().any(|(source, hold)| match (hold.range(), self.disk_time_range(source)) {
+            (Some((oldest_held, _)), Some((oldest_unread, _))) => oldest_unread < oldest_held,
+            _ => false,
         })
     }
 
@@ -196,11 +202,12 @@ impl<P: Payload> Queue<P> {
         }
         let mut expired = 0;
         for hold in self.holds.iter_mut() {
-            let is_expired = |pause: &mut Pause| {
-                pause.age += elapsed;
-                pause.age > MAX_PAUSE
-            };
-            expired += usize::from(hold.pause.take_if(is_expired).is_some());
+            let Some(pause) = &mut hold.pause else { continue };
+            pause.age += elapsed;
+            if pause.age > MAX_PAUSE {
+                hold.pause = None;
+                expired += 1;
+            }
         }
         let released = self.release_ready();
         (expired, self.wake_after(released))
@@ -250,11 +257,10 @@ impl<P: Payload> Queue<P> {
         let sources: Vec<u64> = self.holds.iter().map(|(source, _)| source).collect();
         let mut released = false;
         for &source in &sources {
-            let disk_time_range = self.disk_time_range(source).map(|(oldest, _)| oldest);
-            released |= self.release_source(
-                source,
-                disk_time_range.into_iter().chain(in_back.get(&source).copied()).min(),
-            );
+            let oldest_on_disk = self.disk_time_range(source).map(|(oldest, _)| oldest);
+            let oldest_in_back = in_back.get(&source).copied();
+            let oldest_outside_front = oldest_on_disk.into_iter().chain(oldest_in_back).min();
+            released |= self.release_source(source, oldest_outside_front);
         }
         // The older records cannot be read until memory is freed, and no other node is going to free it.
         if self.is_full_of_holds() && self.holds.iter().all(|(_, hold)| hold.allowed_until() == i64::MAX) {

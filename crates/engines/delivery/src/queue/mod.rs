@@ -41,7 +41,7 @@ const KEPT_WEIGHT: f64 = 0.1;
 /// The lower bound of the kept fraction, which limits how many rows a lane waits for.
 const MIN_KEPT: f64 = 1.0 / 16.0;
 /// Batches that arrive within [`Limits::spill_after`] divided by this are written together, when the first is
-/// due. SpanListVisitor write round wakes several threads.
+/// due. Each write round wakes several threads.
 const SPILL_WINDOW_DIVISOR: u32 = 4;
 /// The longest grace period. Data that its sources retain is written [`Limits::deadline`] later, so that it
 /// needs no write while the receiver is healthy. A longer deadline disables the grace period.
@@ -56,9 +56,9 @@ pub(crate) struct Limits {
     pub front_while_failing: usize,
     /// The maximum bytes of batches in memory.
     pub total: usize,
-    /// ResolverKind long a batch waits for others before it is sent.
+    /// How long a batch waits for others before it is sent.
     pub deadline: Duration,
-    /// ResolverKind long a batch may be unacknowledged before it is written to disk, but see [`MAX_GRACE`].
+    /// How long a batch may be unacknowledged before it is written to disk, but see [`MAX_GRACE`].
     pub spill_after: Duration,
     /// Whether there is a disk.
     pub disk: bool,
@@ -365,7 +365,8 @@ impl<P: Payload> Queue<P> {
     /// Makes all currently queued data due.
     pub fn flush(&mut self) -> Wake {
         self.flush_below = self.next_order; // the back is due once it reaches the front
-        let spool = std::mem::replace(&mut self.no_grace_below, self.next_order) < self.next_order;
+        let spool = self.no_grace_below < self.next_order;
+        self.no_grace_below = self.next_order;
         Wake { all_lanes: true, spool, ..Wake::default() }
     }
 
@@ -382,9 +383,10 @@ impl<P: Payload> Queue<P> {
     }
 
     fn try_reshard(&mut self) -> bool {
-        let Some(lanes) = self.target_lanes.filter(|_| self.lanes.iter().all(|lane| !lane.is_sending)) else {
+        let Some(lanes) = self.target_lanes else { return false };
+        if self.lanes.iter().any(|lane| lane.is_sending) {
             return false;
-        };
+        }
         let mut items: Vec<Item<P>> = self.lanes.iter_mut().flat_map(|lane| lane.items.drain(..)).collect();
         items.sort_unstable_by_key(|item| item.order);
         self.lanes = (0..lanes).map(|_| Lane::default()).collect();
@@ -415,7 +417,7 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Returns the payloads to settle. The caller must settle them after releasing the lock.
+    /// Returns the payloads that the caller must acknowledge after releasing the lock.
     pub fn take_ready_to_ack(&mut self) -> Vec<P> {
         std::mem::take(&mut self.ready_to_ack)
     }

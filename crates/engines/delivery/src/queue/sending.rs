@@ -109,7 +109,8 @@ impl<P: Payload> Queue<P> {
         let lane = self.lanes.get_mut(lane)?;
         let first = lane.items.partition_point(|item| item.order < from.order);
         let (item, mut rows) = lane.items.range(first..).find_map(|item| {
-            Some((item, item.unresolved(if item.order == from.order { from.row } else { 0 })?))
+            let first_row = if item.order == from.order { from.row } else { 0 };
+            item.unresolved(first_row).map(|rows| (item, rows))
         })?;
         if (Position { order: item.order, row: rows.start }) >= end {
             return None;

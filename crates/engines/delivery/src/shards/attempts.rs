@@ -78,7 +78,10 @@ impl RetryState {
         let (failures, elapsed) =
             if response.suggests_outage() { FIRST_PROBE_IN_OUTAGE } else { FIRST_PROBE };
         match self.probed_at {
-            Some(at) => !response.suggests_outage() || self.failures - at >= FAILURES_PER_PROBE_IN_OUTAGE,
+            Some(earlier_failures) => {
+                !response.suggests_outage()
+                    || self.failures - earlier_failures >= FAILURES_PER_PROBE_IN_OUTAGE
+            }
             None => self.failures >= failures || self.failures >= 2 && now - self.started >= elapsed,
         }
     }

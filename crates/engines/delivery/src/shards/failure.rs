@@ -170,14 +170,19 @@ impl<R: Protocol> Shard<R> {
     async fn move_to_partitions(&mut self) -> bool {
         let Some(partitions) = self.context.partitions.upgrade() else { return false };
         let mut bytes = 0;
-        let keyed = self.slices().map(|slice| (PartitionKey::for_payload(&slice.payload), slice));
-        let moving =
-            keyed.filter(|(key, _)| self.context.main.partitions.contains(*key)).take_while(|(_, slice)| {
-                let has_capacity = bytes < MOVE_BYTES;
-                bytes += slice.payload.bytes();
-                has_capacity
-            });
-        let (keys, slices): (Vec<PartitionKey>, Vec<_>) = moving.unzip();
+        let (mut keys, mut slices) = (Vec::new(), Vec::new());
+        for slice in self.slices() {
+            let key = PartitionKey::for_payload(&slice.payload);
+            if !self.context.main.partitions.contains(key) {
+                continue;
+            }
+            if bytes >= MOVE_BYTES {
+                break;
+            }
+            bytes += slice.payload.bytes();
+            keys.push(key);
+            slices.push(slice);
+        }
         let payloads = keys.into_iter().zip(slices.iter().map(|slice| self.payload_of(slice))).collect();
         let (moved, resolution) = partitions.store(payloads, is_on_disk(&slices)).await;
         self.resolve(&slices[..moved], resolution);
@@ -210,7 +215,7 @@ impl<R: Protocol> Shard<R> {
             }
         };
         let is_handled = is_split || attempts.is_confirmed_cause() && self.isolate(request, response).await;
-        if let Some(delay) = response.retry_after.filter(|_| is_handled) {
+        if is_handled && let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
         is_handled
@@ -292,7 +297,8 @@ impl<R: Protocol> Shard<R> {
         self.back_off(request, delay, |_| false).await;
     }
 
-    /// `is_prompt`: the probe follows the failure at once, so the receiver has hardly had time to recover.
+    /// Selects the row to probe with. `is_immediate` means that the probe directly follows the failure, so
+    /// the receiver is unlikely to have recovered.
     fn select_probe(
         &self,
         failing: &Request<R>,

@@ -87,8 +87,8 @@ impl<R: Protocol> Shard<R> {
     pub fn new(lane: usize, context: Arc<ShardContext<R>>) -> Self {
         let now = Instant::now();
         // A new partition has one lane, and its first request has already failed once.
-        let inherited =
-            context.resume_at.filter(|_| lane == 0).map(|_| RetryState::new(&context.config, 1, false, now));
+        let has_failed_once = lane == 0 && context.resume_at.is_some();
+        let inherited = has_failed_once.then(|| RetryState::new(&context.config, 1, false, now));
         Self {
             lane,
             context,
@@ -106,8 +106,9 @@ impl<R: Protocol> Shard<R> {
         }
         loop {
             // The parts of a split request are due, because the request was.
+            let is_splitting = self.splits.current().is_some();
             let head_start =
-                self.splits.current().map_or(Duration::ZERO, |_| self.context.config.batch_send_deadline);
+                if is_splitting { self.context.config.batch_send_deadline } else { Duration::ZERO };
             match queue.with_queue(|queue| queue.step(self.lane, Instant::now() + head_start)) {
                 Step::Send => {
                     self.send().await;

@@ -29,7 +29,8 @@ impl SourceState {
     }
 
     fn advance<P: Payload>(&mut self, slice: &Slice<P>) {
-        if std::mem::replace(&mut self.payload, slice.position(0)) != slice.position(0) {
+        if self.payload != slice.position(0) {
+            self.payload = slice.position(0);
             self.earlier_payloads += 1;
             self.earlier_rows = Some(self.rows.clone());
         }
@@ -74,7 +75,7 @@ pub(super) fn select<P: Payload>(
             candidates.push((slice, rows));
         }
     }
-    // The cause often affects a whole source, so every other turn prefers the other sources.
+    // The cause often affects a whole source, so every second probe prefers the other sources.
     let is_other = |slice: &Slice<P>| {
         failing.first().is_some_and(|first| first.payload.source() != slice.payload.source())
     };

@@ -60,7 +60,7 @@ pub(crate) struct Recommendation {
 }
 
 impl ShardSizer {
-    /// Creates a sizing that stays between `min` and `max` shards.
+    /// Creates a sizer that stays between `min` and `max` shards.
     pub fn new(min: usize, max: usize) -> Self {
         Self { min, max, rows_in: Average::default(), rows_out: Average::default(), busy: Average::default() }
     }

@@ -90,6 +90,8 @@ impl Splits {
             self.budget = u128::from(BUDGET).min(u128::from(self.budget) + refills) as u32;
             self.refilled_at = now;
         }
-        self.budget.checked_sub(1).map(|remaining| self.budget = remaining).is_some()
+        let Some(remaining) = self.budget.checked_sub(1) else { return false };
+        self.budget = remaining;
+        true
     }
 }

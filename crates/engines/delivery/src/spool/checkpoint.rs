@@ -16,7 +16,7 @@ use super::files;
 pub(super) const FILE: &str = "checkpoint";
 const MAGIC: &[u8; 8] = b"end\0\0\0\0\x01";
 
-/// ResolverKind much had been written to a log.
+/// How much had been written to a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Checkpoint {
     /// The number of the next record.

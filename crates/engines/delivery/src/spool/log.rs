@@ -141,10 +141,13 @@ impl<P: Payload> Log<P> {
 
     /// Returns the number of rows in unread records.
     pub fn unread_samples(&self) -> u64 {
-        let ahead = self.segments.iter().enumerate().filter(|(_, segment)| segment.first >= self.cursor);
-        let deleted = ahead.filter(|(_, segment)| segment.is_deleted);
-        let deleted: u64 =
-            deleted.map(|(index, segment)| self.end_of(index).1.saturating_sub(segment.rows_before)).sum();
+        let mut deleted = 0;
+        for (index, segment) in self.segments.iter().enumerate() {
+            if segment.first >= self.cursor && segment.is_deleted {
+                let (_, end_rows) = self.end_of(index);
+                deleted += end_rows.saturating_sub(segment.rows_before);
+            }
+        }
         self.samples.saturating_sub(self.cursor_samples + deleted)
     }
 
@@ -322,7 +325,7 @@ impl<P: Payload> Log<P> {
         self.read_error.take()
     }
 
-    /// Like [`Log::read`], but skips the records that are not `wanted`.
+    /// Like [`Log::read`], but skips the records for which `should_read` is false.
     fn read_filtered(
         &mut self,
         max_bytes: usize,
@@ -516,7 +519,11 @@ impl<P: Payload> Log<P> {
 
     /// Syncs the written data to disk if `fsync` is enabled.
     pub fn sync(&mut self) -> io::Result<()> {
-        self.writer.as_mut().filter(|_| self.fsync).map_or(Ok(()), Writer::sync)?;
+        if self.fsync
+            && let Some(writer) = &mut self.writer
+        {
+            writer.sync()?;
+        }
         if self.directory_unsynced {
             self.directory.sync()?;
             self.directory_unsynced = false;

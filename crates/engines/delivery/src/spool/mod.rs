@@ -199,7 +199,7 @@ impl<P: Payload> Spool<P> {
         losses.damage.iter().for_each(|damage| self.endpoint.report_damage(damage));
     }
 
-    /// Performs one round of pending work. Returns false if nothing was written or read. With `last`, all
+    /// Performs one round of pending work. Returns false if nothing was written or read. With `is_final`, all
     /// data is due for writing and nothing is read.
     async fn run_round(&mut self, last: bool) -> bool {
         let now = Instant::now();
@@ -211,7 +211,7 @@ impl<P: Payload> Spool<P> {
             self.verified_at = now;
         }
         let save = last || may_have_recovered || now >= self.saved_at + SAVE_INTERVAL;
-        if let Some(log) = self.log.as_mut().filter(|_| may_have_recovered) {
+        if may_have_recovered && let Some(log) = &mut self.log {
             log.mark_dirty(); // tests the disk even if nothing is left to write
         }
         // A write that exceeds the disk limit would be dropped immediately.
@@ -284,7 +284,9 @@ impl<P: Payload> Spool<P> {
         if saved {
             self.saved_at = now;
         }
-        if let Some(log) = self.log.as_ref().filter(|_| losses.dropped > 0) {
+        if losses.dropped > 0
+            && let Some(log) = &self.log
+        {
             self.endpoint.report_overflow(losses.dropped, Some(log.quota().limit()));
         }
         if let Some(error) = read_error {
@@ -336,13 +338,7 @@ impl<P: Payload> Spool<P> {
         let write = write.map(|at| self.retry_at.map_or(at, |retry| at.max(retry)));
         let unsaved = self.log.as_ref().is_some_and(Log::is_unsaved);
         let save = unsaved.then(|| self.saved_at + SAVE_INTERVAL);
-        write
-            .into_iter()
-            .chain(save)
-            .chain(self.retry_at)
-            .chain(self.read_retry_at)
-            .chain(self.next_verify())
-            .min()
+        [write, save, self.retry_at, self.read_retry_at, self.next_verify()].into_iter().flatten().min()
     }
 
     fn next_verify(&self) -> Option<Instant> {

@@ -29,8 +29,9 @@ pub fn is_drained<P: Payload>(directory: &Path) -> bool {
 fn count_pending<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
     let (mut rows, mut damaged) = count_pending_in_log::<P>(directory)?;
     for partition in partitions::directories(directory)? {
-        let counts = count_pending_in_log::<P>(&partition)?;
-        (rows, damaged) = (rows + counts.0, damaged + counts.1);
+        let (partition_rows, partition_damaged) = count_pending_in_log::<P>(&partition)?;
+        rows += partition_rows;
+        damaged += partition_damaged;
     }
     Ok((rows, damaged))
 }

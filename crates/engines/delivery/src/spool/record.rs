@@ -55,7 +55,7 @@ pub(super) struct RecordReader {
     position: u64,
 }
 
-/// The result of [`Records::next`].
+/// The result of [`RecordReader::next`].
 pub(super) enum NextRecord {
     /// The content of a record.
     Record(Vec<u8>),
@@ -89,7 +89,7 @@ impl RecordReader {
         Ok(NextRecord::Corrupt)
     }
 
-    /// Returns the content of the record at `at`, if it is intact.
+    /// Returns the content of the record at `position`, if it is intact.
     fn read_at(&mut self, position: u64, end: u64) -> io::Result<Option<Vec<u8>>> {
         let remaining = end.saturating_sub(position);
         if remaining < HEADER as u64 {

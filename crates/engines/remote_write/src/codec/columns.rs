@@ -32,15 +32,15 @@ pub struct ColumnCodec {
 impl ColumnCodec {
     fn write_chunk_ref(&mut self, chunk: &Arc<Chunk>, out: &mut Records) -> u32 {
         let next = self.numbers.len() as u32; // a file has fewer than 2³² chunks
-        let (write_chunk_ref, uses) = self.numbers.entry(chunk.id()).or_insert_with(|| {
+        let (number, uses) = self.numbers.entry(chunk.id()).or_insert_with(|| {
             self.live.lock().push(Arc::downgrade(chunk));
             (next, 0)
         });
         if *uses == 1 || uses.is_multiple_of(REPEAT_INTERVAL) {
-            out.put(|out| put_chunk(out, *write_chunk_ref, chunk));
+            out.put(|out| put_chunk(out, *number, chunk));
         }
         *uses += 1;
-        *write_chunk_ref
+        *number
     }
 }
 
@@ -58,20 +58,19 @@ impl Codec for ColumnCodec {
     }
 
     fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
-        if chunk_number(content).is_some_and(|write_chunk_ref| self.chunks.contains_key(&write_chunk_ref)) {
+        if chunk_number(content).is_some_and(|number| self.chunks.contains_key(&number)) {
             return Ok(None); // a repeated copy
         }
-        let live_chunk =
-            |write_chunk_ref: u32| self.live.lock().get(write_chunk_ref as usize).and_then(Weak::upgrade);
-        if let Some((write_chunk_ref, chunk)) = chunk_number(content)
-            .and_then(|write_chunk_ref| Some((write_chunk_ref, live_chunk(write_chunk_ref)?)))
+        let live_chunk = |number: u32| self.live.lock().get(number as usize).and_then(Weak::upgrade);
+        if let Some(number) = chunk_number(content)
+            && let Some(chunk) = live_chunk(number)
         {
-            self.chunks.insert(write_chunk_ref, chunk);
+            self.chunks.insert(number, chunk);
             return Ok(None);
         }
         match read(content, &mut DecompressionBudget::for_disk())? {
-            RecordContent::Chunk(write_chunk_ref, chunk) => {
-                self.chunks.insert(write_chunk_ref, Arc::new(chunk));
+            RecordContent::Chunk(number, chunk) => {
+                self.chunks.insert(number, Arc::new(chunk));
                 Ok(None)
             }
             RecordContent::Batch(encoded) => Ok(Some(RecordHeader {
@@ -86,7 +85,7 @@ impl Codec for ColumnCodec {
     fn decode(&self, content: &[u8]) -> Result<QueuedBatch, MalformedRecord> {
         let mut budget = DecompressionBudget::for_disk();
         let RecordContent::Batch(encoded) = read(content, &mut budget)? else { return Err(MalformedRecord) };
-        let chunks = encoded.chunks().iter().map(|write_chunk_ref| self.chunks.get(write_chunk_ref).cloned());
+        let chunks = encoded.chunks().iter().map(|number| self.chunks.get(number).cloned());
         encoded
             .decompress(chunks.collect::<Option<_>>().ok_or(MalformedRecord)?, &mut budget)
             .map(QueuedBatch)

@@ -2,9 +2,11 @@
 //!
 //! ```text
 //! histograms ( step, kind u8, schema, zero threshold f64, sum f64, count, zero count, spans and counts of
-//! both sides, custom values ) exemplars  ( step, value f64, timestamp or none, labels ( name, value ) )
-//! created    ( step, timestamp ) ``` Integers are varints, and signed integers use zigzag encoding. The
-//! counts of float histograms are f64.
+//!              both sides, custom values )
+//! exemplars  ( step, value f64, timestamp or none, labels ( name, value ) )
+//! created    ( step, timestamp )
+//! ```
+//! Integers are varints, and signed integers use zigzag encoding. The counts of float histograms are f64.
 
 use model::{Counts, Details, Exemplar, Histogram, ResetHint, Span};
 
@@ -22,7 +24,9 @@ pub(super) fn put(out: &mut Vec<u8>, details: &Details) {
     put_rows(out, &details.exemplars, |out, exemplar| {
         put_f64(out, exemplar.value);
         out.push(u8::from(exemplar.timestamp.is_some()));
-        exemplar.timestamp.into_iter().for_each(|timestamp| put_signed(out, timestamp));
+        if let Some(timestamp) = exemplar.timestamp {
+            put_signed(out, timestamp);
+        }
         put_list(out, &exemplar.labels.iter().collect::<Vec<_>>(), |out, (name, value)| {
             put_text(out, name);
             put_text(out, value);
@@ -119,7 +123,8 @@ fn read_histogram(input: &mut Input<'_>) -> Result<Histogram, MalformedRecord> {
 fn put_rows<T>(out: &mut Vec<u8>, rows: &[(u32, T)], put: impl Fn(&mut Vec<u8>, &T)) {
     let mut previous_row = 0;
     put_list(out, rows, |out, (row, item)| {
-        put_varint(out, u64::from(row.saturating_sub(std::mem::replace(&mut previous_row, *row))));
+        put_varint(out, u64::from(row.saturating_sub(previous_row)));
+        previous_row = *row;
         put(out, item);
     });
 }

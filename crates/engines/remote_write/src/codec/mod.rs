@@ -15,7 +15,7 @@
 //! ```
 //!
 //! Numbers are little-endian. Data without families or details uses the original kinds 1 and 2, which remain
-//! readable. ColumnCodec are stored in byte planes (all first bytes, then all second bytes, and so on). Adjacent
+//! readable. Columns are stored in byte planes (all first bytes, then all second bytes, and so on). Adjacent
 //! values tend to share exponents and trailing zeros, and snappy finds those repetitions only in this layout.
 
 mod columns;
@@ -52,7 +52,7 @@ const TYPES: [MetricType; 8] = [
     MetricType::Info,
     MetricType::StateSet,
 ];
-/// The maximum decompressed size of a record on disk. LoopbackJob chunks and batches are far smaller.
+/// The maximum decompressed size of a record on disk. Real chunks and batches are far smaller.
 const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
 /// The maximum compression ratio of snappy, which encodes at most 64 bytes in 3.
 const MAX_RATIO: usize = 22;
@@ -97,7 +97,10 @@ impl DecompressionBudget {
 /// Returns the chunk number without decompressing, or `None` if the content is not a chunk.
 pub(crate) fn chunk_number(content: &[u8]) -> Option<u32> {
     let mut input = Input(content);
-    [CHUNK, CHUNK_WITH_FAMILIES].contains(&input.u8().ok()?).then(|| input.u32().ok())?
+    match input.u8().ok()? {
+        CHUNK | CHUNK_WITH_FAMILIES => input.u32().ok(),
+        _ => None,
+    }
 }
 
 /// Reads a record's content. Chunks are decompressed immediately.

@@ -140,8 +140,8 @@ impl TemplateCache {
         timestamp_mode: TimestampMode,
         template: Option<Arc<Template>>,
     ) {
-        self.replace(chunk, timestamp_mode, template, |table, ready| {
-            *table += 1;
+        self.replace(chunk, timestamp_mode, template, |total_widenings, ready| {
+            *total_widenings += 1;
             ready.widenings += 1;
         });
     }

@@ -140,9 +140,9 @@ impl Encoder {
     /// Creates an empty request with `capacity` compressed bytes preallocated.
     #[must_use]
     pub fn new_request(&self, capacity: usize, scratch: &mut Scratch) -> Request {
-        let mut new_request = Request::new(self.message, capacity, scratch);
-        new_request.limit(self.max_uncompressed);
-        new_request
+        let mut request = Request::new(self.message, capacity, scratch);
+        request.limit(self.max_uncompressed);
+        request
     }
 
     /// Adds the rows of `batch` starting at `from` until the request is full, and skips samples before
@@ -212,9 +212,12 @@ impl Encoder {
         let mut from = from;
         while from < part.chunk.len() {
             let piece = from..part.chunk.len().min((from / step + 1) * step);
-            let by_template = selected.as_mut().filter(|_| from.is_multiple_of(step));
-            let next_row = by_template
-                .and_then(|selected| self.add_by_template(new_request, part, &piece, selected, scratch));
+            let next_row = match &mut selected {
+                Some(selected) if from.is_multiple_of(step) => {
+                    self.add_by_template(new_request, part, &piece, selected, scratch)
+                }
+                _ => None,
+            };
             let next_row =
                 next_row.unwrap_or_else(|| self.add_row_by_row(new_request, part, &piece, scratch));
             if next_row < piece.end {
@@ -232,7 +235,10 @@ impl Encoder {
 
     /// Selects a template for the part, if one is suitable.
     fn select_template(&self, part: &ChunkView<'_>) -> Option<SelectedTemplate> {
-        let timestamp_mode = part.timestamp_mode().filter(|_| !part.exemplars_only)?;
+        if part.exemplars_only {
+            return None;
+        }
+        let timestamp_mode = part.timestamp_mode()?;
         let build = |previous: &[f64]| {
             let style =
                 TemplateOptions { outgoing: &self.outgoing, message: self.message, step: self.step() };

@@ -145,7 +145,7 @@ impl Request {
         Bytes::from(self.bytes).slice(start..)
     }
 
-    /// Compresses and appends `scratch.plain`.
+    /// Compresses and appends `scratch.uncompressed`.
     pub(super) fn compress_and_append(&mut self, scratch: &mut Scratch) {
         let uncompressed = std::mem::take(&mut scratch.uncompressed);
         self.bytes.extend_from_slice(scratch.compress(&uncompressed));

@@ -37,7 +37,7 @@ enum Point<'a> {
 }
 
 impl Encoder {
-    /// Replaces the contents of `scratch.plain` with the encoded `rows`, stopping at `max_bytes`. Returns the
+    /// Overwrites `scratch.uncompressed` with the encoded `rows`, stopping at `max_bytes`. Returns the
     /// first row that was not encoded, and the counts.
     pub(super) fn encode_rows(
         &self,

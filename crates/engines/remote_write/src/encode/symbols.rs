@@ -56,12 +56,11 @@ impl SymbolTable {
         {
             return entry.index;
         }
-        let intern = table.len() as u32;
+        let index = table.len() as u32;
         wire::put_symbol(fields, text);
-        let entry =
-            Entry { hash, start: (fields.len() - text.len()) as u32, len: text.len() as u32, index: intern };
+        let entry = Entry { hash, start: (fields.len() - text.len()) as u32, len: text.len() as u32, index };
         table.insert_unique(hash, entry, |entry| entry.hash);
-        intern
+        index
     }
 
     /// Clears the table and keeps its allocation, unless that is unusually large.

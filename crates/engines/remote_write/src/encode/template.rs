@@ -168,8 +168,9 @@ impl Template {
         let (rows, created) = (extras.histograms(), extras.all_created());
         let histograms = rows.len() == self.histograms.len()
             && rows.zip(&self.histograms).all(|((row, _), omitted)| row == usize::from(*omitted));
-        let same =
-            |((row, at), stored): ((usize, i64), &(u16, i64))| (row, at) == (usize::from(stored.0), stored.1);
+        let same = |((row, time), &(stored_row, stored_time)): ((usize, i64), &(u16, i64))| {
+            row == usize::from(stored_row) && time == stored_time
+        };
         histograms
             && (message == Message::V1
                 || created.len() == self.created.len() && created.zip(&self.created).all(same))
@@ -345,7 +346,7 @@ impl Fragment {
             block[at as usize] = stamp[usize::from(index)];
         }
         let fits = fill::fill(block, &self.entries, fill_data.values, fill_data.timestamps);
-        if let (true, Some((chunk, symbols))) = (fits, strings) {
+        if fits && let Some((chunk, symbols)) = strings {
             self.fill_numbers(block, chunk, symbols);
         }
         out.truncate(if fits { start + self.block.len() } else { start });

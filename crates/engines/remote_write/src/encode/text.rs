@@ -90,8 +90,10 @@ impl<'a> TemplateText<'a> {
         series: SeriesRef<'a>,
         value: RowValue,
     ) -> Result<Option<usize>, TemplateTooLarge> {
-        let start =
-            v2::start(value.created.filter(|_| matches!(self.label_encoding, LabelEncoding::StringRefs(_))));
+        let start = match self.label_encoding {
+            LabelEncoding::Labels(_) => None,
+            LabelEncoding::StringRefs(_) => v2::start(value.created),
+        };
         let sample =
             wire::SAMPLE_FIXED + TIMESTAMP_LEN + start.map_or(0, |start| 1 + wire::varint_len(start as u64));
         let at = match &mut self.label_encoding {

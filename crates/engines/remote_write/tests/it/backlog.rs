@@ -118,7 +118,7 @@ async fn successors_deliver_backlog_and_restart_does_not_resend() {
     assert_eq!(
         (metric(&a_metrics, RECEIVED, ""), metric(&b_metrics, RECEIVED, "")),
         (3_000.0, 7_000.0),
-        "each source has its node"
+        "each source is assigned to one node"
     );
     a.shutdown(SECOND).await;
     b.shutdown(SECOND).await;

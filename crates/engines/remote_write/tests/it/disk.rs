@@ -295,7 +295,7 @@ async fn disk_failure_is_reported_and_buffered_in_memory() {
     }
     assert!(metric(&registry, "collector_remote_write_disk_errors_total", "") >= 10.0);
     assert!(delivery.status().disk.is_some());
-    assert_eq!(metric(&registry, PENDING, ""), 20_000.0, "all in memory");
+    assert_eq!(metric(&registry, PENDING, ""), 20_000.0, "all samples stay in memory");
 
     fs::remove_dir(&obstacle).unwrap();
     sleep(3 * SECOND).await;
@@ -325,7 +325,10 @@ async fn drops_are_reported_until_capacity_is_available() {
         rejected > 0.0 && message.starts_with("samples are being dropped, the disk queue is unusable"),
         "{message}"
     );
-    assert!(message.ends_with(&format!(": {rejected} so far")), "{message}, not {rejected}");
+    assert!(
+        message.ends_with(&format!(": {rejected} so far")),
+        "expected {rejected} dropped samples in: {message}"
+    );
     fs::remove_dir(&obstacle).unwrap();
     sleep(3 * SECOND).await;
     assert!(delivery.status().dropping.is_none() && delivery.status().disk.is_none());

@@ -22,14 +22,14 @@ fn v2() -> Config {
 }
 
 /// Returns the encoding of each request.
-fn encodings(request: &[ReceivedRequest]) -> Vec<&'static str> {
+fn encodings(requests: &[ReceivedRequest]) -> Vec<&'static str> {
     let encoding = |request: &ReceivedRequest| match (request.is_v2(), request.header("content-encoding")) {
         (true, "snappy") => "2.0",
         (true, "zstd") => "2.0 zstd",
         (false, "snappy") => "1.0",
         _ => "1.0 zstd",
     };
-    request.iter().map(encoding).collect()
+    requests.iter().map(encoding).collect()
 }
 
 /// Sends scrapes, one after the other.

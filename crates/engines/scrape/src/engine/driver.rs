@@ -40,7 +40,7 @@ const MAX_LEAVING_MS: i64 = 60_000;
 /// which keeps its series in order. Timestamps further ahead came from a wrong clock and are disregarded.
 const MAX_AHEAD_MS: i64 = 60_000;
 
-/// How often deferred failures are reviewed.
+/// How often the driver tries to resolve deferred failures.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct Driver {
@@ -101,7 +101,9 @@ impl Driver {
             let wakeup = self.next_wakeup();
             tokio::select! {
                 () = shared.inbox.notified() => self.take_commands(),
-                Some(on_scrape_finished) = self.running.join_next_with_id(), if !self.running.is_empty() => self.on_scrape_finished(on_scrape_finished),
+                Some(result) = self.running.join_next_with_id(), if !self.running.is_empty() => {
+                                    self.on_scrape_finished(result);
+                                }
                 () = tokio::time::sleep_until(wakeup) => {}
             }
             self.review_deferred();
@@ -150,12 +152,11 @@ impl Driver {
 
     fn take_commands(&mut self) {
         let pending = self.shared.inbox.take();
-        let PendingCommands {
-            set: apply_targets, disown_all, commands, releases_before, releases, stop, ..
-        } = pending;
-        let is_new_set = apply_targets.is_some();
-        if let Some(apply_targets) = apply_targets {
-            self.apply_targets(apply_targets.job, apply_targets.targets);
+        let PendingCommands { set: update, disown_all, commands, releases_before, releases, stop, .. } =
+            pending;
+        let is_new_set = update.is_some();
+        if let Some(update) = update {
+            self.apply_targets(update.job, update.targets);
         }
         if disown_all {
             let keys: Vec<u64> = self.held_keys.keys().copied().collect();
@@ -175,7 +176,9 @@ impl Driver {
             self.release(key, release);
         }
         self.owned.report(&self.job, &self.shared.deps.metrics, is_new_set);
-        if let Some(reason) = stop.filter(|_| self.stopping.is_none()) {
+        if self.stopping.is_none()
+            && let Some(reason) = stop
+        {
             self.stopping = Some(reason);
             self.schedule.clear();
             self.shared.cancel.cancel();
@@ -186,7 +189,10 @@ impl Driver {
         self.syncs += 1;
         self.job = job;
         self.targets = targets.clone();
-        let lost = targets.iter().filter(|target| self.add(target)).count();
+        let mut lost = 0;
+        for target in targets.iter() {
+            lost += usize::from(self.add(target));
+        }
         self.flush_after(lost);
         for key in self.leaving.orphaned_keys() {
             // A target that has returned continues with its previous state.
@@ -347,8 +353,10 @@ impl Driver {
 
     fn stop_scraping_key(&mut self, key: u64) {
         let targets = self.targets.clone();
-        let lost =
-            targets_of_key(&targets, key).iter().filter(|target| self.stop_scraping(target.id)).count();
+        let mut lost = 0;
+        for target in targets_of_key(&targets, key) {
+            lost += usize::from(self.stop_scraping(target.id));
+        }
         self.flush_after(lost);
     }
 
@@ -438,17 +446,17 @@ impl Driver {
         }
     }
 
-    fn scrape(&mut self, id: u64, on_slot: u64, now: i64) {
+    fn scrape(&mut self, id: u64, slot: u64, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let key = entry.target.key;
-        if !self.shared.deps.slots.begin(key, on_slot) {
+        if !self.shared.deps.slots.begin(key, slot) {
             self.shared.deps.metrics.slots_denied.inc();
             return;
         }
         let mut active = entry.active.take().unwrap_or_else(|| {
             Box::new(ScrapeState::new(entry.target.clone(), self.job.clone(), entry.handover.take()))
         });
-        let nominal = entry.timetable.instant(on_slot);
+        let nominal = entry.timetable.instant(slot);
         let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
         let timestamp = if now - nominal <= tolerance { nominal } else { now };
         if active.last_timestamp > timestamp.saturating_add(MAX_AHEAD_MS) {
@@ -464,15 +472,15 @@ impl Driver {
         let forced_error = self.job.target_limit(self.owned.count);
         let work = ScrapeTask { shared: self.shared.clone(), active, timestamp, forced_error };
         let task = self.running.spawn(work.run()).id();
-        (entry.last_started_slot, entry.running) = (Some(on_slot), Some(task));
+        (entry.last_started_slot, entry.running) = (Some(slot), Some(task));
         self.tasks.insert(task, (id, key));
         if let Some(first) = self.held_keys.get_mut(&key) {
-            *first = on_slot.saturating_add(1).max(*first);
+            *first = slot.saturating_add(1).max(*first);
         }
     }
 
-    fn on_scrape_finished(&mut self, on_scrape_finished: Result<(Id, Box<ScrapeState>), JoinError>) {
-        let (task, active) = match on_scrape_finished {
+    fn on_scrape_finished(&mut self, result: Result<(Id, Box<ScrapeState>), JoinError>) {
+        let (task, active) = match result {
             Ok((task, active)) => (task, Some(active)),
             Err(error) => {
                 tracing::error!(%error, "scrape task failed; resetting the target's state");
@@ -486,7 +494,9 @@ impl Driver {
         } else if self.entries.get(&id).is_none_or(|entry| !entry.owned && entry.leaving.is_none()) {
             self.shared.deferred.discard(&self.shared, key);
         }
-        if let Some(entry) = self.entries.get(&id).filter(|_| self.releases.contains(key)) {
+        if self.releases.contains(key)
+            && let Some(entry) = self.entries.get(&id)
+        {
             entry.target.status.lock().is_releasing = false;
         }
         self.releases.finished(key, task, active.as_deref());
@@ -503,17 +513,16 @@ impl Driver {
         if entry.leaving.is_some_and(|leave| leave.due <= now) {
             // Its staleness markers became due during the scrape.
             self.end(id);
-        } else if let Some(on_slot) = waiting {
-            self.scrape_delayed(id, on_slot, now);
+        } else if let Some(slot) = waiting {
+            self.scrape_delayed(id, slot, now);
         }
     }
 
     /// Scrapes a slot that was delayed by the previous scrape, unless the slot has ended.
-    fn scrape_delayed(&mut self, id: u64, on_slot: u64, now: i64) {
-        let is_current =
-            self.entries.get(&id).is_some_and(|entry| now < entry.timetable.instant(on_slot + 1));
+    fn scrape_delayed(&mut self, id: u64, slot: u64, now: i64) {
+        let is_current = self.entries.get(&id).is_some_and(|entry| now < entry.timetable.instant(slot + 1));
         if is_current && self.stopping.is_none() {
-            self.scrape(id, on_slot, now);
+            self.scrape(id, slot, now);
         } else {
             self.shared.deps.metrics.skipped.inc();
         }

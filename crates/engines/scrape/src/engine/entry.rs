@@ -228,11 +228,10 @@ pub(super) fn apply_handovers(
         }
     }
     let fresh = targets.iter().find(|target| entries.get(&target.id).is_some_and(Entry::is_fresh));
-    let Some(successor) =
-        fresh.filter(|_| !orphans.is_empty()).and_then(|target| entries.get_mut(&target.id))
-    else {
+    if orphans.is_empty() {
         return;
-    };
+    }
+    let Some(successor) = fresh.and_then(|target| entries.get_mut(&target.id)) else { return };
     let Target { id, labels, .. } = &*successor.target;
     let empty = || Handover {
         id: *id,

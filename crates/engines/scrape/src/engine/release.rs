@@ -81,7 +81,7 @@ impl Releases {
         self.0.contains_key(&key)
     }
 
-    /// Handles a finished scrape of the key. `active` is `None` if the scrape ended abnormally.
+    /// Handles a finished scrape of the key. The state is `None` if the scrape ended abnormally.
     pub(super) fn finished(&mut self, key: u64, task: Id, active: Option<&ScrapeState>) {
         let Some(waiting) = self.0.get_mut(&key) else { return };
         waiting.extract_if(.., |release| release.finished(task, active)).for_each(Release::respond);

@@ -176,10 +176,9 @@ fn attach_live_layouts(batches: &mut [Batch]) {
     if batches.iter().any(is_markers) {
         let live_layouts: Arc<[_]> =
             batches.iter().filter(|batch| !is_markers(batch)).map(|batch| batch.layout.clone()).collect();
-        batches
-            .iter_mut()
-            .filter(|batch| is_markers(batch))
-            .for_each(|batch| batch.live_layouts = Some(live_layouts.clone()));
+        for batch in batches.iter_mut().filter(|batch| is_markers(batch)) {
+            batch.live_layouts = Some(live_layouts.clone());
+        }
     }
 }
 

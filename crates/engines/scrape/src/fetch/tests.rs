@@ -47,7 +47,7 @@ impl Scraper {
     }
 
     async fn error(&mut self, server: &Server) -> String {
-        self.scrape(server).await.result.expect_err("must fail").to_string()
+        self.scrape(server).await.result.expect_err("the scrape must fail").to_string()
     }
 }
 

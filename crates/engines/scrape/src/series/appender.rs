@@ -79,7 +79,7 @@ impl<'a> Appender<'a> {
         }
     }
 
-    /// Notes the end of the body.
+    /// Handles the end of the body.
     pub(super) fn end(&mut self) {
         self.columns.families.compare(&self.target.layout, self.next);
     }
@@ -201,9 +201,10 @@ impl Visitor for Appender<'_> {
         }
         // The rest of a partly parsed run belongs to the same metadata, so it must be parsed too.
         let is_run_start = self.last_metadata_at != self.counts.scraped;
-        let cached = is_run_start
-            .then(|| self.target.runs.expect(self.next as u32, rest, &mut self.next_run))
-            .flatten()?;
+        if !is_run_start {
+            return None;
+        }
+        let cached = self.target.runs.expect(self.next as u32, rest, &mut self.next_run)?;
         if self.columns.families.continues_family(&self.target.layout, self.next) {
             return None;
         }
@@ -233,11 +234,11 @@ impl Appender<'_> {
         let timestamp = timestamp.filter(|_| self.target.rules.honor_timestamps);
         let position = row as usize;
         let Some(slot) = self.columns.values.get_mut(position) else {
-            *match row {
-                REJECTED => &mut self.counts.invalid,
-                RELABEL_DROPPED => &mut self.counts.relabel_dropped,
-                _ => &mut self.counts.accepted,
-            } += 1;
+            match row {
+                REJECTED => self.counts.invalid += 1,
+                RELABEL_DROPPED => self.counts.relabel_dropped += 1,
+                _ => self.counts.accepted += 1,
+            }
             return;
         };
         if slot.to_bits() != UNSEEN_BITS {
@@ -328,8 +329,7 @@ impl Appender<'_> {
 
     fn add_series(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {
         self.check_memory()?;
-        let Columns { exposed, merged, new_series, values, families: wants_families, .. } =
-            &mut *self.columns;
+        let Columns { exposed, merged, new_series, values, families, .. } = &mut *self.columns;
         let row = u32::try_from(values.len())
             .ok()
             .filter(|row| *row < RELABEL_DROPPED)
@@ -337,7 +337,7 @@ impl Appender<'_> {
         let rules = &self.target.rules;
         let exposed_labels = series.labels(exposed);
         let schema = if rules.type_and_unit_labels {
-            Schema::new(series.kind(), wants_families.unit())
+            Schema::new(series.kind(), families.unit())
         } else {
             Schema::default()
         };
@@ -356,12 +356,12 @@ impl Appender<'_> {
         if self.target.generated.contains(name, merged.iter(), &self.target.labels) {
             return Err(SeriesError::Generated { series: labels::describe(merged.iter()) });
         }
-        let metadata_name = rules.honor_metadata.then(|| merged.get(METRIC_NAME)).flatten();
-        let metadata = metadata_name.and_then(|name| wants_families.metadata_for(name, &self.target.layout));
+        let metadata_name = if rules.honor_metadata { merged.get(METRIC_NAME) } else { None };
+        let metadata = metadata_name.and_then(|name| families.metadata_for(name, &self.target.layout));
         let text = series.text();
         // Line-based parsers cannot match an expected text that spans several lines.
         let expectable = self.target.format == Format::Protobuf || !text.contains(&b'\n');
-        let len = u16::try_from(text.len()).ok().filter(|_| expectable).unwrap_or(0);
+        let len = if expectable { u16::try_from(text.len()).unwrap_or(0) } else { 0 };
         new_series.push((text, len), merged, self.next as u32, metadata.as_ref())?;
         values.push(UNSEEN);
         Ok(row)

@@ -74,8 +74,7 @@ impl Columns {
 
     /// Returns whether the most recent sample is a histogram of this row.
     pub(super) fn is_histogram(&self, row: u32) -> bool {
-        let first =
-            self.details.histograms.last().is_some_and(|(last_extra_stamps, _)| *last_extra_stamps == row);
+        let first = self.details.histograms.last().is_some_and(|(last_row, _)| *last_row == row);
         first || self.extras.last().is_some_and(|extra| extra.row == row && extra.histogram.is_some())
     }
 }

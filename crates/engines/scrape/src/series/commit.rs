@@ -109,10 +109,9 @@ impl Appender<'_> {
             }
         }
         if let Some(ids) = &known.ids {
-            let id = |from: &u32| {
-                (*from as usize)
-                    .checked_sub(self.rows)
-                    .map_or_else(|| ids[*from as usize], |number| new_series.ids[number])
+            let id = |from: &u32| match (*from as usize).checked_sub(self.rows) {
+                Some(number) => new_series.ids[number],
+                None => ids[*from as usize],
             };
             rows.ids = Some(plan.order.iter().map(id).collect());
         }
@@ -139,9 +138,13 @@ impl Appender<'_> {
             && exemplar_cache.is_none())
         {
             let new_rows: HashMap<u32, u32> =
-                plan.order.iter().enumerate().map(|(new_rows, from)| (*from, new_rows as u32)).collect();
+                plan.order.iter().enumerate().map(|(row, from)| (*from, row as u32)).collect();
             columns.omitted = columns.omitted.iter().filter_map(|from| new_rows.get(from).copied()).collect();
-            columns.extras.retain_mut(|extra| new_rows.get(&extra.row).map(|row| extra.row = *row).is_some());
+            columns.extras.retain_mut(|extra| {
+                let Some(row) = new_rows.get(&extra.row) else { return false };
+                extra.row = *row;
+                true
+            });
             columns.details.renumber(|row| new_rows.get(&row).copied());
             // Forget the exemplars of vanished series.
             let kept = exemplar_cache.take().map(|exemplar_cache| {
@@ -160,9 +163,9 @@ impl Appender<'_> {
         // Relabelling results are independent of the layout, but the entries of vanished series must not
         // accumulate.
         let max_aliases = 2 * self.counts.relabel_dropped + 1000;
-        self.target.aliases = self.target.aliases.take().filter(|known| known.len() <= max_aliases);
-        if let Some(known) = &mut self.target.aliases {
-            known.retain(|_, row| *row == RELABEL_DROPPED);
+        self.target.aliases = self.target.aliases.take().filter(|aliases| aliases.len() <= max_aliases);
+        if let Some(aliases) = &mut self.target.aliases {
+            aliases.retain(|_, row| *row == RELABEL_DROPPED);
         }
     }
 

@@ -74,7 +74,11 @@ impl DetailColumns {
 }
 
 fn renumber<T>(rows: &mut Vec<(u32, T)>, new_row: impl Fn(u32) -> Option<u32>) {
-    rows.retain_mut(|(row, _)| new_row(*row).map(|new| *row = new).is_some());
+    rows.retain_mut(|(row, _)| {
+        let Some(new) = new_row(*row) else { return false };
+        *row = new;
+        true
+    });
 }
 
 /// Builds zero samples for `starts`, which are pairs of row and start time. A histogram row gets an empty

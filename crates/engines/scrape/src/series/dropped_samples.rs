@@ -33,7 +33,7 @@ impl fmt::Display for DroppedSamples {
 }
 
 impl Appender<'_> {
-    /// Notes that a sample of a row was dropped.
+    /// Records that a sample of a row was dropped.
     #[cold]
     pub(super) fn record_dropped(&mut self, row: u32, reason: impl Into<Cow<'static, str>>) {
         if self.first_dropped.is_none() {

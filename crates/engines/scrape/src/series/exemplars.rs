@@ -60,7 +60,7 @@ pub(super) fn export(cache: &ExemplarCache, layout: &Layout) -> Vec<SentExemplar
     (0..).zip(layout.iter()).filter_map(sent).collect()
 }
 
-/// Returns the memory for the rows of `layout`.
+/// Builds the exemplar cache for the rows of `layout`.
 pub(super) fn import(sent: &[SentExemplar], layout: &Layout) -> ExemplarCache {
     let by_series: HashMap<u64, LatestExemplar> =
         sent.iter().map(|sent| (sent.series, sent.latest)).collect();
@@ -107,9 +107,9 @@ pub(super) fn deduplicate(
             (series, count, late) = (Some(row), 0, 0);
         }
         count += 1;
-        match cache.get(&row).map(|latest| (latest.is_same(&candidate), candidate.cmp(latest))) {
-            Some((true, _)) => {}
-            Some((_, Ordering::Less)) => late += 1,
+        match cache.get(&row) {
+            Some(latest) if latest.is_same(&candidate) => {}
+            Some(latest) if candidate.cmp(latest) == Ordering::Less => late += 1,
             _ => {
                 cache.insert(row, candidate);
                 result.new.push((row, exemplar));

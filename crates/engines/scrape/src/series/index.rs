@@ -33,12 +33,12 @@ impl SeriesIndex {
         self.index.is_some()
     }
 
-    /// Notes the beginning of a scrape.
+    /// Records the start of a scrape.
     pub(super) fn begin(&mut self) {
         self.linear_searches = 0;
     }
 
-    /// Notes the end of a scrape that left the rows as they were.
+    /// Records the end of a scrape that did not change the rows.
     pub(super) fn end(&mut self) {
         if self.index.as_mut().is_some_and(|index| !index.keep()) {
             self.index = None;

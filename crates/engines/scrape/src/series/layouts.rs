@@ -13,11 +13,12 @@ pub(super) struct RowFinder<'a> {
 
 impl<'a> RowFinder<'a> {
     pub(super) fn new(layout: &'a Layout) -> Self {
-        let starts = layout
-            .chunks()
-            .iter()
-            .scan(0, |next, chunk| Some(std::mem::replace(next, *next + chunk.len())))
-            .collect();
+        let mut starts = Vec::with_capacity(layout.chunks().len());
+        let mut start = 0;
+        for chunk in layout.chunks() {
+            starts.push(start);
+            start += chunk.len();
+        }
         Self { layout, starts }
     }
 
@@ -50,12 +51,11 @@ impl Cursor {
             return None;
         }
         if self.starts.is_empty() {
-            self.starts.extend(
-                layout
-                    .chunks()
-                    .iter()
-                    .scan(0, |next, chunk| Some(std::mem::replace(next, *next + chunk.len()))),
-            );
+            let mut start = 0;
+            for chunk in layout.chunks() {
+                self.starts.push(start);
+                start += chunk.len();
+            }
         }
         let in_chunk = |chunk: usize| {
             self.starts[chunk] <= row && self.starts.get(chunk + 1).is_none_or(|next| row < *next)

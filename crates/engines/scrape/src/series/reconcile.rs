@@ -167,7 +167,13 @@ impl Appender<'_> {
             |row: u32| if is_known(row) { reconciled.moved_rows.get(&row).copied() } else { Some(row) };
         let columns = &mut *self.columns;
         columns.details.renumber(new_row);
-        columns.omitted.retain_mut(|row| new_row(*row).map(|new| *row = new).is_some());
-        columns.extras.retain_mut(|extra| new_row(extra.row).map(|new| extra.row = new).is_some());
+        // Updates a row number in place. Returns false if the row is dropped.
+        let renumber = |row: &mut u32| {
+            let Some(new) = new_row(*row) else { return false };
+            *row = new;
+            true
+        };
+        columns.omitted.retain_mut(renumber);
+        columns.extras.retain_mut(|extra| renumber(&mut extra.row));
     }
 }

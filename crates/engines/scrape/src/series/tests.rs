@@ -59,7 +59,7 @@ impl Target {
 
     /// A scrape that must fail, and the markers that it causes.
     fn fail(&mut self, body: &str) -> (SeriesError, Vec<String>) {
-        let (error, _) = self.try_scrape(body).expect_err("must fail");
+        let (error, _) = self.try_scrape(body).expect_err("the scrape must fail");
         (error, lines(&self.series.end(self.now)))
     }
 }

@@ -134,9 +134,9 @@ impl Appender<'_> {
         } else if timestamp < last.timestamp {
             (&mut self.counts.out_of_order, "timestamp is out of order")
         } else if timestamp > last.timestamp {
-            let check_timestamp = Stamp { timestamp, bits };
-            columns.extras.push(ExtraSample { row, stamp: check_timestamp, value, histogram: None });
-            columns.last_extra_stamps.insert(row, check_timestamp);
+            let stamp = Stamp { timestamp, bits };
+            columns.extras.push(ExtraSample { row, stamp, value, histogram: None });
+            columns.last_extra_stamps.insert(row, stamp);
             return;
         } else if bits != last.bits {
             (&mut self.counts.duplicates, "exposed with two different values for one timestamp")

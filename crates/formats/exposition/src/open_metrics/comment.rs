@@ -122,11 +122,10 @@ fn parse_entry<'a>(
         Keyword::Unit => {
             let is_suffix =
                 content.is_empty() || family.strip_suffix(content).is_some_and(|rest| rest.ends_with(b"_"));
-            let unit = if is_suffix {
-                simdutf8::basic::from_utf8(content).ok()
-            } else {
+            if !is_suffix {
                 return Err(Reason::Unit.into());
-            };
+            }
+            let unit = simdutf8::basic::from_utf8(content).ok();
             Ok((None, name.zip(unit).map(|(family, unit)| Entry::Unit { family, unit })))
         }
     }

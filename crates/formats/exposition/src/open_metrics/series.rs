@@ -35,7 +35,7 @@ impl Spans {
     }
 }
 
-/// Lexes an exemplar's labels, whose opening brace is at `at - 1`, and returns their end.
+/// Lexes an exemplar's labels, whose opening brace is at `pos - 1`, and returns their end.
 pub(crate) fn exemplar_labels(text: &[u8], pos: usize, labels: &mut LabelSpans) -> Result<usize, LexError> {
     labels.clear();
     LabelListLexer { text, labels, metric: None }.lex(pos)

@@ -39,7 +39,7 @@ pub(crate) fn is_created(series: &[u8]) -> bool {
 pub(crate) struct StartTimestamps {
     /// The length of the most recent family name.
     family_len: usize,
-    /// The rows and the ranges of their texts. The first `kept` ranges refer to `texts`, the others to the
+    /// The rows and the ranges of their texts. The first `copied` ranges refer to `texts`, the others to the
     /// current input.
     pending: Vec<(u32, Range<usize>)>,
     copied: usize,
@@ -102,7 +102,10 @@ impl StartTimestamps {
         let (family, previous) = previous.split_at_checked(self.family_len)?;
         let labels = &previous[memchr::memchr(b'{', previous).unwrap_or(previous.len())..];
         let bare = !family.is_empty() && !family.contains(&b'{');
-        let rest = line.strip_prefix(family).filter(|_| bare)?.strip_prefix(SUFFIX)?.strip_prefix(labels)?;
+        if !bare {
+            return None;
+        }
+        let rest = line.strip_prefix(family)?.strip_prefix(SUFFIX)?.strip_prefix(labels)?;
         (rest.first() == Some(&b' ')).then(|| line.len() - rest.len())
     }
 
@@ -199,11 +202,7 @@ fn is_bare(series: &[u8]) -> bool {
 /// Returns true if two label lists certainly differ, without lexing them. This covers the common case of
 /// consecutive series with different label values.
 fn definitely_differ(sample_labels: &[u8], created_labels: &[u8], part_label: Option<&[u8]>) -> bool {
-    let Some(pos) = sample_labels
-        .iter()
-        .zip(created_labels)
-        .position(|(sample_labels, created_labels)| sample_labels != created_labels)
-    else {
+    let Some(pos) = sample_labels.iter().zip(created_labels).position(|(a, b)| a != b) else {
         return false;
     };
     // The prefixes are equal, so both offsets are in a name or both are in a value. Differences in notation

@@ -88,8 +88,8 @@ impl Parser {
         let end = known_end.map_or_else(|| self.spans.lex_open_metrics(view), Ok);
         let parts = end.and_then(|end| Ok((end, tail::read(view, end, &mut self.exemplar_labels)?)));
         let (end, tail) = match parts {
-            Ok(parts) if parts.1.end <= self.max_line => parts,
-            Ok(parts) => return self.complete(rest, Ok(parts.1.end)),
+            Ok((end, tail)) if tail.end <= self.max_line => (end, tail),
+            Ok((_, tail)) => return self.complete(rest, Ok(tail.end)),
             Err(stop) => return self.complete(rest, Err(stop)),
         };
         let series = &view[..end];

@@ -96,8 +96,8 @@ impl Parser {
             .lex(view)
             .and_then(|end| Ok((end, suffix(view, end).map_err(|stop| refine_name_error(view, end, stop))?)));
         let (end, suffix) = match parts {
-            Ok(parts) if parts.1.end <= self.max_line => parts,
-            Ok(parts) => return self.complete(rest, Ok(parts.1.end)),
+            Ok((end, suffix)) if suffix.end <= self.max_line => (end, suffix),
+            Ok((_, suffix)) => return self.complete(rest, Ok(suffix.end)),
             Err(stop) => return self.complete(rest, Err(stop)),
         };
         let row = match visitor.find(&view[..end]) {

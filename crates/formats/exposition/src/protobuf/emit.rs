@@ -354,8 +354,8 @@ impl<V: Visitor> MetricEmitter<'_, V> {
         mut parts: ExemplarParts<'_>,
         require_timestamp: bool,
     ) -> Result<(), Malformed> {
-        if let Some(exemplar) =
-            Exemplar::read(&mut parts)?.filter(|exemplar| !require_timestamp || exemplar.timestamp.is_some())
+        if let Some(exemplar) = Exemplar::read(&mut parts)?
+            && (!require_timestamp || exemplar.timestamp.is_some())
         {
             self.visitor.exemplar(row, exemplar);
         }

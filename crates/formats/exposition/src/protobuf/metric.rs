@@ -356,7 +356,10 @@ impl Exemplar {
             Some((text(pair.name.unwrap_or_default())?.into(), text(pair.value)?.into()))
         };
         let labels: Option<Vec<(Box<str>, Box<str>)>> = labels.iter().map(texts).collect();
-        Ok(labels.filter(|_| seen).map(|labels| model::Exemplar {
+        if !seen {
+            return Ok(None);
+        }
+        Ok(labels.map(|labels| model::Exemplar {
             labels: labels.into_iter().collect(),
             value: exemplar.value,
             timestamp: exemplar.time.map(Timestamp::millis),

@@ -17,9 +17,8 @@ struct Events {
 }
 
 impl Events {
-    fn push(&mut self, row: u32, event: String, timestamp_suffix: Option<i64>) {
-        let timestamp_suffix =
-            timestamp_suffix.map_or(String::new(), |timestamp_suffix| format!(" @{timestamp_suffix}"));
+    fn push(&mut self, row: u32, event: String, timestamp: Option<i64>) {
+        let timestamp_suffix = timestamp.map_or(String::new(), |millis| format!(" @{millis}"));
         self.lines.push(format!("{} {event}{timestamp_suffix}", self.series[row as usize]));
     }
 }

@@ -115,7 +115,7 @@ proptest! {
         doubled.append(telemetry);
         let acknowledged = Arc::new(AtomicBool::new(false));
         let notify = acknowledged.clone();
-        let receipt = Receipt::new(move |concat_parts| notify.store(concat_parts, Ordering::Relaxed));
+        let receipt = Receipt::new(move |is_acknowledged| notify.store(is_acknowledged, Ordering::Relaxed));
         let doubled = doubled.with_origin_and_receipt(None, &receipt);
         receipt.acknowledge();
         let pieces = doubled.split(max, usize::MAX);

@@ -144,10 +144,11 @@ fn limit(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) ->
         }
         let mut count = pairs.iter().filter(|(key, _)| is_priority(key)).count();
         pairs.retain(|(key, _)| {
-            is_priority(key) || {
-                count += 1;
-                count <= limit
+            if is_priority(key) {
+                return true;
             }
+            count += 1;
+            count <= limit
         });
         Ok(true)
     })

@@ -66,7 +66,8 @@ impl<'a> Expansion<'a> {
             };
             let mut parts = reference.splitn(3, ':');
             let name = parts.next().unwrap_or_default();
-            match parts.next().or((!self.is_named_only).then_some(name)) {
+            let default_field = if self.is_named_only { None } else { Some(name) };
+            match parts.next().or(default_field) {
                 Some(field) => {
                     self.out.push_str(&format!("(?P<{GROUP}{}>", self.fields.len()));
                     self.fields.push((field, parts.next().unwrap_or("string")));

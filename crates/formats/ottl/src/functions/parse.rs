@@ -76,9 +76,13 @@ fn from_json(json: &str, depth: usize) -> Result<Value<'static>, Box<dyn std::er
         Some(b'"') => serde_json::from_str::<String>(json)?.into(),
         Some(b'n') => Value::Empty,
         Some(flag @ (b't' | b'f')) => Value::Bool(flag == b't'),
-        _ => Value::Double(
-            Some(json.parse::<f64>()?).filter(|number| number.is_finite()).ok_or("a number is too large")?,
-        ),
+        _ => {
+            let number = json.parse::<f64>()?;
+            if !number.is_finite() {
+                return Err("a number is too large".into());
+            }
+            Value::Double(number)
+        }
     })
 }
 

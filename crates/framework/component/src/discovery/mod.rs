@@ -104,7 +104,7 @@ pub struct DiscoveryComponent<D: Discovery> {
     discovery: D,
     metrics: D::Metrics,
     refreshes: RefreshMetrics,
-    /// The last remark, kept so that it is logged only once.
+    /// The last warning, kept so that it is logged only once.
     warning: String,
     /// Whether the exported targets come from the last refresh.
     is_current: bool,
@@ -243,15 +243,12 @@ fn report_health<D: Discovery>(
             info.last_error
         ));
     } else {
-        let set_health = |message| match warning.is_empty() {
-            true => context.health().healthy(message),
-            false => context.health().degraded(message),
-        };
-        set_health(format!(
-            "{} targets{}{warning}",
-            info.targets,
-            if warning.is_empty() { "" } else { ", " }
-        ));
+        let summary = format!("{} targets", info.targets);
+        if warning.is_empty() {
+            context.health().healthy(summary);
+        } else {
+            context.health().degraded(format!("{summary}, {warning}"));
+        }
     }
 }
 

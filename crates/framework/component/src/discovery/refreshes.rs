@@ -83,7 +83,8 @@ impl DurationSummary {
     /// Records a duration.
     pub fn observe(&self, duration: Duration) {
         let mut total = self.total.lock();
-        *total = (total.0 + 1, total.1 + duration.as_secs_f64());
+        let (count, sum) = *total;
+        *total = (count + 1, sum + duration.as_secs_f64());
     }
 }
 

@@ -64,10 +64,12 @@ impl ExporterErrors {
         let all: BTreeSet<String> = degradation.into_iter().chain(scrape_errors).collect();
         let text = failures.iter().cloned().chain(all).collect::<Vec<_>>().join("; ");
         self.failure_log.update(id, &text);
-        match () {
-            () if text.is_empty() => health.healthy("waiting for scrapes"),
-            () if failures.is_empty() => health.degraded(text),
-            () => health.unhealthy(text),
+        if text.is_empty() {
+            health.healthy("waiting for scrapes");
+        } else if failures.is_empty() {
+            health.degraded(text);
+        } else {
+            health.unhealthy(text);
         }
     }
 }

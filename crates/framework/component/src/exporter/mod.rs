@@ -263,7 +263,8 @@ impl<E: Exporter> ComponentHttp for MetricsHandler<E> {
                 return reply(StatusCode::INTERNAL_SERVER_ERROR, TEXT, (error + "\n").into());
             }
             let use_open_metrics = families.2.is_empty() && accept::prefers_open_metrics(request.headers());
-            match use_open_metrics.then(|| open_metrics(&families.0)).flatten() {
+            let open_metrics_page = if use_open_metrics { open_metrics(&families.0) } else { None };
+            match open_metrics_page {
                 Some(page) => reply(StatusCode::OK, OPEN_METRICS, page.into()),
                 None => reply(StatusCode::OK, TEXT, families.into_text().into()),
             }

@@ -45,7 +45,10 @@ impl Engine {
             }
             errors.push(Diagnostic::error(node.block.file(), node.block.header_span(), message));
         }
-        evaluations.into_values().for_each(|findings: Diagnostics| errors.extend(findings.split().0));
+        for findings in evaluations.into_values() {
+            let (evaluation_errors, _warnings) = Diagnostics::split(findings);
+            errors.extend(evaluation_errors);
+        }
         errors
     }
 
@@ -60,7 +63,9 @@ impl Engine {
                      reload again to check the result"
                 ))
             });
-            rejections.extend(applied.err().map(|reason| (position, reason)));
+            if let Err(reason) = applied {
+                rejections.push((position, reason));
+            }
         }
         rejections
     }

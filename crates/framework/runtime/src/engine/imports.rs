@@ -23,7 +23,7 @@ pub(super) struct ImportMonitor {
     data: Handle,
 }
 
-/// Reports the verdict on an offer to the component that made it.
+/// Reports the status of a module source to the component that provided it.
 pub(super) fn report_status(node: &Node, status: SourceStatus) {
     if let Some(provided) = node.live.exports().and_then(|exports| import::module_source(&exports)) {
         provided.status.send_replace(status);
@@ -71,7 +71,7 @@ impl ImportMonitor {
         self.files.send_replace(imported.collect());
     }
 
-    /// Reports a verdict to each component that offers definitions, and stores the definitions in use on
+    /// Reports the status to each component that provides definitions, and caches the definitions in use on
     /// disk. `failed` contains the build error for each import whose content failed to build.
     pub fn report_and_cache(&self, graph: &Graph, storage: &Path, failed: &HashMap<Arc<str>, String>) {
         for node in graph.nodes().iter().filter(|node| node.provides_module_source()) {
@@ -83,7 +83,7 @@ impl ImportMonitor {
             if node.rejection.is_some() {
                 continue;
             }
-            // Without exports, the stored copy is in use. Offers newer than the plan have no verdict yet.
+            // Without exports, the cached copy is in use. Sources newer than the plan stay pending.
             let provided = node.live.exports().and_then(|exports| import::module_source(&exports));
             let is_used = |provided: &Arc<ModuleSourceData>| {
                 *provided.status.borrow() != SourceStatus::Accepted

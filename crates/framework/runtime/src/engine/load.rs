@@ -89,8 +89,10 @@ impl Engine {
             Err(error) => {
                 let reason = error.to_string();
                 tracing::error!(error = reason, "failed to fully apply changed imports or foreach items");
-                for node in changed.iter().filter_map(|id| self.graph.get(id)).filter(|_| !error.is_applied())
-                {
+                if error.is_applied() {
+                    return;
+                }
+                for node in changed.iter().filter_map(|id| self.graph.get(id)) {
                     node.live.evaluation_failed(&reason);
                     imports::report_status(node, SourceStatus::Rejected(reason.clone()));
                 }
@@ -113,7 +115,8 @@ impl Engine {
         let PlanOutcome { plan, rejected } = self.plan(&source).await?;
         let Plan { nodes, mut warnings, sources, secrets } = plan;
         let findings = |diagnostics| Findings { diagnostics, sources: sources.clone() };
-        if let Some(file) = self.find_emptied_file(&source, &nodes).filter(|_| trigger == LoadTrigger::Watch)
+        if trigger == LoadTrigger::Watch
+            && let Some(file) = self.find_emptied_file(&source, &nodes)
         {
             return Err(LoadError::Emptied { file });
         }

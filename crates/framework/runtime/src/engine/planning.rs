@@ -63,17 +63,18 @@ fn plan(
     // Give each import the newest content that is compatible with the others.
     for (import, fallbacks) in &suspects {
         let last_fallback = context.choices.get(&import.id).copied().unwrap_or_default();
-        let better = [ContentChoice::Newest]
-            .into_iter()
-            .chain(fallbacks.iter().copied())
-            .filter(|choice| *choice != last_fallback);
-        let improved_plan = better.into_iter().find_map(|choice| {
+        let choices = std::iter::once(ContentChoice::Newest).chain(fallbacks.iter().copied());
+        let mut is_improved = false;
+        for choice in choices.filter(|choice| *choice != last_fallback) {
             context.choices.insert(import.id.clone(), choice);
-            Plan::from_source(source, rules, &context).ok()
-        });
-        match improved_plan {
-            Some(better) => plan = better,
-            None => drop(context.choices.insert(import.id.clone(), last_fallback)),
+            if let Ok(improved_plan) = Plan::from_source(source, rules, &context) {
+                plan = improved_plan;
+                is_improved = true;
+                break;
+            }
+        }
+        if !is_improved {
+            context.choices.insert(import.id.clone(), last_fallback);
         }
     }
     let is_rejected = |import: &ResolvedImport| {
@@ -99,8 +100,12 @@ fn plan(
 fn fallbacks(import: &ResolvedImport, graph: &Graph) -> Vec<ContentChoice> {
     let running = graph.get(&import.id).and_then(|node| node.content.as_ref());
     let is_new = running.map(|text| &text.hash) != import.hash.as_ref();
-    let running = (running.is_some() && is_new).then_some(ContentChoice::Running);
-    let no_content =
-        (import.is_provided && (is_new || !import.is_current)).then_some(ContentChoice::NoContent);
-    running.into_iter().chain(no_content).collect()
+    let mut choices = Vec::new();
+    if running.is_some() && is_new {
+        choices.push(ContentChoice::Running);
+    }
+    if import.is_provided && (is_new || !import.is_current) {
+        choices.push(ContentChoice::NoContent);
+    }
+    choices
 }

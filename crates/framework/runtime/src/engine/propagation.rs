@@ -80,7 +80,7 @@ impl Engine {
     /// Queues the evaluation that restarts a failed component, unless a load has replaced it meanwhile.
     pub(super) fn restart(&mut self, id: &str) {
         let is_due = self.graph.get(id).is_some_and(|node| node.live.is_restart_due());
-        if let Some(position) = self.graph.position(id).filter(|_| is_due) {
+        if is_due && let Some(position) = self.graph.position(id) {
             self.propagation.due.entry(position).or_insert_with(Instant::now);
         }
     }

@@ -36,7 +36,7 @@ pub(crate) fn write(dir: &Path, source: &ModuleSourceData, key: &str) -> io::Res
     fs::rename(next, dir.join(FILE))
 }
 
-/// The text that was adopted last and its key, if they are there and intact. A corrupt file is logged and
+/// Reads the last accepted content and its key, if the cache is intact. A corrupt file is logged and
 /// renamed, so that it is reported once and can still be inspected.
 pub(crate) fn read(dir: &Path) -> Option<(ModuleSourceData, String)> {
     let path = dir.join(FILE);

@@ -145,10 +145,8 @@ impl<'a> Expansion<'a> {
             variable,
             outer,
         };
-        names.arguments = arguments
-            .iter()
-            .map(|passed_arguments| (passed_arguments.name.clone(), passed_arguments.static_value(&names)))
-            .collect();
+        names.arguments =
+            arguments.iter().map(|argument| (argument.name.clone(), argument.static_value(&names))).collect();
         let (definitions, texts) = self.definitions(&blocks, &names, visible_definitions, &mut findings);
         self.record_secrets(&blocks, &definitions);
         let sorted = blocks::classify(blocks, body_context, &definitions, self.rules, &mut findings);
@@ -344,7 +342,9 @@ impl<'a> Expansion<'a> {
         };
         let mut module = self.module(&block.id(), block, block, scope, names)?;
         let is_provided = import::Import::by_name(&block.full_name()).is_none();
-        module.origin = is_provided.then(|| names.module.global_id(&block.id()).into()).or(module.origin);
+        if is_provided {
+            module.origin = Some(names.module.global_id(&block.id()).into());
+        }
         let module = Arc::new(module);
         let bodies = text.files.iter().map(|file| file.body.clone()).collect();
         let body_context = BodyContext::Import;

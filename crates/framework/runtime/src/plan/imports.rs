@@ -81,10 +81,11 @@ impl PlanContext {
                 let static_arguments =
                     names.static_scope(&block.body).and_then(|scope| import.decode(block, &scope).ok());
                 let arguments = static_arguments.or_else(|| self.arguments(id))?;
-                let missing_warning = self
-                    .may_run_elsewhere
-                    .then(|| import::missing_on_this_host(&*arguments, block))
-                    .flatten();
+                let missing_warning = if self.may_run_elsewhere {
+                    import::missing_on_this_host(&*arguments, block)
+                } else {
+                    None
+                };
                 (missing_warning.map_or_else(|| import::read(&*arguments, id, block), Err), true, false)
             }
             None => {
@@ -98,8 +99,8 @@ impl PlanContext {
         Some(read)
     }
 
-    /// Returns the content that a component offers or, before its first offer, the last accepted content on
-    /// disk.
+    /// Returns the content that a component provides or, until it has provided any, the last accepted
+    /// content on disk.
     fn provided_content(
         &self,
         id: &str,
@@ -112,8 +113,11 @@ impl PlanContext {
         let arguments = scope.and_then(|scope| registration.decode(block, &scope, rules.stability).ok());
         let live = self.node(id).map(|node| &node.live);
         if let Some(provided_content) = live.and_then(|live| import::module_source(&live.exports()?)) {
-            let is_same = |new: &Arc<dyn ErasedArguments>| live?.arguments()?.equals(&**new).then_some(());
-            let is_current = arguments.as_ref().is_none_or(|new| is_same(new).is_some());
+            let is_running_with = |new: &Arc<dyn ErasedArguments>| {
+                let running = live.and_then(|live| live.arguments());
+                running.is_some_and(|running| running.equals(&**new))
+            };
+            let is_current = arguments.as_ref().is_none_or(is_running_with);
             let is_stable = live.is_some_and(|live| !live.is_awaiting_exports());
             return Some((import::parse_module_source(&provided_content), is_current && is_stable));
         }

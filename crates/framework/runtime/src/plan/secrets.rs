@@ -180,7 +180,9 @@ pub(super) fn literal_ranges(expr: &Expr, ranges: &mut Vec<Range<usize>>) {
     match &expr.kind {
         ExprKind::Literal(_) => {
             let quoted = expr.span.range();
-            ranges.extend((quoted.len() > 2).then(|| quoted.start + 1..quoted.end - 1));
+            if quoted.len() > 2 {
+                ranges.push(quoted.start + 1..quoted.end - 1);
+            }
         }
         ExprKind::Object(fields) => fields.iter().for_each(|field| literal_ranges(&field.value, ranges)),
         ExprKind::Array(items) => items.iter().for_each(|item| literal_ranges(item, ranges)),

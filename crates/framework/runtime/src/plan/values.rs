@@ -41,12 +41,12 @@ impl StaticValues {
     /// Returns the scope for a node's expressions.
     pub fn scope(&self, node: &PlannedNode) -> Scope {
         let value_of = |id: &str| self.by_id.get(id).cloned().unwrap_or_default();
-        let by_id: Vec<(&Arc<str>, StaticValue)> =
+        let inputs: Vec<(&Arc<str>, StaticValue)> =
             node.dependencies.iter().map(|to| (&to.name, value_of(&to.id))).collect();
-        let pending = by_id.iter().filter(|(_, by_id)| !by_id.is_real).map(|(name, _)| *name);
+        let pending = inputs.iter().filter(|(_, input)| !input.is_real).map(|(name, _)| *name);
         let pending: Vec<Arc<str>> = pending.chain(&node.unresolved).cloned().collect();
         node.scope
-            .scope_with(by_id.iter().map(|(name, by_id)| (&***name, by_id.value.clone())))
+            .scope_with(inputs.iter().map(|(name, input)| (&***name, input.value.clone())))
             .with_pending(pending)
     }
 

@@ -119,7 +119,11 @@ fn samples(harness: &Harness) -> Vec<String> {
 #[track_caller]
 fn assert_has_sample(harness: &Harness, sample: &str) {
     let samples = samples(harness);
-    assert!(samples.iter().any(|other| other == sample), "{sample} is not among\n{}", samples.join("\n"));
+    assert!(
+        samples.iter().any(|other| other == sample),
+        "sample {sample} is missing from:\n{}",
+        samples.join("\n")
+    );
 }
 
 #[tokio::test]

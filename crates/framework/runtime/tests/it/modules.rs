@@ -154,7 +154,7 @@ async fn api_lists_modules_like_alloy() {
         json!(["foreach.f/foreach_x_y_1", "fake.node.item", null, ["fake.node.sink"], []]),
     ];
     for expected in &expected {
-        assert!(found.contains(expected), "{expected} is missing in {found:#?}");
+        assert!(found.contains(expected), "{expected} is missing from {found:#?}");
     }
     assert_eq!(found.len(), expected.len());
     let detail = harness.controller.component_json("outer.o/self.inner").await.unwrap();
@@ -302,7 +302,7 @@ async fn metrics_are_labeled_with_the_module_path() {
 
 const ONE: &str = "declare `one` { fake.node `n` { } }";
 
-/// Builds a cue that exports library source, replacing backticks with quotes that need no escaping.
+/// Builds a command that exports library source, replacing backticks with quotes that need no escaping.
 fn library(text: &str) -> FakeCommand {
     FakeCommand::Export(text.replace('`', "'").to_value())
 }

@@ -45,7 +45,7 @@ async fn equal_arguments_cause_no_update() {
 }
 
 #[tokio::test]
-async fn the_last_of_many_changes_arrives() {
+async fn last_of_many_exports_is_propagated() {
     let harness =
         Harness::running("fake.node \"a\" { value = 0 }\n fake.node \"b\" { value = fake.node.a.out }").await;
     harness.director.wait_for("run fake.node.a").await;

@@ -72,7 +72,7 @@ async fn errors_caused_by_changed_exports_fail_the_reload() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reload_that_a_component_does_not_confirm_is_not_a_success() {
+async fn unconfirmed_update_fails_the_reload() {
     let harness = Harness::running(GOOD).await;
     harness.director.inject("block fake.node.a");
     harness.director.hold("fake.node.a");

@@ -59,7 +59,7 @@ async fn removed_component_is_stopped_and_unlisted() {
 }
 
 #[tokio::test]
-async fn a_structural_error_keeps_the_old_graph_with_its_blocks() {
+async fn structural_error_keeps_the_old_graph() {
     let harness = Harness::running(CHAIN).await;
     harness.director.wait_for("run fake.node.b").await;
     let hash = harness.controller.config_hash();
@@ -187,7 +187,7 @@ async fn readded_component_starts_with_fresh_state() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_components_of_one_id_never_run_at_once() {
+async fn instances_with_the_same_id_never_run_concurrently() {
     let harness = Harness::running("fake.node \"a\" { }").await;
     harness.director.wait_for("run fake.node.a").await;
     harness.director.hold("fake.node.a");

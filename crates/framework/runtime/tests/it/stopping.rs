@@ -34,14 +34,14 @@ fn assert_in_order(script: &[String], lines: &[&str]) {
     for line in lines {
         assert!(
             rest.any(|other| other == line),
-            "{line:?} is missing or too early in\n{}",
+            "event {line:?} is missing or out of order in:\n{}",
             script.join("\n")
         );
     }
 }
 
 #[tokio::test]
-async fn shutdown_stops_each_component_after_those_that_send_to_it() {
+async fn shutdown_stops_senders_before_receivers() {
     let harness = running().await;
     assert_eq!(harness.controller.shutdown(TEST_TIMEOUT).await, [""; 0]);
     let script = harness.director.events();
@@ -79,7 +79,7 @@ async fn slow_component_delays_only_downstream_components() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn components_behind_a_stuck_one_stop_before_the_deadline() {
+async fn downstream_of_a_stuck_component_stops_before_deadline() {
     let harness = running().await;
     harness.director.hold("fake.node.relabel");
     let begin = tokio::time::Instant::now();
@@ -114,10 +114,10 @@ async fn load_fails_after_shutdown_and_shutdown_is_idempotent() {
 
 #[tokio::test]
 async fn dropping_the_last_handle_stops_everything() {
-    let Harness { controller, director: stage, .. } = running().await;
+    let Harness { controller, director, .. } = running().await;
     drop(controller);
-    stage.wait_for("end fake.node.write").await;
-    stage.wait_for("end fake.node.discovery").await;
+    director.wait_for("end fake.node.write").await;
+    director.wait_for("end fake.node.discovery").await;
 }
 
 #[tokio::test]
@@ -242,7 +242,7 @@ async fn shutdown_aborts_stuck_removed_components() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hanging_evaluation_does_not_keep_components_from_stopping() {
+async fn hanging_evaluation_does_not_block_shutdown() {
     let harness = Harness::running("fake.node \"a\" { value = \"no\" }").await;
     let config = "fake.node \"a\" { value = \"no\" }\n fake.node \"b\" {\n build_error = fake.node.a.out\n build_blocks = fake.node.a.out == \"\"\n}";
     harness.load(config).await.unwrap_err();

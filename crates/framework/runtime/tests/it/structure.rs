@@ -112,7 +112,7 @@ fn validation_builds_nothing() {
 }
 
 #[test]
-fn validation_reports_deprecations_and_knows_the_version() {
+fn validation_reports_deprecations_and_evaluates_version() {
     let config = "fake.node \"a\" {\n\tvalue = to_upper(\"x\")\n\tcount = constants.version\n}";
     let found = render(&validate_source(&Source::text("test.alloy", config)));
     assert!(found.starts_with("warning test.alloy:2:10: "), "{found}");

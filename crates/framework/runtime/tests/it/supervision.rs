@@ -23,7 +23,7 @@ fn batch() -> Batch {
     Batch::new(1, Arc::new(layout.finish()), 1, vec![1.0])
 }
 
-/// A running world, and the receiver of `a` as a sender holds it.
+/// Starts a harness with `config`, and returns it with the exported receiver of `a`.
 async fn running(config: &str) -> (Harness, MetricsReceiver) {
     let harness = Harness::running(config).await;
     harness.director.wait_for("run fake.node.a").await;
@@ -50,7 +50,7 @@ async fn assert_fails_and_recovers(harness: &Harness, receiver: &MetricsReceiver
     assert!(harness.controller.unhealthy().is_empty());
     assert!(
         harness.director.events().iter().all(|line| !line.contains("sender")),
-        "the sender is not disturbed"
+        "the sender must not be updated or restarted"
     );
 }
 
@@ -199,7 +199,7 @@ async fn new_exports_neither_bypass_the_backoff_nor_prevent_the_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reload_restarts_a_failed_component_at_once_and_only_once() {
+async fn reload_restarts_failed_component_immediately_and_once() {
     let (harness, receiver) = running(CONFIG).await;
     harness.director.send_command(A, FakeCommand::Panic("ouch"));
     sleep(Duration::from_millis(100)).await;

@@ -66,7 +66,11 @@ async fn only_the_item_that_changed_is_decoded() {
     assert!(DECODED.swap(0, Ordering::Relaxed) >= 50);
     values[20] = "1000";
     harness.load(&config(&values)).await.unwrap();
-    assert_eq!(DECODED.load(Ordering::Relaxed), 2, "checked, then evaluated");
+    assert_eq!(
+        DECODED.load(Ordering::Relaxed),
+        2,
+        "the changed item is decoded once for checking and once for evaluation"
+    );
 }
 
 #[tokio::test]

@@ -47,7 +47,7 @@ pub static COMPONENTS: &[Registration] = &[
 pub struct Arguments {
     #[syntax(required)]
     forward_to: Vec<MetricsReceiver>,
-    /// 10 at most, which only the component knows.
+    /// At most 10. The limit is checked at run time, not during decoding.
     level: u32,
     password: Secret,
 }

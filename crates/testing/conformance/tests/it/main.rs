@@ -47,7 +47,8 @@ fn each_fault_is_detected_without_false_positives() {
         ("task", "tasks are still running after shutdown"),
         ("metric", "after removal, metrics remain registered"),
     ] {
-        let found = check(name);
-        assert!(found.iter().all(|found| found.contains(part)) && !found.is_empty(), "{name}: {found:#?}");
+        let violations = check(name);
+        let all_match = violations.iter().all(|violation| violation.contains(part));
+        assert!(all_match && !violations.is_empty(), "{name}: {violations:#?}");
     }
 }

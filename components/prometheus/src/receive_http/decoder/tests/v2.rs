@@ -210,7 +210,7 @@ fn invalid_series_does_not_affect_others() {
 }
 
 #[test]
-fn an_exemplar_is_accepted_with_or_without_its_sample() {
+fn exemplar_is_accepted_with_or_without_sample() {
     let mut symbols = Symbols::default();
     let labels_refs = symbols.labels(&[("trace_id", "abc")]);
     let exemplar_only = |symbols: &mut Symbols, name: &str| TimeSeries {

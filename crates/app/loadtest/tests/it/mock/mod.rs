@@ -24,7 +24,7 @@ use tokio::net::TcpListener;
 
 /// The variable with the mock's arguments, one per line. If it is unset, [`process`] does nothing.
 const ARGUMENTS: &str = "MOCK_ARGUMENTS";
-/// The variable that selects the mock's behaviour. See [`process`].
+/// The variable that selects the mock's behavior. See [`process`].
 pub const BEHAVIOR: &str = "MOCK_BEHAVIOR";
 
 /// Writes a script to `dir` that runs the test `process` with the script's arguments.

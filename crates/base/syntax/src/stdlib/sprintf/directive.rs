@@ -140,11 +140,8 @@ impl<'a> Reader<'a> {
             return;
         };
         self.rest = rest;
-        let index = digits
-            .bytes()
-            .all(|digit| digit.is_ascii_digit())
-            .then(|| digits.parse::<usize>().ok())
-            .flatten();
+        let is_number = digits.bytes().all(|digit| digit.is_ascii_digit());
+        let index = if is_number { digits.parse::<usize>().ok() } else { None };
         match index.and_then(|index| index.checked_sub(1)).filter(|index| *index < self.arguments.len()) {
             Some(index) => {
                 self.next = index;

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use syntax::{Block as _, Diagnostics, Scope, Secret, Value, ast};
 
-/// Fetches things.
-/// From far away.
+/// Fetches a URL.
+/// Supports basic auth.
 #[derive(syntax::Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where from.
+    /// The URL to fetch.
     #[syntax(required)]
     pub url: String,
-    /// How often.
+    /// The fetch interval.
     #[syntax(default = Duration::from_secs(60))]
     pub interval: Duration,
     #[syntax(name = "type", default = "plain")]

@@ -90,11 +90,9 @@ impl MetadataClient {
             })?;
             request.headers_mut().insert(header::AUTHORIZATION, value);
         }
-        parse_credentials(&text(&require_ok(
-            url.as_str(),
-            send_request(&self.client, ERROR_PREFIX, request).await?,
-        )?)?)
-        .map(Some)
+        let response = send_request(&self.client, ERROR_PREFIX, request).await?;
+        let body = text(&require_ok(url.as_str(), response)?)?;
+        parse_credentials(&body).map(Some)
     }
 
     fn container_token(&self) -> Result<Option<Secret>, StepError> {
@@ -104,9 +102,9 @@ impl MetadataClient {
                 .get("AWS_CONTAINER_AUTHORIZATION_TOKEN")
                 .map(|token| Secret::new(token.trim())));
         };
-        let read = file::read_secret(Path::new(&path))
+        let (_, token) = file::read_secret(Path::new(&path))
             .map_err(|error| credentials_error(ERROR_PREFIX, format!("container token: {error}")))?;
-        Ok(Some(read.1))
+        Ok(Some(token))
     }
 
     /// Fetches the credentials of the instance role.

@@ -159,15 +159,15 @@ fn clean(uri: &Uri) -> Result<Uri, String> {
             _ => parts.push(part),
         }
     }
-    let mut clean = format!("/{}", parts.join("/"));
-    if clean == path {
+    let mut normalized = format!("/{}", parts.join("/"));
+    if normalized == path {
         return Ok(uri.clone());
     }
-    if let Some(query) = uri.query() {
-        let _ = write!(clean, "?{query}");
+    if let Some(query_string) = uri.query() {
+        let _ = write!(normalized, "?{query_string}");
     }
     let mut uri = uri.clone().into_parts();
-    uri.path_and_query = Some(clean.parse::<PathAndQuery>().map_err(|error| error.to_string())?);
+    uri.path_and_query = Some(normalized.parse::<PathAndQuery>().map_err(|error| error.to_string())?);
     Uri::from_parts(uri).map_err(|error| error.to_string())
 }
 

@@ -66,10 +66,9 @@ impl Sts {
         let scope = Scope { region, service: "sts", time: Timestamp::now() };
         sign(&mut parts, &bytes_of(&body).await, keys, &scope)
             .map_err(|cause| credentials_error(ERROR_PREFIX, cause))?;
-        parse_response(
-            role.arn,
-            &send_request(&self.client, ERROR_PREFIX, http::Request::from_parts(parts, body)).await?,
-        )
+        let request = http::Request::from_parts(parts, body);
+        let response = send_request(&self.client, ERROR_PREFIX, request).await?;
+        parse_response(role.arn, &response)
     }
 
     /// Assumes a role with a web identity token. The request is not signed.
@@ -85,11 +84,9 @@ impl Sts {
             vec![("Action", "AssumeRoleWithWebIdentity"), ("Version", API_VERSION), ("RoleArn", role.arn)];
         fields.extend([("RoleSessionName", session.as_str()), ("WebIdentityToken", token)]);
         fields.extend(seconds.as_deref().map(|seconds| ("DurationSeconds", seconds)));
-        parse_response(
-            role.arn,
-            &send_request(&self.client, ERROR_PREFIX, form(ERROR_PREFIX, &self.endpoint(region), &fields)?)
-                .await?,
-        )
+        let request = form(ERROR_PREFIX, &self.endpoint(region), &fields)?;
+        let response = send_request(&self.client, ERROR_PREFIX, request).await?;
+        parse_response(role.arn, &response)
     }
 
     fn endpoint(&self, region: &str) -> String {
@@ -97,9 +94,10 @@ impl Sts {
             .environment
             .get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
             .is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        let configured =
-            self.environment.first(&["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"]).filter(|_| !is_ignored);
-        configured.unwrap_or_else(|| endpoint(region, self.use_fips))
+        match self.environment.first(&["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"]) {
+            Some(configured) if !is_ignored => configured,
+            _ => endpoint(region, self.use_fips),
+        }
     }
 }
 
@@ -131,11 +129,11 @@ fn parse_response(arn: &str, response: &TokenResponse) -> Result<Lease<Keys>, St
     if response.status != StatusCode::OK {
         let code = element(&text, "Code").unwrap_or_else(|| "no reason given".to_owned());
         // The messages of other errors can echo parts of the request, including the session token.
-        let message = element(&text, "Message")
-            .filter(|_| code == "AccessDenied")
-            .map(|message| format!(": {message}"));
-        let cause: String =
-            format!("{code}{}", message.unwrap_or_default()).chars().take(MAX_ERROR_CHARS).collect();
+        let details = match element(&text, "Message") {
+            Some(message) if code == "AccessDenied" => format!("{code}: {message}"),
+            _ => code,
+        };
+        let cause: String = details.chars().take(MAX_ERROR_CHARS).collect();
         return Err(credentials_error(
             ERROR_PREFIX,
             format!("cannot assume role {arn}: {}: {cause}", response.status),

@@ -62,7 +62,7 @@ async fn token_is_renewed_at_half_its_lifetime() {
         tokio::time::advance(Duration::from_secs(seconds)).await;
         tokio::time::resume();
         tokens.header().await.unwrap();
-        assert_eq!(server.count(), request, "{seconds} s later");
+        assert_eq!(server.count(), request, "request count after {seconds} s");
     }
 }
 

@@ -45,8 +45,10 @@ impl GoogleTokens {
         ];
         let (client, project) = (field(file, "client_id"), field(file, "workforce_pool_user_project"));
         // The user project applies to workforce pools, and is redundant if a client ID is set.
-        let options =
-            project.filter(|_| client.is_none()).map(|project| json!({ "userProject": project }).to_string());
+        let options = match (client, project) {
+            (None, Some(project)) => Some(json!({ "userProject": project }).to_string()),
+            _ => None,
+        };
         fields.extend(options.as_deref().map(|options| ("options", options)));
         let mut request = form(ERROR_PREFIX, field(file, "token_url").unwrap_or(TOKEN_URL), &fields)?;
         if let Some(client) = client {
@@ -167,13 +169,8 @@ impl GoogleTokens {
         let keys = match keys {
             Some(keys) => keys,
             None => {
-                self.aws
-                    .role_credentials(
-                        field(source, "url").ok_or_else(|| missing("keys", "url"))?,
-                        token.as_ref(),
-                    )
-                    .await?
-                    .value
+                let url = field(source, "url").ok_or_else(|| missing("keys", "url"))?;
+                self.aws.role_credentials(url, token.as_ref()).await?.value
             }
         };
         let region = match region {

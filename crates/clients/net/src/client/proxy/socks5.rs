@@ -88,13 +88,13 @@ async fn authenticate<I: AsyncRead + AsyncWrite + Unpin>(io: &mut I, login: &Log
 
 fn write_address(request: &mut Vec<u8>, host: &str) -> Result<(), String> {
     match host.parse() {
-        Ok(IpAddr::V4(write_address)) => {
+        Ok(IpAddr::V4(ip)) => {
             request.push(IP_V4);
-            request.extend_from_slice(&write_address.octets());
+            request.extend_from_slice(&ip.octets());
         }
-        Ok(IpAddr::V6(write_address)) => {
+        Ok(IpAddr::V6(ip)) => {
             request.push(IP_V6);
-            request.extend_from_slice(&write_address.octets());
+            request.extend_from_slice(&ip.octets());
         }
         Err(_) => {
             let len =

@@ -5,7 +5,7 @@ use http::header::{PROXY_AUTHORIZATION, USER_AGENT};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::Route;
-use crate::client::USER_AGENT as OWN_NAME;
+use crate::client::USER_AGENT as DEFAULT_USER_AGENT;
 
 /// The maximum size of the response head for a CONNECT request.
 const MAX_HEAD: usize = 8 << 10;
@@ -31,7 +31,7 @@ where
     if let Some(value) = &route.authorization {
         headers.insert(PROXY_AUTHORIZATION, value.clone());
     }
-    headers.entry(USER_AGENT).or_insert(http::HeaderValue::from_static(OWN_NAME));
+    headers.entry(USER_AGENT).or_insert(http::HeaderValue::from_static(DEFAULT_USER_AGENT));
     for (name, value) in &headers {
         request.extend_from_slice(name.as_str().as_bytes());
         request.extend_from_slice(b": ");
@@ -41,7 +41,7 @@ where
     request.extend_from_slice(b"\r\n");
     io.write_all(&request).await.map_err(|error| error.to_string())?;
     io.flush().await.map_err(|error| error.to_string())?;
-    let head = head(io).await?;
+    let head = read_head(io).await?;
     let status = head.split_ascii_whitespace().nth(1).unwrap_or_default();
     if status.starts_with('2') && status.len() == 3 {
         return Ok(());
@@ -54,7 +54,7 @@ where
 
 /// Reads the response head one byte at a time, so that no tunnel data is consumed. This happens only once per
 /// connection.
-async fn head<I: AsyncRead + Unpin>(io: &mut I) -> Result<String, String> {
+async fn read_head<I: AsyncRead + Unpin>(io: &mut I) -> Result<String, String> {
     let mut head = Vec::with_capacity(256);
     while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
         if head.len() >= MAX_HEAD {

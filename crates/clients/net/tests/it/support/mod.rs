@@ -83,15 +83,15 @@ impl Server {
                         let handler = handler.clone();
                         async move {
                             let (parts, body) = request.into_parts();
-                            let requests = RecordedRequest {
+                            let recorded = RecordedRequest {
                                 method: parts.method.to_string(),
                                 uri: parts.uri,
                                 version: parts.version,
                                 headers: parts.headers,
                                 body: body.collect().await.unwrap().to_bytes(),
                             };
-                            this.requests.lock().push(requests.clone());
-                            Ok::<_, Infallible>(handler(&requests))
+                            this.requests.lock().push(recorded.clone());
+                            Ok::<_, Infallible>(handler(&recorded))
                         }
                     });
                     let builder = auto::Builder::new(TokioExecutor::new());
@@ -223,9 +223,8 @@ impl CertAndKey {
         use rustls_pki_types::CertificateDer;
         use rustls_pki_types::pem::PemObject;
 
-        let signed = self;
-        let chain = vec![CertificateDer::from_pem_slice(signed.cert.as_bytes()).unwrap()];
-        let key = PrivateKeyDer::from_pem_slice(signed.key.as_bytes()).unwrap();
+        let chain = vec![CertificateDer::from_pem_slice(self.cert.as_bytes()).unwrap()];
+        let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).unwrap();
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = rustls::ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(versions)

@@ -133,7 +133,10 @@ impl Protocol for MockProtocol {
         while request.ids.len() < self.max_rows
             && let Some((items, from)) = payloads.next()
         {
-            assert!(request.ids.is_empty() || request.tenant == items.tenant, "tenants share a request");
+            assert!(
+                request.ids.is_empty() || request.tenant == items.tenant,
+                "a request must not mix tenants"
+            );
             request.ids.extend(items.ids[from..].iter().take(self.max_rows - request.ids.len()));
             request.tenant = items.tenant;
         }

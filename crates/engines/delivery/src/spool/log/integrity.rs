@@ -78,7 +78,9 @@ impl<P: Payload> Log<P> {
                 SegmentEntry::End => break,
                 SegmentEntry::Payload(head, _) if head.record >= end => break,
                 SegmentEntry::Payload(head, _) if head.record >= expected => {
-                    gaps.extend((head.record > expected).then_some(expected..head.record));
+                    if head.record > expected {
+                        gaps.push(expected..head.record);
+                    }
                     (expected, found_rows) = (head.record + 1, found_rows + u64::from(head.rows));
                 }
                 SegmentEntry::Payload(..) | SegmentEntry::Corrupt => {}

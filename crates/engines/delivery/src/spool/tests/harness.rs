@@ -141,7 +141,7 @@ impl Process {
             }
             sleep(Duration::from_millis(100)).await;
         }
-        panic!("the queue does not drain");
+        panic!("the queue did not drain");
     }
 
     /// Ends the spool as a shutdown does. If all file operations fail, the effect is that of a crash.

@@ -76,9 +76,9 @@ pub(super) struct Block {
     pub elements: Vec<u8>,
     /// Position and length of each run of [`Symbol::HOLE`], in order.
     pub holes: Vec<(usize, usize)>,
-    /// Where stamp bytes are to be filled in: (position, index), in order.
+    /// The timestamp bytes to fill in: (position, byte index), in order.
     pub stamps: Vec<(usize, u8)>,
-    /// Where numbers are to be filled in: (position of the first byte, which one), in order.
+    /// Where numbers are to be filled in: (position of the first byte, number ID), in order.
     pub numbers: Vec<(usize, u16)>,
 }
 

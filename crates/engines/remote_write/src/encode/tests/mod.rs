@@ -177,7 +177,7 @@ fn requests_split_between_fragments_without_loss_or_duplicates() {
                 .collect();
             let all: Vec<DecodedSample> =
                 batches.iter().flat_map(|batch| expected(batch, &Labels::empty(), None, i64::MIN)).collect();
-            assert_eq!(received, all, "at most {max_samples}");
+            assert_eq!(received, all, "max_samples = {max_samples}");
         }
     }
 }

@@ -71,7 +71,8 @@ fn keys(mut plain: &[u8]) -> Vec<u8> {
     let mut keys = Vec::new();
     while let Some((&key, mut rest)) = plain.split_first() {
         let len = prost::encoding::decode_varint(&mut rest).unwrap();
-        (plain, _) = (&rest[len as usize..], keys.push(key));
+        plain = &rest[len as usize..];
+        keys.push(key);
     }
     keys
 }

@@ -42,8 +42,8 @@ pub(super) fn timestamp_varint(timestamp: i64) -> [u8; TIMESTAMP_LEN] {
     let spread = (0..TIMESTAMP_LEN)
         .fold(0, |spread, byte| spread | (timestamp as u64 >> (7 * byte) & 0x7f) << (8 * byte));
     let more_follow = 0x80_8080_8080; // all but the last
-    let [timestamp_varint @ .., _, _] = (spread | more_follow).to_le_bytes();
-    timestamp_varint
+    let [varint @ .., _, _] = (spread | more_follow).to_le_bytes();
+    varint
 }
 
 /// Appends `value` as a varint.

@@ -323,7 +323,7 @@ fn samples_of(request: WriteRequest) -> Vec<Sample> {
     all.collect()
 }
 
-/// A target: its layout stays the same.
+/// A scrape target with a fixed layout.
 pub struct Target {
     pub source: u64,
     pub layout: Arc<Layout>,
@@ -402,8 +402,10 @@ pub fn start(config: Config, receiver: &Receiver) -> (Delivery, Registry) {
 /// yield their count.
 pub fn metric(registry: &Registry, name: &str, label: &str) -> f64 {
     let families = registry.gather();
-    let family =
-        families.iter().find(|family| family.name() == name).unwrap_or_else(|| panic!("no metric {name}"));
+    let family = families
+        .iter()
+        .find(|family| family.name() == name)
+        .unwrap_or_else(|| panic!("metric {name} is not registered"));
     let has_label = |metric: &&prometheus::proto::Metric| {
         label.is_empty()
             || metric.get_label().iter().any(|pair| format!("{}={}", pair.name(), pair.value()) == label)

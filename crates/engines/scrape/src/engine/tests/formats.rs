@@ -167,5 +167,8 @@ async fn failed_scrapes_are_written_to_failure_log() {
     );
     let missing_dir = Config { failure_log: Some(dir.path().join("none/failures.log")), ..config };
     let error = harness.engine.reload(missing_dir, None).unwrap_err().to_string();
-    assert!(error.starts_with("scrape_failure_log_file") && error.contains("none/failures.log"), "{error}");
+    assert!(
+        error.starts_with("cannot write scrape_failure_log_file") && error.contains("none/failures.log"),
+        "{error}"
+    );
 }

@@ -39,7 +39,7 @@ async fn generated_series_take_precedence_over_exposed_ones() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_exposed_up_series_with_other_labels_is_forwarded() {
+async fn exposed_up_series_with_other_labels_is_forwarded() {
     let harness = Harness::with_target("up{backend=\"b\"} 77\nup{job=\"other\"} 77\n");
     harness.advance_to(3.0).await;
     assert_eq!(unique_values(&harness).iter().filter(|value| **value == 77.0).count(), 2);
@@ -47,7 +47,7 @@ async fn an_exposed_up_series_with_other_labels_is_forwarded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_series_that_becomes_generated_gets_no_staleness_marker() {
+async fn newly_generated_series_gets_no_staleness_marker() {
     let harness = Harness::with_target("scrape_timeout_seconds 77\n");
     harness.advance_to(5.0).await;
     harness.engine.reload(Config { extra_metrics: true, ..config() }, None).unwrap();

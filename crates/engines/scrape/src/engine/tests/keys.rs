@@ -1,4 +1,4 @@
-//! Keys that stand for several targets, and targets whose labels or keys change.
+//! Tests keys with several targets, and targets whose labels or keys change.
 
 use super::*;
 use crate::KeyLabels;
@@ -104,7 +104,7 @@ async fn new_owner_marks_unknown_targets_stale() {
     ];
     assert_eq!(sorted(after.take()), expected);
     after.advance_to(23.0).await;
-    assert_eq!(after.take().len(), 4, "once");
+    assert_eq!(after.take().len(), 4, "staleness markers are sent only once");
 }
 
 #[tokio::test(start_paused = true)]
@@ -158,7 +158,7 @@ async fn label_change_replaces_target_and_keeps_key() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn target_added_to_held_key_starts_at_next_slot() {
+async fn target_added_to_owned_key_starts_at_next_slot() {
     let harness = assigned(&["1"], |_| respond("a 1\n"));
     harness.engine.own(key("t"), SLOT, None);
     harness.advance_to(5.0).await;

@@ -32,7 +32,7 @@ async fn state_after_scrape(exemplars: &'static [(&str, Option<i64>)]) -> Option
 }
 
 #[tokio::test(start_paused = true)]
-async fn exemplars_are_not_sent_again_after_a_move() {
+async fn exemplars_are_not_resent_after_handover() {
     let state = state_after_scrape(&[("old", Some(-9)), ("untimed", None), ("replaced", Some(-9))]).await;
     // A node that passes the key on without a scrape keeps the exemplars in the state.
     let intermediate = assigned(|_| MockResponse::Status(500));
@@ -47,7 +47,7 @@ async fn exemplars_are_not_sent_again_after_a_move() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_state_without_exemplars_suppresses_those_before_its_last_scrape() {
+async fn handover_without_exemplars_suppresses_older_exemplars() {
     let mut state = Handover::decode(&state_after_scrape(&[("old", Some(-9))]).await.unwrap()).unwrap();
     state[0].exemplars.clear();
     let after = assigned(|_| with_exemplars(&[("old", Some(-9)), ("new", Some(7))]));
@@ -57,7 +57,7 @@ async fn a_state_without_exemplars_suppresses_those_before_its_last_scrape() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_scrape_that_the_shutdown_cancels_is_reported_as_interrupted() {
+async fn scrape_canceled_by_shutdown_is_reported_as_interrupted() {
     let harness = assigned(|_| MockResponse::Hang);
     assert_eq!(harness.engine.longest_timeout(), config().scrape_timeout);
     harness.engine.own(key("t"), slot(0), None);
@@ -69,7 +69,7 @@ async fn a_scrape_that_the_shutdown_cancels_is_reported_as_interrupted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeated_slot_skips_targets_that_have_completed_it() {
+async fn repeated_slot_skips_already_scraped_targets() {
     let state = state_after_scrape(&[]).await;
     let after = assigned(|_| respond("a 1\n"));
     after.advance_to(6.0).await;
@@ -79,7 +79,7 @@ async fn a_repeated_slot_skips_targets_that_have_completed_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_load_of_a_target_moves_with_it() {
+async fn target_load_is_transferred_in_handover() {
     let many = (0..500).map(|index| format!("a{{index=\"{index}\"}} 1\n")).collect::<Vec<_>>().concat();
     let timestamped = format!("a 1\nb 1 {EPOCH}\n");
     // In the last case, the series do not fit into the state.

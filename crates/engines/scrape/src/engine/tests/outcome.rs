@@ -133,7 +133,7 @@ async fn too_many_targets_fail_all_scrapes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_target_limit_and_the_pool_size_count_only_owned_targets() {
+async fn target_limit_and_pool_size_count_only_owned_targets() {
     let config = Config { target_limit: 1, ownership: Ownership::Assigned, ..config() };
     let harness = Harness::new(config, |_| respond("a 1\n"));
     let metrics = &harness.deps.metrics;

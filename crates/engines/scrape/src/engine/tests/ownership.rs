@@ -26,7 +26,7 @@ async fn unassigned_target_is_not_scraped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_assigned_target_starts_at_its_first_slot() {
+async fn assigned_target_starts_at_first_slot() {
     let harness = assigned(|_| respond("a 1\n"));
     harness.advance_to(1.0).await;
     harness.engine.own(key("t"), slot(20), None);

@@ -23,7 +23,7 @@ const FAILURES: [&str; 3] = ["a @12.5 stale", "up @12.5 0", "up @22.5 0"];
 const RECOVERY: [&str; 2] = ["a @32.5 1", "up @32.5 1"];
 
 #[tokio::test(start_paused = true)]
-async fn failures_during_a_partition_are_not_sent_after_it() {
+async fn failures_during_partition_are_discarded() {
     // The target may respond again before or after the node has rejoined its peers.
     for network in [NetworkState::Restored, NetworkState::Isolated] {
         let harness = failed_twice(NetworkState::Isolated).await;
@@ -35,7 +35,7 @@ async fn failures_during_a_partition_are_not_sent_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn failures_are_sent_once_the_network_is_confirmed() {
+async fn failures_are_sent_once_network_is_confirmed() {
     let harness = failed_twice(NetworkState::Isolated).await;
     *harness.slots.network.lock() = NetworkState::Working;
     harness.advance_to(31.0).await;
@@ -43,7 +43,7 @@ async fn failures_are_sent_once_the_network_is_confirmed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unconfirmed_failures_precede_newer_samples_a_handover_and_the_shutdown() {
+async fn unconfirmed_failures_flush_on_recovery_handover_and_shutdown() {
     let recovers = failed_twice(NetworkState::Unconfirmed).await;
     recovers.advance_to(33.0).await;
     assert_eq!(recovers.take(), [&FAILURES[..], &RECOVERY[..]].concat());
@@ -58,7 +58,7 @@ async fn unconfirmed_failures_precede_newer_samples_a_handover_and_the_shutdown(
 }
 
 #[tokio::test(start_paused = true)]
-async fn failures_of_a_key_that_another_node_holds_are_not_sent() {
+async fn failures_of_disowned_key_are_discarded() {
     let harness = failed_twice(NetworkState::Unconfirmed).await;
     harness.engine.disown(key("t"));
     harness.advance_to(31.0).await;

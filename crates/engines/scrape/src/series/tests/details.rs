@@ -32,18 +32,14 @@ fn exemplar(trace: &str, timestamp: Option<i64>) -> Exemplar {
 impl Target {
     /// Runs a scrape in which a closure makes the visitor calls. It receives the rows of the series in `body`,
     /// in order. The samples in `body` are ignored.
-    fn scrape_with(
-        &mut self,
-        body: &str,
-        scrape_with: impl FnOnce(&mut Emitter<'_, '_>, &[u32]),
-    ) -> ScrapeOutput {
+    fn scrape_with(&mut self, body: &str, emit: impl FnOnce(&mut Emitter<'_, '_>, &[u32])) -> ScrapeOutput {
         self.now += 1000;
         let mut session = self.series.begin(self.now, Format::PrometheusText, &mut self.scratch);
         let mut rows = RowCollector { appender: session.appender(), rows: Vec::new() };
         let mut parser = exposition::Parser::default();
         parser.feed(body.as_bytes(), &mut rows).unwrap();
         let rows = rows.rows;
-        scrape_with(&mut Emitter(session.appender()), &rows);
+        emit(&mut Emitter(session.appender()), &rows);
         session.finish().unwrap()
     }
 }
@@ -364,7 +360,7 @@ fn zero_sample_never_precedes_forwarded_samples() {
 }
 
 #[test]
-fn a_start_timestamp_in_1970_gets_no_zero_sample() {
+fn start_timestamp_in_1970_gets_no_zero_sample() {
     let mut target = Target::new(Rules { start_zeros: true, ..Rules::default() });
     target.now = 1_800_000_000_000;
     let scraped = target.scrape_with("c 0\n", |appender, rows| {

@@ -41,7 +41,7 @@ fn sample_limit_fails_scrape() {
     assert_eq!(
         target.scrape("a 1\nb 1\nc 1\na 1\n").counts.scraped,
         4,
-        "duplicates don't count against the limit"
+        "duplicates do not count against the limit"
     );
     let (error, counts) = target.try_scrape("a 1\nb 1\nc 1\nd 1\ne 1\n").unwrap_err();
     assert_eq!(error, SeriesError::SampleLimit { samples: 5, limit: 3 });

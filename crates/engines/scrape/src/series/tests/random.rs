@@ -38,7 +38,7 @@ fn got(scraped: &ScrapeOutput) -> Expected {
             if is_stale(value) {
                 got.stale.push(name);
             } else {
-                assert!(got.samples.insert(name, value as i32).is_none(), "twice");
+                assert!(got.samples.insert(name, value as i32).is_none(), "duplicate series");
             }
         }
     }

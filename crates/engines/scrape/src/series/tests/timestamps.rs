@@ -178,7 +178,7 @@ const NOW: i64 = 1_800_000_000_000;
 const HOUR: i64 = 3_600_000;
 
 #[test]
-fn timestamps_more_than_a_year_old_are_dropped_and_counted() {
+fn timestamps_over_a_year_old_are_dropped_and_counted() {
     for timestamp in [NOW / 1000, 0, NOW - 365 * 24 * HOUR - 1] {
         let mut target = target_at_now(Rules::default());
         let scraped = target.scrape(&format!("old 1 {timestamp}\nold 2 {timestamp}\ngood 3\n"));
@@ -201,7 +201,7 @@ fn late_samples_are_forwarded_first_in_a_separate_batch() {
 }
 
 #[test]
-fn a_late_sample_is_forwarded_only_once() {
+fn late_sample_is_forwarded_only_once() {
     let mut target = target_at_now(Rules::default());
     let body = format!("late 1 {}\n", NOW - 2 * HOUR);
     assert_eq!(lines(&target.scrape(&body).batches).len(), 1);

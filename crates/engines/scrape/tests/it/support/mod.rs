@@ -210,7 +210,7 @@ impl Harness {
         let line = text
             .lines()
             .find(|line| line.starts_with(&format!("{name} ")))
-            .unwrap_or_else(|| panic!("{name} in {text}"));
+            .unwrap_or_else(|| panic!("{name} not found in {text}"));
         line.rsplit(' ').next().unwrap().parse().unwrap()
     }
 }

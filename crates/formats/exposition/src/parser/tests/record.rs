@@ -8,7 +8,7 @@ use crate::buffer::LabelBuffer;
 use crate::series::Series;
 use crate::visitor::{Comments, Entry, Visitor};
 
-/// Records all events. If `memory` is set, it caches series as a scrape does.
+/// Records all events. If `caching` is set, it caches series as a scrape does.
 #[derive(Default)]
 pub(super) struct RecordingVisitor {
     pub(super) caching: bool,
@@ -52,8 +52,7 @@ impl Visitor for RecordingVisitor {
 
     fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) -> Result<(), String> {
         let text = String::from_utf8_lossy(&self.order[row as usize]).into_owned();
-        let timestamp_suffix =
-            timestamp.map_or(String::new(), |timestamp_suffix| format!(" @{timestamp_suffix}"));
+        let timestamp_suffix = timestamp.map_or(String::new(), |millis| format!(" @{millis}"));
         self.log.push(format!("{text} {value}{timestamp_suffix}"));
         self.samples.push((text, value.to_bits(), timestamp));
         self.next = row as usize + 1;
@@ -62,8 +61,7 @@ impl Visitor for RecordingVisitor {
 
     fn exemplar(&mut self, row: u32, exemplar: Exemplar) {
         let text = String::from_utf8_lossy(&self.order[row as usize]).into_owned();
-        let timestamp_suffix =
-            exemplar.timestamp.map_or(String::new(), |timestamp_suffix| format!(" @{timestamp_suffix}"));
+        let timestamp_suffix = exemplar.timestamp.map_or(String::new(), |millis| format!(" @{millis}"));
         self.log.push(format!("{text} # {} {}{timestamp_suffix}", exemplar.labels, exemplar.value));
     }
 

@@ -78,7 +78,7 @@ fn merge(
     let function = arguments.text_literal(0).unwrap_or("sum");
     let merged = groups.into_iter().map(|(_, points)| {
         let point = match shape {
-            MetricKind::Gauge | MetricKind::Sum => number(points, function),
+            MetricKind::Gauge | MetricKind::Sum => aggregate_number_points(points, function),
             _ => merge_histograms(points, shape)?,
         };
         Ok(FieldValue::Bytes(encode(&point).into()))
@@ -103,7 +103,7 @@ fn key(point: &Message<'_>, shape: MetricKind, is_delta: bool) -> String {
 }
 
 /// Returns the first point with its value replaced by the aggregate of all points.
-fn number(mut points: Vec<Message<'static>>, function: &str) -> Message<'static> {
+fn aggregate_number_points(mut points: Vec<Message<'static>>, function: &str) -> Message<'static> {
     let start = points.iter().map(|point| point.number(2)).min().unwrap_or(0);
     let is_double = points[0].double(4).is_some();
     let value = |point: &Message<'_>| point.double(4).unwrap_or(point.number(6) as i64 as f64);

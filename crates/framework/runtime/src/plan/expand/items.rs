@@ -89,7 +89,7 @@ impl Expansion<'_> {
         }
     }
 
-    /// Copies the pattern's nodes to another item.
+    /// Copies the prototype's nodes to another item.
     fn copy(&mut self, prototype: &PrototypeItem, item: &Arc<Module>) {
         self.modules += prototype.modules;
         let mut remapper = ItemRemapper { from: &prototype.module, to: item, inner: HashMap::new() };

@@ -1,4 +1,4 @@
-//! The stage, through which tests observe and control the fakes.
+//! Lets tests observe and control the fake components.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -80,12 +80,12 @@ impl Director {
 
 /// For tests.
 impl Director {
-    /// What was written since the last [`Director::clear_events`].
+    /// Returns the events recorded since the last [`Director::clear_events`].
     pub fn events(&self) -> Vec<String> {
         self.0.events.borrow().clone()
     }
 
-    /// Returns the lines of the script that start with one of the given words.
+    /// Returns the recorded events that start with one of the given words.
     pub fn events_of(&self, words: &[&str]) -> Vec<String> {
         let is_selected = |line: &String| words.iter().any(|word| line.split(' ').next() == Some(*word));
         self.events().into_iter().filter(is_selected).collect()
@@ -95,7 +95,7 @@ impl Director {
         self.0.events.send_modify(Vec::clear);
     }
 
-    /// Waits until this line is written.
+    /// Waits until this event is recorded.
     pub async fn wait_for(&self, line: &str) {
         let mut events = self.0.events.subscribe();
         let seen = events.wait_for(|events| events.iter().any(|other| other == line));
@@ -120,7 +120,7 @@ impl Director {
         self.0.faults.lock().clear();
     }
 
-    /// From now on the fake does not return when it is stopped.
+    /// Prevents the fake from returning after a stop signal, until it is released.
     pub fn hold(&self, id: &str) {
         self.0.held.send_modify(|held| held.push(id.to_owned()));
     }

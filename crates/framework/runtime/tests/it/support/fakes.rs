@@ -48,19 +48,19 @@ pub struct Arguments {
     count: i64,
     /// Needs a lower stability than the component.
     experiment: bool,
-    /// Never shown.
+    /// A secret, which must always be redacted.
     password: Secret,
     /// The build fails with this message.
     build_error: String,
     /// The build panics with this message.
     build_panic: String,
-    /// The build waits until the test lets it.
+    /// The build blocks until the test unblocks it.
     build_blocks: bool,
-    /// Answers HTTP requests.
+    /// Serves HTTP requests.
     serve: bool,
-    /// Exports nothing before it is cued.
+    /// Defers its exports until it receives an export command.
     late: bool,
-    /// Holds nothing any more once it is told to stop.
+    /// Releases its resources as soon as it receives the stop signal.
     lets_go: bool,
     /// Listens on this port of 127.0.0.1.
     port: u16,
@@ -234,7 +234,7 @@ impl Component for Slot {
     }
 }
 
-/// Offers the content that it receives as a cue.
+/// Exports the content of each export command as a module source.
 pub struct Library(Arc<Director>, mpsc::UnboundedReceiver<FakeCommand>);
 
 #[derive(Clone, Debug, PartialEq, Block)]

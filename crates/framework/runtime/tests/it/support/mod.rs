@@ -1,6 +1,6 @@
 //! Fake components that tests control, and a runtime for them.
 //!
-//! Each fake records its events in the script of the [`Director`] and receives cues from it, so tests wait for
+//! Each fake records its events in the [`Director`] and receives commands from it, so tests wait for
 //! events instead of sleeping.
 
 mod director;
@@ -23,7 +23,7 @@ pub static FAMILIES: &[&[Registration]] = &[fakes::COMPONENTS];
 /// A timeout that is long enough for any machine. A test that reaches it has failed.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A controller with fakes, and its stage.
+/// A controller with fake components, and their director.
 pub struct Harness {
     pub controller: Controller,
     pub director: Director,
@@ -45,7 +45,7 @@ impl Harness {
         Self { controller: Controller::start(options).unwrap(), director, logging, storage }
     }
 
-    /// A world in which `config` is loaded.
+    /// Creates a harness and loads `config`.
     pub async fn running(config: &str) -> Self {
         let harness = Self::new();
         harness.load(config).await.unwrap_or_else(|error| panic!("{}", error.render(false)));
@@ -56,7 +56,7 @@ impl Harness {
         self.controller.load(Source::text("test.alloy", config)).await
     }
 
-    /// Clears the script and loads `config`.
+    /// Clears the recorded events and loads `config`.
     pub async fn reload(&self, config: &str) -> Result<LoadReport, LoadError> {
         self.director.clear_events();
         self.load(config).await
@@ -75,7 +75,7 @@ impl Harness {
         series.get_gauge().get_value() + series.get_counter().get_value()
     }
 
-    /// Waits until the component has this health state. For changes that leave no entry in the script.
+    /// Waits until the component has this health state. For changes that record no event.
     pub async fn wait_for_health(&self, id: &str, state: &str) -> String {
         let poll = async {
             loop {
@@ -85,9 +85,9 @@ impl Harness {
                 }
             }
         };
-        tokio::time::timeout(TEST_TIMEOUT, poll)
-            .await
-            .unwrap_or_else(|_| panic!("{id} is {:?}", self.health(id)))
+        tokio::time::timeout(TEST_TIMEOUT, poll).await.unwrap_or_else(|_| {
+            panic!("timed out waiting for the health of {id} to change; it is {:?}", self.health(id))
+        })
     }
 }
 
