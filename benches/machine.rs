@@ -27,7 +27,7 @@ impl Exporter {
         command.args(format!("{arguments}={address}").split(' ')).current_dir(dir);
         let process = Process::spawn(program, command, &dir.join("log"))?;
         let url = format!("http://{address}{path}");
-        process.ready(&url, Duration::from_secs(30)).await?;
+        process.wait_until_ready(&url, Duration::from_secs(30)).await?;
         let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default())?;
         Ok(Self { process, client, url })
     }

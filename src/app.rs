@@ -61,15 +61,15 @@ pub struct Options {
 /// Startup failed. Configuration diagnostics are printed instead of returned.
 pub fn run(options: Options) -> Result<ExitCode> {
     let source = Source::read(&options.config)?;
-    let findings = runtime::validate(&source, registry::families(), options.flags.stability_level, VERSION);
-    if findings.diagnostics.has_errors() {
-        return Ok(report_load_failure(&findings.render(use_color())));
+    let validation = runtime::validate(&source, registry::families(), options.flags.stability_level, VERSION);
+    if validation.diagnostics.has_errors() {
+        return Ok(report_load_failure(&validation.render(use_color())));
     }
     let spans = Spans::new()?;
     let logging = Logging::install(spans.clone());
     files::raise_limit();
     let socket = admin::bind(&options.flags.listen_addr)?;
-    let (control, data) = runtimes()?;
+    let (control, data) = build_runtimes()?;
     let outcome = control.block_on(
         App { options, logging: logging.clone(), spans, data: data.handle().clone() }.run(source, socket),
     );
@@ -81,15 +81,15 @@ pub fn run(options: Options) -> Result<ExitCode> {
 }
 
 /// Prints all configuration errors, and returns the failure exit code.
-fn report_load_failure(findings: &str) -> ExitCode {
-    print_stderr(findings);
+fn report_load_failure(diagnostics: &str) -> ExitCode {
+    print_stderr(diagnostics);
     print_stderr("Error: could not perform the initial load successfully");
     ExitCode::FAILURE
 }
 
 /// Builds the control and data runtimes. The control runtime has its own thread, so that data load never
 /// makes the node appear dead.
-fn runtimes() -> Result<(Runtime, Runtime)> {
+fn build_runtimes() -> Result<(Runtime, Runtime)> {
     let control = Builder::new_multi_thread()
         .worker_threads(1)
         .max_blocking_threads(4)
@@ -118,8 +118,8 @@ impl App {
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());
         let targets = TargetRegistry::default();
         let gate = admin::gate::Gate::with_prefix(&self.options.flags.ui_path_prefix);
-        let listener_hooks = AccessControl { gate, ..AccessControl::default() };
-        let controller = self.controller(address, cluster.clone(), &metrics, &targets, &listener_hooks)?;
+        let access_control = AccessControl { gate, ..AccessControl::default() };
+        let controller = self.controller(address, cluster.clone(), &metrics, &targets, &access_control)?;
         let flags = &self.options.flags;
         let node = Node::new(targets.clone(), cluster.is_some(), flags.scale_series, flags.scale_samples);
         metrics.registry().register(Box::new(LoadMetric::new(node.clone())?))?;
@@ -138,10 +138,10 @@ impl App {
             node,
             metrics,
             phase: phase.clone(),
-            is_private: address.ip().is_loopback(),
+            is_loopback: address.ip().is_loopback(),
             peer_timeout: admin::PEER_QUERY_TIMEOUT,
             support_bundle_enabled: !flags.disable_support_bundle,
-            data: self.data.clone(),
+            data_runtime: self.data.clone(),
         };
         self.data.spawn(api.rates.clone().run(controller.clone()));
         self.data.spawn(api.flows.clone().run(controller.clone()));
@@ -154,12 +154,12 @@ impl App {
         }
         let (stop, stopped) = watch::channel(false);
         let limiter = ConnectionLimiter::new(net::server::admin_connection_limit(), api.metrics.registry())?;
-        let gate = listener_hooks.gate.clone();
+        let gate = access_control.gate.clone();
         let listener = Listener::new(
             admin::routes(api.clone(), &self.options.flags.ui_path_prefix, self.options.flags.enable_pprof),
             clustering,
             limiter,
-            listener_hooks,
+            access_control,
         );
         let server = tokio::spawn(listener.serve(socket, stopped));
         tracing::info!(address = %address, version = VERSION, "listening");
@@ -170,16 +170,16 @@ impl App {
                 gate.sync_with_config(&controller);
                 self.data.spawn(gate.watch_config(controller.clone()));
                 self.admit(&api);
-                phase.ready();
+                phase.set_ready();
                 let delivery_logger = self
                     .data
                     .spawn(first_delivery::log_first_delivery(controller.clone(), api.targets.clone()));
-                let code = self.until_exit(&controller, &source, &reloader, &mut signals).await;
+                let code = self.run_until_exit(&controller, &source, &reloader, &mut signals).await;
                 delivery_logger.abort();
                 code
             }
         };
-        phase.leaving();
+        phase.set_leaving();
         tokio::select! {
             () = self.shut_down(&controller, cluster.as_ref()) => {}
             // Unsent data is on disk, except for the last half second.
@@ -230,7 +230,7 @@ impl App {
         });
     }
 
-    async fn until_exit(
+    async fn run_until_exit(
         &self,
         controller: &Controller,
         source: &Source,
@@ -283,35 +283,35 @@ impl App {
         cluster: Option<cluster::Cluster>,
         metrics: &Arc<Metrics>,
         targets: &TargetRegistry,
-        listener_hooks: &AccessControl,
+        access_control: &AccessControl,
     ) -> Result<Controller> {
         let flags = &self.options.flags;
-        let own_metrics = metrics.clone();
+        let self_metrics = metrics.clone();
         let controller_cell = Arc::new(std::sync::OnceLock::<Controller>::new());
-        let for_self = controller_cell.clone();
-        let exposition = Arc::new(move || match for_self.get() {
-            Some(controller) => admin::exposition_of(controller, &own_metrics),
+        let metrics_controller = controller_cell.clone();
+        let exposition = Arc::new(move || match metrics_controller.get() {
+            Some(controller) => admin::encode_metrics(controller, &self_metrics),
             None => Bytes::new(),
         });
-        let (for_components, data) = (controller_cell.clone(), self.data.clone());
+        let (handler_controller, data) = (controller_cell.clone(), self.data.clone());
         let local_handler = net::InternalHandler::new(move |request| {
-            admin::call_component(for_components.get()?, &data, request)
+            admin::call_component(handler_controller.get()?, &data, request)
         });
         let mut services = Services::default()
             .with(SelfMetrics { exposition, memory_addr: flags.memory_addr.as_str().into() })
             .with(targets.clone())
             .with(net::InternalAddress {
                 name: flags.memory_addr.clone(),
-                dial: loopback_of(address),
-                connections: listener_hooks.own.clone(),
+                dial: loopback_address(address),
+                connections: access_control.internal_connections.clone(),
                 handler: local_handler,
             })
-            .with(listener_hooks.gate.clone())
+            .with(access_control.gate.clone())
             .with(scrape::ScrapeLimits { max_body_size: flags.scrape_max_body_size });
         if let Some(cluster) = cluster {
-            let wait = prometheus_components::remote_write::BacklogWait(flags.cluster.backlog_wait);
+            let backlog_wait = prometheus_components::remote_write::BacklogWait(flags.cluster.backlog_wait);
             let claims = prometheus_components::scrape::ClaimDirectory::start(cluster.clone());
-            services = services.with(cluster).with(wait).with(claims);
+            services = services.with(cluster).with(backlog_wait).with(claims);
         }
         // Whichever component stored data first would create the directory with the default mode. An error
         // is left to the components that need the directory.
@@ -334,7 +334,7 @@ impl App {
 }
 
 /// Returns the address at which the process can reach its own listener.
-fn loopback_of(address: std::net::SocketAddr) -> std::net::SocketAddr {
+fn loopback_address(address: std::net::SocketAddr) -> std::net::SocketAddr {
     // A wildcard listener also accepts IPv4, and containers often lack `::1`.
     let ip = if address.ip().is_unspecified() { std::net::Ipv4Addr::LOCALHOST.into() } else { address.ip() };
     (ip, address.port()).into()

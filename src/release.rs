@@ -7,7 +7,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The commit and its date, or empty strings if unknown. Packagers without git or an archive's `SOURCE` set
 /// `COLLECTOR_BUILD_COMMIT` and `COLLECTOR_BUILD_DATE` at build time.
-const SOURCES: (&str, &str) =
+const COMMIT_AND_DATE: (&str, &str) =
     match (option_env!("COLLECTOR_BUILD_COMMIT"), option_env!("COLLECTOR_BUILD_DATE")) {
         // An empty value counts as unset, because a Dockerfile cannot omit a variable.
         (Some(commit), Some(date)) if !commit.is_empty() => (commit, date),
@@ -16,14 +16,14 @@ const SOURCES: (&str, &str) =
     };
 
 /// The full commit hash, for `alloy_build_info`.
-pub const COMMIT: &str = SOURCES.0;
+pub const COMMIT: &str = COMMIT_AND_DATE.0;
 /// Its date, as `2026-12-19`.
-pub const DATE: &str = SOURCES.1;
+pub const DATE: &str = COMMIT_AND_DATE.1;
 
 /// What `--version` prints after the program's name.
-pub static VERSION_LINE: LazyLock<String> = LazyLock::new(|| line(COMMIT, DATE));
+pub static VERSION_LINE: LazyLock<String> = LazyLock::new(|| version_line(COMMIT, DATE));
 
-fn line(commit: &str, date: &str) -> String {
+fn version_line(commit: &str, date: &str) -> String {
     let parts: Vec<&str> = [commit, date].into_iter().filter(|part| !part.is_empty()).collect();
     if parts.is_empty() { VERSION.to_owned() } else { format!("{VERSION} ({})", parts.join(" ")) }
 }
@@ -34,8 +34,8 @@ mod tests {
 
     #[test]
     fn unknown_build_details_are_omitted() {
-        assert_eq!(line("", ""), VERSION);
-        assert_eq!(line("abc", ""), format!("{VERSION} (abc)"));
-        assert_eq!(line("abc", "2026-12-19"), format!("{VERSION} (abc 2026-12-19)"));
+        assert_eq!(version_line("", ""), VERSION);
+        assert_eq!(version_line("abc", ""), format!("{VERSION} (abc)"));
+        assert_eq!(version_line("abc", "2026-12-19"), format!("{VERSION} (abc 2026-12-19)"));
     }
 }

@@ -274,9 +274,9 @@ mod tests {
         let rotating = key("0123456789abcdef\r\n\nfedcba9876543210\n");
         assert_eq!(rotating.opener_proof(&transcript), old.opener_proof(&transcript));
         for known in [&old, &new] {
-            let verify_proof = rotating.verify_proof(&transcript, &known.opener_proof(&transcript)).unwrap();
+            let matched_key = rotating.verify_proof(&transcript, &known.opener_proof(&transcript)).unwrap();
             assert_eq!(
-                verify_proof.accepter_proof(&transcript, b"x"),
+                matched_key.accepter_proof(&transcript, b"x"),
                 known.accepter_proof(&transcript, b"x")
             );
         }
@@ -308,9 +308,9 @@ mod tests {
     fn key_is_independent_of_text_encoding() {
         let transcript = transcript(b"a", b"b");
         let plain = key("0123456789abcdef");
-        let marked = "\u{feff}0123456789abcdef\r\n";
+        let with_bom = "\u{feff}0123456789abcdef\r\n";
         for file in [
-            marked.into(),
+            with_bom.into(),
             utf16("0123456789abcdef\r\n", u16::to_le_bytes),
             utf16("0123456789abcdef", u16::to_be_bytes),
             "\u{a0}0123456789abcdef\u{a0}".into(),
@@ -320,7 +320,7 @@ mod tests {
             assert!(plain.verify_proof(&transcript, &saved.opener_proof(&transcript)).is_some());
         }
         let both =
-            Key::new(format!("{marked}{marked}").replace("f\r\n\u{feff}0", "f\r\n\u{feff}1").as_bytes())
+            Key::new(format!("{with_bom}{with_bom}").replace("f\r\n\u{feff}0", "f\r\n\u{feff}1").as_bytes())
                 .unwrap();
         assert!(
             both.verify_proof(&transcript, &key("1123456789abcdef").opener_proof(&transcript)).is_some(),
@@ -365,8 +365,8 @@ mod tests {
 
     #[test]
     fn debug_output_hides_key() {
-        let presented = format!("{:?}", key("canary-canary-canary"));
-        assert_eq!(presented, "Key(<secret>)");
+        let output = format!("{:?}", key("canary-canary-canary"));
+        assert_eq!(output, "Key(<secret>)");
     }
 
     #[test]
@@ -390,13 +390,13 @@ mod tests {
     #[test]
     fn frame_mac_rejects_replay_reorder_and_tampering() {
         let transcript = transcript(b"hello", b"challenge");
-        let (mut out, mut back) = key("0123456789abcdef").frame_macs(&transcript);
-        let (mut expects, _) = key("0123456789abcdef").frame_macs(&transcript);
-        let first = out.next(b"h", b"one");
-        let second = out.next(b"h", b"two");
-        assert!(expects.check(b"h", b"one", &first));
-        assert!(!expects.check(b"h", b"one", &first), "a repeated frame must not verify");
-        assert!(!back.check(b"h", b"one", &first), "the other direction must not verify it");
+        let (mut sender, mut reverse) = key("0123456789abcdef").frame_macs(&transcript);
+        let (mut verifier, _) = key("0123456789abcdef").frame_macs(&transcript);
+        let first = sender.next(b"h", b"one");
+        let second = sender.next(b"h", b"two");
+        assert!(verifier.check(b"h", b"one", &first));
+        assert!(!verifier.check(b"h", b"one", &first), "a repeated frame must not verify");
+        assert!(!reverse.check(b"h", b"one", &first), "the other direction must not verify it");
         let mut fresh = key("0123456789abcdef").frame_macs(&transcript).0;
         assert!(!fresh.check(b"h", b"two", &second), "a frame out of order must not verify");
         let (mut fresh, _) = key("0123456789abcdef").frame_macs(&transcript);

@@ -402,13 +402,13 @@ impl Metrics {
     /// Sets each live peer's clock skew, given in milliseconds, and removes the series of all other peers.
     pub(crate) fn set_clock_skews(&self, skews: impl Iterator<Item = (Arc<str>, i64)>) {
         let mut exported = self.skew_peers.lock();
-        let mut gone = std::mem::take(&mut *exported);
+        let mut stale_peers = std::mem::take(&mut *exported);
         for (peer, ahead_ms) in skews {
             self.clock_skew.with_label_values(&[&*peer]).set(ahead_ms as f64 / 1000.0);
-            gone.remove(&peer);
+            stale_peers.remove(&peer);
             exported.insert(peer);
         }
-        for peer in gone {
+        for peer in stale_peers {
             // The series was set earlier, so removing it cannot fail.
             drop(self.clock_skew.remove_label_values(&[&*peer]));
         }

@@ -300,7 +300,7 @@ async fn discover(discovery: &dyn PeerDiscovery) -> Result<Vec<(IpAddr, Option<u
 }
 
 fn require_records<T>(
-    records: &str,
+    record_type: &str,
     name: &str,
     result: Result<Vec<T>, LookupError>,
 ) -> Result<Vec<T>, ResolveError> {
@@ -309,7 +309,10 @@ fn require_records<T>(
         Ok(_) => LookupError::NoRecords,
         Err(error) => error,
     };
-    Err(ResolveError::dns(error == LookupError::NoRecords, format!("{records} lookup of {name}: {error}")))
+    Err(ResolveError::dns(
+        error == LookupError::NoRecords,
+        format!("{record_type} lookup of {name}: {error}"),
+    ))
 }
 
 #[cfg(test)]

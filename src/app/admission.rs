@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep, timeout};
 use admin::Phase;
 use admin::is_admitting;
 
-/// The kind of the peer request that returns a [`Report`].
-const REQUEST: &str = "discovery-status";
+/// The kind of the peer request that returns a [`DiscoveryStatus`].
+const REQUEST_KIND: &str = "discovery-status";
 /// How often the node checks its own discoveries.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the node compares them with those of its peers.
@@ -40,14 +40,14 @@ const NO_RESULT: &str = "no result yet";
 /// The state of a node's discoveries, as its peers receive it.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
-struct Report {
+struct DiscoveryStatus {
     /// Whether the node collects nothing, for example because it has no quorum.
     idle: bool,
     /// The number of targets of each incomplete discovery, by component ID.
     incomplete: BTreeMap<String, usize>,
 }
 
-impl Report {
+impl DiscoveryStatus {
     /// Whether the reporting node may have targets that a node with the incomplete discoveries `own` lacks.
     fn is_ahead_of(&self, own: &[IncompleteDiscovery]) -> bool {
         let is_ahead = |own: &IncompleteDiscovery| {
@@ -76,7 +76,7 @@ impl Admission {
     /// Starts the search for the cluster, and admits the node in the background.
     pub fn start(self) {
         let admission = self.clone();
-        self.cluster.on_request(REQUEST, move |_| {
+        self.cluster.on_request(REQUEST_KIND, move |_| {
             let admission = admission.clone();
             let report = admission.data.clone().spawn(async move { admission.report() });
             async move {
@@ -98,19 +98,19 @@ impl Admission {
         let started = Instant::now();
         let (mut next_comparison, mut propagating_since) = (started, None);
         // The component that was logged last, and whether it had failed.
-        let mut logged = None;
+        let mut last_logged = None;
         while self.cluster.peers().iter().any(|peer| peer.is_self && peer.state == State::Viewer) {
             // Checked before and after: a result must have reached its consumers, and can create further
             // discovery components.
             let is_complete = self.incomplete().is_empty();
-            let is_settled = is_complete && self.controller.is_converged().await;
+            let is_converged = is_complete && self.controller.is_converged().await;
             let incomplete = self.incomplete();
             let failed = incomplete.iter().find(|discovery| discovery.cause != NO_RESULT);
             let Some(IncompleteDiscovery { component, cause, .. }) = failed.or(incomplete.first()) else {
-                if is_settled
+                if is_converged
                     || propagating_since.get_or_insert_with(Instant::now).elapsed() >= PROPAGATION_TIMEOUT
                 {
-                    if logged.is_some() {
+                    if last_logged.is_some() {
                         tracing::info!("discovery is complete; joining the cluster as a participant");
                     }
                     return;
@@ -144,8 +144,8 @@ impl Admission {
                 }
                 next_comparison = Instant::now() + COMPARE_INTERVAL;
                 let state = Some((component.clone(), failed.is_some()));
-                if logged != state && (failed.is_some() || started.elapsed() >= LOG_AFTER) {
-                    logged = state;
+                if last_logged != state && (failed.is_some() || started.elapsed() >= LOG_AFTER) {
+                    last_logged = state;
                     tracing::warn!(
                         component_id = component,
                         cause,
@@ -157,10 +157,10 @@ impl Admission {
         }
     }
 
-    fn report(&self) -> Report {
+    fn report(&self) -> DiscoveryStatus {
         let incomplete =
             self.incomplete().into_iter().map(|discovery| (discovery.component, discovery.targets));
-        Report { idle: !is_admitting(&self.cluster), incomplete: incomplete.collect() }
+        DiscoveryStatus { idle: !is_admitting(&self.cluster), incomplete: incomplete.collect() }
     }
 
     /// Everything that keeps the clustered components from knowing all their targets.
@@ -170,11 +170,11 @@ impl Admission {
             HealthState::Unknown | HealthState::Healthy => NO_RESULT.to_owned(),
         };
         // A module or a secret that has not loaded yet can hide discovery components.
-        let awaited = self.controller.readiness_blocker().map(|(id, health)| (id, health, 0));
+        let blocker = self.controller.readiness_blocker().map(|(id, health)| (id, health, 0));
         let pending = self.controller.pending_discoveries().into_iter();
-        let components = awaited
+        let components = blocker
             .into_iter()
-            .chain(pending.map(|discovery| (discovery.id, discovery.health, discovery.targets)));
+            .chain(pending.map(|discovery| (discovery.id, discovery.health, discovery.target_count)));
         let components = components.map(|(component, health, targets)| IncompleteDiscovery {
             component,
             cause: cause(health),
@@ -197,14 +197,13 @@ impl Admission {
     /// Whether one of `peers` may have targets that this node lacks. A peer that does not respond counts.
     async fn is_behind(&self, peers: &[Peer], own: &[IncompleteDiscovery]) -> bool {
         let own_keys = self.cluster.peers().iter().find(|peer| peer.is_self).and_then(|peer| peer.keys);
-        let requests = peers.iter().map(|peer| self.cluster.request(&peer.name, REQUEST, "".into()));
+        let requests = peers.iter().map(|peer| self.cluster.request(&peer.name, REQUEST_KIND, "".into()));
         let Ok(responses) = timeout(COMPARE_TIMEOUT, join_all(requests)).await else { return true };
         peers.iter().zip(responses).any(|(peer, response)| match response {
-            Ok(body) => {
-                serde_json::from_slice::<Report>(&body).map_or(true, |report| report.is_ahead_of(own))
-            }
+            Ok(body) => serde_json::from_slice::<DiscoveryStatus>(&body)
+                .map_or(true, |report| report.is_ahead_of(own)),
             // Earlier releases reject the request by name, but publish the number of their keys.
-            Err(RequestError::Failed(reason)) if reason.contains(REQUEST) => peer.keys > own_keys,
+            Err(RequestError::Failed(reason)) if reason.contains(REQUEST_KIND) => peer.keys > own_keys,
             Err(_) => true,
         })
     }
@@ -217,11 +216,12 @@ mod tests {
     #[test]
     fn peer_is_ahead_unless_idle_or_failing_identically() {
         let own = [IncompleteDiscovery { component: "a".into(), cause: "403".into(), targets: 1 }];
-        let failing = |id: &str, targets| Report { idle: false, incomplete: [(id.into(), targets)].into() };
-        assert!(Report::default().is_ahead_of(&own));
+        let failing =
+            |id: &str, targets| DiscoveryStatus { idle: false, incomplete: [(id.into(), targets)].into() };
+        assert!(DiscoveryStatus::default().is_ahead_of(&own));
         assert!(failing("b", 0).is_ahead_of(&own));
         assert!(failing("a", 8).is_ahead_of(&own), "the peer keeps targets from an earlier refresh");
         assert!(!failing("a", 1).is_ahead_of(&own));
-        assert!(!Report { idle: true, ..Report::default() }.is_ahead_of(&own));
+        assert!(!DiscoveryStatus { idle: true, ..DiscoveryStatus::default() }.is_ahead_of(&own));
     }
 }

@@ -18,24 +18,28 @@ use crate::cli::{ClusterFlags, VERSION};
 ///
 /// # Errors
 /// A flag is invalid. The message names it.
-pub fn start(options: &Options, listening: SocketAddr, registry: &Registry) -> Result<Option<Clustering>> {
+pub fn start(
+    options: &Options,
+    listen_address: SocketAddr,
+    registry: &Registry,
+) -> Result<Option<Clustering>> {
     let flags = &options.flags.cluster;
     if !flags.enabled {
         return Ok(None);
     }
     let name = node_name(flags);
-    let advertise_address = advertise_address(flags, listening)?;
-    let mut trust = ClusterCredentials::new(flags)?;
+    let advertise_address = advertise_address(flags, listen_address)?;
+    let mut cluster_credentials = ClusterCredentials::new(flags)?;
     let config = Config {
         cluster_name: flags.name.clone(),
         zone: flags.zone.clone(),
-        default_port: listening.port(),
+        default_port: listen_address.port(),
         rejoin_interval: flags.rejoin_interval,
         max_join_peers: flags.max_join_peers,
         wait_for_size: flags.wait_for_size,
         wait_timeout: flags.wait_timeout,
-        key: trust.key()?,
-        tls: trust.peers(),
+        key: cluster_credentials.key()?,
+        tls: cluster_credentials.client_tls(),
         discovery: discovery::from_flag(&flags.discover_peers)?,
         dns_is_cached: discovery::is_in_pod(),
         service_endpoints: discovery::service_endpoints(advertise_address.ip()),
@@ -48,8 +52,8 @@ pub fn start(options: &Options, listening: SocketAddr, registry: &Registry) -> R
         .joining(flags.join_addresses.iter().map(String::as_str))
         .context("--cluster.join-addresses")?;
     let cluster = Cluster::start(config, registry, &Handle::current())?;
-    let tls = trust.listener();
-    trust.watch(cluster.clone(), registry)?;
+    let tls = cluster_credentials.server_tls();
+    cluster_credentials.watch(cluster.clone(), registry)?;
     Ok(Some(Clustering { cluster, tls }))
 }
 
@@ -59,37 +63,37 @@ pub fn node_name(flags: &ClusterFlags) -> String {
 }
 
 fn hostname() -> String {
-    let system = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    match system.trim() {
+    let kernel_hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    match kernel_hostname.trim() {
         "" => "localhost".to_owned(),
         name => name.to_owned(),
     }
 }
 
 /// Returns the address to advertise to peers: the flag, else the listener's address, else an interface's.
-fn advertise_address(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr> {
+fn advertise_address(flags: &ClusterFlags, listen_address: SocketAddr) -> Result<SocketAddr> {
     if let Some(configured) = &flags.advertise_address {
         let parsed = configured
             .parse()
-            .or_else(|_| configured.parse().map(|ip: IpAddr| SocketAddr::new(ip, listening.port())));
+            .or_else(|_| configured.parse().map(|ip: IpAddr| SocketAddr::new(ip, listen_address.port())));
         return parsed.with_context(|| {
             format!("--cluster.advertise-address={configured} is not an IP address with an optional port")
         });
     }
-    if !listening.ip().is_unspecified() {
-        return Ok(listening);
+    if !listen_address.ip().is_unspecified() {
+        return Ok(listen_address);
     }
     let interfaces = if_addrs::get_if_addrs()
         .context("failed to list network interfaces; set --cluster.advertise-address")?;
-    let named = choose_interface_address(&interfaces, &flags.advertise_interfaces);
+    let interface_address = choose_interface_address(&interfaces, &flags.advertise_interfaces);
     let default_route_address = || {
         let ip = default_route_address()?;
         let interface_names = flags.advertise_interfaces.join(", ");
         tracing::warn!(%ip, interfaces = %interface_names, "no configured interface has an address; advertising the source address of the default route");
         Some(ip)
     };
-    match named.or_else(default_route_address) {
-        Some(ip) => Ok(SocketAddr::new(ip, listening.port())),
+    match interface_address.or_else(default_route_address) {
+        Some(ip) => Ok(SocketAddr::new(ip, listen_address.port())),
         None => {
             let available: Vec<&str> = interfaces
                 .iter()
@@ -123,16 +127,16 @@ fn choose_interface_address(
     interfaces: &[if_addrs::Interface],
     interface_names: &[String],
 ) -> Option<IpAddr> {
-    let usable = |interface: &&if_addrs::Interface| match interface.ip() {
+    let is_usable = |interface: &&if_addrs::Interface| match interface.ip() {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
         IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
     };
     interface_names.iter().find_map(|name| {
-        let named = |interface: &&if_addrs::Interface| name == "all" || interface.name == *name;
+        let has_name = |interface: &&if_addrs::Interface| name == "all" || interface.name == *name;
         interfaces
             .iter()
-            .filter(named)
-            .filter(usable)
+            .filter(has_name)
+            .filter(is_usable)
             .map(if_addrs::Interface::ip)
             .min_by_key(IpAddr::is_ipv6)
     })

@@ -34,7 +34,7 @@ struct Tls {
 #[derive(Clone)]
 struct KeyFile {
     path: PathBuf,
-    last_stamp: Option<(SystemTime, u64)>,
+    last_fingerprint: Option<(SystemTime, u64)>,
 }
 
 impl PeerTls for Tls {
@@ -54,16 +54,16 @@ impl ClusterCredentials {
     /// A file is invalid. The message names the flag and the file.
     pub fn new(flags: &ClusterFlags) -> Result<Self> {
         let tls = if flags.tls() { Some(Arc::new(Tls::new(flags)?)) } else { None };
-        Ok(Self { tls, key: flags.key_file.clone().map(|path| KeyFile { path, last_stamp: None }) })
+        Ok(Self { tls, key: flags.key_file.clone().map(|path| KeyFile { path, last_fingerprint: None }) })
     }
 
     /// Returns the TLS configuration for outgoing connections.
-    pub fn peers(&self) -> Option<Arc<dyn PeerTls>> {
+    pub fn client_tls(&self) -> Option<Arc<dyn PeerTls>> {
         self.tls.clone().map(|tls| tls as Arc<dyn PeerTls>)
     }
 
     /// Returns the TLS configuration for incoming connections.
-    pub fn listener(&self) -> Option<Arc<MutualTls>> {
+    pub fn server_tls(&self) -> Option<Arc<MutualTls>> {
         self.tls.as_ref().map(|tls| tls.files.clone())
     }
 
@@ -95,7 +95,7 @@ impl ClusterCredentials {
             tokio::spawn(poll_for_changes(
                 "key",
                 stale,
-                move || key.changed(),
+                move || key.read_if_changed(),
                 move |key| cluster.renew_key(key),
             ));
         }
@@ -103,9 +103,9 @@ impl ClusterCredentials {
     }
 }
 
-/// Polls `read` on a blocking thread, and passes changes to `renew`. Files are replaced one at a time, so
+/// Polls `read` on a blocking thread, and passes changes to `on_change`. Files are replaced one at a time, so
 /// only the second consecutive failure is reported.
-async fn poll_for_changes<T, R, U>(kind: &'static str, stale: IntGaugeVec, read: R, mut renew: U)
+async fn poll_for_changes<T, R, U>(kind: &'static str, stale: IntGaugeVec, read: R, mut on_change: U)
 where
     T: Send + 'static,
     R: FnMut() -> Result<Option<T>> + Send + 'static,
@@ -117,13 +117,13 @@ where
     let mut read = Some(read);
     while let Some(mut reader) = read.take() {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let joined = tokio::task::spawn_blocking(move || (reader(), reader)).await;
-        let Ok((outcome, reader)) = joined else { return };
+        let join_result = tokio::task::spawn_blocking(move || (reader(), reader)).await;
+        let Ok((outcome, reader)) = join_result else { return };
         read = Some(reader);
         match outcome {
             Ok(renewed) => {
                 if let Some(renewed) = renewed {
-                    renew(renewed);
+                    on_change(renewed);
                     tracing::info!(kind, "cluster credentials reloaded; new connections use them");
                 }
                 failures = 0;
@@ -153,8 +153,9 @@ impl Tls {
             key: file("--cluster.tls-key-path", &flags.tls_key_path),
         };
         let server_name = flags.tls_server_name.clone().filter(|name| !name.is_empty()).map(|name| {
-            let flag = format!("--cluster.tls-server-name={name} is neither a DNS name nor an IP address");
-            ServerName::try_from(name).context(flag)
+            let error_message =
+                format!("--cluster.tls-server-name={name} is neither a DNS name nor an IP address");
+            ServerName::try_from(name).context(error_message)
         });
         Ok(Self { files: Arc::new(MutualTls::new(files)?), server_name: server_name.transpose()? })
     }
@@ -176,18 +177,18 @@ impl KeyFile {
         let content = std::fs::read(&self.path)
             .with_context(|| format!("failed to read --cluster.key-file {display_path}"))?;
         let key = Key::new(&content).with_context(|| format!("--cluster.key-file {display_path}"))?;
-        self.last_stamp = stamp(&metadata);
+        self.last_fingerprint = file_fingerprint(&metadata);
         Ok(key)
     }
 
     /// The key if the file has changed since it was read.
-    fn changed(&mut self) -> Result<Option<Key>> {
+    fn read_if_changed(&mut self) -> Result<Option<Key>> {
         let metadata = std::fs::metadata(&self.path)
             .with_context(|| format!("failed to read --cluster.key-file {}", self.path.display()))?;
-        if stamp(&metadata) == self.last_stamp { Ok(None) } else { self.read().map(Some) }
+        if file_fingerprint(&metadata) == self.last_fingerprint { Ok(None) } else { self.read().map(Some) }
     }
 }
 
-fn stamp(metadata: &std::fs::Metadata) -> Option<(SystemTime, u64)> {
+fn file_fingerprint(metadata: &std::fs::Metadata) -> Option<(SystemTime, u64)> {
     metadata.modified().ok().map(|modified| (modified, metadata.len()))
 }

@@ -26,23 +26,23 @@ pub fn watch(tls: Arc<MutualTls>, registry: &Registry) -> Result<(), prometheus:
         let gauge = IntGauge::new(name, help)?;
         registry.register(Box::new(gauge.clone())).map(|()| gauge)
     };
-    let begin = gauge(
+    let not_before = gauge(
         "collector_cluster_certificate_not_before_timestamp_seconds",
         "Start of the validity period of this node's cluster certificate, in Unix seconds.",
     )?;
-    let end = gauge(
+    let not_after = gauge(
         "collector_cluster_certificate_not_after_timestamp_seconds",
         "End of the validity period of this node's cluster certificate, in Unix seconds.",
     )?;
     tokio::spawn(async move {
-        let mut reminder = Reminder::default();
+        let mut warning = ExpiryWarning::default();
         loop {
             let validity = tls.validity();
-            begin.set(seconds(validity.begin));
-            end.set(seconds(validity.end));
-            if reminder.is_due(validity, UnixTime::now().as_secs()) {
+            not_before.set(unix_seconds(validity.begin));
+            not_after.set(unix_seconds(validity.end));
+            if warning.is_due(validity, UnixTime::now().as_secs()) {
                 tracing::warn!(
-                    expires = %jiff::Timestamp::from_second(seconds(validity.end)).unwrap_or_default(),
+                    expires = %jiff::Timestamp::from_second(unix_seconds(validity.end)).unwrap_or_default(),
                     remedy = "renew --cluster.tls-cert-path; no restart is needed",
                     "node certificate expires soon or has expired; peers reject expired certificates"
                 );
@@ -53,15 +53,15 @@ pub fn watch(tls: Arc<MutualTls>, registry: &Registry) -> Result<(), prometheus:
     Ok(())
 }
 
-fn seconds(time: UnixTime) -> i64 {
+fn unix_seconds(time: UnixTime) -> i64 {
     i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
 /// The certificate and time of the last warning.
 #[derive(Default)]
-struct Reminder(Option<(Validity, u64)>);
+struct ExpiryWarning(Option<(Validity, u64)>);
 
-impl Reminder {
+impl ExpiryWarning {
     /// Whether a renewal warning is due. `now` is in seconds since the epoch.
     fn is_due(&mut self, validity: Validity, now: u64) -> bool {
         let (begin, end) = (validity.begin.as_secs(), validity.end.as_secs());
@@ -86,26 +86,29 @@ mod tests {
     }
 
     /// Returns the days with a warning, with hourly checks.
-    fn reminders(validity: impl Fn(u64) -> Validity, days: u64) -> Vec<u64> {
-        let mut reminder = Reminder::default();
+    fn warning_days(validity: impl Fn(u64) -> Validity, days: u64) -> Vec<u64> {
+        let mut warning = ExpiryWarning::default();
         (0..days * 24)
-            .filter(|hour| reminder.is_due(validity(*hour), hour * 60 * 60))
+            .filter(|hour| warning.is_due(validity(*hour), hour * 60 * 60))
             .map(|hour| hour / 24)
             .collect()
     }
 
     #[test]
     fn warns_daily_from_two_weeks_before_expiry() {
-        assert_eq!(reminders(|_| validity(90), 95), (76..95).collect::<Vec<_>>());
+        assert_eq!(warning_days(|_| validity(90), 95), (76..95).collect::<Vec<_>>());
     }
 
     #[test]
     fn short_lived_certificate_warns_in_last_third() {
-        assert_eq!(reminders(|_| validity(6), 7), [4, 5, 6]);
+        assert_eq!(warning_days(|_| validity(6), 7), [4, 5, 6]);
     }
 
     #[test]
     fn renewal_stops_warnings() {
-        assert_eq!(reminders(|hour| validity(if hour < 80 * 24 { 90 } else { 180 }), 95), [76, 77, 78, 79]);
+        assert_eq!(
+            warning_days(|hour| validity(if hour < 80 * 24 { 90 } else { 180 }), 95),
+            [76, 77, 78, 79]
+        );
     }
 }

@@ -47,7 +47,7 @@ fn receivers(families: &[MetricFamily]) -> (BTreeSet<String>, bool) {
         let labels =
             delivered.filter_map(|metric| metric.get_label().iter().find(|pair| pair.name() == label));
         let before = receivers.len();
-        receivers.extend(labels.filter_map(|label| address(label.value())));
+        receivers.extend(labels.filter_map(|label| host_and_port(label.value())));
         has_samples |= name == DELIVERY_METRICS[0].0 && receivers.len() > before;
     }
     (receivers, has_samples)
@@ -55,7 +55,7 @@ fn receivers(families: &[MetricFamily]) -> (BTreeSet<String>, bool) {
 
 /// Extracts the host and port from a URL or a bare host. Returns `None` for other text, which may contain a
 /// password.
-fn address(text: &str) -> Option<String> {
+fn host_and_port(text: &str) -> Option<String> {
     let url = url::Url::parse(text).ok().filter(url::Url::has_host);
     let Some(url) = url else { return (!text.contains(['/', '@'])).then(|| text.to_owned()) };
     let port = url.port_or_known_default()?;

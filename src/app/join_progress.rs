@@ -23,7 +23,7 @@ pub async fn print_progress(cluster: Cluster, targets: TargetRegistry) {
                 say(format_args!("join: {}", describe(&event)));
                 if event == JoinEvent::Admitting {
                     tokio::time::sleep(SHARE_DELAY).await;
-                    say(format_args!("join: {}", share(&targets).await));
+                    say(format_args!("join: {}", wait_for_share(&targets).await));
                     return;
                 }
             }
@@ -34,7 +34,7 @@ pub async fn print_progress(cluster: Cluster, targets: TargetRegistry) {
 }
 
 /// Waits until this node owns a target, or until a timeout, and describes its share.
-async fn share(targets: &TargetRegistry) -> String {
+async fn wait_for_share(targets: &TargetRegistry) -> String {
     let deadline = tokio::time::Instant::now() + FIRST_SHARE_TIMEOUT;
     loop {
         let (owned, total) = targets.counts();
@@ -72,8 +72,9 @@ fn describe(event: &JoinEvent) -> String {
         }
         JoinEvent::Ring { nodes, same_config, new_cluster } => {
             let verb = if *new_cluster { "started" } else { "joined" };
-            let same = if same_config == nodes { "all".to_owned() } else { format!("{same_config} of them") };
-            format!("{verb} a cluster of {nodes} nodes, {same} with this configuration")
+            let matching_nodes =
+                if same_config == nodes { "all".to_owned() } else { format!("{same_config} of them") };
+            format!("{verb} a cluster of {nodes} nodes, {matching_nodes} with this configuration")
         }
         JoinEvent::BelowSize { participants, wanted } => {
             format!("waiting for the cluster to reach {wanted} nodes; it has {participants}")

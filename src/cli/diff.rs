@@ -5,7 +5,7 @@ use std::ops::Range;
 use imara_diff::{Algorithm, Diff, Hunk, InternedInput, Token};
 
 /// The number of context lines around a change.
-const CONTEXT: u32 = 3;
+const CONTEXT_LINES: u32 = 3;
 
 /// Returns the unified diff of two texts, with the given names in its header.
 pub fn unified([before, after]: [&str; 2], old: &str, new: &str) -> String {
@@ -13,24 +13,24 @@ pub fn unified([before, after]: [&str; 2], old: &str, new: &str) -> String {
     let mut diff = Diff::compute(Algorithm::Histogram, &input);
     diff.postprocess_lines(&input);
     let hunks: Vec<Hunk> = diff.hunks().collect();
-    let near = |hunk: &Hunk, next: &Hunk| next.before.start - hunk.before.end <= 2 * CONTEXT;
-    let groups = hunks.chunk_by(near).map(|group| format_hunk(group, &input));
+    let is_adjacent = |hunk: &Hunk, next: &Hunk| next.before.start - hunk.before.end <= 2 * CONTEXT_LINES;
+    let groups = hunks.chunk_by(is_adjacent).map(|group| format_hunk(group, &input));
     format!("--- {before}\n+++ {after}\n{}", groups.collect::<String>())
 }
 
 /// Formats nearby changes as one hunk.
 fn format_hunk(hunks: &[Hunk], input: &InternedInput<&str>) -> String {
     let (Some(first), Some(last)) = (hunks.first(), hunks.last()) else { return String::new() };
-    let lead = first.before.start.min(CONTEXT);
-    let tail = (input.before.len() as u32 - last.before.end).min(CONTEXT);
-    let old = first.before.start - lead..last.before.end + tail;
-    let new = first.after.start - lead..last.after.end + tail;
+    let leading_context = first.before.start.min(CONTEXT_LINES);
+    let trailing_context = (input.before.len() as u32 - last.before.end).min(CONTEXT_LINES);
+    let old = first.before.start - leading_context..last.before.end + trailing_context;
+    let new = first.after.start - leading_context..last.after.end + trailing_context;
     let mut text = format!("@@ -{} +{} @@\n", format_range(&old), format_range(&new));
-    let mut print = |mark: char, tokens: &[Token], lines: Range<u32>| {
+    let mut print = |prefix: char, tokens: &[Token], lines: Range<u32>| {
         for token in &tokens[lines.start as usize..lines.end as usize] {
             let line = input.interner[*token];
             let end = if line.ends_with('\n') { "" } else { "\n\\ No newline at end of file\n" };
-            text += &format!("{mark}{line}{end}");
+            text += &format!("{prefix}{line}{end}");
         }
     };
     let mut cursor = old.start;

@@ -197,7 +197,7 @@ impl RunFlags {
     /// # Errors
     /// A flag is invalid. The message has the flag, the reason and a remedy.
     pub fn validated(mut self) -> Result<Self> {
-        self.cluster.drop_empty();
+        self.cluster.unset_empty_values();
         self.check().map(|()| self)
     }
 
@@ -227,7 +227,7 @@ impl ClusterFlags {
 
     /// Treats empty values as unset, as Alloy does. They result from `--cluster.node-name=$NAME` with an
     /// unset variable, or from a trailing comma.
-    fn drop_empty(&mut self) {
+    fn unset_empty_values(&mut self) {
         let texts = [
             &mut self.node_name,
             &mut self.advertise_address,
@@ -381,14 +381,14 @@ mod tests {
     #[test]
     fn accepts_every_alloy_flag() {
         let command = Flags::command();
-        let known: Vec<&str> = command.get_opts().filter_map(clap::Arg::get_long).collect();
-        let others = [
+        let supported: Vec<&str> = command.get_opts().filter_map(clap::Arg::get_long).collect();
+        let other_flags = [
             "feature.prometheus.direct-fanout.enabled",
             "cluster.use-discovery-v1",
             "feature.prometheus.metric-validation-scheme",
         ];
-        for flag in ALLOY_FLAGS.into_iter().chain(others) {
-            assert!(known.contains(&flag), "{flag}");
+        for flag in ALLOY_FLAGS.into_iter().chain(other_flags) {
+            assert!(supported.contains(&flag), "{flag}");
         }
     }
 

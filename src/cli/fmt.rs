@@ -42,7 +42,8 @@ impl Fmt {
     pub fn execute(self) -> Result<ExitCode> {
         let files = if self.files.is_empty() { vec![PathBuf::from("-")] } else { self.files.clone() };
         let mut all_ok = true;
-        for input in files.iter().flat_map(|file| inputs(file).unwrap_or_else(|error| vec![Err(error)])) {
+        for input in files.iter().flat_map(|file| read_inputs(file).unwrap_or_else(|error| vec![Err(error)]))
+        {
             // One bad file does not keep the others from being formatted.
             all_ok &= input.and_then(|input| self.format_input(&input)).unwrap_or_else(|error| {
                 eprintln!("Error: {error:#}");
@@ -60,7 +61,7 @@ impl Fmt {
         let formatted = match syntax::format(&input.name, &input.text) {
             Ok(formatted) => formatted,
             Err(diagnostics) => {
-                report(&diagnostics, input);
+                print_diagnostics(&diagnostics, input);
                 return Ok(false);
             }
         };
@@ -78,7 +79,7 @@ impl Fmt {
             return Ok(!differs);
         }
         match &input.file {
-            Some(file) if self.write && differs => replace(file, &formatted)?,
+            Some(file) if self.write && differs => replace_file(file, &formatted)?,
             _ if self.write || self.diff => {}
             _ => print!("{formatted}"),
         }
@@ -87,7 +88,7 @@ impl Fmt {
 }
 
 /// Resolves an argument to standard input, a file, or the files of a directory that `run` would read.
-fn inputs(path: &Path) -> Result<Vec<Result<Input>>> {
+fn read_inputs(path: &Path) -> Result<Vec<Result<Input>>> {
     if path.as_os_str() == "-" {
         let mut bytes = Vec::new();
         std::io::stdin().read_to_end(&mut bytes).context("failed to read standard input")?;
@@ -121,7 +122,7 @@ fn config_files(dir: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// Replaces a file atomically, so that a full disk leaves the old content. Symbolic links are preserved.
-fn replace(file: &Path, text: &str) -> Result<()> {
+fn replace_file(file: &Path, text: &str) -> Result<()> {
     let write_atomically = || -> std::io::Result<()> {
         let file = file.canonicalize()?;
         let mut temp_path = file.clone().into_os_string();
@@ -138,7 +139,7 @@ fn replace(file: &Path, text: &str) -> Result<()> {
     write_atomically().with_context(|| format!("failed to write {}", file.display()))
 }
 
-fn report(diagnostics: &Diagnostics, input: &Input) {
+fn print_diagnostics(diagnostics: &Diagnostics, input: &Input) {
     let mut sources = Sources::new();
     sources.insert(input.name.as_str(), input.text.as_str());
     eprintln!("{}", diagnostics.render(&sources, super::run::use_color()));
@@ -165,7 +166,7 @@ mod tests {
         std::fs::write(&file, "a").unwrap();
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o640)).unwrap();
         symlink("real.alloy", &link).unwrap();
-        replace(&link, "b").unwrap();
+        replace_file(&link, "b").unwrap();
         assert!(link.is_symlink());
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "b");
         assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);

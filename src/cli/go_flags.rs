@@ -5,15 +5,15 @@ use std::ffi::{OsStr, OsString};
 
 use clap::{Arg, Command};
 
-type IsValue = fn(&str) -> bool;
+type ValueMatcher = fn(&str) -> bool;
 
 /// The subcommand whose arguments are passed through unchanged.
-const VERBATIM: &str = "tools";
+const PASSTHROUGH_COMMAND: &str = "tools";
 /// The words that are treated as the value of a preceding flag with an optional value. A file with such a
 /// name can be given as `./true`.
 const BOOL_VALUES: [&str; 2] = ["true", "false"];
 /// The same for flags that are not boolean, by their names.
-const VALUE_MATCHERS: [(&str, IsValue); 2] = [
+const VALUE_MATCHERS: [(&str, ValueMatcher); 2] = [
     ("feature.prometheus.metric-validation-scheme", |word| ["legacy", "utf8", "utf-8"].contains(&word)),
     ("watch", |word| {
         word.starts_with(|first: char| first.is_ascii_digit()) && word.ends_with(['s', 'm', 'h'])
@@ -51,7 +51,7 @@ pub fn normalize(arguments: impl IntoIterator<Item = OsString>, command: &Comman
             && let Some(subcommand) = command.find_subcommand(name)
         {
             normalized.push(argument);
-            if subcommand.get_name() == VERBATIM {
+            if subcommand.get_name() == PASSTHROUGH_COMMAND {
                 break;
             }
             command = subcommand;

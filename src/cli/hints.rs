@@ -102,8 +102,8 @@ const COMMAND_HINTS: &[(&[&str], &str)] = &[
 /// Replaces clap's suggestions in an error with hints. `command` must have been built.
 pub fn with_hints(mut error: Error, arguments: &[OsString], command: &Command) -> Error {
     let hints = match error.kind() {
-        ErrorKind::UnknownArgument => unknown_argument(&error, arguments, command),
-        ErrorKind::InvalidSubcommand => unknown_command(&error, arguments, command),
+        ErrorKind::UnknownArgument => unknown_argument_hint(&error, arguments, command),
+        ErrorKind::InvalidSubcommand => unknown_command_hint(&error, arguments, command),
         _ => return error,
     };
     for guess in [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand, ContextKind::Suggested] {
@@ -137,7 +137,7 @@ fn find_hint(list: &[(&[&str], &str)], name: &str) -> Option<String> {
     list.iter().find(|(names, _)| names.contains(&name)).map(|(_, hint)| (*hint).to_owned())
 }
 
-fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) -> Option<String> {
+fn unknown_argument_hint(error: &Error, arguments: &[OsString], command: &Command) -> Option<String> {
     let invalid = text(error, ContextKind::InvalidArg)?;
     let active_command = active_command(arguments, command);
     if !invalid.starts_with('-') {
@@ -147,12 +147,12 @@ fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) ->
         });
     }
     // clap parses `-verbose` as several short flags.
-    let typed = arguments
+    let raw_argument = arguments
         .iter()
         .filter_map(|argument| argument.to_str())
-        .find(|typed| is_typed_for(typed, invalid))
+        .find(|raw_argument| matches_invalid_argument(raw_argument, invalid))
         .unwrap_or(invalid);
-    let name = typed.trim_start_matches('-');
+    let name = raw_argument.trim_start_matches('-');
     let name = name.split_once('=').map_or(name, |(name, _)| name);
     // `validate` accepts the flags of `run` without listing them.
     let run_flags = || {
@@ -164,9 +164,9 @@ fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) ->
     };
     let is_visible =
         |arg: &&Arg| !arg.is_hide_set() || run_flags().any(|visible| visible.get_long() == arg.get_long());
-    let longs = || active_command.get_arguments().filter(is_visible).filter_map(Arg::get_long);
-    if let Some(known) = syntax::nearest(longs().map(|long| (name, long))) {
-        return Some(known.replace("mean `", "mean `--"));
+    let long_flags = || active_command.get_arguments().filter(is_visible).filter_map(Arg::get_long);
+    if let Some(suggestion) = syntax::nearest(long_flags().map(|long| (name, long))) {
+        return Some(suggestion.replace("mean `", "mean `--"));
     }
     if active_command.get_name() != "run" && run_flags().any(|arg| arg.get_long() == Some(name)) {
         return Some(format!("`--{name}` is a flag of `collector run`"));
@@ -174,40 +174,43 @@ fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) ->
     find_hint(FLAG_HINTS, name)
 }
 
-fn is_typed_for(typed: &str, invalid: &str) -> bool {
+fn matches_invalid_argument(raw_argument: &str, invalid: &str) -> bool {
     let is_short_group = invalid.len() == 2
-        && !typed.starts_with("--")
-        && typed.starts_with('-')
-        && typed.contains(&invalid[1..]);
-    typed == invalid || is_short_group || typed.split_once('=').is_some_and(|(name, _)| name == invalid)
+        && !raw_argument.starts_with("--")
+        && raw_argument.starts_with('-')
+        && raw_argument.contains(&invalid[1..]);
+    raw_argument == invalid
+        || is_short_group
+        || raw_argument.split_once('=').is_some_and(|(name, _)| name == invalid)
 }
 
-fn unknown_command(error: &Error, arguments: &[OsString], command: &Command) -> Option<String> {
+fn unknown_command_hint(error: &Error, arguments: &[OsString], command: &Command) -> Option<String> {
     let invalid = text(error, ContextKind::InvalidSubcommand)?;
-    let after: Vec<&OsString> =
+    let trailing_arguments: Vec<&OsString> =
         arguments.iter().skip_while(|argument| *argument != invalid).skip(1).collect();
-    let top = arguments.get(1).is_some_and(|first| first == invalid);
-    if !top {
+    let is_top_level = arguments.get(1).is_some_and(|first| first == invalid);
+    if !is_top_level {
         let inner = arguments.get(1).and_then(|name| command.find_subcommand(name))?;
-        return syntax::nearest(inner.get_subcommands().map(|known| (invalid, known.get_name())));
+        return syntax::nearest(inner.get_subcommands().map(|candidate| (invalid, candidate.get_name())));
     }
     let path = Path::new(invalid);
     if path.extension().is_some_and(|extension| extension == "alloy") || path.exists() {
         return Some(format!("did you mean `collector run {invalid}`?"));
     }
-    let names = command.get_subcommands().filter(|known| !known.is_hide_set()).flat_map(|known| {
-        let aliases = known.get_all_aliases().map(|alias| (invalid, alias));
-        std::iter::once((invalid, known.get_name())).chain(aliases)
-    });
-    let Some(known) = syntax::nearest(names) else { return find_hint(COMMAND_HINTS, invalid) };
+    let names =
+        command.get_subcommands().filter(|candidate| !candidate.is_hide_set()).flat_map(|candidate| {
+            let aliases = candidate.get_all_aliases().map(|alias| (invalid, alias));
+            std::iter::once((invalid, candidate.get_name())).chain(aliases)
+        });
+    let Some(candidate) = syntax::nearest(names) else { return find_hint(COMMAND_HINTS, invalid) };
     // Omit flags, which may contain secrets.
-    let has_flags = after.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"-"));
+    let has_flags = trailing_arguments.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"-"));
     let rest = if has_flags {
         " …".to_owned()
     } else {
-        after.iter().map(|argument| format!(" {}", argument.display())).collect()
+        trailing_arguments.iter().map(|argument| format!(" {}", argument.display())).collect()
     };
-    Some(known.replace("mean `", "mean `collector ").replace("`?", &format!("{rest}`?")))
+    Some(candidate.replace("mean `", "mean `collector ").replace("`?", &format!("{rest}`?")))
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ use anyhow::Result;
 use clap::{Args, Subcommand, ValueEnum};
 use loadtest::engine::EngineOptions;
 use loadtest::load::Load;
-use loadtest::logs::{self, LogLines};
-use loadtest::scenario::{self, Action, DEFAULT_LOAD, NODES, Scenario};
+use loadtest::logs::{self, LogTestOptions};
+use loadtest::scenario::{self, Action, DEFAULT_LOAD, DEFAULT_NODES, Scenario};
 use loadtest::standalone::{self, StandaloneOptions};
 
 use super::flags::go_duration;
@@ -67,7 +67,7 @@ pub struct Options {
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Grafana Alloy binary; the scenario is repeated with Alloy nodes and the results are compared
-    #[arg(long, value_name = "PATH", value_parser = absolute)]
+    #[arg(long, value_name = "PATH", value_parser = absolute_path)]
     alloy: Option<PathBuf>,
     /// Binary of another version, which the initial nodes run until a step restarts them
     #[arg(long, value_name = "PATH", value_parser = existing_binary)]
@@ -104,12 +104,12 @@ enum LoadtestCommand {
     /// Write log lines to rotating files, and verify what the collector delivers
     Logs {
         #[command(flatten)]
-        lines: LogLines,
+        lines: LogTestOptions,
         /// Keep configuration, logs and storage in this directory
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
         /// Grafana Alloy binary; the test is repeated with Alloy
-        #[arg(long, value_name = "PATH", value_parser = absolute)]
+        #[arg(long, value_name = "PATH", value_parser = absolute_path)]
         alloy: Option<PathBuf>,
         /// Output format
         #[arg(long, short, value_enum, default_value_t = Output::Table)]
@@ -214,11 +214,11 @@ impl Options {
         let (dir, alloy, plain, json) =
             (self.dir.clone(), self.alloy.clone(), self.plain, self.output == Output::Json);
         let upgrade_from = self.upgrade_from.clone();
-        let upgrades = |step: &scenario::Step| {
+        let starts_new_version = |step: &scenario::Step| {
             matches!(step.action, Action::Join(_) | Action::Restart(..) | Action::Start(_))
         };
         match self.scenario() {
-            Ok(scenario) if upgrade_from.is_some() && !scenario.steps.iter().any(upgrades) => {
+            Ok(scenario) if upgrade_from.is_some() && !scenario.steps.iter().any(starts_new_version) => {
                 Ok(usage_error(
                     &"--upgrade-from: no step starts a node of this version; add a `restart` or `join`",
                 ))
@@ -235,7 +235,7 @@ impl Options {
     fn scenario(self) -> Result<Scenario, scenario::ScenarioError> {
         let mut scenario = match &self.scenario {
             Some(file) => scenario::read(file)?,
-            None => Scenario::join_leave_kill(self.nodes.unwrap_or(NODES), self.for_),
+            None => Scenario::join_leave_kill(self.nodes.unwrap_or(DEFAULT_NODES), self.for_),
         };
         scenario.load = self.load.with_fallback(&scenario.load);
         scenario.length = self.for_.or(scenario.length);
@@ -250,7 +250,7 @@ impl Options {
 /// Runs the log test, and repeats it with Alloy if its binary was given. The exit code reflects only the
 /// collector's run.
 fn run_logs(
-    lines: &LogLines,
+    lines: &LogTestOptions,
     dir: Option<PathBuf>,
     alloy: Option<PathBuf>,
     output: Output,
@@ -285,12 +285,12 @@ fn parse_env_var(text: &str) -> Result<(String, String), String> {
 }
 
 /// Makes a path absolute, because nodes run in their own working directories.
-fn absolute(text: &str) -> std::io::Result<PathBuf> {
+fn absolute_path(text: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(text)
 }
 
 fn existing_binary(text: &str) -> Result<PathBuf, &'static str> {
-    absolute(text)
+    absolute_path(text)
         .ok()
         .filter(|path| path.is_file())
         .ok_or("no such file; pass the path of a collector binary")

@@ -57,8 +57,8 @@ impl LogLevel {
             match self.level.and_then(|level| Some(level.to_possible_value()?.get_name().to_owned())) {
                 None => http::Request::get(url(&self.server, "")),
                 Some(level) => {
-                    let lasting = syntax::format_duration(self.lasting);
-                    http::Request::put(url(&self.server, &format!("?level={level}&for={lasting}")))
+                    let duration = syntax::format_duration(self.lasting);
+                    http::Request::put(url(&self.server, &format!("?level={level}&for={duration}")))
                 }
             };
         let request = request.body(Bytes::new().into()).context("--server must be HOST:PORT or a URL")?;

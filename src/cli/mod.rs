@@ -116,12 +116,12 @@ const BROKEN_PIPE_EXIT_CODE: i32 = 141;
 /// Handles output errors like other command-line tools: a closed pipe, as in `collector cluster targets |
 /// head`, causes a silent exit.
 fn exit_on_broken_pipe() {
-    let report = std::panic::take_hook();
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // The panic message of `print` and `eprint`.
         let Some(failure) = panic.payload_as_str().filter(|text| text.starts_with("failed printing to std"))
         else {
-            return report(panic);
+            return default_hook(panic);
         };
         if failure.contains("Broken pipe") {
             std::process::exit(BROKEN_PIPE_EXIT_CODE);
@@ -198,9 +198,9 @@ mod tests {
     #[test]
     fn error_cause_is_printed_once() {
         let cause = || std::io::Error::other("disk full");
-        let what = "cannot write to x".to_owned();
-        let named = ::loadtest::local_cluster::ClusterError::System { operation: what, source: cause() };
-        assert_eq!(with_causes(&named.into()), "cluster: cannot write to x: disk full");
+        let operation = "cannot write to x".to_owned();
+        let cluster_error = ::loadtest::local_cluster::ClusterError::System { operation, source: cause() };
+        assert_eq!(with_causes(&cluster_error.into()), "cluster: cannot write to x: disk full");
         let wrapped = anyhow::Error::new(cause()).context("cannot write");
         assert_eq!(with_causes(&wrapped), "cannot write: disk full");
     }

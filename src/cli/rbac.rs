@@ -38,17 +38,17 @@ type Rules = BTreeMap<
 impl Rbac {
     pub fn execute(self) -> Result<ExitCode> {
         let source = runtime::Source::read(&self.config)?;
-        let needed =
+        let required =
             runtime::permissions(&source, registry::families(), Stability::Experimental, super::VERSION);
-        let needed = match needed {
-            Ok(needed) => needed,
+        let required = match required {
+            Ok(required) => required,
             Err(diagnostics) => {
                 eprintln!("{}", diagnostics.render(use_color()));
                 return Ok(ExitCode::FAILURE);
             }
         };
         let mut roles: BTreeMap<Option<String>, Rules> = BTreeMap::new();
-        for ComponentPermissions { id, permissions, is_exact } in needed {
+        for ComponentPermissions { id, permissions, is_exact } in required {
             let component = if is_exact || permissions.is_empty() {
                 id.to_string()
             } else {

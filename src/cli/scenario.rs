@@ -7,9 +7,9 @@ use loadtest::engine::{self, EngineError, EngineOptions, Outcome};
 use loadtest::scenario::Scenario;
 
 /// The conventional exit code after Ctrl-C.
-const INTERRUPTED: u8 = 130;
+const INTERRUPTED_EXIT_CODE: u8 = 130;
 /// clap's exit code for usage errors.
-const USAGE: u8 = 2;
+const USAGE_EXIT_CODE: u8 = 2;
 
 /// Returns options that run this binary as nodes that exit with this process.
 pub(super) fn engine_options() -> Result<EngineOptions> {
@@ -34,7 +34,7 @@ pub(super) fn run_scenario(options: EngineOptions, scenario: Scenario) -> Result
 
 pub(super) fn exit_code(interrupted: bool, passed: bool) -> ExitCode {
     match (interrupted, passed) {
-        (true, _) => INTERRUPTED.into(),
+        (true, _) => INTERRUPTED_EXIT_CODE.into(),
         (false, true) => ExitCode::SUCCESS,
         (false, false) => ExitCode::FAILURE,
     }
@@ -42,7 +42,7 @@ pub(super) fn exit_code(interrupted: bool, passed: bool) -> ExitCode {
 
 pub(super) fn usage_error(error: &impl std::fmt::Display) -> ExitCode {
     eprintln!("Error: {error}");
-    USAGE.into()
+    USAGE_EXIT_CODE.into()
 }
 
 pub(super) fn runtime() -> Result<tokio::runtime::Runtime> {

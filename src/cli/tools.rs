@@ -36,13 +36,13 @@ enum Tool {
 impl Tools {
     pub fn execute(self, command: clap::Command) -> Result<ExitCode> {
         match self.tool {
-            Tool::Reference { folder: dir } => reference(&dir, command),
+            Tool::Reference { folder: dir } => write_reference(&dir, command),
             Tool::WithParent { parent, program } => with_parent(parent, program),
         }
     }
 }
 
-fn reference(dir: &Path, command: clap::Command) -> Result<ExitCode> {
+fn write_reference(dir: &Path, command: clap::Command) -> Result<ExitCode> {
     // Examples and notes are read from the working directory, which must be the repository root.
     registry::reference::write(Path::new("."), dir)?;
     std::fs::write(dir.join("flags.md"), super::flag_page::page(command))?;
@@ -57,8 +57,8 @@ fn with_parent(parent: u32, program: Vec<OsString>) -> Result<ExitCode> {
     if std::os::unix::process::parent_id() != parent {
         bail!("parent process {parent} has exited");
     }
-    let mut words = program.into_iter();
-    let program = words.next().unwrap_or_default();
-    let error = std::process::Command::new(&program).args(words).exec();
+    let mut arguments = program.into_iter();
+    let program = arguments.next().unwrap_or_default();
+    let error = std::process::Command::new(&program).args(arguments).exec();
     Err(error).with_context(|| format!("failed to start {}", program.display()))
 }

@@ -47,12 +47,13 @@ fn hide_irrelevant_flags(arg: Arg) -> Arg {
 impl Validate {
     pub fn execute(self) -> Result<ExitCode> {
         let stability = self.flags.validated()?.stability_level;
-        let results: Vec<Findings> = self.configs.iter().map(|config| findings(config, stability)).collect();
+        let results: Vec<Findings> =
+            self.configs.iter().map(|config| validate_config(config, stability)).collect();
         let valid = results.iter().all(|results| !results.diagnostics.has_errors());
         match self.output {
             Output::Json => println!(
                 "{:#}",
-                Value::from_iter(results.iter().flat_map(|results| results.diagnostics.iter().map(as_json)))
+                Value::from_iter(results.iter().flat_map(|results| results.diagnostics.iter().map(to_json)))
             ),
             Output::Text => {
                 for results in results.iter().filter(|results| !results.diagnostics.is_empty()) {
@@ -68,7 +69,7 @@ impl Validate {
 }
 
 /// Validates a configuration.
-fn findings(config: &Path, stability: Stability) -> Findings {
+fn validate_config(config: &Path, stability: Stability) -> Findings {
     match runtime::Source::read(config) {
         Ok(source) => runtime::validate(&source, registry::families(), stability, super::VERSION),
         // The error already names the file.
@@ -79,15 +80,15 @@ fn findings(config: &Path, stability: Stability) -> Findings {
     }
 }
 
-fn as_json(finding: &Diagnostic) -> Value {
-    let start = finding.start();
+fn to_json(diagnostic: &Diagnostic) -> Value {
+    let start = diagnostic.start();
     json!({
-        "severity": if finding.severity == Severity::Error { "error" } else { "warning" },
-        "file": &*finding.file,
+        "severity": if diagnostic.severity == Severity::Error { "error" } else { "warning" },
+        "file": &*diagnostic.file,
         "line": start.line,
         "column": start.column,
-        "message": finding.message,
-        "help": finding.help,
+        "message": diagnostic.message,
+        "help": diagnostic.help,
     })
 }
 
@@ -127,16 +128,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("c.alloy");
         std::fs::write(&file, "prometheus.exporter.self \"a\" {\n\tnonsense = 1\n}\n").unwrap();
-        let results = findings(&file, Stability::GenerallyAvailable).diagnostics;
+        let results = validate_config(&file, Stability::GenerallyAvailable).diagnostics;
         let expected = json!({
             "severity": "error", "file": file.display().to_string(), "line": 2, "column": 2,
             "message": "unrecognized attribute name \"nonsense\"", "help": null,
         });
-        assert_eq!(results.iter().map(as_json).collect::<Vec<_>>(), [expected]);
-        let missing = findings(&dir.path().join("none.alloy"), Stability::GenerallyAvailable).diagnostics;
+        assert_eq!(results.iter().map(to_json).collect::<Vec<_>>(), [expected]);
+        let missing =
+            validate_config(&dir.path().join("none.alloy"), Stability::GenerallyAvailable).diagnostics;
         assert!(
             missing.has_errors()
-                && as_json(missing.iter().next().unwrap())["message"]
+                && to_json(missing.iter().next().unwrap())["message"]
                     .as_str()
                     .unwrap()
                     .contains("none.alloy")

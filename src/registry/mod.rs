@@ -31,19 +31,19 @@ pub fn families() -> &'static [&'static [Registration]] {
             pyroscope_components::COMPONENTS,
             #[cfg(feature = "remote")]
             remote_components::COMPONENTS,
-            SETTINGS,
+            SETTINGS_BLOCKS,
         ]
     });
     &FAMILIES
 }
 
 /// The blocks that configure the process, except for those that the runtime provides.
-static SETTINGS: &[Registration] = &[Registration::of::<admin::gate::Http>()];
+static SETTINGS_BLOCKS: &[Registration] = &[Registration::of::<admin::gate::Http>()];
 
 /// All components, by name, without `http` and `remotecfg`, which configure the process.
 pub fn all() -> Vec<&'static Registration> {
-    let every = families().iter().flat_map(|family| family.iter());
-    let mut all: Vec<_> = every.filter(|registration| registration.name.contains('.')).collect();
+    let registrations = families().iter().flat_map(|family| family.iter());
+    let mut all: Vec<_> = registrations.filter(|registration| registration.name.contains('.')).collect();
     all.sort_by_key(|registration| registration.name);
     all
 }
@@ -63,7 +63,7 @@ mod tests {
 
     fn services() -> Services {
         let exposition = Arc::new(Bytes::new);
-        let own = net::InternalAddress {
+        let internal_address = net::InternalAddress {
             name: "alloy.internal:12345".to_owned(),
             dial: ([127, 0, 0, 1], 1).into(),
             connections: net::InternalConnections::default(),
@@ -71,26 +71,28 @@ mod tests {
         };
         Services::default()
             .with(SelfMetrics { exposition, memory_addr: "alloy.internal:12345".into() })
-            .with(own)
+            .with(internal_address)
     }
 
     /// Runs the conformance checks on a component's example.
-    fn findings(component: &Registration) -> Vec<String> {
+    fn conformance_violations(component: &Registration) -> Vec<String> {
         let repository = Path::new(env!("CARGO_MANIFEST_DIR"));
         let read =
             |extension| reference::read_file(repository, &format!("examples/{}.{extension}", component.name));
         let Some(example) = read("alloy") else { return vec![format!("{} has no example", component.name)] };
         let suite = Suite { families: families(), services, timeout: Duration::from_secs(10) };
         let violations = suite.check(component, &example, read("broken").as_deref());
-        violations.into_iter().map(|finding| format!("{}: {finding}", component.name)).collect()
+        violations.into_iter().map(|violation| format!("{}: {violation}", component.name)).collect()
     }
 
     #[test]
     fn every_component_satisfies_the_contract() {
         net::restrict_to_loopback(); // Keeps the examples from querying cloud metadata services.
         let violations: Vec<String> = std::thread::scope(|scope| {
-            let checks: Vec<_> =
-                all().into_iter().map(|component| scope.spawn(|| findings(component))).collect();
+            let checks: Vec<_> = all()
+                .into_iter()
+                .map(|component| scope.spawn(|| conformance_violations(component)))
+                .collect();
             checks.into_iter().flat_map(|check| check.join().unwrap()).collect()
         });
         assert!(violations.is_empty(), "{}", violations.join("\n"));

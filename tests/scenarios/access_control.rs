@@ -4,9 +4,9 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use crate::logs::{source, start};
-use crate::support::certificates::Authority;
-use crate::support::{TIMEOUT, free_port, until};
+use crate::logs::{api_source_config, start};
+use crate::support::certificates::CertificateAuthority;
+use crate::support::{TIMEOUT, free_port, wait_until};
 
 /// Sends a GET request with these HTTP client arguments. The status is 0 if there is no response.
 async fn request_with(url: &str, client: &str) -> (u16, String) {
@@ -33,15 +33,17 @@ fn config(certificates: &Path) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn external_clients_need_tls_and_auth_but_components_do_not() {
     let dir = tempfile::tempdir().unwrap();
-    let (certificates, authority) = (dir.path().join("certificates"), Authority::new());
+    let (certificates, authority) = (dir.path().join("certificates"), CertificateAuthority::new());
     authority.write(&certificates, "localhost", &[&authority]);
-    let (program, api) = start(dir.path(), "guarded", &config(&certificates));
+    let (process, api) = start(dir.path(), "guarded", &config(&certificates));
     let port = api.rsplit_once(':').unwrap().1;
     let url = |path: &str| format!("https://localhost:{port}{path}");
     let tls = format!("tls_config {{\nca_file = \"{}/ca.pem\"\n}}\n", certificates.display());
-    let login = tls.clone() + "basic_auth {\nusername = \"me\"\npassword = \"let-me-in\"\n}";
-    until("the server responds", TIMEOUT, async || request_with(&url("/-/ready"), &login).await.0 == 200)
-        .await;
+    let authenticated = tls.clone() + "basic_auth {\nusername = \"me\"\npassword = \"let-me-in\"\n}";
+    wait_until("the server responds", TIMEOUT, async || {
+        request_with(&url("/-/ready"), &authenticated).await.0 == 200
+    })
+    .await;
     assert_eq!(request_with(&url("/-/ready"), &tls).await.0, 401);
     assert_eq!(
         request_with(
@@ -52,45 +54,45 @@ async fn external_clients_need_tls_and_auth_but_components_do_not() {
         .0,
         401
     );
-    assert_eq!(request_with(&format!("http://{api}/-/ready"), &login).await.0, 400);
-    until("the collector scrapes itself", TIMEOUT, async || {
-        request_with(&url("/api/v1/targets"), &login).await.1.contains("\"health\":\"up\"")
+    assert_eq!(request_with(&format!("http://{api}/-/ready"), &authenticated).await.0, 400);
+    wait_until("the collector scrapes itself", TIMEOUT, async || {
+        request_with(&url("/api/v1/targets"), &authenticated).await.1.contains("\"health\":\"up\"")
     })
     .await;
 
     // A new certificate from another CA is used from the next connection onwards.
-    let other = Authority::new();
+    let other = CertificateAuthority::new();
     other.write(&certificates, "localhost", &[&other]);
-    until("the new certificate is served", TIMEOUT, async || {
-        request_with(&url("/-/ready"), &login).await.0 == 200
+    wait_until("the new certificate is served", TIMEOUT, async || {
+        request_with(&url("/-/ready"), &authenticated).await.0 == 200
     })
     .await;
 
     // If the new password refers to an unset variable, the reload fails and the old password stays in effect.
     let unset = config(&certificates).replace("\"let-me-in\"", "sys.env(\"COLLECTOR_TEST_NOT_SET\")");
     std::fs::write(dir.path().join("guarded.alloy"), unset).unwrap();
-    let (status, body) = request_with(&url("/-/reload"), &login).await;
+    let (status, body) = request_with(&url("/-/reload"), &authenticated).await;
     assert!(status == 400 && body.contains("COLLECTOR_TEST_NOT_SET is not set"), "{status} {body}");
     assert_eq!(request_with(&url("/-/ready"), &tls).await.0, 401);
-    assert!(!std::fs::read_to_string(program.log()).unwrap().contains("let-me-in"));
-    program.stop(TIMEOUT).await.unwrap();
+    assert!(!std::fs::read_to_string(process.log()).unwrap().contains("let-me-in"));
+    process.stop(TIMEOUT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn logs_are_forwarded_to_write_to() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_port();
-    let sink = source(port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
+    let sink = api_source_config(port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
     let (receiver, _) = start(dir.path(), "receiver", &sink);
     let config = format!(
         "logging {{\n\twrite_to = [loki.write.out.receiver]\n}}\n\nloki.write \"out\" {{\n\tendpoint {{\n\t\turl = \
          \"http://127.0.0.1:{port}/loki/api/v1/push\"\n\t}}\n}}\n"
     );
-    let (program, _) = start(dir.path(), "sender", &config);
-    let has = |text: &str| std::fs::read_to_string(receiver.log()).unwrap().contains(text);
-    until("the collector's log lines arrive", TIMEOUT, async || {
-        has("component=\\\"alloy\\\"") && has("sending to")
+    let (process, _) = start(dir.path(), "sender", &config);
+    let log_contains = |text: &str| std::fs::read_to_string(receiver.log()).unwrap().contains(text);
+    wait_until("the collector's log lines arrive", TIMEOUT, async || {
+        log_contains("component=\\\"alloy\\\"") && log_contains("sending to")
     })
     .await;
-    program.stop(TIMEOUT).await.unwrap();
+    process.stop(TIMEOUT).await.unwrap();
 }

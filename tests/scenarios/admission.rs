@@ -8,8 +8,8 @@ use loadtest::process::Process;
 use testkit::kubernetes::{ApiError, ApiServer};
 use testkit::server::{Server, build_response};
 
-use crate::support::node::{counter, node, node_in_dir, ready};
-use crate::support::{TIMEOUT, get, until};
+use crate::support::node::{counter, ready, start_node, start_node_in_dir};
+use crate::support::{TIMEOUT, get, wait_until};
 
 /// Discovery and relabelling in one module, and a clustered scrape in another.
 const MODULES: &str = r#"
@@ -34,7 +34,7 @@ scraped "b" { targets = found.a.targets }
 "#;
 
 /// An HTTP discovery endpoint with one target. It responds with 403 while the flag is set.
-async fn inventory(is_denied: bool) -> (Server, Arc<AtomicBool>) {
+async fn discovery_server(is_denied: bool) -> (Server, Arc<AtomicBool>) {
     let denied = Arc::new(AtomicBool::new(is_denied));
     let flag = denied.clone();
     let server = Server::start(move |_| {
@@ -46,23 +46,23 @@ async fn inventory(is_denied: bool) -> (Server, Arc<AtomicBool>) {
     (server.await, denied)
 }
 
-fn directory(config: &str) -> tempfile::TempDir {
-    let directory = tempfile::tempdir().unwrap();
-    std::fs::write(directory.path().join("config.alloy"), config).unwrap();
-    directory
+fn config_dir(config: &str) -> tempfile::TempDir {
+    let config_dir = tempfile::tempdir().unwrap();
+    std::fs::write(config_dir.path().join("config.alloy"), config).unwrap();
+    config_dir
 }
 
-fn start(directory: &Path, name: &str, peer: Option<&str>, source: String) -> (Process, String) {
-    node_in_dir(directory, name, peer, &[], &[("SOURCE", source)])
+fn start(config_dir: &Path, name: &str, peer: Option<&str>, source: String) -> (Process, String) {
+    start_node_in_dir(config_dir, name, peer, &[], &[("SOURCE", source)])
 }
 
 async fn wait_until_ready(address: &str) {
-    until("the node is ready", TIMEOUT, || async { ready(address).await.0 == 200 }).await;
+    wait_until("the node is ready", TIMEOUT, || async { ready(address).await.0 == 200 }).await;
 }
 
 /// Waits until the node reports the denied component, and checks that it is only a viewer.
 async fn wait_until_unready(process: &Process, address: &str, component: &str) {
-    until("the node reports its discovery", TIMEOUT, || async {
+    wait_until("the node reports its discovery", TIMEOUT, || async {
         let (status, body) = ready(address).await;
         assert_ne!(status, 200, "the node is ready without targets");
         let log = std::fs::read_to_string(process.log()).unwrap();
@@ -75,22 +75,22 @@ async fn wait_until_unready(process: &Process, address: &str, component: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_is_ready_once_discovery_in_module_has_a_result() {
-    let directory = directory(MODULES);
-    let ((working, _), (broken, denied)) = (inventory(false).await, inventory(true).await);
-    let (_first, seed) = start(directory.path(), "first", None, working.url("/"));
-    until("the first node has its target", TIMEOUT, || async {
+    let config_dir = config_dir(MODULES);
+    let ((working, _), (broken, denied)) = (discovery_server(false).await, discovery_server(true).await);
+    let (_first, seed) = start(config_dir.path(), "first", None, working.url("/"));
+    wait_until("the first node has its target", TIMEOUT, || async {
         ready(&seed).await.0 == 200 && counter(&seed, "prometheus_scrape_targets_gauge|").await == 1.0
     })
     .await;
-    let (second, address) = start(directory.path(), "second", Some(&seed), broken.url("/"));
+    let (second, address) = start(config_dir.path(), "second", Some(&seed), broken.url("/"));
     wait_until_unready(&second, &address, "found.a/discovery.http.inventory").await;
 
     let environment = [("SOURCE", broken.url("/")), ("CLUSTERED", "no".to_owned())];
-    let (_third, unclustered) = node_in_dir(directory.path(), "third", Some(&seed), &[], &environment);
+    let (_third, unclustered) = start_node_in_dir(config_dir.path(), "third", Some(&seed), &[], &environment);
     wait_until_ready(&unclustered).await;
 
     let environment = [("SOURCE", broken.url("/")), ("COLLECTOR_CLUSTER_DISCOVERY_TIMEOUT", "1s".to_owned())];
-    let (_fourth, limited) = node_in_dir(directory.path(), "fourth", Some(&seed), &[], &environment);
+    let (_fourth, limited) = start_node_in_dir(config_dir.path(), "fourth", Some(&seed), &[], &environment);
     wait_until_ready(&limited).await;
 
     denied.store(false, Ordering::Relaxed);
@@ -101,11 +101,11 @@ async fn node_is_ready_once_discovery_in_module_has_a_result() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn discovery_failing_on_every_node_does_not_block_readiness() {
-    let directory = directory(MODULES);
-    let (broken, _) = inventory(true).await;
-    let (_first, seed) = start(directory.path(), "first", None, broken.url("/"));
+    let config_dir = config_dir(MODULES);
+    let (broken, _) = discovery_server(true).await;
+    let (_first, seed) = start(config_dir.path(), "first", None, broken.url("/"));
     wait_until_ready(&seed).await;
-    let (_second, address) = start(directory.path(), "second", Some(&seed), broken.url("/"));
+    let (_second, address) = start(config_dir.path(), "second", Some(&seed), broken.url("/"));
     wait_until_ready(&address).await;
 }
 
@@ -113,9 +113,9 @@ async fn discovery_failing_on_every_node_does_not_block_readiness() {
 async fn kubernetes_watching_components_delay_readiness() {
     for component in ["prometheus.operator.podmonitors", "loki.source.podlogs"] {
         let other = tempfile::tempdir().unwrap();
-        let (_first, seed) = node(other.path(), "first", None, &[]);
+        let (_first, seed) = start_node(other.path(), "first", None, &[]);
         wait_until_ready(&seed).await;
-        let directory = directory(&format!(
+        let config_dir = config_dir(&format!(
             "{component} \"all\" {{\nforward_to = []\nclient {{ api_server = sys.env(\"SOURCE\") }}\n\
              clustering {{ enabled = true }}\n}}\n"
         ));
@@ -123,10 +123,10 @@ async fn kubernetes_watching_components_delay_readiness() {
         broken.faults(|faults| {
             faults.error_for_path = Some((String::new(), ApiError::new(403, "Forbidden", "no")))
         });
-        let (second, address) = start(directory.path(), "second", Some(&seed), broken.url());
+        let (second, address) = start(config_dir.path(), "second", Some(&seed), broken.url());
         wait_until_unready(&second, &address, component).await;
         let working = ApiServer::start().await;
-        let (_third, address) = start(directory.path(), "third", Some(&seed), working.url());
+        let (_third, address) = start(config_dir.path(), "third", Some(&seed), working.url());
         wait_until_ready(&address).await;
     }
 }

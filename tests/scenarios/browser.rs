@@ -7,8 +7,8 @@ use loadtest::process::{Process, Signal};
 use serde_json::json;
 
 use crate::support::browser::Browser;
-use crate::support::node::node_in_dir;
-use crate::support::{TIMEOUT, get, until};
+use crate::support::node::start_node_in_dir;
+use crate::support::{TIMEOUT, get, wait_until};
 
 /// One target that is up and one that is down, a relabel rule, and labels that are awkward to display.
 const CONFIG: &str = r#"
@@ -59,11 +59,11 @@ prometheus.scrape "dead" {
 "#;
 
 /// A collector with [`CONFIG`], once its targets are up and down.
-async fn collector(dir: &Path) -> (Process, String) {
+async fn start_collector(dir: &Path) -> (Process, String) {
     std::fs::write(dir.join("config.alloy"), CONFIG).unwrap();
-    let (process, address) = node_in_dir(dir, "n1", None, &[], &[]);
+    let (process, address) = start_node_in_dir(dir, "n1", None, &[], &[]);
     let url = format!("http://{address}");
-    until("one target is up and one down", Duration::from_secs(30), || async {
+    wait_until("one target is up and one down", Duration::from_secs(30), || async {
         let (_, targets) = get(&format!("{url}/targets")).await;
         targets.starts_with("1 of 2 targets is down") && targets.contains("exporter")
     })
@@ -75,7 +75,7 @@ async fn collector(dir: &Path) -> (Process, String) {
 async fn every_page_fits_every_viewport_without_errors() {
     let dir = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
-    let (_process, url) = collector(dir.path()).await;
+    let (_process, url) = start_collector(dir.path()).await;
     let (_, targets) = get(&format!("{url}/api/v1/targets?scope=node")).await;
     let key = targets.split("\"key\":\"").nth(1).unwrap().split('"').next().unwrap();
     let pool = if targets.find("scrape.dead").unwrap_or(0) < targets.find("scrape.own").unwrap_or(0) {
@@ -115,10 +115,10 @@ async fn every_page_fits_every_viewport_without_errors() {
 async fn page_updates_live_and_reports_lost_connection() {
     let dir = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
-    let (process, url) = collector(dir.path()).await;
+    let (process, url) = start_collector(dir.path()).await;
     browser.open(&format!("{url}/debug/prometheus.relabel.some?show=dropped")).await;
     browser
-        .until(
+        .wait_until(
             "a dropped series is listed",
             "document.querySelector('.stream summary')?.innerText.includes('process_')",
         )
@@ -128,33 +128,34 @@ async fn page_updates_live_and_reports_lost_connection() {
     std::fs::write(dir.path().join("config.alloy"), config).unwrap();
     assert_eq!(get(&format!("{url}/-/reload")).await.0, 200);
     browser
-        .until(
+        .wait_until(
             "another target is down",
             "document.querySelector('h1').innerText === '2 of 3 targets are down'",
         )
         .await;
     // To the page, a suspended server looks like a connection that died while the browser slept.
-    let is_lost = "document.querySelector('main > .note[role=alert]') !== null";
+    let connection_lost_script = "document.querySelector('main > .note[role=alert]') !== null";
     process.signal(Signal::Pause);
-    browser.until("the page reports the lost connection", is_lost).await;
+    browser.wait_until("the page reports the lost connection", connection_lost_script).await;
     process.signal(Signal::Resume);
-    browser.until("the page reconnects", &format!("!({is_lost})")).await;
+    browser.wait_until("the page reconnects", &format!("!({connection_lost_script})")).await;
     process.stop(Duration::from_secs(20)).await.unwrap();
-    browser.until("the page reports the stopped server", is_lost).await;
+    browser.wait_until("the page reports the stopped server", connection_lost_script).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_problem_list_is_truncated_with_a_count() {
     let dir = tempfile::tempdir().unwrap();
-    let dead = |number| {
+    let unreachable_scrape = |number| {
         format!(
             "prometheus.scrape \"s{number}\" {{\ntargets = [{{ __address__ = \"127.0.0.1:1\" }}]\n\
              forward_to = []\nscrape_interval = \"3s\"\nscrape_timeout = \"3s\"\n}}\n"
         )
     };
-    let (_process, address) = crate::logs::start(dir.path(), "many", &(0..120).map(dead).collect::<String>());
+    let (_process, address) =
+        crate::logs::start(dir.path(), "many", &(0..120).map(unreachable_scrape).collect::<String>());
     let page = async || get(&format!("http://{address}")).await.1;
-    until("all components are unhealthy", TIMEOUT, async || {
+    wait_until("all components are unhealthy", TIMEOUT, async || {
         page().await.starts_with("120 of 120 components are unhealthy")
     })
     .await;
@@ -166,13 +167,13 @@ async fn long_problem_list_is_truncated_with_a_count() {
 async fn ui_works_with_keyboard_only_and_without_scripts() {
     let dir = tempfile::tempdir().unwrap();
     let Some(mut browser) = Browser::start().await else { return };
-    let (_process, url) = collector(dir.path()).await;
+    let (_process, url) = start_collector(dir.path()).await;
     browser.set_viewport(1440, "light").await;
     browser.open(&url).await;
     browser.press("Tab").await;
     browser.press("Enter").await;
     browser
-        .until("the skip link moves focus to the main content", "document.activeElement.id === 'main'")
+        .wait_until("the skip link moves focus to the main content", "document.activeElement.id === 'main'")
         .await;
 
     browser.open(&format!("{url}/graph")).await;
@@ -183,22 +184,27 @@ async fn ui_works_with_keyboard_only_and_without_scripts() {
         ("ArrowRight", "prometheus.relabel.some"),
     ] {
         browser.press(key).await;
-        browser.until(key, &format!("document.activeElement.dataset.id === '{id}'")).await;
+        browser.wait_until(key, &format!("document.activeElement.dataset.id === '{id}'")).await;
     }
     browser.press("Enter").await;
     browser
-        .until("the component's page is open", "location.pathname === '/component/prometheus.relabel.some'")
+        .wait_until(
+            "the component's page is open",
+            "location.pathname === '/component/prometheus.relabel.some'",
+        )
         .await;
 
     browser.open(&format!("{url}/targets")).await;
     browser.evaluate("document.querySelector('[name=sort]').focus()").await;
     browser.press("ArrowRight").await;
-    browser.until("targets are sorted by duration", "location.search === '?sort=duration'").await;
+    browser.wait_until("targets are sorted by duration", "location.search === '?sort=duration'").await;
 
     browser.call("Emulation.setScriptExecutionDisabled", json!({ "value": true })).await;
     browser.open(&format!("{url}/targets")).await;
     browser.evaluate("document.querySelector('[name=q]').focus()").await;
     browser.type_text("nothing is like this").await;
     browser.press("Enter").await;
-    browser.until("the filter works", "document.querySelector('h1').innerText === 'No targets match'").await;
+    browser
+        .wait_until("the filter works", "document.querySelector('h1').innerText === 'No targets match'")
+        .await;
 }

@@ -12,8 +12,8 @@ use serde_json::json;
 use testkit::server::{Server, build_response};
 
 use crate::support::browser::Browser;
-use crate::support::node::node_in_dir;
-use crate::support::{TIMEOUT, free_port, get, sleep_secs, until};
+use crate::support::node::start_node_in_dir;
+use crate::support::{TIMEOUT, free_port, get, sleep_secs, wait_until};
 
 const CONFIG: &str = r#"
 discovery.http "shop" { url = sys.env("TARGETS") }
@@ -57,7 +57,7 @@ otelcol.exporter.otlphttp "traces" {
 "#;
 
 /// Writes log lines and sends spans indefinitely.
-async fn application(log: std::path::PathBuf, otlp: String) {
+async fn run_application(log: std::path::PathBuf, otlp: String) {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let span = json!({ "name": "GET /cart", "traceId": "1".repeat(32), "spanId": "2".repeat(16) });
     let spans = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": vec![span; 20] }] }] }).to_string();
@@ -73,7 +73,7 @@ async fn application(log: std::path::PathBuf, otlp: String) {
 }
 
 /// Starts three nodes. Also returns the URL of the first, to which the application sends.
-fn cluster(dir: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>, String) {
+fn start_cluster(dir: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>, String) {
     std::fs::write(dir.join("config.alloy"), CONFIG).unwrap();
     let (mut nodes, mut first) = (Vec::new(), None::<String>);
     for name in ["node-1", "node-2", "node-3"] {
@@ -85,9 +85,9 @@ fn cluster(dir: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>, St
             ("LOG", log.display().to_string()),
             ("OTLP", otlp.clone()),
         ];
-        let (node, address) = node_in_dir(dir, name, first.as_deref(), &[], &environment);
+        let (node, address) = start_node_in_dir(dir, name, first.as_deref(), &[], &environment);
         if first.is_none() {
-            tokio::spawn(application(log, otlp));
+            tokio::spawn(run_application(log, otlp));
             first = Some(address);
         }
         nodes.push(node);
@@ -102,9 +102,9 @@ async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
     let options = TargetOptions { targets: 24, series: 100, ..TargetOptions::default() };
     let targets = Targets::start(options).await.unwrap();
     let backend = Server::start(|_| build_response(200, "")).await;
-    let (nodes, url) = cluster(dir.path(), &targets, &backend);
+    let (nodes, url) = start_cluster(dir.path(), &targets, &backend);
     let page = async |path: &str| get(&format!("{url}{path}")).await.1;
-    until("all nodes are participants", TIMEOUT, async || {
+    wait_until("all nodes are participants", TIMEOUT, async || {
         page("/clustering").await.starts_with("3 nodes share 24")
     })
     .await;
@@ -112,10 +112,12 @@ async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
     browser.open(&url).await;
     let page_contains = |text: &str| format!("document.querySelector('main').innerText.includes('{text}')");
     for text in ["All components are healthy", "samples/s", "log entries/s", "spans/s"] {
-        browser.until(text, &page_contains(text)).await;
+        browser.wait_until(text, &page_contains(text)).await;
     }
     targets.set_down(7, true);
-    browser.until("the targets of all nodes are counted", &page_contains("1 of 24 targets is down")).await;
+    browser
+        .wait_until("the targets of all nodes are counted", &page_contains("1 of 24 targets is down"))
+        .await;
     if let Some(dir) = std::env::var_os("DOCS_PICTURES") {
         sleep_secs(150).await; // throughput is sampled every 30 s
         browser.set_viewport(1200, "light").await;
@@ -129,21 +131,21 @@ async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
     }
 
     browser.open(&format!("{url}/debug/otelcol.receiver.otlp.shop")).await;
-    browser.until("spans are shown", &page_contains("GET /cart")).await;
+    browser.wait_until("spans are shown", &page_contains("GET /cart")).await;
     browser.open(&format!("{url}/graph")).await;
     browser
-        .until(
+        .wait_until(
             "the module is drawn as a frame",
             "!!document.querySelector('.frame + [data-id=\"tidy.shop\"]')",
         )
         .await;
     (0..24).for_each(|target| targets.set_down(target, true));
-    browser.until("the graph shows a failure", "!!document.querySelector('.node.unhealthy')").await;
+    browser.wait_until("the graph shows a failure", "!!document.querySelector('.node.unhealthy')").await;
 
     browser.open(&format!("{url}/clustering")).await;
     nodes[2].signal(Signal::Pause);
-    let is_named =
+    let names_missing_node =
         format!("{} || {}", page_contains("node-3 did not report"), page_contains("node-3 was lost"));
-    browser.until("the unresponsive node is named", &is_named).await;
+    browser.wait_until("the unresponsive node is named", &names_missing_node).await;
     assert!(!page("/clustering").await.starts_with("3 nodes share"));
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{collector, free_port, get, until};
+use crate::support::{collector, free_port, get, wait_until};
 use loadtest::local_cluster::metric_sum;
 use loadtest::process::{Process, Signal};
 use loadtest::receiver::Receiver;
@@ -21,13 +21,13 @@ use tokio::process::Command;
 const TARGETS: usize = 6;
 const SERIES: usize = 300;
 /// Samples per round of scrapes, including the five that each scrape adds.
-const ROUND: u64 = TARGETS as u64 * (SERIES as u64 + 5);
-const PUSH: &str = "/api/v1/metrics/write";
+const SAMPLES_PER_ROUND: u64 = TARGETS as u64 * (SERIES as u64 + 5);
+const PUSH_PATH: &str = "/api/v1/metrics/write";
 /// A timeout that is generous enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Requests of 500 samples split the 300 series of a target at a different point each time.
-const QUEUE: &str =
+const QUEUE_CONFIG: &str =
     "queue_config {\nbatch_send_deadline = \"300ms\"\nmax_samples_per_send = 500\nmax_backoff = \"200ms\"\n}";
 
 /// The wire formats of the first collector.
@@ -44,14 +44,14 @@ struct Chain {
     first_api: String,
     second: Option<Process>,
     /// The push address and the API address of the second collector.
-    push: String,
+    push_address: String,
     second_api: String,
 }
 
 impl Chain {
     /// Starts the chain and waits for samples from all targets. `http` is inserted into the server block of
     /// the second collector.
-    async fn start(strict: bool, wire: &str, http: &str) -> Self {
+    async fn start(strict: bool, wire_format: &str, http: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let targets =
             Targets::start(TargetOptions { targets: TARGETS, series: SERIES, ..TargetOptions::default() })
@@ -60,20 +60,20 @@ impl Chain {
         let verifier =
             Verifier::new(VerifierOptions { strict, ..VerifierOptions::new(Duration::from_secs(1)) });
         let receiver = Receiver::start(verifier.clone()).await.unwrap();
-        let [push, first_api, second_api] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
+        let [push_address, first_api, second_api] = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
         let second = format!(
             "prometheus.receive_http \"in\" {{\nhttp {{\nlisten_address = \"127.0.0.1\"\nlisten_port = {}\n{http}\n}}\n\
              accepted_remote_write_protobuf_messages = [\"prometheus.WriteRequest\", \"io.prometheus.write.v2.Request\"]\n\
              append_metadata = true\nforward_to = [prometheus.remote_write.out.receiver]\n}}\n\
-             prometheus.remote_write \"out\" {{\nendpoint {{\nurl = {:?}\n{QUEUE}\n}}\n}}\n",
-            push.rsplit(':').next().unwrap(),
+             prometheus.remote_write \"out\" {{\nendpoint {{\nurl = {:?}\n{QUEUE_CONFIG}\n}}\n}}\n",
+            push_address.rsplit(':').next().unwrap(),
             receiver.url()
         );
         let first = format!(
             "discovery.http \"probe\" {{\nurl = {:?}\nrefresh_interval = \"500ms\"\n}}\n\
              prometheus.scrape \"probe\" {{\ntargets = discovery.http.probe.targets\nforward_to = [prometheus.remote_write.out.receiver]\n\
              job_name = \"probe\"\nscrape_interval = \"1s\"\nscrape_timeout = \"1s\"\n}}\n\
-             prometheus.remote_write \"out\" {{\nendpoint {{\nurl = \"http://{push}{PUSH}\"\n{wire}\n{QUEUE}\n}}\n}}\n",
+             prometheus.remote_write \"out\" {{\nendpoint {{\nurl = \"http://{push_address}{PUSH_PATH}\"\n{wire_format}\n{QUEUE_CONFIG}\n}}\n}}\n",
             targets.sd_url()
         );
         std::fs::write(dir.path().join("second.alloy"), second).unwrap();
@@ -88,11 +88,13 @@ impl Chain {
             first,
             first_api,
             second: Some(second),
-            push,
+            push_address,
             second_api,
         };
-        until("all targets are received", TIMEOUT, || async { chain.verifier.targets_seen() == TARGETS })
-            .await;
+        wait_until("all targets are received", TIMEOUT, || async {
+            chain.verifier.targets_seen() == TARGETS
+        })
+        .await;
         chain
     }
 
@@ -108,14 +110,15 @@ impl Chain {
 
     /// Waits until `rounds` more rounds of scrapes have been made.
     async fn wait_for_rounds(&self, rounds: u64) {
-        let target_count = self.scraped().await + rounds * ROUND;
-        until("more samples are scraped", TIMEOUT, || async { self.scraped().await >= target_count }).await;
+        let target_count = self.scraped().await + rounds * SAMPLES_PER_ROUND;
+        wait_until("more samples are scraped", TIMEOUT, || async { self.scraped().await >= target_count })
+            .await;
     }
 
     /// Removes the targets, so that all series end, and waits until nothing is in flight. Returns the number
     /// of scraped samples and the verifier's totals.
     async fn finish(&self) -> (u64, Totals) {
-        self.targets.announce(0);
+        self.targets.list_first(0);
         let deadline = tokio::time::Instant::now() + TIMEOUT;
         let mut before = None;
         loop {
@@ -156,7 +159,7 @@ async fn run(dir: &Path, name: &str, api: &str) -> Process {
         .arg(format!("--storage.path={}", dir.join(name).display()))
         .arg(dir.join(format!("{name}.alloy")));
     let process = Process::spawn(name, command, &dir.join(format!("{name}.log"))).unwrap();
-    process.ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
+    process.wait_until_ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
     process
 }
 
@@ -164,8 +167,8 @@ async fn run(dir: &Path, name: &str, api: &str) -> Process {
 async fn samples_arrive_once_and_end_with_staleness_markers() {
     let chain = Chain::start(true, V1, "").await;
     chain.wait_for_rounds(4).await;
-    chain.targets.announce(TARGETS - 1);
-    until("the last target's series end", TIMEOUT, || async {
+    chain.targets.list_first(TARGETS - 1);
+    wait_until("the last target's series end", TIMEOUT, || async {
         chain.verifier.totals().markers >= SERIES as u64
     })
     .await;
@@ -201,12 +204,12 @@ async fn killed_receiver_loses_only_acknowledged_unwritten_samples() {
     println!("{scraped} samples, {lost} lost, {} sent again", totals.resends);
     // Acknowledged samples reach the disk within half a second. The first collector buffered the six rounds
     // that were scraped while the second was down.
-    assert!(lost <= 3 * ROUND, "{lost} lost: {}", diagnostics());
+    assert!(lost <= 3 * SAMPLES_PER_ROUND, "{lost} lost: {}", diagnostics());
     assert_eq!((totals.conflicts, totals.bad_labels, totals.foreign), (0, 0, 0), "{}", diagnostics());
 }
 
 /// Sends raw bytes and returns the response, which is empty if the server only closes the connection.
-async fn raw(address: &str, request: &[u8]) -> String {
+async fn send_raw(address: &str, request: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let _ = stream.write_all(request).await; // the server may close the connection early
     let mut response = Vec::new();
@@ -216,7 +219,7 @@ async fn raw(address: &str, request: &[u8]) -> String {
 
 fn post(body: &[u8]) -> Vec<u8> {
     let head = format!(
-        "POST {PUSH} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-type: application/x-protobuf\r\ncontent-encoding: snappy\r\n\
+        "POST {PUSH_PATH} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-type: application/x-protobuf\r\ncontent-encoding: snappy\r\n\
          content-length: {}\r\n\r\n",
         body.len()
     );
@@ -224,7 +227,7 @@ fn post(body: &[u8]) -> Vec<u8> {
 }
 
 /// Builds a Snappy block that expands to `len` repetitions of `first`, in 64-byte copies.
-fn bomb(first: u8, len: usize) -> Vec<u8> {
+fn snappy_bomb(first: u8, len: usize) -> Vec<u8> {
     let mut block = Vec::new();
     let mut rest = len;
     while rest >= 0x80 {
@@ -249,7 +252,7 @@ async fn invalid_pushes_are_rejected_without_affecting_other_clients() {
     let pid = chain.second.as_ref().unwrap().pid();
     let before = resident_bytes(pid);
     let head = |line: &str| format!("{line}\r\nhost: x\r\nconnection: close\r\n\r\n");
-    let (small, huge) = (bomb(0, 64 * 16 + 1), bomb(0x0a, (32 << 20) + 65));
+    let (small, huge) = (snappy_bomb(0, 64 * 16 + 1), snappy_bomb(0x0a, (32 << 20) + 65));
     for (request, status) in [
         (b"garbage\r\n\r\n".to_vec(), "400"),
         (post(b"garbage"), "400"),
@@ -257,21 +260,23 @@ async fn invalid_pushes_are_rejected_without_affecting_other_clients() {
         (post(&small[..small.len() - 4]), "400"),
         (post(&huge), "400"),
         (post(&[0xff; 64]), "400"),
-        (head(&format!("GET {PUSH} HTTP/1.1")).into_bytes(), "405"),
+        (head(&format!("GET {PUSH_PATH} HTTP/1.1")).into_bytes(), "405"),
         (head("POST /api/v1/write HTTP/1.1").into_bytes(), "404"),
-        (head(&format!("POST {PUSH} HTTP/1.1\r\ncontent-type: text/plain")).into_bytes(), "415"),
+        (head(&format!("POST {PUSH_PATH} HTTP/1.1\r\ncontent-type: text/plain")).into_bytes(), "415"),
     ] {
-        let response = raw(&chain.push, &request).await;
+        let response = send_raw(&chain.push_address, &request).await;
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {response}");
     }
     push_bombs(&chain).await;
     let rejected = exceed_connection_limit(&chain).await;
     assert!(rejected >= 15, "{rejected}");
-    let broken =
+    let broken_connections =
         |reason: &'static str| chain.second_metric("collector_server_broken_connections_total", reason);
-    until("slow connections are closed", TIMEOUT, || async { broken("reason=\"timeout\"").await >= 30.0 })
-        .await;
-    assert!(broken("reason=\"limit\"").await >= 15.0);
+    wait_until("slow connections are closed", TIMEOUT, || async {
+        broken_connections("reason=\"timeout\"").await >= 30.0
+    })
+    .await;
+    assert!(broken_connections("reason=\"limit\"").await >= 15.0);
     assert!(chain.second_metric("collector_receive_http_rejected_requests_total", "").await >= 20.0);
     let growth = resident_bytes(pid).saturating_sub(before) >> 20;
     chain.wait_for_rounds(1).await;
@@ -289,12 +294,12 @@ async fn invalid_pushes_are_rejected_without_affecting_other_clients() {
 
 /// Repeatedly sends the largest accepted blocks, several at a time.
 async fn push_bombs(chain: &Chain) {
-    let full = Arc::new(post(&bomb(0x0a, (32 << 20) - 63)));
+    let largest_request = Arc::new(post(&snappy_bomb(0x0a, (32 << 20) - 63)));
     for _ in 0..4 {
         let requests = (0..4).map(|_| {
-            let push = chain.push.clone();
-            let full = full.clone();
-            tokio::spawn(async move { raw(&push, &full).await })
+            let push = chain.push_address.clone();
+            let largest_request = largest_request.clone();
+            tokio::spawn(async move { send_raw(&push, &largest_request).await })
         });
         for response in requests.collect::<Vec<_>>() {
             let response = response.await.unwrap();
@@ -305,13 +310,13 @@ async fn push_bombs(chain: &Chain) {
 
 /// Opens more connections than the limit, each with an incomplete request. Returns how many get a 503.
 async fn exceed_connection_limit(chain: &Chain) -> usize {
-    let mut all = Vec::new();
+    let mut streams = Vec::new();
     for _ in 0..60 {
-        let mut stream = TcpStream::connect(&chain.push).await.unwrap();
-        let _ = stream.write_all(format!("POST {PUSH} HTTP/1.1\r\nhost: ").as_bytes()).await; // may be closed
-        all.push(stream);
+        let mut stream = TcpStream::connect(&chain.push_address).await.unwrap();
+        let _ = stream.write_all(format!("POST {PUSH_PATH} HTTP/1.1\r\nhost: ").as_bytes()).await; // may be closed
+        streams.push(stream);
     }
-    let responses = all.into_iter().map(|mut stream| {
+    let responses = streams.into_iter().map(|mut stream| {
         tokio::spawn(async move {
             let mut response = String::new();
             let _ = tokio::time::timeout(TIMEOUT, stream.read_to_string(&mut response)).await;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use crate::support::{TIMEOUT, collector, free_port, get, get_as, until};
+use crate::support::{TIMEOUT, collector, free_port, get, get_as, wait_until};
 use loadtest::process::Process;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
@@ -44,7 +44,10 @@ impl RunningCollector {
         command.arg("run").arg(format!("--server.http.listen-addr={address}"));
         command.arg(format!("--storage.path={}", dir.join("data").display())).args(flags).arg(&path);
         let process = Process::spawn("collector", command, &dir.join("log")).unwrap();
-        process.ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
+        process
+            .wait_until_ready(&format!("http://{address}/-/ready"), Duration::from_secs(20))
+            .await
+            .unwrap();
         Self { process, address, config: path }
     }
 
@@ -64,7 +67,7 @@ impl RunningCollector {
 
     /// Sends SIGTERM repeatedly until the process exits.
     async fn force_shutdown(&self) {
-        until("the process exits", TIMEOUT, || async {
+        wait_until("the process exits", TIMEOUT, || async {
             self.signal(Signal::TERM);
             self.process.exit_status().is_some()
         })
@@ -248,18 +251,18 @@ async fn fmt_prints_checks_and_writes_formatted_files() {
     std::fs::write(dir.path().join("c.alloy"), "logging{").unwrap();
     std::fs::write(dir.path().join("notes.txt"), "logging{").unwrap();
     let all = dir.path().to_str().unwrap();
-    let tested = run(&["fmt", "-t", all]).await;
-    let logged = stderr(&tested);
-    assert_eq!(tested.status.code(), Some(1));
+    let check_output = run(&["fmt", "-t", all]).await;
+    let logged = stderr(&check_output);
+    assert_eq!(check_output.status.code(), Some(1));
     assert!(
         logged.contains("b.alloy is not formatted")
             && logged.contains("c.alloy:1")
             && !logged.contains("a.alloy"),
         "{logged}"
     );
-    let different = run(&["fmt", "--diff", name, dir.path().join("b.alloy").to_str().unwrap()]).await;
-    assert_eq!(different.status.code(), Some(0));
-    let difference = String::from_utf8(different.stdout).unwrap();
+    let diff_output = run(&["fmt", "--diff", name, dir.path().join("b.alloy").to_str().unwrap()]).await;
+    assert_eq!(diff_output.status.code(), Some(0));
+    let difference = String::from_utf8(diff_output.stdout).unwrap();
     assert!(
         difference.contains("-logging{}\n")
             && difference.contains("+logging { }\n")
@@ -298,15 +301,15 @@ async fn version_completion_and_man_commands_produce_output() {
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
     let dir = tempfile::tempdir().unwrap();
-    let echo = |label: &str| format!("prometheus.relabel \"{label}\" {{\n\tforward_to = []\n}}\n");
-    let running = RunningCollector::start(dir.path(), &echo("one")).await;
-    let has = |label: &'static str| {
+    let relabel_config = |label: &str| format!("prometheus.relabel \"{label}\" {{\n\tforward_to = []\n}}\n");
+    let running = RunningCollector::start(dir.path(), &relabel_config("one")).await;
+    let contains = |label: &'static str| {
         let running = &running;
         async move {
             running.get("/api/v0/web/components").await.1.contains(&format!("prometheus.relabel.{label}\""))
         }
     };
-    assert!(has("one").await);
+    assert!(contains("one").await);
 
     std::fs::write(&running.config, "prometheus.relabel \"two\" {\n").unwrap();
     let (status, text) = running.get("/-/reload").await;
@@ -319,7 +322,7 @@ async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
     );
     let (status, text) = running.page("/-/reload?back").await;
     assert!(status == 400 && text.contains("config.alloy:"), "the reload button gets the same error: {text}");
-    assert!(has("one").await, "the old graph keeps running");
+    assert!(contains("one").await, "the old graph keeps running");
     let logged = |trigger: &str| {
         let log = running.log();
         log.lines()
@@ -330,23 +333,28 @@ async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
     let line = logged("/-/reload").pop().unwrap();
     assert!(line.contains("level=error") && line.contains("config.alloy:"), "{line}");
     running.signal(Signal::HUP);
-    until("the reload triggered by SIGHUP is logged", TIMEOUT, || async { !logged("SIGHUP").is_empty() })
-        .await;
+    wait_until("the reload triggered by SIGHUP is logged", TIMEOUT, || async {
+        !logged("SIGHUP").is_empty()
+    })
+    .await;
     assert!(logged("SIGHUP")[0].contains("config.alloy:"), "{:?}", logged("SIGHUP"));
 
-    std::fs::write(&running.config, echo("two").replace("forward_to", "max_cache_size = 0\n\tforward_to"))
-        .unwrap();
+    std::fs::write(
+        &running.config,
+        relabel_config("two").replace("forward_to", "max_cache_size = 0\n\tforward_to"),
+    )
+    .unwrap();
     let (status, text) = running.get("/-/reload").await;
     assert_eq!(status, 400, "{text}");
     assert!(text.contains("max_cache_size"), "{text}");
-    assert!(has("one").await && !has("two").await, "an invalid value also keeps the old graph");
+    assert!(contains("one").await && !contains("two").await, "an invalid value also keeps the old graph");
 
-    std::fs::write(&running.config, echo("two")).unwrap();
+    std::fs::write(&running.config, relabel_config("two")).unwrap();
     assert_eq!(running.get("/-/reload").await.0, 200);
-    assert!(has("two").await && !has("one").await);
+    assert!(contains("two").await && !contains("one").await);
 
-    std::fs::write(&running.config, echo("three")).unwrap();
-    until("the watched file is reloaded", Duration::from_secs(20), || has("three")).await;
+    std::fs::write(&running.config, relabel_config("three")).unwrap();
+    wait_until("the watched file is reloaded", Duration::from_secs(20), || contains("three")).await;
 
     let stopped = running.process.stop(Duration::from_secs(25)).await.unwrap();
     assert!(stopped.status.success(), "{}", running.log());
@@ -360,7 +368,7 @@ async fn unreachable_endpoints_are_reported_in_health_and_metrics() {
                   prometheus.remote_write \"dead\" {\n\tendpoint {\n\t\turl = \"http://127.0.0.1:1/write\"\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"100ms\"\n\t\t}\n\t}\n}\n\
                   prometheus.exporter.self \"alive\" { }\n";
     let running = RunningCollector::start(dir.path(), config).await;
-    until("both components are unhealthy", Duration::from_secs(20), || async {
+    wait_until("both components are unhealthy", Duration::from_secs(20), || async {
         let (status, text) = running.get("/-/healthy").await;
         status == 500
             && text.contains("prometheus.scrape.dead")
@@ -408,10 +416,10 @@ async fn every_page_is_served_as_html_and_text() {
     let dir = tempfile::tempdir().unwrap();
     let config = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__address__\" = \"127.0.0.1:1\"}]\n\tforward_to = []\n\t\
                   scrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n}\n";
-    let many: String = (0..20).map(|host| format!("{{\"__address__\" = \"h{host}\"}}, ")).collect();
-    let config = format!("{config}discovery.relabel \"many\" {{\n\ttargets = [{many}]\n}}\n");
+    let many_targets: String = (0..20).map(|host| format!("{{\"__address__\" = \"h{host}\"}}, ")).collect();
+    let config = format!("{config}discovery.relabel \"many\" {{\n\ttargets = [{many_targets}]\n}}\n");
     let running = RunningCollector::start(dir.path(), &config).await;
-    until("the target is down", Duration::from_secs(20), || async {
+    wait_until("the target is down", Duration::from_secs(20), || async {
         running.get("/").await.1.starts_with("1 of 2 components is unhealthy")
     })
     .await;
@@ -444,10 +452,10 @@ async fn live_debugging_streams_data_only_while_enabled() {
     let scrape = "prometheus.exporter.self \"own\" { }\nprometheus.scrape \"own\" {\n\ttargets = prometheus.exporter.self.own.targets\n\t\
                   forward_to = []\n\tscrape_interval = \"200ms\"\n\tscrape_timeout = \"200ms\"\n}\n";
     let running = RunningCollector::start(dir.path(), scrape).await;
-    let mut watched = TcpStream::connect(&running.address).await.unwrap();
+    let mut stream = TcpStream::connect(&running.address).await.unwrap();
     let request = "GET /api/v1/debug/prometheus.scrape.own?q=up HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n";
-    watched.write_all(request.as_bytes()).await.unwrap();
-    let mut lines = BufReader::new(watched).lines();
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut lines = BufReader::new(stream).lines();
     let first = async {
         loop {
             let line = lines.next_line().await.unwrap().unwrap();
@@ -460,16 +468,16 @@ async fn live_debugging_streams_data_only_while_enabled() {
     assert!(line.contains("up") && line.contains("\"what\":\"sent\""), "{line}");
 
     let path = "/debug/prometheus.scrape.own";
-    let off = format!("{scrape}livedebugging {{\n\tenabled = false\n}}\n");
-    std::fs::write(&running.config, off).unwrap();
+    let disabled_config = format!("{scrape}livedebugging {{\n\tenabled = false\n}}\n");
+    std::fs::write(&running.config, disabled_config).unwrap();
     assert_eq!(running.get("/-/reload").await.0, 200);
     let (status, text) = running.get(path).await;
     assert!(status == 403 && text.contains("enabled = true"), "{status} {text}");
     assert!(running.page(path).await.1.contains("enabled = true"));
     // Existing streams are closed.
     let last_chunk = Some("0".to_owned());
-    let ended = async { while lines.next_line().await.unwrap() != last_chunk {} };
-    tokio::time::timeout(TIMEOUT, ended).await.unwrap();
+    let stream_end = async { while lines.next_line().await.unwrap() != last_chunk {} };
+    tokio::time::timeout(TIMEOUT, stream_end).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -482,7 +490,7 @@ async fn secrets_never_appear_in_logs_or_responses() {
                   prometheus.remote_write \"w\" {\n\tendpoint {\n\t\turl = \"http://u:canary-userinfo@127.0.0.1:1/write\"\n\t\tbearer_token = \"canary-token\"\n\t\t\
                   http_headers = { \"X-Key\" = [\"canary-header\"] }\n\t\theaders = { \"X-Api-Key\" = \"canary-key\" }\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"100ms\"\n\t\t}\n\t}\n}\n";
     let running = RunningCollector::start(dir.path(), config).await;
-    until("both components fail", Duration::from_secs(20), || async {
+    wait_until("both components fail", Duration::from_secs(20), || async {
         running.get("/-/healthy").await.1.contains("prometheus.remote_write.w")
     })
     .await;
@@ -542,11 +550,12 @@ async fn logs_use_configured_format_and_report_first_delivery() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = receiver.local_addr().unwrap();
-    let accepting = axum::Router::new().fallback(|| async { http::StatusCode::NO_CONTENT });
-    tokio::spawn(async move { axum::serve(receiver, accepting).await });
+    let router = axum::Router::new().fallback(|| async { http::StatusCode::NO_CONTENT });
+    tokio::spawn(async move { axum::serve(receiver, router).await });
     let running = RunningCollector::start(dir.path(), &self_scrape(address, "format = \"json\"")).await;
     let flow_message = format!("scraping 1 target, sending to {address}");
-    until("the first delivery is logged", TIMEOUT, || async { running.log().contains(&flow_message) }).await;
+    wait_until("the first delivery is logged", TIMEOUT, || async { running.log().contains(&flow_message) })
+        .await;
     let lines: Vec<serde_json::Value> =
         running.log().lines().map(|line| serde_json::from_str(line).expect(line)).collect();
     assert_eq!(lines[0]["msg"], "listening", "{lines:?}");
@@ -559,20 +568,20 @@ async fn tracing_block_exports_internal_traces_until_shutdown() {
     let config = "tracing {\n\tsampling_fraction = 1\n\twrite_to = [otelcol.exporter.debug.d.input]\n}\n\
                   otelcol.exporter.debug \"d\" {\n\tverbosity = \"detailed\"\n\tsampling_initial = 1000\n}\n";
     let running = RunningCollector::start(dir.path(), config).await;
-    let has = |parts: &[&str]| {
+    let contains = |parts: &[&str]| {
         let log = running.log();
         parts.iter().all(|part| log.contains(part))
     };
     let evaluation = ["GraphEvaluate", "EvaluateNode", "parentSpanId", "GET /-/reload"];
-    until("an evaluation trace is exported", TIMEOUT, || async {
+    wait_until("an evaluation trace is exported", TIMEOUT, || async {
         running.get("/-/reload").await;
-        has(&evaluation)
+        contains(&evaluation)
     })
     .await;
     running.get("/-/healthy").await;
     running.signal(Signal::TERM);
-    until("the process exits", TIMEOUT, || async { running.process.exit_status().is_some() }).await;
-    assert!(has(&["GET /-/healthy"]), "{}", running.log());
+    wait_until("the process exits", TIMEOUT, || async { running.process.exit_status().is_some() }).await;
+    assert!(contains(&["GET /-/healthy"]), "{}", running.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]

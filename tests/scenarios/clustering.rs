@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use crate::support::node::{CONFIG, SHARED_URL, assert_join_rejected, counter, node, node_with};
-use crate::support::{TIMEOUT, collector, debian_file, get, sleep_secs, until};
+use crate::support::node::{
+    CONFIG, SHARED_URL, assert_join_rejected, counter, start_node, start_node_with_env,
+};
+use crate::support::{TIMEOUT, collector, debian_file, get, sleep_secs, wait_until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use serde_json::Value;
 use tokio::process::Command;
@@ -32,18 +34,18 @@ async fn cluster_key_mismatch_is_rejected_and_logged_on_both_sides() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clock_skew_is_exposed_and_logged_once() {
     let dir = tempfile::tempdir().unwrap();
-    let (first, address) = node(dir.path(), "first", None, &[]);
-    first.ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
+    let (first, address) = start_node(dir.path(), "first", None, &[]);
+    first.wait_until_ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
     let library = format!("usr/lib/{}-linux-gnu/faketime/libfaketime.so.1", std::env::consts::ARCH);
-    let ahead = [
+    let clock_ahead_env = [
         ("LD_PRELOAD", debian_file(&library).display().to_string()),
         ("FAKETIME", "+3s".to_owned()),
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
         ("DONT_FAKE_MONOTONIC", "1".to_owned()),
     ];
-    let (_second, other) = node_with(dir.path(), "second", Some(&address), &[], &ahead);
+    let (_second, other) = start_node_with_env(dir.path(), "second", Some(&address), &[], &clock_ahead_env);
     for (queried, peer, sign) in [(&address, "second", 1.0), (&other, "first", -1.0)] {
-        until("both nodes measure the skew", Duration::from_secs(20), || async {
+        wait_until("both nodes measure the skew", Duration::from_secs(20), || async {
             let skew =
                 counter(queried, &format!("collector_cluster_clock_skew_seconds|peer=\"{peer}\"")).await;
             (skew * sign - 3.0).abs() < 0.5
@@ -57,10 +59,12 @@ async fn clock_skew_is_exposed_and_logged_once() {
     assert!(matches!(skews[..], [None, Some(2.5..3.5)]), "{peers}");
     sleep_secs(4).await;
     let log = std::fs::read_to_string(first.log()).unwrap();
-    let cli_output: Vec<_> = log.lines().filter(|line| line.contains("clock is skewed")).collect();
+    let skew_warnings: Vec<_> = log.lines().filter(|line| line.contains("clock is skewed")).collect();
     assert!(
-        cli_output.len() == 1 && cli_output[0].contains("peer=second") && cli_output[0].contains("NTP"),
-        "{cli_output:#?}"
+        skew_warnings.len() == 1
+            && skew_warnings[0].contains("peer=second")
+            && skew_warnings[0].contains("NTP"),
+        "{skew_warnings:#?}"
     );
 }
 
@@ -72,7 +76,7 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
         assert_eq!(status, 200, "{text}");
         serde_json::from_str::<Value>(&text).unwrap()
     };
-    until(
+    wait_until(
         "four targets have owners, and targets with the same URL share one",
         Duration::from_secs(20),
         || async {
@@ -89,7 +93,7 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
         },
     )
     .await;
-    until("all nodes respond", TIMEOUT, || async { query_targets().await["warnings"].is_null() }).await;
+    wait_until("all nodes respond", TIMEOUT, || async { query_targets().await["warnings"].is_null() }).await;
     let cli_output = |subcommand: &'static str, output: &'static str| {
         let mut command = Command::new(collector());
         command
@@ -97,7 +101,7 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
             .arg(format!("--server={}", cluster.node(0).unwrap().url("/")));
         async move { command.output().await.unwrap() }
     };
-    until("the queried node lists all nodes", Duration::from_secs(20), || async {
+    wait_until("the queried node lists all nodes", Duration::from_secs(20), || async {
         let nodes: Vec<Value> = serde_json::from_slice(&cli_output("nodes", "json").await.stdout).unwrap();
         let targets: u64 = nodes.iter().map(|node| node["targets"].as_u64().unwrap()).sum();
         nodes.len() == 3
@@ -108,7 +112,7 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
     })
     .await;
     let by_labels = "{instance=\"127.0.0.1:3\", job=\"prometheus.scrape.dead\", shard=\"2\"}  prometheus.scrape.dead  node-";
-    until("the table has all targets", TIMEOUT, || async {
+    wait_until("the table has all targets", TIMEOUT, || async {
         let table = String::from_utf8(cli_output("targets", "table").await.stdout).unwrap();
         table.starts_with("TARGET")
             && table.contains("http://127.0.0.1:1/metrics ")
@@ -123,7 +127,8 @@ async fn any_node_serves_cluster_view_and_warns_about_missing_nodes() {
         "{partial}"
     );
     cluster.node(2).unwrap().resume();
-    until("all nodes respond again", TIMEOUT, || async { query_targets().await["warnings"].is_null() }).await;
+    wait_until("all nodes respond again", TIMEOUT, || async { query_targets().await["warnings"].is_null() })
+        .await;
     // Suspend the node again. After a long pause it is removed from the cluster and no longer reported as
     // missing.
     cluster.node(2).unwrap().pause();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::{TIMEOUT, debian, free_port, get, until};
+use crate::support::{TIMEOUT, debian_program, free_port, get, wait_until};
 use loadtest::process::Process;
 use serde_json::Value;
 use tokio::process::Command;
@@ -68,18 +68,18 @@ impl Network {
             text = text.replace(name, &format!("127.0.0.1:{port}"));
         }
         let service_address = self.address(service);
-        for any in ["=0.0.0.0:12345", "=:9100", "=:9090"] {
-            text = text.replace(any, &format!("={service_address}"));
+        for wildcard_address in ["=0.0.0.0:12345", "=:9100", "=:9090"] {
+            text = text.replace(wildcard_address, &format!("={service_address}"));
         }
         text
     }
 }
 
-fn program(service: &str) -> PathBuf {
+fn executable(service: &str) -> PathBuf {
     match service {
         name if name.starts_with("collector") => crate::support::collector(),
-        name if name.starts_with("node-exporter") => debian("prometheus-node-exporter"),
-        _ => debian("prometheus"),
+        name if name.starts_with("node-exporter") => debian_program("prometheus-node-exporter"),
+        _ => debian_program("prometheus"),
     }
 }
 
@@ -88,7 +88,7 @@ fn start(service: &Service, network: &Network, dir: &Path) -> Process {
     let service_dir = dir.join(&service.name);
     let data = service_dir.join("data");
     std::fs::create_dir_all(&data).unwrap();
-    let mut command = Command::new(program(&service.name));
+    let mut command = Command::new(executable(&service.name));
     for argument in &service.command {
         let mut argument = network.translate(&service.name, argument);
         for (host, container_path) in &service.volumes {
@@ -108,7 +108,7 @@ fn start(service: &Service, network: &Network, dir: &Path) -> Process {
     Process::spawn(&service.name, command, &dir.join(format!("{}.log", service.name))).unwrap()
 }
 
-async fn count(prometheus: &str, query: &str) -> usize {
+async fn count_series(prometheus: &str, query: &str) -> usize {
     let query: String = url::form_urlencoded::byte_serialize(query.as_bytes()).collect();
     let (_, body) = get(&format!("http://{prometheus}/api/v1/query?query={query}")).await;
     let body: Value = serde_json::from_str(&body).unwrap();
@@ -127,21 +127,21 @@ async fn compose_cluster_scrapes_every_exporter_into_prometheus() {
         services.iter().zip(&processes).filter(|(service, _)| service.name.starts_with("collector"))
     {
         let ready = format!("http://{}/-/ready", network.address(&service.name));
-        process.ready(&ready, Duration::from_secs(60)).await.unwrap();
+        process.wait_until_ready(&ready, Duration::from_secs(60)).await.unwrap();
     }
     let prometheus = network.address("prometheus");
     processes
         .last()
         .unwrap()
-        .ready(&format!("http://{prometheus}/-/ready"), Duration::from_secs(60))
+        .wait_until_ready(&format!("http://{prometheus}/-/ready"), Duration::from_secs(60))
         .await
         .unwrap();
-    until("every exporter is up", Duration::from_secs(60), || async {
-        count(&prometheus, "up{job=\"node\"} == 1").await == 3
+    wait_until("every exporter is up", Duration::from_secs(60), || async {
+        count_series(&prometheus, "up{job=\"node\"} == 1").await == 3
     })
     .await;
-    until("every collector sends its own metrics", Duration::from_secs(60), || async {
-        count(&prometheus, "up{job=\"integrations/self\"} == 1").await >= 1
+    wait_until("every collector sends its own metrics", Duration::from_secs(60), || async {
+        count_series(&prometheus, "up{job=\"integrations/self\"} == 1").await >= 1
     })
     .await;
 
@@ -151,7 +151,7 @@ async fn compose_cluster_scrapes_every_exporter_into_prometheus() {
     for process in &processes[..3] {
         let stopped = process.stop(TIMEOUT).await.unwrap();
         assert!(
-            stopped.status.success() && stopped.took < Duration::from_secs(25),
+            stopped.status.success() && stopped.duration < Duration::from_secs(25),
             "{:?}: {}",
             stopped,
             process.log_tail()

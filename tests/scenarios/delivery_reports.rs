@@ -4,8 +4,8 @@ use bytes::Bytes;
 use loadtest::process::Process;
 use testkit::server::{Server, build_response};
 
-use crate::logs::{source, start};
-use crate::support::{TIMEOUT, free_port, until};
+use crate::logs::{api_source_config, start};
+use crate::support::{TIMEOUT, free_port, wait_until};
 
 /// Waits for a log line that contains all `parts`, and returns it.
 async fn wait_for_log_line(process: &Process, parts: &[&str]) -> String {
@@ -13,14 +13,14 @@ async fn wait_for_log_line(process: &Process, parts: &[&str]) -> String {
         let log = std::fs::read_to_string(process.log()).unwrap();
         log.lines().find(|line| parts.iter().all(|part| line.contains(part))).map(str::to_owned)
     };
-    until(&format!("a line with {parts:?} is logged"), TIMEOUT, async || find().is_some()).await;
+    wait_until(&format!("a line with {parts:?} is logged"), TIMEOUT, async || find().is_some()).await;
     find().unwrap()
 }
 
 /// Posts JSON until the listener accepts it.
 async fn post(port: u16, path: &str, json: &'static str) {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-    until("the request is accepted", TIMEOUT, async || {
+    wait_until("the request is accepted", TIMEOUT, async || {
         let request = http::Request::post(format!("http://127.0.0.1:{port}{path}"));
         let request = request.header("content-type", "application/json").body(Bytes::from(json).into());
         client.send(request.unwrap()).await.is_ok_and(|response| response.status().is_success())
@@ -62,8 +62,11 @@ async fn invalid_tenant_name_is_not_attributed_to_receiver() {
         }}"#,
         loki.url("/")
     );
-    let (process, _) =
-        start(directory.path(), "collector", &(source(port, "loki.process.tenant.receiver") + &pipeline));
+    let (process, _) = start(
+        directory.path(),
+        "collector",
+        &(api_source_config(port, "loki.process.tenant.receiver") + &pipeline),
+    );
     post(port, "/loki/api/v1/push", r#"{"streams": [{"stream": {"a": "b"}, "values": [["1", "x"]]}]}"#).await;
     let line = wait_for_log_line(&process, &["level=error", "not a valid HTTP header value", "lost=1"]).await;
     assert!(!line.contains("rejected") && loki.take().is_empty(), "{line}");

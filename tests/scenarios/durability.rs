@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::support::cpu_starvation::retry_if_starved;
-use crate::support::pipe::{INTERVAL, TARGETS, TestPipeline};
-use crate::support::{TIMEOUT, sleep_secs, until};
+use crate::support::pipeline::{INTERVAL, TARGETS, TestPipeline};
+use crate::support::{TIMEOUT, sleep_secs, wait_until};
 use loadtest::clock::now_ms;
 use loadtest::local_cluster::metric_sum;
-use loadtest::receiver::{Failure, FaultDuration};
+use loadtest::receiver::{FaultDuration, InjectedFailure};
 use loadtest::verifier::Report;
 
-const DOWN: Failure = Failure { status: 503, retry_after: None };
+const UNAVAILABLE: InjectedFailure = InjectedFailure { status: 503, retry_after: None };
 /// The slots that the loss of one second may cost: for each target, those within the second and the one in
 /// progress.
 const SLOTS_PER_SECOND: u64 = TARGETS as u64 * (1000 / INTERVAL.as_millis() as u64 + 1);
@@ -37,25 +37,25 @@ fn assert_in_order(report: &Report) {
 
 /// Starts a pipeline and keeps its receiver down for `seconds`.
 async fn start_with_outage(seconds: u64) -> TestPipeline {
-    let pipe = TestPipeline::start("").await;
-    pipe.wait_for_samples().await;
-    pipe.receiver.faults().fail(DOWN, FaultDuration::UntilHealed);
+    let pipeline = TestPipeline::start("").await;
+    pipeline.wait_for_samples().await;
+    pipeline.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
     sleep_secs(seconds).await;
-    pipe
+    pipeline
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn receiver_outage_loses_nothing_and_backlog_precedes_live_data() {
     retry_if_starved(async || {
-        let mut pipe = start_with_outage(6).await;
-        pipe.receiver.faults().heal();
+        let mut pipeline = start_with_outage(6).await;
+        pipeline.receiver.faults().heal();
         let recovered_at = now_ms();
-        until("the backlog and newer samples are delivered", TIMEOUT, || async {
-            pipe.newest_ms() > recovered_at
+        wait_until("the backlog and newer samples are delivered", TIMEOUT, || async {
+            pipeline.newest_ms() > recovered_at
         })
         .await;
         sleep_secs(2).await;
-        let report = pipe.finish().await;
+        let report = pipeline.finish().await;
         assert_complete(&report);
         assert!(report.gaps <= report.expected / 4, "scraping continued: {report:#?}");
     })
@@ -65,14 +65,14 @@ async fn receiver_outage_loses_nothing_and_backlog_precedes_live_data() {
 #[tokio::test(flavor = "multi_thread")]
 async fn graceful_restart_during_outage_loses_nothing() {
     retry_if_starved(async || {
-        let mut pipe = start_with_outage(3).await;
-        pipe.stop().await;
-        assert!(pipe.disk_bytes() > 0, "unsent samples are on disk");
-        pipe.restart().await;
+        let mut pipeline = start_with_outage(3).await;
+        pipeline.stop().await;
+        assert!(pipeline.disk_bytes() > 0, "unsent samples are on disk");
+        pipeline.restart().await;
         sleep_secs(2).await;
-        pipe.receiver.faults().heal();
-        pipe.wait_for_samples().await;
-        assert_complete_with_exits(1, &pipe.finish().await);
+        pipeline.receiver.faults().heal();
+        pipeline.wait_for_samples().await;
+        assert_complete_with_exits(1, &pipeline.finish().await);
     })
     .await;
 }
@@ -80,13 +80,13 @@ async fn graceful_restart_during_outage_loses_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_during_outage_loses_at_most_one_second() {
     retry_if_starved(async || {
-        let mut pipe = start_with_outage(4).await;
-        pipe.kill().await;
-        pipe.restart().await;
+        let mut pipeline = start_with_outage(4).await;
+        pipeline.kill().await;
+        pipeline.restart().await;
         sleep_secs(1).await;
-        pipe.receiver.faults().heal();
-        pipe.wait_for_samples().await;
-        let report = pipe.finish().await;
+        pipeline.receiver.faults().heal();
+        pipeline.wait_for_samples().await;
+        let report = pipeline.finish().await;
         assert_in_order(&report);
         assert!(report.lost <= SLOTS_PER_SECOND, "{report:#?}");
     })
@@ -96,14 +96,14 @@ async fn kill_during_outage_loses_at_most_one_second() {
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_with_healthy_receiver_loses_at_most_one_second() {
     retry_if_starved(async || {
-        let mut pipe = TestPipeline::start("").await;
+        let mut pipeline = TestPipeline::start("").await;
         for _ in 0..3 {
-            pipe.wait_for_samples().await;
-            pipe.kill().await;
-            pipe.restart().await;
+            pipeline.wait_for_samples().await;
+            pipeline.kill().await;
+            pipeline.restart().await;
         }
-        pipe.wait_for_samples().await;
-        let report = pipe.finish().await;
+        pipeline.wait_for_samples().await;
+        let report = pipeline.finish().await;
         assert_in_order(&report);
         assert!(report.lost <= 3 * SLOTS_PER_SECOND, "{report:#?}");
     })
@@ -113,17 +113,17 @@ async fn kill_with_healthy_receiver_loses_at_most_one_second() {
 #[tokio::test(flavor = "multi_thread")]
 async fn corrupt_record_is_skipped_and_counted() {
     retry_if_starved(async || {
-        let mut pipe = start_with_outage(5).await;
-        pipe.kill().await;
-        corrupt_largest_segment(&pipe.segments());
-        pipe.restart().await;
-        pipe.receiver.faults().heal();
-        pipe.wait_for_samples().await;
-        let metrics = pipe.metrics().await;
+        let mut pipeline = start_with_outage(5).await;
+        pipeline.kill().await;
+        corrupt_largest_segment(&pipeline.segments());
+        pipeline.restart().await;
+        pipeline.receiver.faults().heal();
+        pipeline.wait_for_samples().await;
+        let metrics = pipeline.metrics().await;
         let skipped =
             metric_sum(&metrics, "collector_remote_write_corrupt_records_total").unwrap_or_default();
         assert!(skipped >= 1.0, "{metrics}");
-        let report = pipe.finish().await;
+        let report = pipeline.finish().await;
         assert_in_order(&report);
         // One scrape of one target, plus the allowance for the kill.
         assert!((1..=1 + SLOTS_PER_SECOND).contains(&report.lost), "{report:#?}");
@@ -146,19 +146,24 @@ fn corrupt_largest_segment(segments: &[PathBuf]) {
 async fn disk_limit_drops_and_counts_oldest_samples() {
     retry_if_starved(async || {
         // Enough series to fill the smallest cap in seconds, but too few to saturate a core in a debug build.
-        let mut pipe =
+        let mut pipeline =
             TestPipeline::with_series(2_000, "disk_queue {\n\t\t\tmax_bytes = 1048576\n\t\t}").await;
-        pipe.wait_for_samples().await;
-        pipe.receiver.faults().fail(DOWN, FaultDuration::UntilHealed);
-        until("the disk limit is reached", TIMEOUT, || async { pipe.dropped("disk_full").await > 0.0 }).await;
-        assert!(pipe.disk_bytes() <= 1_048_576 + 4096, "{}", pipe.disk_bytes());
-        pipe.kill().await;
-        pipe.restart().await;
+        pipeline.wait_for_samples().await;
+        pipeline.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
+        wait_until("the disk limit is reached", TIMEOUT, || async {
+            pipeline.dropped("disk_full").await > 0.0
+        })
+        .await;
+        assert!(pipeline.disk_bytes() <= 1_048_576 + 4096, "{}", pipeline.disk_bytes());
+        pipeline.kill().await;
+        pipeline.restart().await;
         let recovered_at = now_ms();
-        pipe.receiver.faults().heal();
-        until("the newest samples are delivered", TIMEOUT, || async { pipe.newest_ms() > recovered_at })
-            .await;
-        let report = pipe.finish().await;
+        pipeline.receiver.faults().heal();
+        wait_until("the newest samples are delivered", TIMEOUT, || async {
+            pipeline.newest_ms() > recovered_at
+        })
+        .await;
+        let report = pipeline.finish().await;
         assert_eq!((report.totals.disorders, report.totals.conflicts), (0, 0), "{report:#?}");
         assert!(report.lost > 0, "the oldest samples were dropped: {report:#?}");
     })
@@ -168,26 +173,28 @@ async fn disk_limit_drops_and_counts_oldest_samples() {
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_falls_back_to_memory_and_recovers() {
     retry_if_starved(async || {
-        let mut pipe = TestPipeline::on_small_disk("4m").await;
-        pipe.wait_for_samples().await;
-        let ballast = pipe.fill_disk();
-        pipe.receiver.faults().fail(DOWN, FaultDuration::UntilHealed);
-        until("the component reports a full disk", TIMEOUT, || async {
-            pipe.get("/-/healthy").await.1.contains("No space left") || pipe.log().contains("No space left")
+        let mut pipeline = TestPipeline::on_small_disk("4m").await;
+        pipeline.wait_for_samples().await;
+        let filler_file = pipeline.fill_disk();
+        pipeline.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
+        wait_until("the component reports a full disk", TIMEOUT, || async {
+            pipeline.get("/-/healthy").await.1.contains("No space left")
+                || pipeline.log().contains("No space left")
         })
         .await;
         sleep_secs(3).await;
-        pipe.receiver.faults().heal();
-        pipe.wait_for_samples().await;
-        pipe.free_disk(&ballast);
-        pipe.receiver.faults().fail(DOWN, FaultDuration::UntilHealed);
-        until("the disk is written to again", TIMEOUT, || async {
-            metric_sum(&pipe.metrics().await, "collector_remote_write_disk_bytes").unwrap_or_default() > 0.0
+        pipeline.receiver.faults().heal();
+        pipeline.wait_for_samples().await;
+        pipeline.free_disk(&filler_file);
+        pipeline.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
+        wait_until("the disk is written to again", TIMEOUT, || async {
+            metric_sum(&pipeline.metrics().await, "collector_remote_write_disk_bytes").unwrap_or_default()
+                > 0.0
         })
         .await;
-        pipe.receiver.faults().heal();
-        pipe.wait_for_samples().await;
-        let report = pipe.finish().await;
+        pipeline.receiver.faults().heal();
+        pipeline.wait_for_samples().await;
+        let report = pipeline.finish().await;
         assert_complete(&report);
         assert!(report.gaps <= report.expected / 4, "scraping continued: {report:#?}");
     })
@@ -200,15 +207,18 @@ async fn wall_clock_step_neither_loses_nor_reorders_samples() {
         let clock = tempfile::NamedTempFile::new().unwrap();
         let step = |offset: &str| std::fs::write(clock.path(), offset).unwrap();
         step("+0");
-        let mut pipe = TestPipeline::with_clock_offset(clock.path()).await;
-        pipe.wait_for_samples().await;
+        let mut pipeline = TestPipeline::with_clock_offset(clock.path()).await;
+        pipeline.wait_for_samples().await;
         for offset in ["+30", "-20", "+0"] {
             step(offset);
             sleep_secs(3).await;
         }
-        until("the clock step is detected", TIMEOUT, || async { pipe.log().contains("clock stepped") }).await;
-        pipe.wait_for_samples().await;
-        assert_complete_with_exits(1, &pipe.finish().await);
+        wait_until("the clock step is detected", TIMEOUT, || async {
+            pipeline.log().contains("clock stepped")
+        })
+        .await;
+        pipeline.wait_for_samples().await;
+        assert_complete_with_exits(1, &pipeline.finish().await);
     })
     .await;
 }
@@ -216,25 +226,28 @@ async fn wall_clock_step_neither_loses_nor_reorders_samples() {
 #[tokio::test(flavor = "multi_thread")]
 async fn retry_after_is_respected_and_a_rejected_request_is_split() {
     retry_if_starved(async || {
-        let mut pipe = TestPipeline::start("").await;
-        pipe.wait_for_samples().await;
-        pipe.receiver.faults().fail(
-            Failure { status: 429, retry_after: Some(Duration::from_secs(3)) },
+        let mut pipeline = TestPipeline::start("").await;
+        pipeline.wait_for_samples().await;
+        pipeline.receiver.faults().fail(
+            InjectedFailure { status: 429, retry_after: Some(Duration::from_secs(3)) },
             FaultDuration::Requests(1),
         );
         sleep_secs(6).await;
-        let responses = pipe.receiver.responses();
+        let responses = pipeline.receiver.responses();
         let throttled =
             responses.iter().position(|response| response.status == 429).expect("one request was throttled");
         let next = responses.get(throttled + 1).expect("the request was retried");
         assert!(next.at_ms - responses[throttled].at_ms >= 2900, "{responses:?}");
-        pipe.receiver.faults().fail(Failure { status: 400, retry_after: None }, FaultDuration::Requests(1));
+        pipeline
+            .receiver
+            .faults()
+            .fail(InjectedFailure { status: 400, retry_after: None }, FaultDuration::Requests(1));
         sleep_secs(4).await;
-        assert_eq!(pipe.receiver.responses().iter().filter(|response| response.status == 400).count(), 1);
+        assert_eq!(pipeline.receiver.responses().iter().filter(|response| response.status == 400).count(), 1);
         // The request is split in search of the invalid sample, and both halves are accepted.
-        let failed = metric_sum(&pipe.metrics().await, "prometheus_remote_storage_samples_failed_total");
+        let failed = metric_sum(&pipeline.metrics().await, "prometheus_remote_storage_samples_failed_total");
         assert_eq!(failed, Some(0.0));
-        assert_complete(&pipe.finish().await);
+        assert_complete(&pipeline.finish().await);
     })
     .await;
 }
@@ -243,13 +256,13 @@ async fn retry_after_is_respected_and_a_rejected_request_is_split() {
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_queue_is_detected_as_loss() {
     retry_if_starved(async || {
-        let mut pipe = start_with_outage(4).await;
-        pipe.kill().await;
-        std::fs::remove_dir_all(pipe.queue_dir()).unwrap();
-        pipe.restart().await;
-        pipe.receiver.faults().heal();
-        pipe.wait_for_samples().await;
-        let report = pipe.finish().await;
+        let mut pipeline = start_with_outage(4).await;
+        pipeline.kill().await;
+        std::fs::remove_dir_all(pipeline.queue_dir()).unwrap();
+        pipeline.restart().await;
+        pipeline.receiver.faults().heal();
+        pipeline.wait_for_samples().await;
+        let report = pipeline.finish().await;
         assert!(report.lost > SLOTS_PER_SECOND, "{report:#?}");
     })
     .await;

@@ -1,6 +1,6 @@
 //! Runs the examples of the reference pages as a user would.
 
-use crate::support::{TIMEOUT, collector, free_port, get, until};
+use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 use loadtest::process::Process;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
@@ -13,7 +13,7 @@ fn examples() -> Vec<PathBuf> {
         .filter(|dir| dir.exists())
         .flat_map(|dir| std::fs::read_dir(&dir).unwrap_or_else(|e| panic!("{}: {e}", dir.display())));
     let all = files.map(|file| file.unwrap().path());
-    all.filter(|path| path.extension().is_some_and(|end| end == "alloy")).collect()
+    all.filter(|path| path.extension().is_some_and(|extension| extension == "alloy")).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -26,9 +26,9 @@ async fn each_example_is_formatted_and_runs() {
         let dir = dir.path().join(example.file_stem().unwrap());
         runs.spawn(async move {
             let name = example.display().to_string();
-            let canonical =
+            let fmt_status =
                 Command::new(collector()).args(["fmt", "--test"]).arg(&example).status().await.unwrap();
-            assert!(canonical.success(), "collector fmt -w {name}");
+            assert!(fmt_status.success(), "collector fmt -w {name}");
             // Several examples use the same ports, so assign each a free one.
             let text = std::fs::read_to_string(&example).unwrap();
             let with_free_port = |line: &str| match line.split_once("listen_port") {
@@ -43,7 +43,7 @@ async fn each_example_is_formatted_and_runs() {
             command.args(["run", "--stability.level=experimental", "--storage.path=data", "config.alloy"]);
             command.arg(format!("--server.http.listen-addr={address}")).current_dir(&dir);
             let process = Process::spawn(&name, command, &dir.join("log")).unwrap();
-            until(&format!("{name} runs"), TIMEOUT, || async {
+            wait_until(&format!("{name} runs"), TIMEOUT, || async {
                 assert!(
                     process.exit_status().is_none(),
                     "{name}: {}",
@@ -65,16 +65,21 @@ async fn each_example_is_formatted_and_runs() {
 async fn committed_reference_matches_generated_reference() {
     let dir = tempfile::tempdir().unwrap();
     let committed = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference");
-    let fresh = dir.path().join("reference");
+    let generated = dir.path().join("reference");
     // Use a network namespace, because components bind their default ports, which another test may be using.
     let mut command = Command::new("unshare");
     let isolated = ["--map-root-user", "--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"];
-    command.args(isolated).arg(collector()).args(["tools", "reference"]).arg(&fresh);
+    command.args(isolated).arg(collector()).args(["tools", "reference"]).arg(&generated);
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
     assert!(command.status().await.unwrap().success());
     let hand_written = ["--exclude=command-line.md", "--exclude=http-api.md"];
-    let difference =
-        Command::new("diff").arg("-r").args(hand_written).args([&committed, &fresh]).output().await.unwrap();
+    let difference = Command::new("diff")
+        .arg("-r")
+        .args(hand_written)
+        .args([&committed, &generated])
+        .output()
+        .await
+        .unwrap();
     let text = String::from_utf8_lossy(&difference.stdout);
     assert!(
         difference.status.success(),

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::support::node::node_in_dir;
-use crate::support::{TIMEOUT, collector, get, until};
+use crate::support::node::start_node_in_dir;
+use crate::support::{TIMEOUT, collector, get, wait_until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use loadtest::targets::{TargetOptions, Targets};
 use serde_json::Value;
@@ -74,7 +74,7 @@ async fn cluster_explains_targets_and_predicts_moves() {
         .unwrap();
     let cluster =
         LocalCluster::start(ClusterOptions::new(collector(), config(&targets.sd_url()))).await.unwrap();
-    until("all targets are scraped and a placement table is published", TIMEOUT, || async {
+    wait_until("all targets are scraped and a placement table is published", TIMEOUT, || async {
         !owners(&cluster).await.is_empty()
             && epoch(&cluster, 0).await >= 1.0
             && epoch(&cluster, 2).await >= 1.0
@@ -109,20 +109,23 @@ async fn target_dropped_by_one_job_and_scraped_by_another_reports_both() {
     let mut convert = Command::new(collector());
     convert.args(["convert", "--clustering", "-o", "config.alloy", "prometheus.yml"]).current_dir(&dir);
     assert!(convert.output().await.unwrap().status.success());
-    let (_node, address) = node_in_dir(dir.path(), "n", None, &[], &[]);
+    let (_node, address) = start_node_in_dir(dir.path(), "n", None, &[], &[]);
     let query = async |path: &str| {
         let (status, text) = get(&format!("http://{address}/api/v1/{path}")).await;
         (status, serde_json::from_str::<Value>(&text).unwrap_or_default())
     };
-    until("a job is found by its name", TIMEOUT, async || {
+    wait_until("a job is found by its name", TIMEOUT, async || {
         query("cluster/explain?target=job-b").await.0 == 200
     })
     .await;
-    let drops = format!("discovery.relabel.job_a drops {target}: rule 1");
+    let drop_message = format!("discovery.relabel.job_a drops {target}: rule 1");
     let (_, both) = query(&format!("cluster/explain?target={target}")).await;
-    assert!(both["data"]["found"] == 1 && both["data"]["dropped"][0].to_string().contains(&drops), "{both}");
+    assert!(
+        both["data"]["found"] == 1 && both["data"]["dropped"][0].to_string().contains(&drop_message),
+        "{both}"
+    );
     let (status, none) = query("cluster/explain?target=job-a").await;
-    assert!(status == 404 && none["error"].to_string().contains(&drops), "{none}");
+    assert!(status == 404 && none["error"].to_string().contains(&drop_message), "{none}");
     let (_, listed) = query("dropped").await;
     assert_eq!(listed["data"]["dropped"][0]["scrapedElsewhere"], true, "{listed}");
     for (path, expected_status, kind, part) in [
@@ -149,7 +152,7 @@ async fn assert_explains_target(cluster: &LocalCluster) {
         let response = query(cluster, &["explain", &url]).await.ok()?;
         (response["targets"][0]["views"].as_array()?.len() == 3).then_some(response)
     };
-    until("all three nodes report their view", TIMEOUT, async || all_views().await.is_some()).await;
+    wait_until("all three nodes report their view", TIMEOUT, async || all_views().await.is_some()).await;
     let response = query(cluster, &["explain", &url]).await.unwrap();
     let target = &response["targets"][0];
     assert_eq!(
@@ -188,7 +191,7 @@ async fn assert_searches_targets(cluster: &LocalCluster) {
         serde_json::from_str::<Value>(&text).unwrap()["data"].take()
     };
     let urls: Vec<String> = stable_owners(cluster).await.into_keys().collect();
-    until("the third and fourth targets are listed", TIMEOUT, async || {
+    wait_until("the third and fourth targets are listed", TIMEOUT, async || {
         let found = data("targets?scope=cluster&q=NORTH&health=up&limit=2&after=2").await;
         let listed = found["activeTargets"].as_array().unwrap().iter().map(|target| &target["scrapeUrl"]);
         found["count"] == TARGETS && listed.eq(&urls[2..4])
@@ -211,7 +214,7 @@ async fn assert_predicts_join(cluster: &LocalCluster) {
         .collect();
     assert!(!expected.is_empty(), "{prediction:#}");
     cluster.join().await.unwrap();
-    until("the moves match the prediction", TIMEOUT, || async {
+    wait_until("the moves match the prediction", TIMEOUT, || async {
         let moved: BTreeMap<_, _> =
             owners(cluster).await.into_iter().filter(|(url, owner)| before[url] != *owner).collect();
         moved == expected

@@ -86,8 +86,8 @@ async fn short_pause_is_tolerated_and_long_pause_triggers_takeover() {
             3,
             "each other node reports the loss once, during the long pause: {missed:#?}"
         );
-        let [.., long] = &report["steps"].as_array().unwrap()[..] else { panic!("{report:#}") };
-        assert!(long["figures"]["moved"].as_u64() > Some(0), "{report:#}");
+        let [.., long_pause] = &report["steps"].as_array().unwrap()[..] else { panic!("{report:#}") };
+        assert!(long_pause["figures"]["moved"].as_u64() > Some(0), "{report:#}");
     })
     .await;
 }
@@ -120,16 +120,16 @@ async fn short_partition_moves_nothing_and_long_partition_converges() {
 async fn block_removed_node_by_node_is_scraped_until_last_removal() {
     retry_if_starved(async || {
         let dir = tempfile::tempdir().unwrap();
-        let without = "discovery.http \"probe\" {\n\turl = \"{{SD_URL}}\"\n}\n\nprometheus.remote_write \"probe\" {\n\tendpoint {\n\t\t\
+        let config_without_scrape = "discovery.http \"probe\" {\n\turl = \"{{SD_URL}}\"\n}\n\nprometheus.remote_write \"probe\" {\n\tendpoint {\n\t\t\
                        url = \"{{WRITE_URL}}\"\n\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"500ms\"\n\t\t}\n\t}\n}\n";
-        std::fs::write(dir.path().join("without.alloy"), without).unwrap();
+        std::fs::write(dir.path().join("without.alloy"), config_without_scrape).unwrap();
         // The last of the three nodes keeps the block until 13 s.
         let steps = "- {at: 3s, configure: {template: without.alloy, apart: 5s}}\nfor: 26s\n";
         let (_, report) = run_scenario_in(dir.path(), &format!("{}{steps}", scenario_header(3))).await;
-        let figure = |name: &str| report["total"][name].as_u64().unwrap();
-        let violations = ["duplicates", "refused_samples", "missing_markers", "false_markers"].map(figure);
+        let total = |name: &str| report["total"][name].as_u64().unwrap();
+        let violations = ["duplicates", "refused_samples", "missing_markers", "false_markers"].map(total);
         assert_eq!(violations, [0; 4], "{report:#}");
-        let missed = figure("most_gaps");
+        let missed = total("most_gaps");
         assert!((10..=15).contains(&missed), "each target is scraped while any node has the block: {missed} of 13 s: {report:#}");
     })
     .await;

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use testkit::kubernetes::ApiServer;
 use tokio::process::Command;
 
-use crate::support::node::node_in_dir;
-use crate::support::{TIMEOUT, collector, free_port, get, until};
+use crate::support::node::start_node_in_dir;
+use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 
 /// One component for each kind of API access. The receiver's name comes from a secret.
 fn configuration(api: &str) -> String {
@@ -21,7 +21,7 @@ fn configuration(api: &str) -> String {
 }
 
 /// Applies the output of `collector rbac`.
-async fn allow(server: &ApiServer, file: &std::path::Path) {
+async fn apply_rbac(server: &ApiServer, file: &std::path::Path) {
     let mut command = Command::new(collector());
     command.args(["rbac", "--namespace=shop", "--service-account=me"]).arg(file);
     let output = command.output().await.unwrap();
@@ -39,7 +39,7 @@ async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
     let file = dir.path().join("config.alloy");
     let server = ApiServer::start().await;
     std::fs::write(&file, configuration(&server.url())).unwrap();
-    allow(&server, &file).await;
+    apply_rbac(&server, &file).await;
     server.apply(json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p", "namespace": "shop"},
         "spec": {"containers": [{"name": "c", "ports": [{"containerPort": 9}]}]}, "status": {"podIP": "127.0.0.1"},
@@ -49,7 +49,7 @@ async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
     command.args(["run", &format!("--server.http.listen-addr={api}")]);
     command.arg(format!("--storage.path={}", dir.path().join("data").display())).arg(&file);
     let process = Process::spawn("collector", command, &dir.path().join("log")).unwrap();
-    until("the collector waits for the secret", TIMEOUT, || async {
+    wait_until("the collector waits for the secret", TIMEOUT, || async {
         let (status, text) = get(&format!("http://{api}/-/ready")).await;
         status == 503
             && text.contains("remote.kubernetes.secret.receiver is not running yet")
@@ -60,8 +60,8 @@ async fn printed_rbac_rules_suffice_and_missing_objects_are_awaited() {
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "receiver", "namespace": "shop"},
         "data": {"path": "aHVudGVyMg=="},
     }));
-    process.ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
-    until("the pod is scraped", TIMEOUT, || async {
+    process.wait_until_ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
+    wait_until("the pod is scraped", TIMEOUT, || async {
         let (_, targets) = get(&format!("http://{api}/api/v1/targets")).await;
         targets.contains("http://127.0.0.1:9/metrics")
     })
@@ -117,21 +117,21 @@ async fn nodes_share_service_monitor_targets() {
         server.url()
     );
     std::fs::write(dir.path().join("config.alloy"), config).unwrap();
-    let (first, address) = node_in_dir(dir.path(), "first", None, &[], &[]);
-    first.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
-    let (second, _) = node_in_dir(dir.path(), "second", Some(&address), &[], &[]);
-    let shared = |owners: &[(String, String)]| {
+    let (first, address) = start_node_in_dir(dir.path(), "first", None, &[], &[]);
+    first.wait_until_ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
+    let (second, _) = start_node_in_dir(dir.path(), "second", Some(&address), &[], &[]);
+    let are_shared = |owners: &[(String, String)]| {
         let mut urls: Vec<&String> = owners.iter().map(|(url, _)| url).collect();
         urls.dedup();
         let owned_by_first = owners.iter().filter(|(_, owner)| owner == "first").count();
         urls.len() == TARGETS && owners.len() == TARGETS && (1..TARGETS).contains(&owned_by_first)
     };
-    until("each target is owned by one of the two nodes", TIMEOUT, || async {
-        shared(&owners(&address).await)
+    wait_until("each target is owned by one of the two nodes", TIMEOUT, || async {
+        are_shared(&owners(&address).await)
     })
     .await;
     second.stop(TIMEOUT).await.unwrap();
-    until("the first node owns all targets", TIMEOUT, || async {
+    wait_until("the first node owns all targets", TIMEOUT, || async {
         let owners = owners(&address).await;
         owners.len() == TARGETS && owners.iter().all(|(_, owner)| owner == "first")
     })

@@ -12,7 +12,7 @@ use crate::support::{TIMEOUT, collector, free_port, get};
 
 /// Adapts an example to an external API server. Nothing is scraped, because first scrapes are spread over an
 /// hour.
-fn adapted(text: &str, api: &str) -> String {
+fn adapt_example(text: &str, api: &str) -> String {
     let line = |line: &str| {
         let extra = match line.split(' ').next() {
             Some("discovery.kubernetes") => format!("api_server = \"{api}\"\n"),
@@ -39,7 +39,7 @@ async fn check(example: PathBuf, dir: PathBuf) {
     for object in expected["objects"].as_array().unwrap() {
         server.apply(object.clone());
     }
-    let text = adapted(&std::fs::read_to_string(&example).unwrap(), &server.url());
+    let text = adapt_example(&std::fs::read_to_string(&example).unwrap(), &server.url());
     std::fs::create_dir(&dir).unwrap();
     std::fs::write(dir.join("config.alloy"), text).unwrap();
     let address = format!("127.0.0.1:{}", free_port());
@@ -48,17 +48,17 @@ async fn check(example: PathBuf, dir: PathBuf) {
     command.arg(format!("--server.http.listen-addr={address}"));
     command.env("HOSTNAME", "node-1").env("REMOTE_WRITE_URL", "http://127.0.0.1:9/write");
     let process = Process::spawn(&name, command, &dir.join("log")).unwrap();
-    process.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
-    let mut found = Value::Null;
+    process.wait_until_ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
+    let mut response = Value::Null;
     for _ in 0..600 {
         let (_, text) = get(&format!("http://{address}/api/v1/targets")).await;
-        found = serde_json::from_str(&text).unwrap();
-        if targets(&found["data"]["activeTargets"], "scrapeUrl") == targets(&expected["targets"], "url") {
+        response = serde_json::from_str(&text).unwrap();
+        if targets(&response["data"]["activeTargets"], "scrapeUrl") == targets(&expected["targets"], "url") {
             return;
         }
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
-    panic!("{name} discovered unexpected targets: {:#}", found["data"]["activeTargets"]);
+    panic!("{name} discovered unexpected targets: {:#}", response["data"]["activeTargets"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,7 +67,7 @@ async fn each_example_finds_its_targets() {
     let examples = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples")).unwrap();
     let examples = examples.map(|file| file.unwrap().path());
     let mut checks = tokio::task::JoinSet::new();
-    for example in examples.filter(|path| path.extension().is_some_and(|end| end == "alloy")) {
+    for example in examples.filter(|path| path.extension().is_some_and(|extension| extension == "alloy")) {
         let dir = dir.path().join(example.file_stem().unwrap());
         checks.spawn(check(example, dir));
     }

@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::scenario::{guarantee_results, loadtest, run_scenario};
-use crate::support::{collector, free_port, get, until};
+use crate::support::{collector, free_port, get, wait_until};
 use loadtest::process::{Process, Signal};
 use loadtest::scenario;
 use serde_json::Value;
 use tokio::process::Command;
 
-const SMALL: &str = "cluster: {nodes: 3}\ntargets: {count: 18, series: 10, interval: 1s}\n";
+const SMALL_CLUSTER: &str = "cluster: {nodes: 3}\ntargets: {count: 18, series: 10, interval: 1s}\n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn planned_cluster_changes_meet_guarantees_and_exit_with_0() {
     retry_if_starved(async || {
         let steps = "for: 10s\nsteps:\n- {at: 3s, join: 1}\n- {at: 6s, leave: oldest}\n";
-        let (code, report) = run_scenario(&format!("{SMALL}{steps}")).await;
+        let (code, report) = run_scenario(&format!("{SMALL_CLUSTER}{steps}")).await;
         assert_eq!((code, &report["passed"]), (Some(0), &Value::Bool(true)), "{report:#}");
         assert!(report["total"]["slots"].as_u64() > Some(150) && report["total"]["gaps"] == 0, "{report:#}");
         assert_eq!(report["total"]["received_samples"], report["total"]["expected_samples"]);
@@ -30,10 +30,10 @@ async fn planned_cluster_changes_meet_guarantees_and_exit_with_0() {
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_node_resumes_reading_logs_at_its_position() {
     retry_if_starved(async || {
-        let head = "logs: {rate: 200, files: 9, rotate: 1m}\nsteady_after: 20s\nfor: 26s\nsteps:\n";
+        let header = "logs: {rate: 200, files: 9, rotate: 1m}\nsteady_after: 20s\nfor: 26s\nsteps:\n";
         let steps = "- {at: 2s, kill: 3}\n- {at: 9s, start_again: 3}\n- {at: 14s, targets: {replace: 4}}\n";
         // Other tests cover sample losses.
-        let (_, report) = run_scenario(&format!("{SMALL}{head}{steps}")).await;
+        let (_, report) = run_scenario(&format!("{SMALL_CLUSTER}{header}{steps}")).await;
         assert!(
             report["logs"]["passed"] == true && report["logs"]["received"].as_u64() > Some(4_000),
             "{report:#}"
@@ -48,7 +48,7 @@ async fn killed_node_resumes_reading_logs_at_its_position() {
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_with_zero_gap_allowance_fails_and_exits_with_1() {
     let steps = "steps:\n- {at: 2s, kill: any, detection: 2s, allow: {gaps: 0}}\nfor: 8s\n";
-    let (code, report) = run_scenario(&format!("{SMALL}{steps}")).await;
+    let (code, report) = run_scenario(&format!("{SMALL_CLUSTER}{steps}")).await;
     assert_eq!((code, &report["passed"]), (Some(1), &Value::Bool(false)), "{report:#}");
     assert!(guarantee_results(&report, "kill").contains(&("gaps", false)), "{report:#}");
 }
@@ -135,7 +135,7 @@ async fn standalone_targets_and_receiver_serve_external_collector() {
             "1s",
         ],
     );
-    targets_process.ready(&sd, Duration::from_secs(20)).await.unwrap();
+    targets_process.wait_until_ready(&sd, Duration::from_secs(20)).await.unwrap();
     let verifier_process = spawn(
         "judge",
         &[
@@ -151,7 +151,10 @@ async fn standalone_targets_and_receiver_serve_external_collector() {
             "json",
         ],
     );
-    verifier_process.ready(&format!("http://{verifier}/-/ready"), Duration::from_secs(20)).await.unwrap();
+    verifier_process
+        .wait_until_ready(&format!("http://{verifier}/-/ready"), Duration::from_secs(20))
+        .await
+        .unwrap();
     let pipeline =
         loadtest::alloy::Pipeline::new(sd, format!("http://{verifier}/api/v1/write"), Duration::from_secs(1));
     let pipeline = loadtest::alloy::Pipeline {
@@ -166,7 +169,7 @@ async fn standalone_targets_and_receiver_serve_external_collector() {
         format!("--storage.path={}", dir.path().join("data").display()),
     );
     let _collector = spawn("collector", &["run", &listen, &storage, config.to_str().unwrap()]);
-    until("the receiver has seen all targets", Duration::from_secs(60), || async {
+    wait_until("the receiver has seen all targets", Duration::from_secs(60), || async {
         let (_, report) = get(&format!("http://{verifier}/report")).await;
         let report: Value = serde_json::from_str(&report).unwrap();
         report["targets"] == 5 && report["totals"]["series"].as_u64() >= Some(5 * 20)

@@ -13,12 +13,12 @@ use testkit::server::{Server, build_response};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
 
-use crate::logs::{source, start};
-use crate::support::{TIMEOUT, free_port, get, until};
+use crate::logs::{api_source_config, start};
+use crate::support::{TIMEOUT, free_port, get, wait_until};
 
 /// What [`Fixture::push`] sends, one item per source.
-const PUSHED: [&str; 5] = ["from-api", "from-tcp", "from-udp", "from-gelf", "from-sdk"];
-const LIMIT: &str = "stage.limit {\nrate = 0.0001\nburst = 1\n}";
+const PUSHED_ITEMS: [&str; 5] = ["from-api", "from-tcp", "from-udp", "from-gelf", "from-sdk"];
+const RATE_LIMIT_STAGE: &str = "stage.limit {\nrate = 0.0001\nburst = 1\n}";
 
 /// A file, the push sources, and a receiver that responds with 503 until it is up.
 struct Fixture {
@@ -55,7 +55,7 @@ impl Fixture {
     async fn start(&self, stages: &str) -> (Process, String) {
         let [api, syslog, gelf, profiles] = self.ports;
         let (file, url) = (self.directory.path().join("app.log"), self.receiver.url(""));
-        let configuration = source(api, "loki.process.all.receiver")
+        let configuration = api_source_config(api, "loki.process.all.receiver")
             + &format!(
                 r#"
                 loki.source.file "in" {{
@@ -94,7 +94,7 @@ impl Fixture {
                 "#
             );
         let (process, address) = start(self.directory.path(), "collector", &configuration);
-        process.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
+        process.wait_until_ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
         (process, address)
     }
 
@@ -130,13 +130,13 @@ impl Fixture {
         let _collector = self.start("").await;
         let count = |item: &&str| self.accepted.lock().matches(item).count();
         let all = [items, &["end-of-file"]].concat();
-        until("all items arrive", TIMEOUT, async || all.iter().all(|item| count(item) > 0)).await;
+        wait_until("all items arrive", TIMEOUT, async || all.iter().all(|item| count(item) > 0)).await;
         items.iter().map(count).collect()
     }
 }
 
 async fn wait_for_metric(address: &str, metric: &str, value: f64) {
-    until(metric, TIMEOUT, async || {
+    wait_until(metric, TIMEOUT, async || {
         let (_, metrics) = get(&format!("http://{address}/metrics")).await;
         metric_sum(&metrics, metric).is_some_and(|sum| sum >= value)
     })
@@ -147,7 +147,7 @@ async fn wait_for_metric(address: &str, metric: &str, value: f64) {
 async fn sigterm_during_outage_loses_and_duplicates_nothing() {
     let fixture = Fixture::new().await;
     fixture.append("first-line\nsecond-line\n2026-01-02T03:04:05Z stdout P partial-line\n");
-    let (collector, address) = fixture.start(&format!("stage.cri {{}}\n{LIMIT}")).await;
+    let (collector, address) = fixture.start(&format!("stage.cri {{}}\n{RATE_LIMIT_STAGE}")).await;
     wait_for_metric(&address, "collector_process_delayed_lines_total", 1.0).await;
     fixture.push().await;
     for (metric, value) in
@@ -156,7 +156,7 @@ async fn sigterm_during_outage_loses_and_duplicates_nothing() {
         wait_for_metric(&address, metric, value).await;
     }
     collector.stop(TIMEOUT).await.unwrap();
-    let items = [&PUSHED[..], &["first-line", "second-line", "partial-line"]].concat();
+    let items = [&PUSHED_ITEMS[..], &["first-line", "second-line", "partial-line"]].concat();
     assert_eq!(fixture.recover(&items).await, [1; 8], "{items:?}");
 }
 
@@ -164,13 +164,13 @@ async fn sigterm_during_outage_loses_and_duplicates_nothing() {
 async fn sigkill_loses_neither_file_lines_nor_spilled_pushes() {
     let fixture = Fixture::new().await;
     fixture.append("first-line\ndelayed-line\n");
-    let stages = format!("stage.match {{\nselector = `{{job=\"file\"}}`\n{LIMIT}\n}}");
+    let stages = format!("stage.match {{\nselector = `{{job=\"file\"}}`\n{RATE_LIMIT_STAGE}\n}}");
     let (collector, address) = fixture.start(&stages).await;
     fixture.push().await;
-    wait_for_metric(&address, "collector_queue_spilled_total", PUSHED.len() as f64 + 1.0).await;
+    wait_for_metric(&address, "collector_queue_spilled_total", PUSHED_ITEMS.len() as f64 + 1.0).await;
     collector.signal(Signal::Kill);
     collector.exited().await;
-    let counts = fixture.recover(&[&PUSHED[..], &["delayed-line", "first-line"]].concat()).await;
+    let counts = fixture.recover(&[&PUSHED_ITEMS[..], &["delayed-line", "first-line"]].concat()).await;
     // `first-line` was on disk, but it is read again with the delayed line of the same read.
     assert_eq!(counts[..6], [1; 6]);
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use loadtest::process::Process;
 use tokio::process::Command;
 
-use crate::support::{TIMEOUT, collector, free_port, get, until};
+use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 
 /// Starts a collector with this configuration.
 pub fn start(dir: &Path, name: &str, configuration: &str) -> (Process, String) {
@@ -21,7 +21,7 @@ pub fn start(dir: &Path, name: &str, configuration: &str) -> (Process, String) {
 }
 
 /// Returns a `loki.source.api` block that listens on `port` and forwards to `to`.
-pub fn source(port: u16, to: &str) -> String {
+pub fn api_source_config(port: u16, to: &str) -> String {
     format!(
         "loki.source.api \"in\" {{\nforward_to = [{to}]\nuse_incoming_timestamp = true\n\
          http {{\nlisten_address = \"127.0.0.1\"\nlisten_port = {port}\n}}\n}}\n"
@@ -41,30 +41,32 @@ async fn push(port: u16, from: usize, to: usize) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn lines_survive_receiver_outage_and_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let [pushed, received] = [free_port(), free_port()];
+    let [push_port, receiver_port] = [free_port(), free_port()];
     let write = format!(
-        "loki.write \"out\" {{\nendpoint {{\nurl = \"http://127.0.0.1:{received}/loki/api/v1/push\"\n\
+        "loki.write \"out\" {{\nendpoint {{\nurl = \"http://127.0.0.1:{receiver_port}/loki/api/v1/push\"\n\
          max_backoff_period = \"1s\"\n}}\n}}\n"
     );
-    let gateway = source(pushed, "loki.write.out.receiver") + &write;
+    let gateway = api_source_config(push_port, "loki.write.out.receiver") + &write;
     let (first, api) = start(dir.path(), "gateway", &gateway);
-    until("lines are accepted", TIMEOUT, || push(pushed, 0, 50)).await;
+    wait_until("lines are accepted", TIMEOUT, || push(push_port, 0, 50)).await;
     // Components listen before the API is open.
-    until("the collector is ready", TIMEOUT, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
-        .await;
-    let health = get(&format!("http://{api}/metrics")).await.1;
-    assert!(health.contains("loki_source_api_entries_written"), "{health}");
+    wait_until("the collector is ready", TIMEOUT, async || {
+        get(&format!("http://{api}/-/ready")).await.0 == 200
+    })
+    .await;
+    let metrics = get(&format!("http://{api}/metrics")).await.1;
+    assert!(metrics.contains("loki_source_api_entries_written"), "{metrics}");
     first.stop(TIMEOUT).await.unwrap();
     let (_restarted, _) = start(dir.path(), "gateway", &gateway);
-    until("lines are accepted after the restart", TIMEOUT, || push(pushed, 50, 100)).await;
-    let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
+    wait_until("lines are accepted after the restart", TIMEOUT, || push(push_port, 50, 100)).await;
+    let sink = api_source_config(receiver_port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
     let (receiver, _) = start(dir.path(), "receiver", &sink);
     let received_lines = || -> Vec<usize> {
         let log = std::fs::read_to_string(receiver.log()).unwrap();
         let numbers = log.split("entry=\"line ").skip(1);
         numbers.filter_map(|rest| rest.split('.').next()?.parse().ok()).collect()
     };
-    until("all lines arrive", TIMEOUT, || async { received_lines().len() >= 100 }).await;
+    wait_until("all lines arrive", TIMEOUT, || async { received_lines().len() >= 100 }).await;
     let all = received_lines();
     assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (100, 100), "each line arrives once");
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::support::{debian, promql, until};
+use crate::support::{debian_program, promql, wait_until};
 use loadtest::alloy::Pipeline;
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use loadtest::receiver::Receiver;
@@ -16,7 +16,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
 
-const LOGS: &str = "only nodes with loki.write have log queues; its reference page lists the metric";
+const LOG_QUEUE_REASON: &str =
+    "only nodes with loki.write have log queues; its reference page lists the metric";
 
 /// Metrics that the mixin uses but a healthy cluster does not expose, each with the reason.
 const CONDITIONAL_METRICS: [(&str, &str); 7] = [
@@ -29,10 +30,10 @@ const CONDITIONAL_METRICS: [(&str, &str); 7] = [
         "collector_cluster_certificate_not_after_timestamp_seconds",
         "only nodes with --cluster.enable-tls have certificates",
     ),
-    ("loki_write_batch_retries_total", LOGS),
-    ("loki_write_dropped_entries_total", LOGS),
-    ("collector_queue_disk_bytes", LOGS),
-    ("collector_queue_disk_max_bytes", LOGS),
+    ("loki_write_batch_retries_total", LOG_QUEUE_REASON),
+    ("loki_write_dropped_entries_total", LOG_QUEUE_REASON),
+    ("collector_queue_disk_bytes", LOG_QUEUE_REASON),
+    ("collector_queue_disk_max_bytes", LOG_QUEUE_REASON),
 ];
 
 /// Metrics used by the clustering and resource dashboards and the alerts of Alloy's mixin, plus Alloy's other
@@ -101,19 +102,20 @@ struct Rule {
     annotations: BTreeMap<String, String>,
 }
 
-fn file(path: &str) -> PathBuf {
+fn repository_path(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
 fn rules(name: &str) -> Vec<Rule> {
-    let text = std::fs::read_to_string(file("deploy/mixin").join(name)).unwrap();
+    let text = std::fs::read_to_string(repository_path("deploy/mixin").join(name)).unwrap();
     let rules: Rules = serde_saphyr::from_str(&text).unwrap();
     rules.groups.into_iter().flat_map(|group| group.rules).collect()
 }
 
 fn dashboards() -> Vec<(String, Value)> {
-    let files =
-        std::fs::read_dir(file("deploy/mixin/dashboards")).unwrap().map(|entry| entry.unwrap().path());
+    let files = std::fs::read_dir(repository_path("deploy/mixin/dashboards"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
     let read = |path: PathBuf| {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         (name, serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap())
@@ -169,7 +171,7 @@ async fn exposed_metrics() -> BTreeSet<String> {
     let cluster = LocalCluster::start(ClusterOptions::new(crate::support::collector(), pipeline.to_string()))
         .await
         .unwrap();
-    until("samples are sent and clock skew is measured", Duration::from_secs(30), || async {
+    wait_until("samples are sent and clock skew is measured", Duration::from_secs(30), || async {
         let text = cluster.node(0).unwrap().metrics().await.unwrap_or_default();
         let sent = loadtest::local_cluster::metric_sum(&text, "prometheus_remote_storage_samples_total")
             .unwrap_or_default();
@@ -210,8 +212,9 @@ async fn alerts_pass_their_tests_in_promtool() {
     for arguments in
         [&["check", "rules", "alerts.yaml", "rules.yaml"][..], &["test", "rules", "alerts_test.yaml"]]
     {
-        let mut command = Command::new(debian("promtool"));
-        let output = command.args(arguments).current_dir(file("deploy/mixin")).output().await.unwrap();
+        let mut command = Command::new(debian_program("promtool"));
+        let output =
+            command.args(arguments).current_dir(repository_path("deploy/mixin")).output().await.unwrap();
         let combined_output =
             format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         assert!(output.status.success(), "{combined_output}");
@@ -220,9 +223,9 @@ async fn alerts_pass_their_tests_in_promtool() {
 
 #[test]
 fn every_alert_has_annotations_runbook_section_and_test() {
-    let runbook = std::fs::read_to_string(file("docs/operate/alerts.md")).unwrap();
+    let runbook = std::fs::read_to_string(repository_path("docs/operate/alerts.md")).unwrap();
     let sections: Vec<_> = runbook.lines().filter_map(|line| line.strip_prefix("### ")).collect();
-    let tests = std::fs::read_to_string(file("deploy/mixin/alerts_test.yaml")).unwrap();
+    let tests = std::fs::read_to_string(repository_path("deploy/mixin/alerts_test.yaml")).unwrap();
     let alerts = rules("alerts.yaml");
     for rule in &alerts {
         let name = rule.alert.as_deref().unwrap();

@@ -6,7 +6,7 @@ use testkit::server::{Server, build_response};
 use testkit::{ConfigRequest, ConfigServer};
 
 use crate::logs::start;
-use crate::support::{TIMEOUT, get, until};
+use crate::support::{TIMEOUT, get, wait_until};
 
 const LIBRARY: &str = "declare \"own\" {\n\targument \"url\" { }\n\n\tprometheus.exporter.self \"me\" { }\n\n\texport \"targets\" {\n\t\tvalue = \
                        prometheus.exporter.self.me.targets\n\t}\n}\n";
@@ -33,13 +33,15 @@ async fn imported_module_survives_server_outage_and_restart() {
         server.url("/lib.alloy")
     );
     let (first, api) = start(dir.path(), "importing", &config);
-    until("the library is used", TIMEOUT, || is_running(&api, "components", "lib.own.a")).await;
-    until("the collector is ready", TIMEOUT, async || get(&format!("http://{api}/-/ready")).await.0 == 200)
-        .await;
+    wait_until("the library is used", TIMEOUT, || is_running(&api, "components", "lib.own.a")).await;
+    wait_until("the collector is ready", TIMEOUT, async || {
+        get(&format!("http://{api}/-/ready")).await.0 == 200
+    })
+    .await;
     first.stop(TIMEOUT).await.unwrap();
     drop(server);
     let (_second, api) = start(dir.path(), "importing", &config);
-    until("the module runs without the server", TIMEOUT, || is_running(&api, "components", "lib.own.a"))
+    wait_until("the module runs without the server", TIMEOUT, || is_running(&api, "components", "lib.own.a"))
         .await;
     assert!(is_running(&api, "modules/lib.own.a/components", "prometheus.exporter.self.me").await);
     let page = async |path| get(&format!("http://{api}{path}")).await.1;
@@ -64,7 +66,7 @@ async fn remote_config_is_applied_and_invalid_update_is_rejected() {
         format!("remotecfg {{\n\turl = {:?}\n\tpoll_frequency = \"10s\"\n}}\n", remote.server().url(""));
     let (first, api) = start(dir.path(), "managed", &config);
     let remote_path = "remotecfg/components";
-    until("the remote configuration is running", TIMEOUT, || {
+    wait_until("the remote configuration is running", TIMEOUT, || {
         is_running(&api, remote_path, "prometheus.exporter.self.a")
     })
     .await;
@@ -76,14 +78,16 @@ async fn remote_config_is_applied_and_invalid_update_is_rejected() {
         }
         _ => false,
     };
-    until("the error is reported to the server", TIMEOUT, async || remote.requests().iter().any(is_rejected))
-        .await;
+    wait_until("the error is reported to the server", TIMEOUT, async || {
+        remote.requests().iter().any(is_rejected)
+    })
+    .await;
     assert!(is_running(&api, remote_path, "prometheus.exporter.self.a").await);
     first.stop(TIMEOUT).await.unwrap();
     assert!(matches!(remote.requests().last(), Some(ConfigRequest::Unregister(_))));
     drop(remote);
     let (_second, api) = start(dir.path(), "managed", &config);
-    until("the remote configuration runs without the server", TIMEOUT, || {
+    wait_until("the remote configuration runs without the server", TIMEOUT, || {
         is_running(&api, remote_path, "prometheus.exporter.self.a")
     })
     .await;
@@ -103,14 +107,15 @@ async fn altered_module_cache_is_logged_and_not_run() {
         format!("import.http \"lib\" {{\n\turl = {:?}\n}}\n\nlib.own \"a\" {{ }}\n", server.url("/"));
     let (first, _) = start(directory.path(), "importing", &config);
     let cache = directory.path().join("importing/import.http.lib/definitions.json");
-    until("the module is cached", TIMEOUT, async || cache.exists()).await;
+    wait_until("the module is cached", TIMEOUT, async || cache.exists()).await;
     first.stop(TIMEOUT).await.unwrap();
     std::fs::write(&cache, std::fs::read_to_string(&cache).unwrap().replace("original", "modified")).unwrap();
     let (second, api) = start(directory.path(), "importing", &config);
     let warnings =
         || std::fs::read_to_string(second.log()).unwrap().matches("cached configuration is corrupt").count();
-    until("the corruption is logged", TIMEOUT, async || warnings() > 0).await;
-    until("the import is loaded", TIMEOUT, async || !components(&api, "components").await.is_empty()).await;
+    wait_until("the corruption is logged", TIMEOUT, async || warnings() > 0).await;
+    wait_until("the import is loaded", TIMEOUT, async || !components(&api, "components").await.is_empty())
+        .await;
     let (_, component) = get(&format!("http://{api}/api/v0/web/components/lib.own.a")).await;
     assert!(!component.contains("modified"), "{component}");
     assert_eq!(warnings(), 1);

@@ -32,8 +32,8 @@ async fn python() -> Option<PathBuf> {
 
 async fn install_python() -> Option<PathBuf> {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("opentelemetry-sdk");
-    let (python, is_complete) = (dir.join("bin/python"), dir.join("complete"));
-    if std::fs::read_to_string(&is_complete).is_ok_and(|installed| installed == PACKAGES.join(" ")) {
+    let (python, marker_file) = (dir.join("bin/python"), dir.join("complete"));
+    if std::fs::read_to_string(&marker_file).is_ok_and(|installed| installed == PACKAGES.join(" ")) {
         return Some(python);
     }
     let created = Command::new("python3").args(["-m", "venv"]).arg(&dir).output().await;
@@ -44,16 +44,16 @@ async fn install_python() -> Option<PathBuf> {
     let pip = Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PACKAGES).output().await;
     let pip = pip.unwrap();
     assert!(pip.status.success(), "{}", String::from_utf8_lossy(&pip.stderr));
-    std::fs::write(is_complete, PACKAGES.join(" ")).unwrap();
+    std::fs::write(marker_file, PACKAGES.join(" ")).unwrap();
     Some(python)
 }
 
 /// Returns VictoriaLogs, built on first use, or `None` if the machine has no Go.
 async fn victoria_logs() -> Option<PathBuf> {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let program = dir.join("victoria-logs");
-    if program.exists() {
-        return Some(program);
+    let binary = dir.join("victoria-logs");
+    if binary.exists() {
+        return Some(binary);
     }
     // The build takes a minute of CPU, so give other scenarios priority.
     let mut go = Command::new("nice");
@@ -64,7 +64,7 @@ async fn victoria_logs() -> Option<PathBuf> {
         return None;
     }
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-    Some(program)
+    Some(binary)
 }
 
 fn script(name: &str) -> PathBuf {

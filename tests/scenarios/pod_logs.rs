@@ -10,13 +10,13 @@ use loadtest::process::{Process, Signal};
 use serde_json::json;
 use testkit::kubernetes::ApiServer;
 
-use crate::logs::{source, start};
-use crate::support::node::node_in_dir;
-use crate::support::{TIMEOUT, free_port, get, until};
+use crate::logs::{api_source_config, start};
+use crate::support::node::start_node_in_dir;
+use crate::support::{TIMEOUT, free_port, get, wait_until};
 
 const PODS: usize = 12;
 
-fn configuration(api: &str, received: u16) -> String {
+fn configuration(api: &str, receiver_port: u16) -> String {
     format!(
         "discovery.kubernetes \"pods\" {{\nrole = \"pod\"\napi_server = \"{api}\"\n}}\n\
          discovery.relabel \"pods\" {{\ntargets = discovery.kubernetes.pods.targets\n\
@@ -25,7 +25,7 @@ fn configuration(api: &str, received: u16) -> String {
          client {{\napi_server = \"{api}\"\n}}\nclustering {{\nenabled = true\n}}\n}}\n\
          loki.source.kubernetes_events \"all\" {{\nforward_to = [loki.write.out.receiver]\n\
          client {{\napi_server = \"{api}\"\n}}\nclustering {{\nenabled = true\n}}\n}}\n\
-         loki.write \"out\" {{\nendpoint {{\nurl = \"http://127.0.0.1:{received}/loki/api/v1/push\"\n}}\n}}\n"
+         loki.write \"out\" {{\nendpoint {{\nurl = \"http://127.0.0.1:{receiver_port}/loki/api/v1/push\"\n}}\n}}\n"
     )
 }
 
@@ -54,8 +54,8 @@ impl Pods {
     }
 
     async fn write(&mut self, duration: Duration) {
-        let until = Instant::now() + duration;
-        while Instant::now() < until {
+        let deadline = Instant::now() + duration;
+        while Instant::now() < deadline {
             for pod in 0..PODS {
                 self.server.log("shop", &format!("p{pod}"), "c", &format!("line {pod}-{}.", self.lines));
             }
@@ -83,7 +83,7 @@ fn received_lines(log: &Path) -> BTreeMap<String, usize> {
 
 /// Waits until all lines have arrived, and returns the number of duplicates.
 async fn count_duplicates(receiver: &Process, lines: usize) -> usize {
-    let until = Instant::now() + TIMEOUT / 4;
+    let deadline = Instant::now() + TIMEOUT / 4;
     loop {
         let received_lines = received_lines(receiver.log());
         let all = (0..=PODS).flat_map(|pod| (0..lines).map(move |line| format!("{pod}-{line}")));
@@ -91,7 +91,7 @@ async fn count_duplicates(receiver: &Process, lines: usize) -> usize {
         if missing.is_empty() {
             return received_lines.values().filter(|times| **times > 1).count();
         }
-        assert!(Instant::now() < until, "{} lines are missing: {missing:?}", missing.len());
+        assert!(Instant::now() < deadline, "{} lines are missing: {missing:?}", missing.len());
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }
@@ -99,22 +99,25 @@ async fn count_duplicates(receiver: &Process, lines: usize) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_share_logs_without_loss_or_duplicates_on_join_and_leave() {
     let dir = tempfile::tempdir().unwrap();
-    let received = free_port();
-    let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
+    let receiver_port = free_port();
+    let sink = api_source_config(receiver_port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
     let (receiver, _) = start(dir.path(), "receiver", &sink);
     let mut pods = Pods::start().await;
-    std::fs::write(dir.path().join("config.alloy"), configuration(&pods.server.url(), received)).unwrap();
-    let node = |name: &str, peer: Option<&str>| node_in_dir(dir.path(), name, peer, &[], &[]);
+    std::fs::write(dir.path().join("config.alloy"), configuration(&pods.server.url(), receiver_port))
+        .unwrap();
+    let node = |name: &str, peer: Option<&str>| start_node_in_dir(dir.path(), name, peer, &[], &[]);
     let (first, address) = node("first", None);
-    first.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
+    first.wait_until_ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
     // A recurring event overwrites any earlier occurrence that has not been read yet.
     pods.write(Duration::from_millis(20)).await;
     let event = format!("{PODS}-0");
-    until("events are followed", TIMEOUT, || async { received_lines(receiver.log()).contains_key(&event) })
-        .await;
+    wait_until("events are followed", TIMEOUT, || async {
+        received_lines(receiver.log()).contains_key(&event)
+    })
+    .await;
     pods.write(Duration::from_secs(3)).await;
     let (second, other) = node("second", Some(&address));
-    second.ready(&format!("http://{other}/-/ready"), TIMEOUT).await.unwrap();
+    second.wait_until_ready(&format!("http://{other}/-/ready"), TIMEOUT).await.unwrap();
     pods.write(Duration::from_secs(10)).await;
     let (third, _) = node("third", Some(&address));
     pods.write(Duration::from_secs(8)).await;
@@ -141,23 +144,23 @@ async fn nodes_share_logs_without_loss_or_duplicates_on_join_and_leave() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lines_survive_replacement_of_all_nodes_during_outage() {
     let dir = tempfile::tempdir().unwrap();
-    let received = free_port();
+    let receiver_port = free_port();
     let mut pods = Pods::start().await;
     pods.repeats = false;
-    let configuration = configuration(&pods.server.url(), received);
+    let configuration = configuration(&pods.server.url(), receiver_port);
     let configuration = configuration.replace("/push\"", "/push\"\nmax_backoff_period = \"1s\"");
     std::fs::write(dir.path().join("config.alloy"), configuration).unwrap();
     // Each node has its own storage, and none of them returns.
-    let (mut old, mut address) = node_in_dir(dir.path(), "first", None, &[], &[]);
+    let (mut old, mut address) = start_node_in_dir(dir.path(), "first", None, &[], &[]);
     wait_until_reading(&mut pods, &address).await;
     for name in ["second", "third"] {
-        let (new, new_address) = node_in_dir(dir.path(), name, Some(&address), &[], &[]);
+        let (new, new_address) = start_node_in_dir(dir.path(), name, Some(&address), &[], &[]);
         wait_until_reading(&mut pods, &new_address).await;
         let (stopped, ()) = tokio::join!(old.stop(TIMEOUT), pods.write(Duration::from_secs(1)));
         stopped.unwrap();
         (old, address) = (new, new_address);
     }
-    let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
+    let sink = api_source_config(receiver_port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
     let (receiver, _) = start(dir.path(), "receiver", &sink);
     assert_eq!(count_duplicates(&receiver, pods.lines).await, 0);
 }
@@ -205,7 +208,8 @@ async fn podlogs_objects_select_pods_and_labels() {
         pods.server.url()
     );
     let (collector, _) = start(dir.path(), "collector", &configuration);
-    until("both pods' lines arrive", TIMEOUT, || async { received_lines(collector.log()).len() >= 2 }).await;
+    wait_until("both pods' lines arrive", TIMEOUT, || async { received_lines(collector.log()).len() >= 2 })
+        .await;
     let log = std::fs::read_to_string(collector.log()).unwrap();
     let labels = r#"labels="{instance=\"shop/p1:c\", job=\"shop/some\", pod=\"p1\"}""#;
     assert!(log.contains(labels) && !log.contains("line 0."), "{log}");
@@ -231,13 +235,13 @@ async fn pods_example_adds_pod_labels_to_lines() {
         "loki.process.pods.receiver]",
         &format!("loki.process.pods.receiver]\nclient {{\n{api}\n}}\n"),
     );
-    let received = free_port();
-    let text =
-        text.replace("sys.env(\"LOKI_URL\")", &format!("\"http://127.0.0.1:{received}/loki/api/v1/push\""));
-    let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
+    let receiver_port = free_port();
+    let text = text
+        .replace("sys.env(\"LOKI_URL\")", &format!("\"http://127.0.0.1:{receiver_port}/loki/api/v1/push\""));
+    let sink = api_source_config(receiver_port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
     let (receiver, _) = start(dir.path(), "receiver", &sink);
     let (_collector, _) = start(dir.path(), "collector", &text);
-    until("the line arrives", TIMEOUT, || async { !received_lines(receiver.log()).is_empty() }).await;
+    wait_until("the line arrives", TIMEOUT, || async { !received_lines(receiver.log()).is_empty() }).await;
     let log = std::fs::read_to_string(receiver.log()).unwrap();
     let labels = r#"{app=\"web\", container=\"nginx\", instance=\"shop/web-1:nginx\", job=\"shop/nginx\", namespace=\"shop\", pod=\"web-1\"}"#;
     assert!(log.contains(labels) && !log.contains("/health"), "{log}");

@@ -10,8 +10,8 @@ use proto::prometheus::{Exemplar, TimeSeries, WriteRequest};
 use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
-use crate::support::pushed::{PushCollector, series, write_request};
-use crate::support::{TIMEOUT, collector, free_port, until};
+use crate::support::push_collector::{PushCollector, series, write_request};
+use crate::support::{TIMEOUT, collector, free_port, wait_until};
 
 /// `prometheus.receive_http` in front of `prometheus.remote_write` and a mock receiver.
 struct Pipeline {
@@ -86,7 +86,7 @@ prometheus.remote_write "out" {{
     async fn recover(mut self, expected: (usize, usize)) {
         self.receiver_is_up.store(true, SeqCst);
         self.collector.restart().await;
-        until("the backlog is delivered", TIMEOUT, || async { self.stored() >= expected }).await;
+        wait_until("the backlog is delivered", TIMEOUT, || async { self.stored() >= expected }).await;
         self.collector.terminate().await;
         assert_eq!(self.stored(), expected);
     }
@@ -116,7 +116,7 @@ async fn sigterm_during_outage_keeps_samples_and_exemplars_on_disk() {
 async fn sigkill_during_outage_keeps_spilled_samples() {
     let pipeline = Pipeline::start(false, "100ms").await;
     pipeline.push(series("m", 50)).await;
-    until("the samples are on disk", TIMEOUT, || async { pipeline.items_on_disk().await == 50 }).await;
+    wait_until("the samples are on disk", TIMEOUT, || async { pipeline.items_on_disk().await == 50 }).await;
     pipeline.collector.kill().await;
     pipeline.recover((50, 0)).await;
 }

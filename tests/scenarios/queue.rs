@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
-use crate::support::pushed::{PushCollector, contains, series, write_request};
-use crate::support::{TIMEOUT, collector, free_port, until};
+use crate::support::push_collector::{PushCollector, contains, series, write_request};
+use crate::support::{TIMEOUT, collector, free_port, wait_until};
 
 /// A token that a sender forwards, and that the OTLP queue stores.
 const TOKEN: &str = "s3cr3t-t0ken";
@@ -63,8 +63,8 @@ fn partition_segments(path: &Path) -> usize {
 
 /// Starts a collector whose receiver is down, and waits until [`BACKLOG`] is on disk.
 async fn collector_with_backlog() -> (PushCollector, Server) {
-    let down = Server::start(|_| build_response(503, "down")).await;
-    let url = down.url("");
+    let unavailable_receiver = Server::start(|_| build_response(503, "down")).await;
+    let url = unavailable_receiver.url("");
     let [metrics, logs, traces, profiles] = [(); 4].map(|()| free_port());
     let http = |port: u16| format!("http {{\nlisten_address = \"127.0.0.1\"\nlisten_port = {port}\n}}");
     let endpoint = format!("endpoint {{\nname = \"main\"\nurl = \"{url}\"\n}}");
@@ -138,11 +138,11 @@ otelcol.exporter.otlphttp "w" {{
     collector.push(profiles, "/ingest?name=app", &[], b"main;work 1".to_vec()).await;
     // Each failing tenant moves to a partition. Its items are on disk twice until the move is recorded, and
     // a kill would leave both copies.
-    until("the backlog is on disk", TIMEOUT, || async {
+    wait_until("the backlog is on disk", TIMEOUT, || async {
         partition_segments(collector.root()) == 3 && backlog(collector.root()).await == BACKLOG
     })
     .await;
-    (collector, down)
+    (collector, unavailable_receiver)
 }
 
 /// The first segment file of the remote write queue.
@@ -156,13 +156,13 @@ fn counts(report: &Value) -> [u64; 3] {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn list_and_verify_work_on_queues_in_use_and_drain_rejects_them() {
-    let (collector, down) = collector_with_backlog().await;
+    let (collector, unavailable_receiver) = collector_with_backlog().await;
     let root = collector.root();
     assert_eq!(backlog(root).await, BACKLOG);
     let table = queue(root, &["list"]).await.stdout;
     assert!(contains(&table, "TENANT") && contains(&table, "team-c") && contains(&table, "yes"));
     assert!(queue(root, &["verify"]).await.status.success());
-    let url = format!("--url={}", down.url(""));
+    let url = format!("--url={}", unavailable_receiver.url(""));
     let secret_without_name = format!("--header=Bearer {TOKEN}");
     for (flags, error) in [
         (&["--component", MODULE_WRITER][..], "is in use"),
@@ -179,7 +179,7 @@ async fn list_and_verify_work_on_queues_in_use_and_drain_rejects_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drain_delivers_each_signal_once_with_the_given_credentials() {
-    let (collector, _down) = collector_with_backlog().await;
+    let (collector, _unavailable_receiver) = collector_with_backlog().await;
     collector.kill().await;
     let root = collector.root();
     std::fs::write(root.join("key"), format!("{TOKEN}\n")).unwrap();
@@ -223,20 +223,20 @@ async fn drain_delivers_each_signal_once_with_the_given_credentials() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drain_keeps_undelivered_items_and_counts_rejected_ones() {
-    let (collector, down) = collector_with_backlog().await;
+    let (collector, unavailable_receiver) = collector_with_backlog().await;
     collector.kill().await;
     let root = collector.root();
     let receiver_file = metrics_segment(root).with_file_name("receiver");
     let receiver_hash = std::fs::read(&receiver_file).unwrap();
-    let url = format!("--url={}", down.url("/other"));
+    let url = format!("--url={}", unavailable_receiver.url("/other"));
     let (code, report) =
         queue_json(root, &["drain", &url, "--component=prometheus.remote_write.w", "--timeout=2s"]).await;
     assert_eq!((code, counts(&report), &report["stoppedBy"]), (1, [0, 0, 3], &json!("timeout")), "{report}");
     assert_eq!(backlog(root).await, BACKLOG);
     assert_eq!(std::fs::read(&receiver_file).unwrap(), receiver_hash);
 
-    let rejecting = Server::start(|_| build_response(400, "invalid data")).await;
-    let url = format!("--url={}", rejecting.url("/v1/traces"));
+    let rejecting_receiver = Server::start(|_| build_response(400, "invalid data")).await;
+    let url = format!("--url={}", rejecting_receiver.url("/v1/traces"));
     for (flag, items) in [
         ("--component=prometheus.remote_write.w", 3),
         (&*format!("--component={MODULE_WRITER}"), 3),
@@ -251,7 +251,7 @@ async fn drain_keeps_undelivered_items_and_counts_rejected_ones() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn verify_reports_the_file_and_offset_of_a_corrupt_record() {
-    let (collector, _down) = collector_with_backlog().await;
+    let (collector, _unavailable_receiver) = collector_with_backlog().await;
     collector.kill().await;
     let root = collector.root();
     let segment = metrics_segment(root).canonicalize().unwrap();
@@ -278,7 +278,7 @@ async fn verify_reports_the_file_and_offset_of_a_corrupt_record() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn drain_does_not_report_a_partial_write_as_delivered() {
-    let (collector, _down) = collector_with_backlog().await;
+    let (collector, _unavailable_receiver) = collector_with_backlog().await;
     collector.kill().await;
     let receiver = Server::start(|_| build_response(400, "err-mimir-sample-out-of-order")).await;
     let url = format!("--url={}", receiver.url(""));
@@ -289,13 +289,13 @@ async fn drain_does_not_report_a_partial_write_as_delivered() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failing_tenant_stays_in_its_partition_until_later_drain() {
-    let (collector, _down) = collector_with_backlog().await;
+    let (collector, _unavailable_receiver) = collector_with_backlog().await;
     collector.kill().await;
     let root = collector.root();
     let status = |tenant: &http::HeaderValue| if tenant == "team-a" { 401 } else { 204 };
-    let denying =
+    let denying_receiver =
         Server::start(move |request| build_response(status(&request.headers()["x-scope-orgid"]), "")).await;
-    let url = format!("--url={}", denying.url(""));
+    let url = format!("--url={}", denying_receiver.url(""));
     let (code, report) =
         queue_json(root, &["drain", &url, "--component", MODULE_WRITER, "--timeout=5s"]).await;
     assert_eq!((code, counts(&report)), (1, [1, 0, 2]), "{report}");

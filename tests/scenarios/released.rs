@@ -7,13 +7,13 @@
 
 mod components;
 mod pipelines;
-mod stored;
+mod storage;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::support::{TIMEOUT, collector, free_port, get, until};
+use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 use loadtest::process::Process;
 use loadtest::receiver::{Receiver, Sink};
 use serde_json::Value;
@@ -38,7 +38,7 @@ const PATHS: [&str; 16] = [
     "/-/log-level",
 ];
 /// Objects with user-defined keys.
-const MAPS: [&str; 4] = ["labels", "discoveredLabels", "droppedTargetCounts", "external_labels"];
+const MAP_FIELDS: [&str; 4] = ["labels", "discoveredLabels", "droppedTargetCounts", "external_labels"];
 /// Command lines that exit on their own.
 const EXITING_COMMANDS: [&str; 20] = [
     "validate good.alloy",
@@ -78,7 +78,7 @@ const HIDDEN_FLAGS: [&str; 11] = [
 ];
 
 /// Collects all public names of a binary.
-async fn surface(binary: &Path) -> BTreeSet<String> {
+async fn collect_public_names(binary: &Path) -> BTreeSet<String> {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("good.alloy"), "prometheus.exporter.self \"own\" { }\n").unwrap();
     std::fs::write(dir.path().join("broken.alloy"), "prometheus.exporter.self \"own\" {\n").unwrap();
@@ -109,7 +109,7 @@ async fn surface(binary: &Path) -> BTreeSet<String> {
         names.insert(format!("exit {code} {line}"));
     }
     collect_runtime_names(binary, dir.path(), &mut names).await;
-    pipelines::names(binary, &mut names).await;
+    pipelines::collect_names(binary, &mut names).await;
     names
 }
 
@@ -159,9 +159,9 @@ async fn collect_runtime_names(binary: &Path, dir: &Path, names: &mut BTreeSet<S
     // The default is the host name, which is a key in some responses.
     command.arg("--cluster.node-name=one").arg(format!("--server.http.listen-addr={address}"));
     let process = Process::spawn("collector", command, &dir.join("log")).unwrap();
-    process.ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
+    process.wait_until_ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
     let metrics = || async { get(&format!("http://{address}/metrics")).await.1 };
-    until("samples are delivered", TIMEOUT, || async {
+    wait_until("samples are delivered", TIMEOUT, || async {
         loadtest::local_cluster::metric_sum(&metrics().await, "prometheus_remote_storage_samples_total")
             .unwrap_or_default()
             > 0.0
@@ -172,7 +172,7 @@ async fn collect_runtime_names(binary: &Path, dir: &Path, names: &mut BTreeSet<S
         let (status, body) = get(&format!("http://{address}{path}")).await;
         let body: Value =
             serde_json::from_str(&body).unwrap_or_else(|error| panic!("{path}: {status} {error}: {body}"));
-        fields(&body, &format!("field {path} "), names);
+        collect_json_fields(&body, &format!("field {path} "), names);
     }
 }
 
@@ -192,14 +192,16 @@ fn is_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|letter| letter == '_' || letter.is_ascii_alphanumeric())
 }
 
-fn fields(value: &Value, path: &str, names: &mut BTreeSet<String>) {
+fn collect_json_fields(value: &Value, path: &str, names: &mut BTreeSet<String>) {
     match value {
-        Value::Array(items) => items.iter().for_each(|item| fields(item, &format!("{path}[]"), names)),
+        Value::Array(items) => {
+            items.iter().for_each(|item| collect_json_fields(item, &format!("{path}[]"), names))
+        }
         Value::Object(members) => {
             for (name, member) in members {
                 let path = format!("{path}.{name}");
-                if !MAPS.contains(&name.as_str()) {
-                    fields(member, &path, names);
+                if !MAP_FIELDS.contains(&name.as_str()) {
+                    collect_json_fields(member, &path, names);
                 }
                 names.insert(path);
             }
@@ -212,15 +214,15 @@ fn fields(value: &Value, path: &str, names: &mut BTreeSet<String>) {
 async fn public_names_of_released_versions_still_exist() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     if let Some(other) = std::env::var_os("RELEASED") {
-        let text = components::grouped(&surface(&PathBuf::from(other)).await);
+        let text = components::format_grouped(&collect_public_names(&PathBuf::from(other)).await);
         return std::fs::write(dir.join("new.txt"), text).unwrap();
     }
-    let current = surface(&collector()).await;
+    let current = collect_public_names(&collector()).await;
     let files = std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "txt")) {
         let text = std::fs::read_to_string(&path).unwrap();
         let missing: Vec<String> =
-            text.lines().flat_map(components::ungrouped).filter(|name| !current.contains(name)).collect();
+            text.lines().flat_map(components::parse_grouped).filter(|name| !current.contains(name)).collect();
         assert!(missing.is_empty(), "public names in {} no longer exist: {missing:#?}", path.display());
     }
 }
@@ -247,7 +249,7 @@ async fn queues_of_released_versions_are_delivered() {
             .args(["run", "--server.http.listen-addr=127.0.0.1:0", "--storage.path=data", "config.alloy"])
             .current_dir(dir.path());
         let process = Process::spawn("collector", command, &dir.path().join("log")).unwrap();
-        until(name, TIMEOUT, || async { receiver.received().samples >= samples }).await;
+        wait_until(name, TIMEOUT, || async { receiver.received().samples >= samples }).await;
         assert!(process.stop(TIMEOUT).await.unwrap().status.success(), "{}", process.log_tail());
         assert_eq!(receiver.received().samples, samples, "{name}");
     }

@@ -8,7 +8,7 @@ use loadtest::process::Process;
 use testkit::server::{Server, build_response};
 
 use crate::logs::start;
-use crate::support::{TIMEOUT, free_port, get, until};
+use crate::support::{TIMEOUT, free_port, get, wait_until};
 
 /// A collector whose configuration is replaced and reloaded.
 struct Collector {
@@ -20,7 +20,7 @@ struct Collector {
 impl Collector {
     async fn start(directory: &tempfile::TempDir, config: &str) -> Self {
         let (process, api) = start(directory.path(), "reload", config);
-        process.ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
+        process.wait_until_ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
         Self { _process: process, api, config: directory.path().join("reload.alloy") }
     }
 
@@ -189,5 +189,5 @@ async fn endpoint_keeps_delivering_if_successor_cannot_open_queue() {
     collector.assert_rejects(&config("new"), "for the disk queue").await;
     std::fs::write(&log, "line\n").unwrap();
     let is_delivered = || server.take().iter().any(|request| request.uri().path() == "/old");
-    until("the previous endpoint delivers", TIMEOUT, || std::future::ready(is_delivered())).await;
+    wait_until("the previous endpoint delivers", TIMEOUT, || std::future::ready(is_delivered())).await;
 }

@@ -7,8 +7,8 @@ use std::process::{Child, Command, Stdio};
 use bytes::Bytes;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::logs::source;
-use crate::support::{TIMEOUT, collector, free_port, get, until};
+use crate::logs::api_source_config;
+use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 
 /// A collector that logs every pushed line to a pipe.
 struct PipedCollector {
@@ -21,13 +21,16 @@ impl PipedCollector {
     async fn start(directory: &Path) -> Self {
         let (api, push_port) = (format!("127.0.0.1:{}", free_port()), free_port());
         let file = directory.join("config.alloy");
-        std::fs::write(&file, source(push_port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n")
-            .unwrap();
+        std::fs::write(
+            &file,
+            api_source_config(push_port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n",
+        )
+        .unwrap();
         let mut command = Command::new(collector());
         command.args(["run", &format!("--server.http.listen-addr={api}")]);
         command.arg(format!("--storage.path={}", directory.join("data").display())).arg(file);
         let piped = Self { child: command.stderr(Stdio::piped()).spawn().unwrap(), api, push_port };
-        until("the collector is ready", TIMEOUT, async || piped.get("/-/ready").await.0 == 200).await;
+        wait_until("the collector is ready", TIMEOUT, async || piped.get("/-/ready").await.0 == 200).await;
         piped
     }
 
@@ -46,7 +49,7 @@ impl PipedCollector {
 
     async fn stop(&mut self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
-        until("the collector exits", TIMEOUT, || {
+        wait_until("the collector exits", TIMEOUT, || {
             std::future::ready(self.child.try_wait().unwrap().is_some())
         })
         .await;
@@ -64,31 +67,31 @@ impl Drop for PipedCollector {
 #[tokio::test(flavor = "multi_thread")]
 async fn full_pipe_blocks_neither_reload_nor_shutdown() {
     let directory = tempfile::tempdir().unwrap();
-    let mut program = PipedCollector::start(directory.path()).await;
-    until("dropped lines are counted", TIMEOUT, async || {
-        program.push().await;
-        let metrics = program.get("/metrics").await.1;
+    let mut piped = PipedCollector::start(directory.path()).await;
+    wait_until("dropped lines are counted", TIMEOUT, async || {
+        piped.push().await;
+        let metrics = piped.get("/metrics").await.1;
         let mut counts = metrics
             .lines()
             .filter_map(|line| line.strip_prefix("collector_logging_stderr_dropped_lines_total "));
         counts.next().unwrap() != "0"
     })
     .await;
-    assert_eq!(program.get("/-/reload").await.0, 200);
-    program.stop().await;
+    assert_eq!(piped.get("/-/reload").await.0, 200);
+    piped.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn final_log_lines_reach_a_working_pipe() {
     let directory = tempfile::tempdir().unwrap();
-    let mut program = PipedCollector::start(directory.path()).await;
-    program.push().await;
-    let mut pipe = program.child.stderr.take().unwrap();
+    let mut piped = PipedCollector::start(directory.path()).await;
+    piped.push().await;
+    let mut stderr = piped.child.stderr.take().unwrap();
     let reader = std::thread::spawn(move || {
         let mut log = String::new();
-        pipe.read_to_string(&mut log).map(|_| log)
+        stderr.read_to_string(&mut log).map(|_| log)
     });
-    program.stop().await;
+    piped.stop().await;
     let log = reader.join().unwrap().unwrap();
     assert!(log.contains("msg=listening") && log.contains("msg=stopped"));
 }

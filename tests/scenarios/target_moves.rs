@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::cpu_starvation::retry_if_starved;
-use crate::support::{collector, metrics, sleep_secs, until};
+use crate::support::{collector, metrics, sleep_secs, wait_until};
 use loadtest::alloy::Pipeline;
 use loadtest::clock::now_ms;
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, metric_sum};
-use loadtest::receiver::{Failure, FaultDuration, Receiver};
+use loadtest::receiver::{FaultDuration, InjectedFailure, Receiver};
 use loadtest::targets::{TargetOptions, Targets};
 use loadtest::verifier::{Report, Verifier, VerifierOptions, Window};
 
 const TARGETS: usize = 24;
 const INTERVAL: Duration = Duration::from_secs(1);
-const DOWN: Failure = Failure { status: 503, retry_after: None };
+const UNAVAILABLE: InjectedFailure = InjectedFailure { status: 503, retry_after: None };
 
 /// A cluster with targets and a verifier that rejects the same samples as Prometheus.
 struct Fixture {
@@ -47,7 +47,7 @@ impl Fixture {
     /// Waits until samples of every target have arrived that are newer than now.
     async fn wait_for_samples(&self) {
         let since = now_ms();
-        until("new samples of all targets arrive", Duration::from_secs(60), || async {
+        wait_until("new samples of all targets arrive", Duration::from_secs(60), || async {
             let live = self.verifier.live();
             live.len() == TARGETS && live.values().all(|live| live.newest_ms > since)
         })
@@ -62,7 +62,7 @@ impl Fixture {
     async fn decommission(&self, node: usize, others: &[usize]) {
         let before = self.backlog_received(others).await;
         let stopped = self.cluster.stop(node).await.unwrap();
-        assert!(stopped.status.success() && stopped.took < Duration::from_secs(25), "{stopped:?}");
+        assert!(stopped.status.success() && stopped.duration < Duration::from_secs(25), "{stopped:?}");
         std::fs::remove_dir_all(self.cluster.node(node).unwrap().dir().join("data")).unwrap();
         assert!(
             self.backlog_received(others).await > before,
@@ -83,7 +83,7 @@ impl Fixture {
     /// Restores the receiver and waits until no samples are held back or delayed.
     async fn restore_receiver(&self, nodes: &[usize]) {
         self.receiver.faults().heal();
-        until("no samples are held", Duration::from_secs(30), || async {
+        wait_until("no samples are held", Duration::from_secs(30), || async {
             let mut held = 0.0;
             for node in nodes {
                 held += self.sum(*node, "collector_remote_write_held_samples").await;
@@ -122,10 +122,10 @@ fn assert_complete(report: &Report) {
 async fn node_joining_during_outage_waits_for_previous_owners() {
     retry_if_starved(async || {
         let fixture = Fixture::start(2).await;
-        fixture.receiver.faults().fail(DOWN, FaultDuration::UntilHealed);
+        fixture.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
         sleep_secs(4).await;
         fixture.cluster.join().await.unwrap();
-        until("the new node holds its samples", Duration::from_secs(20), || async {
+        wait_until("the new node holds its samples", Duration::from_secs(20), || async {
             fixture.sum(2, "collector_remote_write_held_samples").await > 0.0
         })
         .await;
@@ -141,7 +141,7 @@ async fn node_joining_during_outage_waits_for_previous_owners() {
 async fn node_leaving_during_outage_transfers_its_backlog() {
     retry_if_starved(async || {
         let fixture = Fixture::start(3).await;
-        fixture.receiver.faults().fail(DOWN, FaultDuration::UntilHealed);
+        fixture.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
         sleep_secs(4).await;
         fixture.decommission(1, &[0, 2]).await;
         sleep_secs(2).await;
@@ -157,10 +157,10 @@ async fn node_leaving_during_outage_transfers_its_backlog() {
 async fn scaling_out_and_in_during_outage_loses_nothing() {
     retry_if_starved(async || {
         let fixture = Fixture::start(2).await;
-        fixture.receiver.faults().fail(DOWN, FaultDuration::UntilHealed);
+        fixture.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
         sleep_secs(2).await;
         fixture.cluster.join().await.unwrap();
-        until("the new node holds its samples", Duration::from_secs(20), || async {
+        wait_until("the new node holds its samples", Duration::from_secs(20), || async {
             fixture.sum(2, "collector_remote_write_held_samples").await > 0.0
         })
         .await;

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use crate::support::cpu_starvation::retry_if_starved;
-use crate::support::{collector, get, metrics, until};
+use crate::support::{collector, get, metrics, wait_until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Node, metric_sum};
 use loadtest::stats::ProcessStats;
 use prost::Message as _;
@@ -51,7 +51,7 @@ async fn metric(node: &Node, name: &str) -> f64 {
 }
 
 /// Returns the log lines that contain `needle`.
-fn lines(node: &Node, needle: &str) -> Vec<String> {
+fn log_lines(node: &Node, needle: &str) -> Vec<String> {
     let log = std::fs::read_to_string(node.process().unwrap().log()).unwrap();
     log.lines().filter(|line| line.contains(needle)).map(str::to_owned).collect()
 }
@@ -83,15 +83,15 @@ async fn ten_thousand_connections_block_no_client_and_bound_memory() {
         rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
         let cluster = cluster(2).await;
         let (node, other) = (cluster.node(0).unwrap(), cluster.node(1).unwrap());
-        until("both nodes are in the cluster", Duration::from_secs(20), || async {
+        wait_until("both nodes are in the cluster", Duration::from_secs(20), || async {
             metric(&node, "cluster_transport_streams").await == 2.0
         })
         .await;
         let before = peak_rss(&node);
-        let mut held = Vec::with_capacity(CONNECTIONS);
+        let mut connections = Vec::with_capacity(CONNECTIONS);
         let mut slowest = Duration::ZERO;
         for number in 0..CONNECTIONS {
-            held.extend(open_idle_connection(address(&node), number).await);
+            connections.extend(open_idle_connection(address(&node), number).await);
             if number % 500 == 0 {
                 let started = Instant::now();
                 let (status, text) = get(&node.url("/-/ready")).await;
@@ -99,9 +99,9 @@ async fn ten_thousand_connections_block_no_client_and_bound_memory() {
                 slowest = slowest.max(started.elapsed());
             }
         }
-        assert!(held.len() > CONNECTIONS * 9 / 10, "{} connections were made", held.len());
+        assert!(connections.len() > CONNECTIONS * 9 / 10, "{} connections were made", connections.len());
         // A cluster-wide query uses the streams between the nodes.
-        until("a peer's query succeeds", Duration::from_secs(20), || async {
+        wait_until("a peer's query succeeds", Duration::from_secs(20), || async {
             let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
             status == 200 && !targets.contains("partial response")
         })
@@ -109,7 +109,7 @@ async fn ten_thousand_connections_block_no_client_and_bound_memory() {
         let growth = peak_rss(&node).saturating_sub(before);
         println!("{CONNECTIONS} connections: {} MiB more, slowest response {slowest:?}", growth >> 20);
         assert!(growth <= CONNECTIONS_MEMORY_LIMIT, "grew by {} MiB", growth >> 20);
-        until("evicted connections are closed", Duration::from_secs(20), || async {
+        wait_until("evicted connections are closed", Duration::from_secs(20), || async {
             metric(&node, "collector_server_connections").await <= 4_200.0
         })
         .await;
@@ -118,7 +118,7 @@ async fn ten_thousand_connections_block_no_client_and_bound_memory() {
             assert_eq!(metric(node, "collector_cluster_members_lost_total").await, 0.0);
             assert_eq!(metric(node, "collector_cluster_fences_total").await, 0.0);
         }
-        assert!(lines(&node, "level=warn").len() < 20, "{:#?}", lines(&node, "level=warn"));
+        assert!(log_lines(&node, "level=warn").len() < 20, "{:#?}", log_lines(&node, "level=warn"));
     })
     .await;
 }
@@ -138,11 +138,11 @@ async fn repeated_violations_are_all_counted_and_logged_once() {
             2
         );
     }
-    until("every rejection is counted", Duration::from_secs(20), || async {
+    wait_until("every rejection is counted", Duration::from_secs(20), || async {
         metric(&node, "collector_cluster_rejected_peers_total").await == 400.0
     })
     .await;
-    let logged = lines(&node, "rejected a peer");
+    let logged = log_lines(&node, "rejected a peer");
     assert_eq!(logged.len(), 2, "{logged:#?}");
     assert!(logged.iter().all(|line| line.contains("address=127.0.0.1")), "{logged:#?}");
 }
@@ -154,7 +154,7 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
         let cluster = cluster(3).await;
         let (node, other, rogue) =
             (cluster.node(0).unwrap(), cluster.node(1).unwrap(), cluster.node(2).unwrap());
-        until("all nodes are in the cluster", Duration::from_secs(20), || async {
+        wait_until("all nodes are in the cluster", Duration::from_secs(20), || async {
             metric(&node, "cluster_transport_streams").await == 4.0
         })
         .await;
@@ -163,8 +163,8 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
         let impersonated = identify(address(&rogue), CLUSTER, None).await;
         let mut stream = connect_as(impersonated.clone(), address(&node), CLUSTER, None).await;
         for round in 0..200_u64 {
-            let ghosts: Vec<_> = (0..500).map(|index| format!("ghost-{round}-{index}")).collect();
-            let others = ghosts.iter().map(|name| NodeRecord { phase: 2, ..fake_node(name) }).collect();
+            let fake_names: Vec<_> = (0..500).map(|index| format!("ghost-{round}-{index}")).collect();
+            let others = fake_names.iter().map(|name| NodeRecord { phase: 2, ..fake_node(name) }).collect();
             let keys: Vec<u64> = (round * 20_000..round * 20_000 + 16_000).collect();
             let messages = [
                 (
@@ -179,7 +179,7 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
                 ),
                 (kind::OWNERSHIP, vec![0xff; 10_000]),
                 (kind::NODES, NodeRecords { sender: Some(impersonated.clone()), others }.encode_to_vec()),
-                (kind::GOSSIP, gossip(CLUSTER, ghosts.into_iter())),
+                (kind::GOSSIP, gossip(CLUSTER, fake_names.into_iter())),
                 (kind::GOSSIP, gossip("another", std::iter::empty())),
                 (kind::GOSSIP, vec![1; 10_000]),
             ];
@@ -187,11 +187,11 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
                 assert!(
                     stream.send(kind, &message).await,
                     "the stream ended in round {round}: {:#?}",
-                    lines(&node, "level=warn")
+                    log_lines(&node, "level=warn")
                 );
             }
         }
-        until("all messages were processed", Duration::from_secs(60), || async {
+        wait_until("all messages were processed", Duration::from_secs(60), || async {
             metric(&node, "cluster_transport_stream_rx_packets_failed_total").await >= 200.0
         })
         .await;
@@ -201,9 +201,9 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
         println!("rogue node: {} MiB more", growth >> 20);
         assert!(growth <= ROGUE_NODE_MEMORY_LIMIT, "grew by {} MiB", growth >> 20);
         assert_eq!(metric(&node, "collector_cluster_fences_total").await, 0.0);
-        let logged = lines(&node, "dropped a peer's message");
+        let logged = log_lines(&node, "dropped a peer's message");
         assert_eq!(logged.len(), 2, "one log line for each of the two kinds of invalid message: {logged:#?}");
-        assert!(lines(&node, "").len() < 3_000, "the log has {} lines", lines(&node, "").len());
+        assert!(log_lines(&node, "").len() < 3_000, "the log has {} lines", log_lines(&node, "").len());
     })
     .await;
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::support::node::node_in_dir;
-use crate::support::{get, until};
+use crate::support::node::start_node_in_dir;
+use crate::support::{get, wait_until};
 use loadtest::targets::{TargetOptions, Targets};
 use serde_json::Value;
 
@@ -25,12 +25,13 @@ async fn each_target_is_assigned_to_node_in_its_zone() {
     );
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("config.alloy"), config).unwrap();
-    let start = |zone, peer| node_in_dir(dir.path(), zone, peer, &[format!("--cluster.zone={zone}")], &[]);
+    let start =
+        |zone, peer| start_node_in_dir(dir.path(), zone, peer, &[format!("--cluster.zone={zone}")], &[]);
     let (north, address) = start(ZONES[0], None);
-    north.ready(&format!("http://{address}/-/ready"), Duration::from_secs(60)).await.unwrap();
+    north.wait_until_ready(&format!("http://{address}/-/ready"), Duration::from_secs(60)).await.unwrap();
     let _south = start(ZONES[1], Some(&address));
     // Targets that were not measured in time for one placement table move with the next, 30 seconds later.
-    until("all targets are in their zones", Duration::from_secs(150), || async {
+    wait_until("all targets are in their zones", Duration::from_secs(150), || async {
         let (_, text) = get(&format!("http://{address}/api/v1/targets?scope=cluster")).await;
         let response: Value = serde_json::from_str(&text).unwrap_or_default();
         let is_in_own_zone = |target: &&Value| {
@@ -40,7 +41,7 @@ async fn each_target_is_assigned_to_node_in_its_zone() {
             == TARGETS
     })
     .await;
-    until("the explanation includes the zones", Duration::from_secs(60), || async {
+    wait_until("the explanation includes the zones", Duration::from_secs(60), || async {
         let (_, text) = get(&format!("http://{address}/api/v1/cluster/explain?target=south-1")).await;
         text.contains(r#""zone":"south""#) && text.contains(r#""ownerZone":"south""#)
     })

@@ -50,7 +50,7 @@ pub const TEST_PACKAGES: &[&str] = &[
 ];
 
 /// Libraries for features that no test uses: PostgreSQL's JIT compiler, Perl and web pages.
-const UNUSED: [&str; 4] = ["libllvm", "libz3", "-perl", "libjs-"];
+const UNUSED_LIBRARIES: [&str; 4] = ["libllvm", "libz3", "-perl", "libjs-"];
 
 /// Downloads and unpacks packages and their missing libraries, skipping those already unpacked. Returns the
 /// root directory.
@@ -134,7 +134,8 @@ impl Apt {
         // `Inst libaio1 (0.3.113-4 …)`. A version in brackets before the parenthesis is already installed.
         let library = |line: &str| {
             let (name, rest) = line.strip_prefix("Inst ")?.split_once(' ')?;
-            let is_needed = name.starts_with("lib") && !UNUSED.iter().any(|part| name.contains(part));
+            let is_needed =
+                name.starts_with("lib") && !UNUSED_LIBRARIES.iter().any(|part| name.contains(part));
             (is_needed && rest.starts_with('(')).then(|| name.to_owned())
         };
         Ok(String::from_utf8_lossy(&plan.stdout).lines().filter_map(library).collect())

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::run;
 
 /// Licences that require only attribution when linked into an Apache-2.0 program.
-const LICENCES: &[&str] = &[
+const ALLOWED_LICENSES: &[&str] = &[
     "MIT",
     "MIT-0",
     "Apache-2.0",
@@ -38,7 +38,7 @@ const BANNED: &[(&str, &str)] = &[
 ];
 
 /// Crates that must appear in only one version, because two copies would be incompatible.
-const SINGLE: &[&str] = &[
+const SINGLE_VERSION_CRATES: &[&str] = &[
     "hyper",
     "h2",
     "http",
@@ -65,35 +65,41 @@ pub fn check() -> Result<()> {
         "--locked",
     ]))?)?;
     let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
-    let mut findings = Vec::new();
+    let mut violations = Vec::new();
     let mut versions: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for package in packages {
         let name = package["name"].as_str().unwrap_or_default();
         versions.entry(name).or_default().push(package["version"].as_str().unwrap_or_default());
         if let Some((_, reason)) = BANNED.iter().find(|(banned, _)| *banned == name) {
-            findings.push(format!("{name} is banned: {reason}"));
+            violations.push(format!("{name} is banned: {reason}"));
         }
-        let licence = package["license"].as_str().unwrap_or("(unspecified)");
-        if !acceptable(licence) {
-            findings.push(format!("{name}: license {licence} is not allowed"));
-        }
-    }
-    for name in SINGLE {
-        if let Some(several) = versions.get(name).filter(|versions| versions.len() > 1) {
-            findings.push(format!("{name} is present in {} versions: {}", several.len(), several.join(", ")));
+        let license = package["license"].as_str().unwrap_or("(unspecified)");
+        if !is_allowed(license) {
+            violations.push(format!("{name}: license {license} is not allowed"));
         }
     }
-    if findings.is_empty() {
+    for name in SINGLE_VERSION_CRATES {
+        if let Some(found_versions) = versions.get(name).filter(|versions| versions.len() > 1) {
+            violations.push(format!(
+                "{name} is present in {} versions: {}",
+                found_versions.len(),
+                found_versions.join(", ")
+            ));
+        }
+    }
+    if violations.is_empty() {
         return Ok(());
     }
-    bail!("dependency policy violations (docs/development/dependencies.md):\n  {}", findings.join("\n  "))
+    bail!("dependency policy violations (docs/development/dependencies.md):\n  {}", violations.join("\n  "))
 }
 
 /// Returns whether the allowed licences satisfy an SPDX expression. `AND` requires all operands; `OR` and `/`
 /// require one.
-fn acceptable(expression: &str) -> bool {
+fn is_allowed(expression: &str) -> bool {
     let expression = expression.replace(['(', ')'], "").replace('/', " OR ");
-    expression.split(" AND ").all(|part| part.split(" OR ").any(|licence| LICENCES.contains(&licence.trim())))
+    expression
+        .split(" AND ")
+        .all(|part| part.split(" OR ").any(|license| ALLOWED_LICENSES.contains(&license.trim())))
 }
 
 #[cfg(test)]
@@ -102,11 +108,11 @@ mod checks {
 
     #[test]
     fn license_expression_needs_an_allowed_license_per_operand() {
-        assert!(acceptable("MIT OR Apache-2.0"));
-        assert!(acceptable("MIT/Apache-2.0"));
-        assert!(acceptable("GPL-3.0 OR MIT"));
-        assert!(acceptable("(MIT OR Apache-2.0) AND Unicode-3.0"));
-        assert!(!acceptable("MPL-2.0"));
-        assert!(!acceptable("MIT AND GPL-3.0"));
+        assert!(is_allowed("MIT OR Apache-2.0"));
+        assert!(is_allowed("MIT/Apache-2.0"));
+        assert!(is_allowed("GPL-3.0 OR MIT"));
+        assert!(is_allowed("(MIT OR Apache-2.0) AND Unicode-3.0"));
+        assert!(!is_allowed("MPL-2.0"));
+        assert!(!is_allowed("MIT AND GPL-3.0"));
     }
 }

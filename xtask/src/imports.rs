@@ -88,7 +88,7 @@ fn defining_module<'a>(imports: &'a Imports, path: &Path) -> Option<&'a Path> {
 }
 
 fn modules_in_cycles(imports: &Imports) -> Vec<String> {
-    let next = |module: &Path| -> Vec<&Path> {
+    let dependencies_of = |module: &Path| -> Vec<&Path> {
         imports[module]
             .iter()
             .filter_map(|path| defining_module(imports, path))
@@ -97,10 +97,10 @@ fn modules_in_cycles(imports: &Imports) -> Vec<String> {
     };
     let reaches_itself = |module: &&Path| {
         let mut seen = BTreeSet::new();
-        let mut stack = next(module);
+        let mut stack = dependencies_of(module);
         while let Some(reached) = stack.pop() {
             if seen.insert(reached) {
-                stack.extend(next(reached));
+                stack.extend(dependencies_of(reached));
             }
         }
         seen.contains(module)

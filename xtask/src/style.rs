@@ -16,7 +16,7 @@ const LONG_FILES: &[&str] = &[];
 const GENERIC_NAMES: &[&str] = &["util", "utils", "common", "manager", "helpers", "misc"];
 
 /// The maximum width of a comment line. rustfmt wraps only code.
-const MAX_COMMENT: usize = 110;
+const MAX_COMMENT_WIDTH: usize = 110;
 /// Obsolete project terms and their standard replacements (docs/development/glossary.md).
 const OBSOLETE_TERMS: &[(&str, &str)] =
     &[("fleet", "cluster"), ("taker", "new owner"), ("adopter", "backlog receiver"), ("heir", "successor")];
@@ -28,43 +28,44 @@ const OBSOLETE_TERM_EXEMPTIONS: &[&str] = &["crates/app/loadtest/src/scenario/fi
 /// # Errors
 /// Lists every finding.
 pub fn check() -> Result<()> {
-    let mut findings = Vec::new();
+    let mut violations = Vec::new();
     let mut list = std::process::Command::new("git");
     let listed = run::output(list.current_dir(run::root()).args(["ls-files", "*.rs", "*.md"]))?;
     for name in listed.lines() {
         // A file may be deleted and not yet committed.
         let Ok(text) = fs::read_to_string(run::root().join(name)) else { continue };
         if name.ends_with(".rs") {
-            findings.extend(check_source(&PathBuf::from(name), &text));
+            violations.extend(check_source(&PathBuf::from(name), &text));
         }
         if !OBSOLETE_TERM_EXEMPTIONS.contains(&name) {
-            findings.extend(obsolete_terms(name, &text));
+            violations.extend(obsolete_terms(name, &text));
         }
     }
-    if findings.is_empty() {
+    if violations.is_empty() {
         return Ok(());
     }
-    bail!("style violations:\n  {}", findings.join("\n  "))
+    bail!("style violations:\n  {}", violations.join("\n  "))
 }
 
 fn check_source(name: &Path, source: &str) -> Vec<String> {
-    let mut findings = Vec::new();
+    let mut violations = Vec::new();
     let path = name.display();
     let generated = source.starts_with("// @generated") || source.contains("// @generated");
     if !source.starts_with("//!") && !generated {
-        findings.push(format!("{path}: missing `//!` module comment"));
+        violations.push(format!("{path}: missing `//!` module comment"));
     }
     let lines = source.lines().count();
     if lines > MAX_LINES && !generated && !LONG_FILES.contains(&path.to_string().as_str()) {
-        findings.push(format!("{path}: {lines} lines is too long; split the file"));
+        violations.push(format!("{path}: {lines} lines is too long; split the file"));
     }
     let stem = name.file_stem().unwrap_or_default().to_string_lossy();
     if GENERIC_NAMES.contains(&&*stem) {
-        findings.push(format!("{path}: the file name `{stem}` is too generic"));
+        violations.push(format!("{path}: the file name `{stem}` is too generic"));
     }
     let long = long_comment(source).filter(|_| !source.starts_with("// @generated"));
-    findings.extend(long.map(|line| format!("{path}: a comment is wider than {MAX_COMMENT}: {line}")));
-    findings
+    violations
+        .extend(long.map(|line| format!("{path}: a comment is wider than {MAX_COMMENT_WIDTH}: {line}")));
+    violations
 }
 
 /// Returns the first overlong comment line, ignoring code, tables and URLs, which cannot be wrapped.
@@ -74,8 +75,8 @@ fn long_comment(source: &str) -> Option<&str> {
         let Some(text) = line.trim_start().strip_prefix("//") else { return false };
         let text = text.trim_start_matches(['/', '!', ' ']);
         in_code ^= text.starts_with("```");
-        let is_fixed = in_code || text.starts_with('|') || text.contains("://");
-        !is_fixed && line.chars().count() > MAX_COMMENT
+        let is_unwrappable = in_code || text.starts_with('|') || text.contains("://");
+        !is_unwrappable && line.chars().count() > MAX_COMMENT_WIDTH
     })
 }
 
@@ -98,7 +99,10 @@ mod checks {
         assert_eq!(check_source(Path::new("a.rs"), "fn main() {}\n").len(), 1);
         assert_eq!(check_source(Path::new("util.rs"), "//! x\n").len(), 1);
         assert_eq!(check_source(Path::new("a.rs"), &format!("//! x\n{}", "\n".repeat(MAX_LINES))).len(), 1);
-        assert_eq!(check_source(Path::new("a.rs"), &format!("//! {}\n", "x".repeat(MAX_COMMENT))).len(), 1);
+        assert_eq!(
+            check_source(Path::new("a.rs"), &format!("//! {}\n", "x".repeat(MAX_COMMENT_WIDTH))).len(),
+            1
+        );
         assert_eq!(obsolete_terms("a.md", "Two Fleets, and fleeting ones.").len(), 1);
     }
 

@@ -8,7 +8,7 @@ use crate::{debian, run};
 /// Where the end-to-end tests find Debian's programs.
 const DEBIAN_ROOT: &str = "COLLECTOR_TEST_DEBIAN_ROOT";
 /// Scenarios mostly wait for real processes, so more of them run in parallel than there are cores.
-const SCENARIOS: &str = "8";
+const SCENARIO_THREADS: &str = "8";
 /// The parts of the suite: package tests, scenarios, and doctests, which Cargo only runs separately.
 const PARTS: [(&str, &[&str]); 3] = [
     ("packages", &["--lib", "--bins", "--test", "it"]),
@@ -32,7 +32,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
             .args(arguments)
             .env(DEBIAN_ROOT, &root);
         if part == "scenarios" {
-            command.env("RUST_TEST_THREADS", SCENARIOS);
+            command.env("RUST_TEST_THREADS", SCENARIO_THREADS);
         }
         if run::succeed(&mut command).is_err() {
             failed.push(part);

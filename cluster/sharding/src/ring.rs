@@ -23,7 +23,7 @@ pub struct Ring {
     /// Hashes of the nodes' names, for the order of fallbacks.
     hashes: Vec<u64>,
     /// Tokens per node.
-    count: u32,
+    tokens_per_node: u32,
     /// Built lazily on the first lookup. Tokens take 20 KB per node, and most rings of a starting cluster are
     /// replaced before they are used.
     tokens: Arc<OnceLock<Tokens>>,
@@ -31,14 +31,14 @@ pub struct Ring {
 
 #[derive(Debug)]
 struct Tokens {
-    ring: HashRing<Token, Identity>,
+    ring: HashRing<Token, IdentityBuildHasher>,
     /// The same tokens in order, for deriving the next ring.
     sorted: Vec<Token>,
 }
 
 impl From<Vec<Token>> for Tokens {
     fn from(sorted: Vec<Token>) -> Self {
-        let mut ring = HashRing::with_hasher(Identity);
+        let mut ring = HashRing::with_hasher(IdentityBuildHasher);
         ring.batch_add(sorted.clone());
         Self { ring, sorted }
     }
@@ -55,46 +55,50 @@ impl Ring {
         Self::with_tokens(nodes.into_iter().map(Into::into).collect(), TOKENS)
     }
 
-    /// Creates a ring with `count` tokens per node. All nodes of a cluster must use the same count.
-    pub(crate) fn with_tokens(mut nodes: Vec<Name>, count: u32) -> Self {
+    /// Creates a ring with `tokens_per_node` tokens per node. All nodes of a cluster must use the same count.
+    pub(crate) fn with_tokens(mut nodes: Vec<Name>, tokens_per_node: u32) -> Self {
         nodes.sort_unstable();
         nodes.dedup();
         let hashes = nodes.iter().map(|name| xxh3_64(name.as_bytes())).collect();
-        Self { nodes, hashes, count, tokens: Arc::default() }
+        Self { nodes, hashes, tokens_per_node, tokens: Arc::default() }
     }
 
     fn tokens(&self) -> &Tokens {
-        self.tokens.get_or_init(|| build_tokens(&self.nodes, self.count, token_hash).into())
+        self.tokens.get_or_init(|| build_tokens(&self.nodes, self.tokens_per_node, token_hash).into())
     }
 
     /// Derives the ring for another set of nodes, reusing the order of the remaining tokens. The result
     /// equals a ring built from scratch.
-    pub(crate) fn with_nodes(&self, mut nodes: Vec<Name>, count: u32) -> Self {
-        let Some(Tokens { sorted, .. }) = self.tokens.get() else { return Self::with_tokens(nodes, count) };
+    pub(crate) fn with_nodes(&self, mut nodes: Vec<Name>, tokens_per_node: u32) -> Self {
+        let Some(Tokens { sorted, .. }) = self.tokens.get() else {
+            return Self::with_tokens(nodes, tokens_per_node);
+        };
         nodes.sort_unstable();
         nodes.dedup();
         let new_index =
             |name: &Name| nodes.binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
         let new_indices: Vec<Option<u32>> = self.nodes.iter().map(new_index).collect();
         // Rebuild if a hash collision removed a token, or if no node remains.
-        if sorted.len() != self.nodes.len() * count as usize || new_indices.iter().all(Option::is_none) {
-            return Self::with_tokens(nodes, count);
+        if sorted.len() != self.nodes.len() * tokens_per_node as usize
+            || new_indices.iter().all(Option::is_none)
+        {
+            return Self::with_tokens(nodes, tokens_per_node);
         }
-        let staying = sorted
+        let retained = sorted
             .iter()
             .filter_map(|token| Some(Token { node: new_indices[token.node as usize]?, ..*token }));
-        let mut tokens: Vec<Token> = staying.collect();
+        let mut tokens: Vec<Token> = retained.collect();
         let newcomers = nodes.iter().zip(0..).filter(|(name, _)| self.nodes.binary_search(name).is_err());
         for (name, node) in newcomers {
             let mut own: Vec<Token> =
-                (0..count).map(|index| Token { hash: token_hash(name, index), node }).collect();
+                (0..tokens_per_node).map(|index| Token { hash: token_hash(name, index), node }).collect();
             own.sort_unstable_by_key(|token| token.hash);
             tokens.extend(own);
         }
         // Stable sorting merges runs that are in order.
         tokens.sort_by_key(|token| (token.hash, token.node));
         tokens.dedup_by_key(|token| token.hash);
-        Self { tokens: Arc::new(Tokens::from(tokens).into()), ..Self::with_tokens(nodes, count) }
+        Self { tokens: Arc::new(Tokens::from(tokens).into()), ..Self::with_tokens(nodes, tokens_per_node) }
     }
 
     /// The nodes, sorted by name.
@@ -201,9 +205,9 @@ impl Hash for Point {
 
 /// Passes precomputed hashes through, because the standard library's integer hashing depends on byte order.
 #[derive(Debug, Clone, Copy, Default)]
-struct Identity;
+struct IdentityBuildHasher;
 
-impl BuildHasher for Identity {
+impl BuildHasher for IdentityBuildHasher {
     type Hasher = IdentityHasher;
 
     fn build_hasher(&self) -> IdentityHasher {
@@ -309,8 +313,8 @@ mod tests {
 
     #[test]
     fn token_collision_keeps_first_node() {
-        let clash = |_: &str, index: u32| u64::from(index);
-        let tokens = build_tokens(&[Name::from("a"), Name::from("b")], 8, clash);
+        let colliding_hash = |_: &str, index: u32| u64::from(index);
+        let tokens = build_tokens(&[Name::from("a"), Name::from("b")], 8, colliding_hash);
         assert_eq!(tokens.len(), 8);
         assert!(tokens.iter().all(|token| token.node == 0));
     }

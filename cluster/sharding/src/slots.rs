@@ -76,13 +76,13 @@ impl SlotClock {
 pub const REPORTED_OFFSET_MS: u64 = 1_000;
 /// Larger forward offsets are stepped instead of slewed. After a suspend, the slots in between are lost
 /// anyway.
-const JUMP: Duration = Duration::from_secs(10);
+const JUMP_THRESHOLD: Duration = Duration::from_secs(10);
 /// The clock slews by a tenth of the elapsed time, so that intervals stay within 10% of their length.
 const SLEW_DIVISOR: u128 = 10;
 /// Backward offsets up to this many milliseconds are slewed, which keeps each series in order. Larger ones
 /// are jumped, because timestamps would otherwise stay in the future for twice as long as the offset.
 pub const MAX_SLEWED_BACK_MS: u64 = 60_000;
-/// Backward offsets above [`JUMP`] are slewed by half of the elapsed time.
+/// Backward offsets above [`JUMP_THRESHOLD`] are slewed by half of the elapsed time.
 const STEEP_SLEW_DIVISOR: u128 = 2;
 
 /// Wall time that is derived from a monotonic clock and slewed towards the wall clock. It never stands
@@ -127,14 +127,16 @@ impl SteadyClock {
         self.mono = self.mono.max(mono);
         self.steady += elapsed;
         let mut jumped_ms = 0;
-        if wall > self.steady + JUMP || self.steady > wall + Duration::from_millis(MAX_SLEWED_BACK_MS) {
+        if wall > self.steady + JUMP_THRESHOLD
+            || self.steady > wall + Duration::from_millis(MAX_SLEWED_BACK_MS)
+        {
             jumped_ms = signed_millis(wall) - signed_millis(self.steady);
             self.steady = wall;
         } else if wall >= self.steady {
             self.steady += (wall - self.steady).min(fraction(elapsed, SLEW_DIVISOR));
         } else {
             let behind = self.steady - wall;
-            let divisor = if behind > JUMP { STEEP_SLEW_DIVISOR } else { SLEW_DIVISOR };
+            let divisor = if behind > JUMP_THRESHOLD { STEEP_SLEW_DIVISOR } else { SLEW_DIVISOR };
             self.steady -= behind.min(fraction(elapsed, divisor));
         }
         Reading {

@@ -104,8 +104,8 @@ impl KeySetter {
     pub fn set_keys(&self, keys: Vec<KeySpec>) {
         match &*self.sink {
             KeySink::Cluster { domain, claim_id, channel, node } => {
-                let waiting = channel.keys.lock().replace(keys).is_some();
-                if !waiting {
+                let was_pending = channel.keys.lock().replace(keys).is_some();
+                if !was_pending {
                     node(Request::SetKeys { domain: domain.clone(), claim_id: *claim_id });
                 }
             }
@@ -226,8 +226,8 @@ impl Standalone {
         for spec in keys {
             wanted.entry(spec.key).or_insert(spec.interval_ms.max(1));
         }
-        let gone: Vec<_> = self.held.keys().filter(|key| !wanted.contains_key(key)).copied().collect();
-        for key in gone {
+        let removed: Vec<_> = self.held.keys().filter(|key| !wanted.contains_key(key)).copied().collect();
+        for key in removed {
             if let Some((_, lease)) = self.held.remove(&key) {
                 lease.close();
             }

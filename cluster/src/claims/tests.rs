@@ -92,12 +92,12 @@ async fn no_slot_begins_after_node_lease_expires() {
 fn concurrent_begin_and_close_agree_on_last_slot() {
     for _ in 0..200 {
         let lease = lease(0);
-        let loop_side = lease.clone();
-        let begun = std::thread::spawn(move || {
-            (0..50).fold(None, |last, slot| if loop_side.begin(slot) { Some(slot) } else { last })
+        let scrape_lease = lease.clone();
+        let scrape_thread = std::thread::spawn(move || {
+            (0..50).fold(None, |last, slot| if scrape_lease.begin(slot) { Some(slot) } else { last })
         });
         let reported = lease.close();
-        assert_eq!(begun.join().unwrap(), reported);
+        assert_eq!(scrape_thread.join().unwrap(), reported);
     }
 }
 
@@ -105,9 +105,9 @@ fn concurrent_begin_and_close_agree_on_last_slot() {
 async fn canceling_events_are_dropped_and_state_is_handed_over() {
     let inbox = Inbox::default();
     inbox.start(start_event(1, free(), Some(b"state")));
-    let (stop, mut handed_states) = handover_stop(1);
+    let (stop, mut state_receiver) = handover_stop(1);
     inbox.stop(stop);
-    assert_eq!(handed_over(&mut handed_states), Some(Some(Bytes::from_static(b"state"))));
+    assert_eq!(handed_over(&mut state_receiver), Some(Some(Bytes::from_static(b"state"))));
     inbox.start(start_event(2, free(), None));
     assert!(matches!(inbox.next().await, Some(ClaimEvent::Start(start)) if start.key == 2));
     inbox.close();
@@ -117,7 +117,7 @@ async fn canceling_events_are_dropped_and_state_is_handed_over() {
 #[tokio::test(start_paused = true)]
 async fn stop_is_delivered_before_later_start() {
     let inbox = Inbox::default();
-    let (stop, _handed_states) = handover_stop(1);
+    let (stop, _state_receiver) = handover_stop(1);
     inbox.stop(stop);
     inbox.start(start_event(1, free(), None));
     assert!(matches!(inbox.next().await, Some(ClaimEvent::Stop(_))));
@@ -142,19 +142,19 @@ async fn reschedule_keeps_reason_and_state_of_undelivered_start() {
 async fn stop_after_undelivered_reschedule_is_delivered() {
     let inbox = Inbox::default();
     inbox.start(start_event(1, StartReason::Rescheduled, None));
-    let (stop, mut handed_states) = handover_stop(1);
+    let (stop, mut state_receiver) = handover_stop(1);
     inbox.stop(stop);
     let Some(ClaimEvent::Stop(stop)) = inbox.next().await else { panic!("expected a stop event") };
-    assert!(handed_over(&mut handed_states).is_none(), "the next owner waits for the component");
+    assert!(handed_over(&mut state_receiver).is_none(), "the next owner waits for the component");
     stop.handover.unwrap().with_state(Bytes::from_static(b"now"));
-    assert_eq!(handed_over(&mut handed_states), Some(Some(Bytes::from_static(b"now"))));
+    assert_eq!(handed_over(&mut state_receiver), Some(Some(Bytes::from_static(b"now"))));
 }
 
 #[tokio::test(start_paused = true)]
 async fn dropped_handover_sends_no_state() {
-    let (stop, mut handed_states) = handover_stop(1);
+    let (stop, mut state_receiver) = handover_stop(1);
     drop(stop);
-    assert_eq!(handed_over(&mut handed_states), Some(None));
+    assert_eq!(handed_over(&mut state_receiver), Some(None));
 }
 
 #[tokio::test(start_paused = true)]

@@ -115,8 +115,8 @@ impl Filter {
     }
 
     /// Checks a message before it is processed, and the state that earlier messages produced.
-    pub(crate) async fn check(&self, round: &GossipMessage) -> FilterDecision {
-        let from = round.from;
+    pub(crate) async fn check(&self, message: &GossipMessage) -> FilterDecision {
+        let from = message.from;
         if has_recent_violation(&self.muted, from) {
             return FilterDecision::Drop;
         }
@@ -125,14 +125,14 @@ impl Filter {
         let states = chitchat.node_states();
         let mut uncounted = self.monitored.uncounted.lock();
         if uncounted.total >= RECOUNT_THRESHOLD {
-            let before = std::mem::take(&mut *uncounted);
+            let drained = std::mem::take(&mut *uncounted);
             if value_bytes(states) > MAX_VALUE_BYTES {
-                self.overrun(before.top_sender());
+                self.overrun(drained.top_sender());
                 return FilterDecision::Stop;
             }
         }
-        if fits(states, &round.processes) {
-            uncounted.add(from, round.max_value_bytes);
+        if fits(states, &message.processes) {
+            uncounted.add(from, message.max_value_bytes);
             return FilterDecision::Accept;
         }
         if record_violation(&self.logged, from) {

@@ -136,8 +136,8 @@ impl GossipLoop {
         .await
     }
 
-    async fn with_own_state<T>(&self, work: impl FnOnce(&mut NodeState) -> T) -> T {
-        work(self.handle.chitchat().lock().await.self_node_state())
+    async fn with_own_state<T>(&self, operation: impl FnOnce(&mut NodeState) -> T) -> T {
+        operation(self.handle.chitchat().lock().await.self_node_state())
     }
 
     /// Exchanges a round with the node at `addr` as soon as possible.
@@ -185,9 +185,11 @@ impl GossipTransport {
     /// The next message of a peer.
     pub(super) async fn next(&self) -> GossipMessage {
         // The channel closes when the node is dropped, which also ends the loop.
-        let Some(round) = self.inbox.lock().await.recv().await else { return std::future::pending().await };
+        let Some(received) = self.inbox.lock().await.recv().await else {
+            return std::future::pending().await;
+        };
         self.metrics.rx_queue_length.dec();
-        round
+        received
     }
 }
 
@@ -212,9 +214,9 @@ impl Socket for GossipTransport {
 
     async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
         loop {
-            let round = self.next().await;
-            let from = round.from;
-            match self.filter.check(&round).await {
+            let received = self.next().await;
+            let from = received.from;
+            match self.filter.check(&received).await {
                 FilterDecision::Accept => {}
                 FilterDecision::Drop => {
                     self.metrics.receive_failures(FrameKind::Gossip).inc();
@@ -222,7 +224,7 @@ impl Socket for GossipTransport {
                 }
                 FilterDecision::Stop => return std::future::pending().await,
             }
-            let mut bytes = &round.message[..];
+            let mut bytes = &received.message[..];
             match ChitchatMessage::deserialize(&mut bytes) {
                 Ok(message) if bytes.is_empty() => return Ok((from, message)),
                 _ => {

@@ -245,7 +245,7 @@ impl Members {
         window: Duration,
         now: Instant,
     ) -> impl Iterator<Item = (&Identity, Liveness, Instant)> {
-        let counts = move |entry: &&Entry| match entry.liveness {
+        let is_eligible = move |entry: &&Entry| match entry.liveness {
             Liveness::Alive => true,
             Liveness::Lost => {
                 entry.connection_refused_at.is_none() && now.duration_since(entry.since) < window
@@ -254,19 +254,19 @@ impl Members {
         };
         self.entries
             .values()
-            .filter(counts)
+            .filter(is_eligible)
             .map(|entry| (&entry.record.identity, entry.liveness, entry.last_heard))
     }
 
     /// Returns the record of a process that is not lost, and the time of its last direct sign of life.
     pub(crate) fn heard_directly(&self, identity: &Identity) -> Option<(&Record, Instant)> {
         let entry = self.entries.get(&identity.name)?;
-        let counts = entry.record.identity == *identity && entry.liveness != Liveness::Lost;
+        let is_eligible = entry.record.identity == *identity && entry.liveness != Liveness::Lost;
         // Messages read right after a stall of this process may have been buffered during the stall.
         let at = entry
             .heard_directly
             .filter(|at| self.last_stall.is_none_or(|end| *at > end + IN_FLIGHT_GRACE))?;
-        counts.then_some((&entry.record, at))
+        is_eligible.then_some((&entry.record, at))
     }
 
     /// Live nodes in a state, without this node.
@@ -459,9 +459,9 @@ impl Members {
     }
 
     fn loss_reason(&self, name: &str, entry: &Entry, now: Instant) -> Option<&'static str> {
-        let fresh = |at: &Instant| now.duration_since(*at) <= WITNESS_WINDOW;
-        if !entry.connected && entry.connection_refused_at.as_ref().is_some_and(fresh) {
-            if entry.reported_at.as_ref().is_some_and(fresh) {
+        let is_recent = |at: &Instant| now.duration_since(*at) <= WITNESS_WINDOW;
+        if !entry.connected && entry.connection_refused_at.as_ref().is_some_and(is_recent) {
+            if entry.reported_at.as_ref().is_some_and(is_recent) {
                 return Some(
                     "its stream broke and its address refuses connections, confirmed by a second node",
                 );
@@ -477,9 +477,9 @@ impl Members {
     /// connections itself.
     fn has_witness(&self, name: &str, now: Instant) -> bool {
         self.entries.iter().any(|(other, entry)| {
-            let rejecting = !entry.connected
+            let is_refusing = !entry.connected
                 && entry.connection_refused_at.is_some_and(|at| now.duration_since(at) <= WITNESS_WINDOW);
-            &**other != name && entry.liveness == Liveness::Alive && !rejecting
+            &**other != name && entry.liveness == Liveness::Alive && !is_refusing
         })
     }
 }

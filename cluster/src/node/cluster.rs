@@ -242,10 +242,10 @@ impl Cluster {
     /// domain has one claimant, so a second call evicts the first. Dropping the claims releases their keys.
     #[must_use]
     pub fn claims(&self, domain: &str) -> Claims {
-        let number = self.shared.next_claim.fetch_add(1, Ordering::Relaxed);
+        let claim_id = self.shared.next_claim.fetch_add(1, Ordering::Relaxed);
         let commands = self.shared.node.commands.for_components();
         let cluster = Arc::from(self.shared.config.cluster_name.as_str());
-        Claims::clustered(Arc::from(domain), number, commands, self.shared.node.clock.clone(), cluster)
+        Claims::clustered(Arc::from(domain), claim_id, commands, self.shared.node.clock.clone(), cluster)
     }
 
     /// Live nodes, this node included, by name.

@@ -44,9 +44,9 @@ pub(super) struct ConnectivityTracker(Arc<Mutex<State>>);
 impl ConnectivityTracker {
     pub(super) fn update(&self, members: &Members, now: Instant) {
         let (mut heard, mut lost) = (Vec::new(), Vec::new());
-        for (identity, presence, at) in members.possibly_running(PARTITION_WINDOW, now) {
+        for (identity, liveness, at) in members.possibly_running(PARTITION_WINDOW, now) {
             heard.push(at);
-            if presence == Liveness::Lost {
+            if liveness == Liveness::Lost {
                 lost.push(identity.clone());
             }
         }
@@ -107,8 +107,8 @@ mod tests {
         fn after(&mut self, seconds: u64, heard: &[&str]) -> Connectivity {
             for _ in 0..2 * seconds {
                 self.now += STEP;
-                let beats = heard.iter().map(|peer| (Record::named(peer).identity, self.now));
-                self.members.advance(beats, self.now);
+                let heartbeats = heard.iter().map(|peer| (Record::named(peer).identity, self.now));
+                self.members.advance(heartbeats, self.now);
                 self.tracker.update(&self.members, self.now);
             }
             self.tracker.during(self.failed_at, self.failed_at)

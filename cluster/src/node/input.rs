@@ -60,7 +60,7 @@ pub(super) enum JoinInput {
         index: usize,
         result: Result<Vec<SocketAddr>, ResolveError>,
     },
-    Dialled {
+    Dialed {
         addr: SocketAddr,
         result: JoinResponse,
     },
@@ -131,7 +131,7 @@ pub(super) struct Inputs {
     events: mpsc::Receiver<Event>,
     commands: mpsc::UnboundedReceiver<Input>,
     ticks: Interval,
-    count: u64,
+    tick_count: u64,
 }
 
 impl Inputs {
@@ -139,7 +139,7 @@ impl Inputs {
         let (sender, commands) = mpsc::unbounded_channel();
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        (Commands(sender), Self { events, commands, ticks, count: 0 })
+        (Commands(sender), Self { events, commands, ticks, tick_count: 0 })
     }
 
     /// Waits for the next batch.
@@ -152,9 +152,9 @@ impl Inputs {
             }
             _ = self.commands.recv_many(&mut batch, COMMAND_BATCH) => {}
             _ = self.ticks.tick() => {
-                self.count += 1;
+                self.tick_count += 1;
                 batch.push(Input::Tick);
-                if self.count.is_multiple_of(TICKS_PER_SECOND) {
+                if self.tick_count.is_multiple_of(TICKS_PER_SECOND) {
                     batch.push(Input::Second);
                 }
             }

@@ -15,7 +15,7 @@ pub(super) struct Leave {
     /// The handover deadline. Set once the node starts leaving.
     deadline: Option<Instant>,
     /// The callers waiting for the handover to end.
-    done: Vec<oneshot::Sender<LeaveReport>>,
+    drain_waiters: Vec<oneshot::Sender<LeaveReport>>,
     drained: bool,
     /// The caller waiting for the announcement. Set once the announcement is allowed.
     announce_waiter: Option<oneshot::Sender<()>>,
@@ -34,9 +34,9 @@ impl Leave {
             tracing::info!(targets = held, "handing over targets before leaving the cluster");
         }
         match input {
-            LeaveInput::Drain { deadline, done } => {
+            LeaveInput::Drain { deadline, done: drain_waiters } => {
                 self.deadline = Some(self.deadline.map_or(deadline, |earlier| earlier.min(deadline)));
-                self.done.push(done);
+                self.drain_waiters.push(drain_waiters);
             }
             // Without a preceding drain, the handover deadline is now.
             LeaveInput::AnnounceLeave { done: waiter } => {
@@ -97,13 +97,13 @@ impl Leave {
     fn end_handover(&mut self, held: usize) {
         self.keys_left = held;
         // A lone node is drained while it still holds keys, so it does not warn.
-        if held > 0 && !self.drained && !self.done.is_empty() {
+        if held > 0 && !self.drained && !self.drain_waiters.is_empty() {
             tracing::warn!(targets = held, "the deadline passed before all targets were handed over");
         }
         let report = LeaveReport { drained: self.drained, keys_left: held };
-        for done in self.done.drain(..) {
+        for drain_waiters in self.drain_waiters.drain(..) {
             // The caller may have dropped its receiver.
-            let _result = done.send(report);
+            let _result = drain_waiters.send(report);
         }
     }
 }

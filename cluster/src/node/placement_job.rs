@@ -23,7 +23,7 @@ pub(super) enum PlacementJob {
         proposal: Arc<Proposal>,
         table: Arc<Table>,
         reports: Vec<Report>,
-        memory: PlannerState,
+        planner_state: PlannerState,
     },
 }
 

@@ -38,7 +38,7 @@ pub(super) struct QuorumGuard {
     /// Whether policies have differed, so that this node may have been working without a quorum since.
     was_mixed: bool,
     /// Losses that a majority has agreed on.
-    agreed: BTreeSet<(Name, u64)>,
+    agreed_losses: BTreeSet<(Name, u64)>,
     /// Since when this node has been the designated founder of the electorate.
     founding_since: Option<Instant>,
     /// Absent voters, and since when they have been absent.
@@ -58,7 +58,7 @@ impl QuorumGuard {
             mixed: false,
             was_mixed: false,
 
-            agreed: BTreeSet::new(),
+            agreed_losses: BTreeSet::new(),
             founding_since: None,
             absent: BTreeMap::new(),
             version: 0,
@@ -155,19 +155,20 @@ impl QuorumGuard {
             return;
         }
         let others: Vec<&Record> = cx.members.alive().collect();
-        let smallest = others
+        let has_smallest_name = others
             .iter()
             .filter(|record| is_participant(record))
             .all(|record| me.identity.name < record.identity.name);
-        if !smallest {
+        if !has_smallest_name {
             self.founding_since = None;
             return;
         }
         let since = *self.founding_since.get_or_insert(cx.now);
-        let heard = |record: &&&Record| self.quorum.last_received(&record.identity.name) > 0;
-        let silent = others.iter().filter(|record| record.phase == Phase::Joined && !heard(record)).count();
-        let complete = others.iter().all(|record| is_participant(record));
-        if silent > 0 || (!complete && cx.now - since < FOUNDING_GRACE) {
+        let has_reported = |record: &&&Record| self.quorum.last_received(&record.identity.name) > 0;
+        let silent =
+            others.iter().filter(|record| record.phase == Phase::Joined && !has_reported(record)).count();
+        let all_participate = others.iter().all(|record| is_participant(record));
+        if silent > 0 || (!all_participate && cx.now - since < FOUNDING_GRACE) {
             return;
         }
         let nodes: Nodes =
@@ -207,9 +208,9 @@ impl QuorumGuard {
     }
 
     fn agree_on_losses(&mut self, cx: &Context, lost: &[(Name, u64)]) {
-        let agreed = self.quorum.agreed(cx.clock.mono_ms, lost);
-        if self.agreed != agreed {
-            self.agreed = agreed;
+        let agreed_losses = self.quorum.agreed(cx.clock.mono_ms, lost);
+        if self.agreed_losses != agreed_losses {
+            self.agreed_losses = agreed_losses;
             self.version += 1;
         }
     }
@@ -264,7 +265,7 @@ impl QuorumGuard {
 
     /// Returns whether the process is dead with the certainty that the policy requires.
     pub(super) fn is_confirmed_lost(&self, identity: &Identity) -> bool {
-        !self.enforced || self.agreed.contains(&(identity.name.clone(), identity.generation))
+        !self.enforced || self.agreed_losses.contains(&(identity.name.clone(), identity.generation))
     }
 
     /// Returns whether the other nodes still need this leaving node's vote and must first remove it from the

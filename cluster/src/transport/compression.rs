@@ -31,16 +31,16 @@ pub(crate) enum DecompressError {
 /// The reference message for compressing the next one. Both ends of a direction track the same messages.
 #[derive(Default)]
 pub(crate) struct CompressionContext {
-    last: Vec<u8>,
+    reference: Vec<u8>,
 }
 
 impl CompressionContext {
     /// Makes a message the reference, unless it is much shorter than the current one and so has little in
     /// common with the long messages that follow.
     fn update_reference(&mut self, message: &[u8]) {
-        if message.len() <= MAX_COMPRESSED && message.len() >= self.last.len() / 2 {
-            self.last.clear();
-            self.last.extend_from_slice(message);
+        if message.len() <= MAX_COMPRESSED && message.len() >= self.reference.len() / 2 {
+            self.reference.clear();
+            self.reference.extend_from_slice(message);
         }
     }
 
@@ -49,7 +49,7 @@ impl CompressionContext {
         let is_eligible = (MIN_COMPRESSED..=MAX_COMPRESSED).contains(&message.len());
         let mut compressed = None;
         if is_eligible {
-            match compress_with_prefix(&self.last, message) {
+            match compress_with_prefix(&self.reference, message) {
                 Ok(bytes) => compressed = Some(bytes),
                 Err(error) => {
                     tracing::debug!(%error, "failed to compress a message; sending it uncompressed")
@@ -77,8 +77,8 @@ impl CompressionContext {
         if length > MAX_COMPRESSED {
             return Err(DecompressError::Oversize(length));
         }
-        let message =
-            decompress_with_prefix(&self.last, compressed, length).map_err(|_| DecompressError::Malformed)?;
+        let message = decompress_with_prefix(&self.reference, compressed, length)
+            .map_err(|_| DecompressError::Malformed)?;
         self.update_reference(&message);
         Ok(message.into())
     }
@@ -115,13 +115,13 @@ mod tests {
     use super::*;
 
     /// Builds a digest-like message of names, addresses and heartbeats.
-    fn digest(nodes: u32, beat: u64) -> Vec<u8> {
+    fn digest(nodes: u32, heartbeat: u64) -> Vec<u8> {
         let entry = |node: u32| {
             let scattered = node.wrapping_mul(2_654_435_761);
             [
                 format!("collector-{node}").as_bytes(),
                 &scattered.to_le_bytes(),
-                &(beat + u64::from(node % 3)).to_le_bytes(),
+                &(heartbeat + u64::from(node % 3)).to_le_bytes(),
                 &[0; 8],
             ]
             .concat()
@@ -152,16 +152,16 @@ mod tests {
         receiver.decompress(&first).unwrap();
         assert_eq!(sender.compress(b"short"), None);
         receiver.record_uncompressed(b"short");
-        let again = sender.compress(&digest(150, 2)).unwrap();
-        assert!(again.len() < first.len() / 2);
-        assert_eq!(receiver.decompress(&again).unwrap(), digest(150, 2));
+        let second = sender.compress(&digest(150, 2)).unwrap();
+        assert!(second.len() < first.len() / 2);
+        assert_eq!(receiver.decompress(&second).unwrap(), digest(150, 2));
     }
 
     #[test]
     fn oversized_message_is_not_compressed() {
         let mut sender = CompressionContext::default();
         assert_eq!(sender.compress(&vec![0; MAX_COMPRESSED + 1]), None);
-        assert!(sender.last.is_empty(), "the message must not be kept as the reference");
+        assert!(sender.reference.is_empty(), "the message must not be kept as the reference");
     }
 
     #[test]

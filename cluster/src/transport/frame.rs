@@ -36,7 +36,7 @@ pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const HEADER_BYTES: usize = 2;
 /// Flag: another fragment follows.
-const MORE: u8 = 1;
+const FLAG_MORE: u8 = 1;
 
 /// Flag: the payload is compressed, see [`compression`].
 const COMPRESSED: u8 = 2;
@@ -197,7 +197,7 @@ pub(crate) struct FrameReader {
     partial: Vec<(FrameKind, BytesMut)>,
     /// Set once compression has been negotiated.
     context: Option<CompressionContext>,
-    bytes: Option<IntCounter>,
+    byte_counter: Option<IntCounter>,
 }
 
 impl FrameReader {
@@ -211,13 +211,13 @@ impl FrameReader {
             max_payload,
             partial: Vec::new(),
             context: None,
-            bytes: None,
+            byte_counter: None,
         }
     }
 
     /// Counts the received wire bytes.
-    pub(crate) fn with_byte_counter(mut self, bytes: IntCounter) -> Self {
-        self.bytes = Some(bytes);
+    pub(crate) fn with_byte_counter(mut self, byte_counter: IntCounter) -> Self {
+        self.byte_counter = Some(byte_counter);
         self
     }
 
@@ -235,8 +235,8 @@ impl FrameReader {
     /// The next message; `None` when the peer ended the stream between two frames. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         loop {
-            while let Some((kind, more, payload)) = self.take_frame()? {
-                if let Some(frame) = self.assemble(kind, more, payload)? {
+            while let Some((kind, has_more, payload)) = self.take_frame()? {
+                if let Some(frame) = self.assemble(kind, has_more, payload)? {
                     return Ok(Some(frame));
                 }
             }
@@ -246,8 +246,8 @@ impl FrameReader {
             }
             match self.chunks.next().await {
                 Some(Ok(chunk)) => {
-                    if let Some(bytes) = &self.bytes {
-                        bytes.inc_by(chunk.len() as u64);
+                    if let Some(byte_counter) = &self.byte_counter {
+                        byte_counter.inc_by(chunk.len() as u64);
                     }
                     self.buffer.extend_from_slice(&chunk);
                 }
@@ -285,20 +285,18 @@ impl FrameReader {
         }
         let kind = FrameKind::from_byte(header[0]).ok_or(FrameError::UnknownKind(header[0]))?;
         let payload = self.decompress(kind, header[1] & COMPRESSED != 0, frame)?;
-        Ok(Some((kind, header[1] & MORE != 0, payload)))
+        Ok(Some((kind, header[1] & FLAG_MORE != 0, payload)))
     }
 
     fn decompress(
         &mut self,
         kind: FrameKind,
-        enable_compression: bool,
+        is_compressed: bool,
         payload: Bytes,
     ) -> Result<Bytes, FrameError> {
         match &mut self.context {
-            Some(context) if enable_compression && kind.is_compressible() => {
-                Ok(context.decompress(&payload)?)
-            }
-            _ if enable_compression => Err(FrameError::BadCompression),
+            Some(context) if is_compressed && kind.is_compressible() => Ok(context.decompress(&payload)?),
+            _ if is_compressed => Err(FrameError::BadCompression),
             Some(context) if kind.is_compressible() => {
                 context.record_uncompressed(&payload);
                 Ok(payload)
@@ -307,9 +305,14 @@ impl FrameReader {
         }
     }
 
-    fn assemble(&mut self, kind: FrameKind, more: bool, payload: Bytes) -> Result<Option<Frame>, FrameError> {
+    fn assemble(
+        &mut self,
+        kind: FrameKind,
+        has_more: bool,
+        payload: Bytes,
+    ) -> Result<Option<Frame>, FrameError> {
         let position = self.partial.iter().position(|(partial, _)| *partial == kind);
-        if position.is_none() && !more {
+        if position.is_none() && !has_more {
             return Ok(Some(Frame { kind, payload }));
         }
         // Fragments would let an unauthenticated peer bypass its small frame limit.
@@ -326,11 +329,11 @@ impl FrameReader {
             return Err(FrameError::Oversize { length, limit });
         }
         self.partial[position].1.extend_from_slice(&payload);
-        if more {
+        if has_more {
             return Ok(None);
         }
-        let (kind, whole) = self.partial.swap_remove(position);
-        Ok(Some(Frame { kind, payload: whole.freeze() }))
+        let (kind, message) = self.partial.swap_remove(position);
+        Ok(Some(Frame { kind, payload: message.freeze() }))
     }
 }
 
@@ -340,17 +343,17 @@ pub(crate) struct FrameWriter {
     frame_mac: Option<Box<FrameMac>>,
     /// Set once compression has been negotiated.
     context: Option<CompressionContext>,
-    bytes: Option<IntCounter>,
+    byte_counter: Option<IntCounter>,
 }
 
 impl FrameWriter {
     pub(crate) fn new(chunks: mpsc::Sender<Bytes>) -> Self {
-        Self { chunks, frame_mac: None, context: None, bytes: None }
+        Self { chunks, frame_mac: None, context: None, byte_counter: None }
     }
 
     /// Counts the sent wire bytes.
-    pub(crate) fn with_byte_counter(mut self, bytes: IntCounter) -> Self {
-        self.bytes = Some(bytes);
+    pub(crate) fn with_byte_counter(mut self, byte_counter: IntCounter) -> Self {
+        self.byte_counter = Some(byte_counter);
         self
     }
 
@@ -377,15 +380,15 @@ impl FrameWriter {
         payload: &mut Bytes,
     ) -> Result<bool, FrameError> {
         let fragment = payload.split_to(payload.len().min(MAX_PAYLOAD));
-        let more = !payload.is_empty();
-        let enable_compression = match &mut self.context {
+        let has_more = !payload.is_empty();
+        let compressed = match &mut self.context {
             Some(context) if kind.is_compressible() => context.compress(&fragment),
             _ => None,
         };
-        let more_flag = if more { MORE } else { 0 };
-        let compressed_flag = if enable_compression.is_some() { COMPRESSED } else { 0 };
+        let more_flag = if has_more { FLAG_MORE } else { 0 };
+        let compressed_flag = if compressed.is_some() { COMPRESSED } else { 0 };
         let header = [kind as u8, more_flag | compressed_flag];
-        let fragment = enable_compression.unwrap_or(fragment);
+        let fragment = compressed.unwrap_or(fragment);
         let mac_bytes = if self.frame_mac.is_some() { MAC_BYTES } else { 0 };
         let length = HEADER_BYTES + fragment.len() + mac_bytes;
         let mut frame = BytesMut::with_capacity(4 + length);
@@ -395,11 +398,11 @@ impl FrameWriter {
         if let Some(frame_mac) = &mut self.frame_mac {
             frame.put_slice(&frame_mac.next(&header, &fragment));
         }
-        if let Some(bytes) = &self.bytes {
-            bytes.inc_by(frame.len() as u64);
+        if let Some(byte_counter) = &self.byte_counter {
+            byte_counter.inc_by(frame.len() as u64);
         }
         match timeout(WRITE_TIMEOUT, self.chunks.send(frame.freeze())).await {
-            Ok(Ok(())) => Ok(more),
+            Ok(Ok(())) => Ok(has_more),
             Ok(Err(_)) => Err(FrameError::Closed),
             Err(_) => Err(FrameError::WriteTimeout),
         }

@@ -94,7 +94,7 @@ async fn open_steps(
     let key = local.key.load_full();
     let hello = hello(local, addr, intent, key.is_some()).encode_to_vec();
     writer.send(FrameKind::Hello, hello.clone()).await?;
-    let challenge = expect(&mut reader, FrameKind::Challenge).await?;
+    let challenge = expect_frame(&mut reader, FrameKind::Challenge).await?;
     let Challenge { compression, textual_key, mode, .. } = check_challenge(&challenge, local, key.is_some())?;
     let mode = Mode::try_from(mode).map_err(|_| protocol_error("challenge"))?;
     let transcript = auth::transcript(&hello, &challenge);
@@ -107,7 +107,7 @@ async fn open_steps(
     };
     let tag = presented.map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
     writer.send(FrameKind::Proof, Proof { tag }.encode_to_vec()).await?;
-    let accept = expect(&mut reader, FrameKind::Accept).await.inspect_err(|error| {
+    let accept = expect_frame(&mut reader, FrameKind::Accept).await.inspect_err(|error| {
         let is_key_rejection = matches!(error, DialError::Rejected { reason: RejectReason::Key, .. });
         if is_key_rejection
             && !textual_key
@@ -325,7 +325,7 @@ fn frame_macs(key: Option<&Key>, transcript: &Tag) -> (Option<FrameMac>, Option<
 }
 
 /// Reads the expected frame on the opening side. A rejection may arrive instead.
-async fn expect(reader: &mut FrameReader, kind: FrameKind) -> Result<Bytes, DialError> {
+async fn expect_frame(reader: &mut FrameReader, kind: FrameKind) -> Result<Bytes, DialError> {
     match reader.next().await?.ok_or(FrameError::Closed)? {
         Frame { kind: FrameKind::Reject, payload } => {
             Err(Reject::decode(payload).map_or_else(|_| protocol_error("reject message"), DialError::from))
@@ -363,8 +363,8 @@ fn rejected(reason: RejectReason, detail: impl Into<String>) -> DialError {
     DialError::Rejected { reason, detail: detail.into(), generation: 0 }
 }
 
-fn key_mismatch_detail(opener_has_one: bool) -> &'static str {
-    if opener_has_one {
+fn key_mismatch_detail(opener_has_key: bool) -> &'static str {
+    if opener_has_key {
         "the node has a cluster key, but the peer that it dialed has none"
     } else {
         "the peer requires a cluster key, but the node has none"

@@ -89,7 +89,7 @@ async fn open<S>(addr: SocketAddr, stream: S, tls_error: Option<TlsErrorSlot>) -
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let failed = |error: hyper::Error| match &tls_error {
+    let to_connect_error = |error: hyper::Error| match &tls_error {
         Some(tls_error) => tls::error_after_handshake(tls_error),
         None => ConnectError::WrongProtocol(format!("the port does not support HTTP/2: {error}")),
     };
@@ -98,7 +98,7 @@ where
         .initial_connection_window_size(WINDOW)
         .handshake(TokioIo::new(stream))
         .await
-        .map_err(failed)?;
+        .map_err(to_connect_error)?;
     let connection = ConnectionGuard(tokio::spawn(connection).abort_handle());
     let (outgoing, body) = channel();
     let scheme = if tls_error.is_some() { "https" } else { "http" };
@@ -107,7 +107,7 @@ where
         .header(header::CONTENT_TYPE, CONTENT_TYPE)
         .body(body.boxed())
         .map_err(|error| ConnectError::WrongProtocol(error.to_string()))?;
-    let response = sender.send_request(request).await.map_err(failed)?;
+    let response = sender.send_request(request).await.map_err(to_connect_error)?;
     if let Err(error) = check_response(&response, tls_error.is_some()) {
         let may_be_alloy = matches!(error, ConnectError::WrongProtocol(_))
             && response.status() != StatusCode::SERVICE_UNAVAILABLE;

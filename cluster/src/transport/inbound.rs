@@ -64,8 +64,8 @@ impl Inbound {
             }
         };
         match (session.intent, session.mode) {
-            (Intent::Link, Mode::Duplex) => drop(tokio::spawn(self.duplex(session))),
-            (Intent::Link, Mode::Simplex) => drop(tokio::spawn(self.simplex(session))),
+            (Intent::Link, Mode::Duplex) => drop(tokio::spawn(self.serve_duplex(session))),
+            (Intent::Link, Mode::Simplex) => drop(tokio::spawn(self.serve_simplex(session))),
             // The opener closes the stream once it has read the response.
             _ => drop(timeout(LINGER, session.writer.closed()).await),
         }
@@ -78,7 +78,7 @@ impl Inbound {
     }
 
     /// Serves a duplex stream. The node also sends on it, and keeps one per peer.
-    async fn duplex(self, session: Session) {
+    async fn serve_duplex(self, session: Session) {
         let transport = &*self.transport;
         let id = transport.pool.next_accepted();
         let outbox = Outbox::new(transport.local.metrics.clone());
@@ -98,7 +98,7 @@ impl Inbound {
     }
 
     /// Serves a simplex stream, on which this node only sends responses.
-    async fn simplex(self, session: Session) {
+    async fn serve_simplex(self, session: Session) {
         let transport = &*self.transport;
         let peer = session.peer.identity.clone();
         let outbox = Outbox::new(transport.local.metrics.clone());

@@ -118,9 +118,9 @@ impl Network {
 
     fn link_delay(&self, from: SocketAddr, to: SocketAddr) -> Option<Duration> {
         let state = self.state.lock();
-        let held =
+        let is_blocked =
             state.cut.contains(&(from, to)) || state.stalled.contains(&from) || state.stalled.contains(&to);
-        (!held).then_some(state.delay)
+        (!is_blocked).then_some(state.delay)
     }
 
     /// Waits until the link from one node to another is up, and then for its delay.
@@ -174,11 +174,11 @@ impl State {
 
     fn reset(&mut self, matches: impl Fn(SocketAddr, SocketAddr) -> bool) {
         self.pumps.retain(|(from, to, pump)| {
-            let hit = matches(*from, *to);
-            if hit {
+            let is_match = matches(*from, *to);
+            if is_match {
                 pump.abort();
             }
-            !hit
+            !is_match
         });
     }
 }
@@ -195,9 +195,9 @@ impl Connector for Endpoint {
         self.network.wait_for_link(addr, self.addr).await;
         let listener =
             self.network.state.lock().listeners.get(&addr).cloned().ok_or(ConnectError::ConnectionRefused)?;
-        let (outgoing, theirs) = self.network.spawn_pump(self.addr, addr);
+        let (outgoing, their_incoming) = self.network.spawn_pump(self.addr, addr);
         let (their_outgoing, incoming) = self.network.spawn_pump(addr, self.addr);
-        let accepted = Pipe { outgoing: their_outgoing, incoming: chunks(theirs) };
+        let accepted = Pipe { outgoing: their_outgoing, incoming: chunks(their_incoming) };
         listener.send(accepted).await.map_err(|_| ConnectError::ConnectionRefused)?;
         Ok(Pipe { outgoing, incoming: chunks(incoming) })
     }

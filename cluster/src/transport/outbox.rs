@@ -86,7 +86,7 @@ pub(crate) enum EndReason {
 enum NextWrite {
     Whole(FrameKind, Bytes),
     Fragment(FrameKind, Bytes),
-    EndReason(EndReason),
+    End(EndReason),
     Wait,
 }
 
@@ -130,18 +130,18 @@ impl Outbox {
                 NextWrite::Fragment(kind, mut payload) => {
                     self.shared.metrics.tx_queue_length.dec();
                     let before = payload.len();
-                    let more = writer.send_fragment(kind, &mut payload).await?;
+                    let has_more = writer.send_fragment(kind, &mut payload).await?;
                     self.count_bytes(kind, before - payload.len());
-                    self.requeue(kind, payload, more);
+                    self.requeue(kind, payload, has_more);
                 }
-                NextWrite::EndReason(end) => return Ok(end),
+                NextWrite::End(end) => return Ok(end),
                 NextWrite::Wait => self.shared.wake.notified().await,
             }
         }
     }
 
-    fn requeue(&self, kind: FrameKind, rest: Bytes, more: bool) {
-        if more {
+    fn requeue(&self, kind: FrameKind, rest: Bytes, has_more: bool) {
+        if has_more {
             self.shared.metrics.tx_queue_length.inc();
             self.shared.queues.lock().bulk[lane(kind)].messages.push_front((kind, rest));
         } else {
@@ -202,7 +202,7 @@ impl Queues {
 
     fn pop(&mut self) -> NextWrite {
         if let Some(end @ (EndReason::Overflow | EndReason::Closed)) = self.end {
-            return NextWrite::EndReason(end);
+            return NextWrite::End(end);
         }
         if let Some((kind, payload)) = self.control.messages.pop_front() {
             self.control.bytes -= payload.len();
@@ -219,7 +219,7 @@ impl Queues {
                 return NextWrite::Fragment(kind, payload);
             }
         }
-        self.end.map_or(NextWrite::Wait, NextWrite::EndReason)
+        self.end.map_or(NextWrite::Wait, NextWrite::End)
     }
 }
 

@@ -93,7 +93,7 @@ impl Electorate {
             None => None,
         };
         Some(State {
-            lineage: Lineage { founded_ms, by: founder },
+            lineage: Lineage { founded_ms, founder },
             epoch: self.epoch,
             nodes: nodes(self.nodes).filter(|nodes| !nodes.is_empty())?,
             previous: nodes(self.previous)?,
@@ -106,18 +106,18 @@ impl Electorate {
 
 impl NamedNumber {
     fn read(self) -> Option<(Name, u64)> {
-        let fits = !self.name.is_empty()
+        let is_valid = !self.name.is_empty()
             && self.name.len() <= MAX_NAME_BYTES
             && !self.name.contains(char::is_control);
-        fits.then(|| (Name::from(self.name), self.number))
+        is_valid.then(|| (Name::from(self.name), self.number))
     }
 }
 
 fn electorate(state: &State) -> Electorate {
     let list = |nodes: &Nodes| nodes.iter().map(|(name, generation)| named(name, *generation)).collect();
-    let by = |ballot: &Ballot| named(&ballot.by, ballot.round);
+    let by = |ballot: &Ballot| named(&ballot.proposer, ballot.round);
     Electorate {
-        founded: Some(named(&state.lineage.by, state.lineage.founded_ms)),
+        founded: Some(named(&state.lineage.founder, state.lineage.founded_ms)),
         epoch: state.epoch,
         nodes: list(&state.nodes),
         previous: list(&state.previous),
@@ -133,7 +133,7 @@ fn named(name: &Name, number: u64) -> NamedNumber {
 }
 
 fn ballot(named: NamedNumber) -> Option<Ballot> {
-    named.read().map(|(by, round)| Ballot { round, by })
+    named.read().map(|(by, round)| Ballot { round, proposer: by })
 }
 
 fn nodes(list: Vec<NamedNumber>) -> Option<Nodes> {
@@ -170,9 +170,9 @@ mod tests {
 
     fn report() -> quorum::QuorumReport {
         let nodes = |names: &[&str]| names.iter().map(|name| (Name::from(*name), 7)).collect::<Nodes>();
-        let ballot = Ballot { round: 3, by: Name::from("b") };
+        let ballot = Ballot { round: 3, proposer: Name::from("b") };
         let state = State {
-            lineage: Lineage { founded_ms: 5, by: Name::from("a") },
+            lineage: Lineage { founded_ms: 5, founder: Name::from("a") },
             epoch: 9,
             nodes: nodes(&["a", "b"]),
             previous: nodes(&["a"]),

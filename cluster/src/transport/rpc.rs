@@ -75,22 +75,22 @@ pub(crate) struct PendingRequest {
 
 impl PendingRequests {
     /// Registers a request that is sent over the given stream.
-    pub(crate) fn register(&self, session: u64) -> Result<PendingRequest, RequestError> {
+    pub(crate) fn register(&self, stream_id: u64) -> Result<PendingRequest, RequestError> {
         let mut waiting = self.waiting.lock();
         if waiting.len() >= MAX_PENDING {
             return Err(RequestError::Busy);
         }
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let (sender, deliver_response) = oneshot::channel();
-        waiting.insert(id, (session, sender));
-        Ok(PendingRequest { id, response: deliver_response, pending: self.clone() })
+        let (sender, receiver) = oneshot::channel();
+        waiting.insert(id, (stream_id, sender));
+        Ok(PendingRequest { id, response: receiver, pending: self.clone() })
     }
 
     /// Delivers a response that arrived over a stream. Unexpected responses and those from another stream
     /// are ignored.
-    pub(crate) fn deliver_response(&self, session: u64, response: Response) {
+    pub(crate) fn deliver_response(&self, stream_id: u64, response: Response) {
         let mut waiting = self.waiting.lock();
-        if waiting.get(&response.id).is_none_or(|(expected, _)| *expected != session) {
+        if waiting.get(&response.id).is_none_or(|(expected, _)| *expected != stream_id) {
             return;
         }
         let Some((_, sender)) = waiting.remove(&response.id) else { return };
@@ -103,8 +103,8 @@ impl PendingRequests {
     }
 
     /// Fails the requests of a closed stream.
-    pub(crate) fn fail(&self, session: u64, peer: &str) {
-        let failed: Vec<_> = self.waiting.lock().extract_if(|_, (stream, _)| *stream == session).collect();
+    pub(crate) fn fail(&self, stream_id: u64, peer: &str) {
+        let failed: Vec<_> = self.waiting.lock().extract_if(|_, (stream, _)| *stream == stream_id).collect();
         for (_, (_, sender)) in failed {
             drop(sender.send(Err(RequestError::NotConnected(peer.to_owned()))));
         }

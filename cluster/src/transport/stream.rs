@@ -156,8 +156,8 @@ impl<'a> Stream<'a> {
             if side == Side::Accepter {
                 self.pinged.notified().await;
             }
-            let turns = if (side, mode) == (Side::Opener, Mode::Duplex) { 2 } else { 1 };
-            sleep(turns * heartbeat_interval(local.members().count)).await;
+            let intervals = if (side, mode) == (Side::Opener, Mode::Duplex) { 2 } else { 1 };
+            sleep(intervals * heartbeat_interval(local.members().count)).await;
         }
     }
 
@@ -218,10 +218,10 @@ impl<'a> Stream<'a> {
         let from = self.peer.clone();
         let malformed = FrameError::Malformed(kind);
         Ok(match kind {
-            FrameKind::Ownership => self.ownership(None, &payload),
+            FrameKind::Ownership => self.decode_ownership(None, &payload),
             FrameKind::StampedOwnership => {
                 let (number, message) = quorum_report::split_stamp(payload).ok_or(malformed)?;
-                self.ownership(Some(number), &message)
+                self.decode_ownership(Some(number), &message)
             }
             FrameKind::QuorumReport => {
                 Some(Event::QuorumReport { from, report: QuorumReport::read(&payload).ok_or(malformed)? })
@@ -255,7 +255,7 @@ impl<'a> Stream<'a> {
 
     /// Decodes an ownership message. An unreadable one may come from a later release, so the stream stays
     /// open.
-    fn ownership(&self, stamp: Option<u64>, message: &[u8]) -> Option<Event> {
+    fn decode_ownership(&self, stamp: Option<u64>, message: &[u8]) -> Option<Event> {
         let Transport { local, rejections, .. } = self.transport;
         let envelope = Envelope::decode(message)
             .inspect_err(|error| rejections.record_dropped(local, &self.peer, FrameKind::Ownership, error));

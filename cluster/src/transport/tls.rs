@@ -56,13 +56,12 @@ pub(super) async fn encrypt(
     socket: TcpStream,
 ) -> Result<(PeerTlsStream, TlsErrorSlot), ConnectError> {
     let name = tls.server_name().unwrap_or_else(|| ServerName::IpAddress(addr.ip().into()));
-    let stream =
-        TlsConnector::from(tls.config()).connect(name, socket).await.map_err(|error| {
-            match inner(&error) {
-                Some(error) => to_connect_error(error),
-                None => failure(format!("the peer does not use TLS: {error}"), ENABLE_TLS_REMEDY),
-            }
-        })?;
+    let stream = TlsConnector::from(tls.config()).connect(name, socket).await.map_err(|error| {
+        match as_tls_error(&error) {
+            Some(error) => to_connect_error(error),
+            None => failure(format!("the peer does not use TLS: {error}"), ENABLE_TLS_REMEDY),
+        }
+    })?;
     if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
         return Err(ConnectError::WrongProtocol("the port does not support HTTP/2 over TLS".to_owned()));
     }
@@ -146,17 +145,17 @@ fn invalid_certificate_error(problem: &CertificateError) -> ConnectError {
     // Use absolute dates, so that the same problem always produces the same message.
     let cause = match problem {
         CertificateError::ExpiredContext { not_after, .. } => {
-            format!("the peer's certificate expired at {}", date(*not_after))
+            format!("the peer's certificate expired at {}", to_timestamp(*not_after))
         }
         CertificateError::NotValidYetContext { not_before, .. } => {
-            format!("the peer's certificate is not valid before {}", date(*not_before))
+            format!("the peer's certificate is not valid before {}", to_timestamp(*not_before))
         }
         problem => format!("the peer's certificate was rejected: {problem}"),
     };
     failure(cause, remedy)
 }
 
-fn date(time: UnixTime) -> jiff::Timestamp {
+fn to_timestamp(time: UnixTime) -> jiff::Timestamp {
     i64::try_from(time.as_secs())
         .ok()
         .and_then(|seconds| jiff::Timestamp::from_second(seconds).ok())
@@ -167,7 +166,7 @@ fn failure(cause: impl Into<String>, remedy: &'static str) -> ConnectError {
     ConnectError::Tls { cause: cause.into(), remedy, rejected: false }
 }
 
-fn inner(error: &io::Error) -> Option<&TlsError> {
+fn as_tls_error(error: &io::Error) -> Option<&TlsError> {
     error.get_ref()?.downcast_ref()
 }
 
@@ -179,7 +178,7 @@ impl AsyncRead for PeerTlsStream {
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if let Poll::Ready(Err(error)) = &read
-            && let Some(error) = inner(error)
+            && let Some(error) = as_tls_error(error)
         {
             // Keep only the first error.
             drop(self.tls_error.set(error.clone()));

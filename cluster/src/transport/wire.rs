@@ -247,8 +247,8 @@ pub(crate) const MAX_NODES_BYTES: usize = MAX_NODES * 2048;
 /// Decodes a message with a list of nodes. Fields are counted first, because an empty record takes two bytes
 /// on the wire and a hundred times as much in memory.
 pub(crate) fn decode_node_list<M: Message + Default>(payload: Bytes) -> Option<M> {
-    let fits = payload.len() <= MAX_NODES_BYTES && count_fields(&payload)? <= 2 * MAX_NODES;
-    if fits { M::decode(payload).ok() } else { None }
+    let is_valid = payload.len() <= MAX_NODES_BYTES && count_fields(&payload)? <= 2 * MAX_NODES;
+    if is_valid { M::decode(payload).ok() } else { None }
 }
 
 /// Counts the top-level fields of a message.
@@ -363,9 +363,9 @@ impl From<&Record> for Node {
 }
 
 fn identity(name: &str, generation: u64, addr: &str) -> Option<Identity> {
-    let fits = !name.is_empty() && name.len() <= MAX_NAME_BYTES && !name.contains(char::is_control);
+    let is_valid = !name.is_empty() && name.len() <= MAX_NAME_BYTES && !name.contains(char::is_control);
     let addr: SocketAddr = addr.parse().ok()?;
-    if !fits || addr.port() == 0 || addr.ip().is_unspecified() {
+    if !is_valid || addr.port() == 0 || addr.ip().is_unspecified() {
         return None;
     }
     Some(Identity { name: Arc::from(name), generation, addr })
@@ -419,7 +419,7 @@ mod tests {
 
     #[test]
     fn invalid_records_are_rejected() {
-        let broken: [fn(&mut Node); 7] = [
+        let corruptions: [fn(&mut Node); 7] = [
             |node| node.name.clear(),
             |node| node.name = "x".repeat(MAX_NAME_BYTES + 1),
             |node| node.name = "a\nb".into(),
@@ -428,7 +428,7 @@ mod tests {
             |node| node.addr = "10.0.0.1:0".into(),
             |node| node.state = 99,
         ];
-        for (index, corrupt) in broken.into_iter().enumerate() {
+        for (index, corrupt) in corruptions.into_iter().enumerate() {
             let mut node = node();
             corrupt(&mut node);
             assert_eq!(node.record(), None, "case {index}");

@@ -56,8 +56,8 @@ impl ChaosRun {
         run.assert_converges().await;
         for _ in 0..EVENTS {
             run.inject_fault();
-            let longest = [1, 5, 25, 150][run.rng.random_range(0..4)];
-            let polls = run.rng.random_range(0..=longest);
+            let max_polls = [1, 5, 25, 150][run.rng.random_range(0..4)];
+            let polls = run.rng.random_range(0..=max_polls);
             run.advance(polls).await;
         }
         run.heal();
@@ -70,11 +70,12 @@ impl ChaosRun {
         let is_mixed = self.seed % 2 == 1;
         let duplex = !is_mixed || self.rng.random_bool(0.6);
         let all: Vec<_> = (1..=ADDRESSES).map(addr).collect();
-        let free = all.iter().filter(|at| self.processes.iter().all(|process| process.node.addr != **at));
+        let free =
+            all.iter().filter(|address| self.processes.iter().all(|process| process.node.addr != **address));
         let free: Vec<_> = free.copied().collect();
-        let at = free[self.rng.random_range(0..free.len())];
+        let address = free[self.rng.random_range(0..free.len())];
         let name = format!("n{index}");
-        let node = MemoryNode::start_with(&self.network, &self.clock, &name, at, &all, |config| {
+        let node = MemoryNode::start_with(&self.network, &self.clock, &name, address, &all, |config| {
             config.duplex = duplex;
             config.partition_policy = self.policy;
             config.max_gossip_nodes = if is_mixed { NODES } else { 0 };

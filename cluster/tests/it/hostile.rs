@@ -45,15 +45,15 @@ fn streams(node: &Node) -> f64 {
     node.metric("cluster_transport_streams").unwrap()
 }
 
-async fn keyed(name: &str, peers: &[SocketAddr]) -> Node {
+async fn start_keyed_node(name: &str, peers: &[SocketAddr]) -> Node {
     Node::start_with(name, peers, |config| config.key = key(SECRET)).await
 }
 
 /// A cluster of three, whose streams are all open.
 async fn cluster_of_three() -> [Node; 3] {
     watch_for_stalls();
-    let a = keyed("a", &[]).await;
-    let (b, rogue) = (keyed("b", &[a.addr]).await, keyed("rogue", &[a.addr]).await);
+    let a = start_keyed_node("a", &[]).await;
+    let (b, rogue) = (start_keyed_node("b", &[a.addr]).await, start_keyed_node("rogue", &[a.addr]).await);
     let nodes = [a, b, rogue];
     wait_until(TIMEOUT, "all streams are open", || nodes.iter().all(|node| streams(node) == 4.0)).await;
     wait_until(TIMEOUT, "all nodes are participants", || participants(&nodes[0].cluster).len() == 3).await;
@@ -84,7 +84,7 @@ async fn pair_with_relay() -> (Relay, Node, Node) {
         config.key = key(SECRET);
         config.advertise_addr = relay.addr;
     });
-    let b = keyed("b", &[relay.addr]).await;
+    let b = start_keyed_node("b", &[relay.addr]).await;
     wait_until(TIMEOUT, "the streams are open", || streams(&a) == 2.0 && streams(&b) == 2.0).await;
     wait_until(TIMEOUT, "both nodes are participants", || participants(&a.cluster) == ["a", "b"]).await;
     (relay, a, b)
@@ -121,7 +121,7 @@ async fn replayed_frame_closes_stream_and_peer_reconnects() {
 #[tokio::test]
 async fn invalid_hellos_are_rejected_with_their_reasons() {
     watch_for_stalls();
-    let node = keyed("a", &[]).await;
+    let node = start_keyed_node("a", &[]).await;
     let good = hello(CLUSTER, fake_node("x"), Intent::Check, true);
     let cases = [
         ("version", Hello { protocol: 99, ..good.clone() }, SECRET, 1, "99"),
@@ -131,11 +131,11 @@ async fn invalid_hellos_are_rejected_with_their_reasons() {
         ("protocol", Hello { nonce: vec![1; 7], ..good.clone() }, SECRET, 8, "nonce"),
         ("protocol", Hello { sender: None, ..good }, SECRET, 8, "name and address"),
     ];
-    for (reason, hello, secret, number, recorded) in cases {
+    for (reason, hello, secret, number, expected_detail) in cases {
         let before = rejection_count(&node, reason);
         let reject = RawClient::dial(node.addr).await.handshake(&hello, Some(secret)).await.unwrap_err();
         assert_eq!(reject.reason, number, "{reject:?}");
-        assert!(reject.detail.contains(recorded), "{reject:?}");
+        assert!(reject.detail.contains(expected_detail), "{reject:?}");
         wait_for_rejections(&node, reason, before + 1.0).await;
     }
 }

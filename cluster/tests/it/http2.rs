@@ -54,7 +54,7 @@ fn all_see(nodes: &[Node], expected: &[&str]) -> bool {
 }
 
 /// Returns the first failure that a node reports at the step `wanted`.
-async fn failure(node: &Node, wanted: Step) -> (String, String, String) {
+async fn wait_for_failure(node: &Node, wanted: Step) -> (String, String, String) {
     let mut events = node.cluster.join_events();
     tokio::time::timeout(TIMEOUT, async {
         loop {
@@ -148,7 +148,7 @@ async fn cluster_is_found_by_dns_and_failed_lookup_is_reported() {
     let names = ["broken".to_owned(), format!("dns+cluster:{}", seed.addr.port())];
     let config = crate::harness::config("b", addr, &[]).joining(names.iter().map(String::as_str)).unwrap();
     let node = Node::start_with_dns(listener, config, Arc::new(MockDns(vec![seed.addr])));
-    let (peer, cause, remedy) = failure(&node, Step::Dns).await;
+    let (peer, cause, remedy) = wait_for_failure(&node, Step::Dns).await;
     assert_eq!(peer, "broken");
     assert!(cause.contains("SERVFAIL") && remedy.contains("resolv.conf"), "{cause}: {remedy}");
     wait_until(TIMEOUT, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
@@ -229,7 +229,7 @@ async fn same_name_at_new_address_replaces_old_process() {
 async fn node_of_another_cluster_is_rejected_with_both_names() {
     let seed = Node::start("a", &[]).await;
     let outsider = Node::start_with("b", &[seed.addr], |config| config.cluster_name = "other".into()).await;
-    let (peer, cause, remedy) = failure(&outsider, Step::Name).await;
+    let (peer, cause, remedy) = wait_for_failure(&outsider, Step::Name).await;
     assert_eq!(peer, seed.addr.to_string());
     assert!(cause.contains("\"test\"") && cause.contains("\"other\""), "{cause}");
     assert!(remedy.contains("--cluster.name"), "{remedy}");
@@ -244,18 +244,18 @@ async fn node_of_another_cluster_is_rejected_with_both_names() {
 
 #[tokio::test]
 async fn only_node_with_correct_key_is_admitted() {
-    let good = "a key of the cluster, long enough";
-    let seed = Node::start_with("a", &[], |config| config.key = key(good)).await;
+    let correct_key = "a key of the cluster, long enough";
+    let seed = Node::start_with("a", &[], |config| config.key = key(correct_key)).await;
     let wrong =
         Node::start_with("b", &[seed.addr], |config| config.key = key("another key, long enough too")).await;
-    let (_, cause, remedy) = failure(&wrong, Step::Key).await;
+    let (_, cause, remedy) = wait_for_failure(&wrong, Step::Key).await;
     assert!(cause.contains("differs") && remedy.contains("--cluster.key-file"), "{cause}: {remedy}");
-    let bare = Node::start("c", &[seed.addr]).await;
-    let (_, cause, _) = failure(&bare, Step::Key).await;
+    let keyless = Node::start("c", &[seed.addr]).await;
+    let (_, cause, _) = wait_for_failure(&keyless, Step::Key).await;
     assert!(cause.contains("requires a cluster key"), "{cause}");
     assert!(rejection_count(&seed, "key") >= 2.0);
 
-    let node = Node::start_with("d", &[seed.addr], |config| config.key = key(good)).await;
+    let node = Node::start_with("d", &[seed.addr], |config| config.key = key(correct_key)).await;
     wait_until(TIMEOUT, "d has joined", || {
         participants(&seed.cluster) == ["a", "d"] && participants(&node.cluster) == ["a", "d"]
     })
@@ -274,10 +274,10 @@ async fn only_node_with_correct_key_is_admitted() {
 #[tokio::test]
 async fn unreachable_advertise_address_is_rejected_with_remedy() {
     let seed = Node::start("a", &[]).await;
-    let nowhere = bind().await.1;
-    let node = Node::start_with("b", &[seed.addr], |config| config.advertise_addr = nowhere).await;
-    let (_, cause, remedy) = failure(&node, Step::Advertise).await;
-    assert!(cause.contains(&nowhere.to_string()) && cause.contains("refused"), "{cause}");
+    let unreachable_addr = bind().await.1;
+    let node = Node::start_with("b", &[seed.addr], |config| config.advertise_addr = unreachable_addr).await;
+    let (_, cause, remedy) = wait_for_failure(&node, Step::Advertise).await;
+    assert!(cause.contains(&unreachable_addr.to_string()) && cause.contains("refused"), "{cause}");
     assert!(remedy.contains("--cluster.advertise-address"), "{remedy}");
     assert_eq!(participants(&seed.cluster), ["a"]);
 }
@@ -293,7 +293,7 @@ async fn non_cluster_port_fails_at_http_step() {
         }
     });
     let node = Node::start("a", &[addr]).await;
-    let (_, cause, remedy) = failure(&node, Step::Http).await;
+    let (_, cause, remedy) = wait_for_failure(&node, Step::Http).await;
     assert!(cause.contains("HTTP/2"), "{cause}");
     assert!(remedy.contains("--server.http.listen-addr"), "{remedy}");
 }

@@ -42,9 +42,9 @@ impl Cluster {
             cluster.start(index, &peers, &change);
         }
         cluster.wait_until(15, "each key has one owner", |cluster| cluster.each_has_one_owner()).await;
-        let complete =
+        let all_are_voters =
             |cluster: &Self| (0..size).all(|index| cluster.node(index).metric(ELECTORS) == Some(size as f64));
-        cluster.wait_until(10, "all nodes are voters", complete).await;
+        cluster.wait_until(10, "all nodes are voters", all_are_voters).await;
         cluster
     }
 
@@ -102,7 +102,7 @@ impl Cluster {
         each_held_once(&self.components(), &self.keys)
     }
 
-    fn check_no_key_has_two_owners(&self) {
+    fn assert_no_duplicate_owners(&self) {
         let mut held: Vec<u64> = self.components().iter().flat_map(|component| component.keys()).collect();
         let all = held.len();
         held.sort_unstable();
@@ -123,7 +123,7 @@ impl Cluster {
                 start.elapsed() < Duration::from_secs(seconds),
                 "timed out after {seconds} s waiting until {description}"
             );
-            self.check_no_key_has_two_owners();
+            self.assert_no_duplicate_owners();
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         start.elapsed()
@@ -132,7 +132,7 @@ impl Cluster {
     async fn advance(&self, seconds: u64) {
         let end = Instant::now() + Duration::from_secs(seconds);
         while Instant::now() < end {
-            self.check_no_key_has_two_owners();
+            self.assert_no_duplicate_owners();
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -411,10 +411,10 @@ async fn name_at_new_address_waits_for_agreed_loss_of_old_process() {
     let (old, component) = cluster.nodes[2].take().unwrap();
     let restarted =
         MemoryNode::start_with(&cluster.network, &cluster.clock, "c", addr(9), &[addr(1), addr(2)], majority);
-    let fresh = MockComponent::claim(&restarted.cluster, "scrape", &cluster.keys, 1_000);
-    cluster.nodes.push(Some((restarted, fresh)));
-    let slot = cluster.nodes.len() - 1;
-    while cluster.held(slot) == 0 {
+    let new_component = MockComponent::claim(&restarted.cluster, "scrape", &cluster.keys, 1_000);
+    cluster.nodes.push(Some((restarted, new_component)));
+    let new_index = cluster.nodes.len() - 1;
+    while cluster.held(new_index) == 0 {
         let held = component.keys();
         assert!(
             cluster.components().iter().all(|other| other.keys().iter().all(|key| !held.contains(key))),

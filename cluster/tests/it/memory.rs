@@ -208,20 +208,20 @@ async fn node_found_by_cluster_emits_reached_before_ring() {
     network.stall(addr(9));
     let found = MemoryNode::start(&network, &clock, "b", addr(2), &[addr(9)]);
     let mut events = found.cluster.join_events();
-    let mut skews = Vec::new();
-    while skews.last() != Some(&JoinEvent::Admitting) {
-        skews.push(events.recv().await.unwrap());
+    let mut received = Vec::new();
+    while received.last() != Some(&JoinEvent::Admitting) {
+        received.push(events.recv().await.unwrap());
     }
     let reached = JoinEvent::Reached { addr: addr(1), name: "a".into() };
     let ring = JoinEvent::Ring { nodes: 2, same_config: 2, new_cluster: false };
     let position = |event: &JoinEvent| {
-        skews
+        received
             .iter()
             .position(|candidate| candidate == event)
-            .unwrap_or_else(|| panic!("{event:?} is not in {skews:?}"))
+            .unwrap_or_else(|| panic!("{event:?} is not in {received:?}"))
     };
-    assert!(position(&reached) < position(&ring), "{skews:?}");
-    assert_eq!(skews.iter().filter(|event| **event == reached).count(), 1, "{skews:?}");
+    assert!(position(&reached) < position(&ring), "{received:?}");
+    assert_eq!(received.iter().filter(|event| **event == reached).count(), 1, "{received:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -642,14 +642,14 @@ async fn clock_skew_is_reported_on_both_nodes() {
             .all(|(node, peer)| skew(&nodes[*node], peer).is_some())
     })
     .await;
-    let near =
+    let is_near =
         |actual: Option<f64>, expected: f64| actual.is_some_and(|actual| (actual - expected).abs() < 0.05);
     assert!(
-        near(skew(&nodes[0], "b"), 3.0) && near(skew(&nodes[1], "a"), -3.0),
+        is_near(skew(&nodes[0], "b"), 3.0) && is_near(skew(&nodes[1], "a"), -3.0),
         "{:?}",
         skew(&nodes[0], "b")
     );
-    assert!(near(skew(&nodes[0], "c"), 0.0));
+    assert!(is_near(skew(&nodes[0], "c"), 0.0));
     let skews: Vec<_> =
         nodes[0].cluster.peers().iter().map(|peer| (peer.name.clone(), peer.clock_ahead_ms)).collect();
     assert!(

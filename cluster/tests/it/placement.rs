@@ -58,22 +58,22 @@ async fn cluster(network: &Network, clock: &Clock, size: u8) -> Vec<TestNode> {
 }
 
 fn owners(nodes: &[TestNode]) -> BTreeMap<u64, String> {
-    let named = |start_node: &TestNode| {
-        let name = start_node.node.cluster.peers().iter().find(|peer| peer.is_self).unwrap().name.clone();
-        start_node.component.keys().into_iter().map(move |key| (key, name.clone())).collect::<Vec<_>>()
+    let owned_keys = |test_node: &TestNode| {
+        let name = test_node.node.cluster.peers().iter().find(|peer| peer.is_self).unwrap().name.clone();
+        test_node.component.keys().into_iter().map(move |key| (key, name.clone())).collect::<Vec<_>>()
     };
-    nodes.iter().flat_map(named).collect()
+    nodes.iter().flat_map(owned_keys).collect()
 }
 
 /// The largest load over the mean.
 fn ratio(nodes: &[TestNode]) -> f64 {
-    let load = |start_node: &TestNode| start_node.component.keys().into_iter().map(weight).sum::<u64>();
+    let load = |test_node: &TestNode| test_node.component.keys().into_iter().map(weight).sum::<u64>();
     let loads: Vec<_> = nodes.iter().map(load).collect();
     *loads.iter().max().unwrap() as f64 * loads.len() as f64 / loads.iter().sum::<u64>() as f64
 }
 
 fn each_key_has_one_owner(nodes: &[TestNode]) -> bool {
-    each_held_once(&nodes.iter().map(|start_node| &start_node.component).collect::<Vec<_>>(), &keys())
+    each_held_once(&nodes.iter().map(|test_node| &test_node.component).collect::<Vec<_>>(), &keys())
 }
 
 fn epochs(nodes: &[TestNode]) -> BTreeSet<u64> {
@@ -146,7 +146,7 @@ async fn forecast_predicts_keys_of_new_node() {
     .await;
     let forecast = nodes[2].node.cluster.forecast(&["node-4".to_owned()], &[]).await.unwrap();
     let before = owners(&nodes);
-    let peers: Vec<_> = nodes.iter().map(|start_node| start_node.node.addr).collect();
+    let peers: Vec<_> = nodes.iter().map(|test_node| test_node.node.addr).collect();
     nodes.push(start_node(&network, &clock, 4, &peers));
     let expected: BTreeMap<_, _> =
         forecast.moves.iter().map(|step| (step.key, step.to.to_string())).collect();
@@ -164,14 +164,14 @@ async fn forecast_predicts_keys_of_new_node() {
 }
 
 /// One key outweighs all others together a hundred times.
-fn giant(key: u64) -> u64 {
+fn dominant_key_weight(key: u64) -> u64 {
     if key == 0 { 2_000_000 } else { 100 }
 }
 
 /// Returns whether the dominant key's node holds little else, and the other nodes share the rest.
-fn is_balanced_around_giant(nodes: &[TestNode]) -> bool {
+fn is_balanced_around_dominant_key(nodes: &[TestNode]) -> bool {
     let share = (KEYS as usize - 1) / (nodes.len() - 1);
-    let is_fair = |start_node: &TestNode| match start_node.component.keys() {
+    let is_fair = |test_node: &TestNode| match test_node.component.keys() {
         keys if keys.contains(&0) => keys.len() <= 1 + share / 5,
         keys => keys.len().abs_diff(share) <= share / 5,
     };
@@ -186,9 +186,12 @@ async fn new_node_gets_share_despite_giant_within_a_minute() {
     let start = |index: u8| {
         MemoryNode::start(&network, &clock, &format!("node-{index}"), memory_addr(index + 1), &peers)
     };
-    let mut nodes: Vec<_> = (0..4).map(|index| with_discovered_keys(start(index), giant)).collect();
-    wait_until(BALANCE_TIMEOUT, "the other nodes share the light keys", || is_balanced_around_giant(&nodes))
-        .await;
+    let mut nodes: Vec<_> =
+        (0..4).map(|index| with_discovered_keys(start(index), dominant_key_weight)).collect();
+    wait_until(BALANCE_TIMEOUT, "the other nodes share the light keys", || {
+        is_balanced_around_dominant_key(&nodes)
+    })
+    .await;
     // Wait until the last table has been applied.
     tokio::time::sleep(Duration::from_secs(120)).await;
     let forecast = nodes[1].node.cluster.forecast(&["node-4".to_owned()], &[]).await.unwrap();
@@ -196,10 +199,12 @@ async fn new_node_gets_share_despite_giant_within_a_minute() {
     // The new participant has discovered nothing yet, so it gets no keys and the others stay balanced.
     let newcomer = start(4);
     tokio::time::sleep(Duration::from_secs(120)).await;
-    assert!(is_balanced_around_giant(&nodes));
-    nodes.push(with_discovered_keys(newcomer, giant));
-    wait_until(Duration::from_secs(60), "the newcomer has its share", || is_balanced_around_giant(&nodes))
-        .await;
+    assert!(is_balanced_around_dominant_key(&nodes));
+    nodes.push(with_discovered_keys(newcomer, dominant_key_weight));
+    wait_until(Duration::from_secs(60), "the newcomer has its share", || {
+        is_balanced_around_dominant_key(&nodes)
+    })
+    .await;
     let predicted: BTreeMap<_, _> =
         forecast.after.iter().map(|(node, (keys, _))| (node.to_string(), *keys)).collect();
     let mut actual = BTreeMap::new();
@@ -217,13 +222,13 @@ async fn impossible_forecast_is_rejected() {
     let clock = clock();
     let nodes = cluster(&network, &clock, 2).await;
     let cluster = &nodes[0].node.cluster;
-    for (add, remove, part) in [
+    for (add, remove, expected_error) in [
         (vec!["node-1"], vec![], "cannot add node-1: it is already in the cluster"),
         (vec![], vec!["node-7"], "the participants are node-0, node-1"),
     ] {
         let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect::<Vec<_>>();
         let error = cluster.forecast(&owned(add), &owned(remove)).await.unwrap_err().to_string();
-        assert!(error.contains(part), "{error}");
+        assert!(error.contains(expected_error), "{error}");
     }
     let both = ["node-0".to_owned(), "node-1".to_owned()];
     assert!(cluster.forecast(&[], &both).await.unwrap_err().to_string().contains("cannot remove all nodes"));
@@ -293,11 +298,11 @@ async fn replicas_are_complete_and_in_different_zones() {
     }
     assert_eq!(nodes[0].cluster.peers()[3].zone, "south");
     nodes[2].crash();
-    let left = |replicas: &[MockComponent]| {
+    let survivors_hold_all = |replicas: &[MockComponent]| {
         is_complete(&[replicas[0].clone(), replicas[1].clone(), replicas[3].clone()])
     };
     wait_until(BALANCE_TIMEOUT, "the other nodes hold the crashed node's replicas", || {
-        left(&replicas[0]) && left(&replicas[1])
+        survivors_hold_all(&replicas[0]) && survivors_hold_all(&replicas[1])
     })
     .await;
 }

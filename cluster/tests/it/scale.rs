@@ -35,13 +35,13 @@ impl Latencies {
         nodes: &[Cluster],
         description: &str,
         max_wait: Duration,
-        sees: impl Fn(&Cluster) -> bool,
+        has_converged: impl Fn(&Cluster) -> bool,
     ) {
         let start = Instant::now();
         let mut waiting: Vec<&Cluster> = nodes.iter().collect();
         loop {
             let before = waiting.len();
-            waiting.retain(|node| !sees(node));
+            waiting.retain(|node| !has_converged(node));
             self.0.extend(std::iter::repeat_n(start.elapsed(), before - waiting.len()));
             if waiting.is_empty() {
                 return;
@@ -58,9 +58,9 @@ impl Latencies {
     }
 
     /// Returns a quantile of the latencies.
-    fn quantile(&mut self, part: f64) -> Duration {
+    fn quantile(&mut self, fraction: f64) -> Duration {
         self.0.sort_unstable();
-        let index = (self.0.len() as f64 * part).ceil() as usize;
+        let index = (self.0.len() as f64 * fraction).ceil() as usize;
         self.0[index.clamp(1, self.0.len()) - 1]
     }
 
@@ -138,10 +138,10 @@ async fn membership_changes_converge_in_time_with_150_nodes() {
         let leaver = nodes.remove(7);
         let name =
             leaver.cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()).unwrap();
-        let patience = Duration::from_secs(10);
-        let staying = clusters(&nodes);
-        let watching = leaves.watch(&staying, "a leave", max_wait, |node| !has_peer(node, &name));
-        let (report, ()) = tokio::join!(leaver.cluster.leave(patience), watching);
+        let leave_timeout = Duration::from_secs(10);
+        let remaining_nodes = clusters(&nodes);
+        let watching = leaves.watch(&remaining_nodes, "a leave", max_wait, |node| !has_peer(node, &name));
+        let (report, ()) = tokio::join!(leaver.cluster.leave(leave_timeout), watching);
         assert!(report.drained);
         tokio::time::sleep(EVENT_GAP).await;
     }
@@ -150,15 +150,17 @@ async fn membership_changes_converge_in_time_with_150_nodes() {
     let mut crashes = Latencies::default();
     let dead = nodes.remove(20);
     dead.crash();
-    let left = nodes.len();
-    crashes.watch(&clusters(&nodes), "a crash", Duration::from_secs(2), |node| sees(node, left)).await;
+    let remaining = nodes.len();
+    crashes.watch(&clusters(&nodes), "a crash", Duration::from_secs(2), |node| sees(node, remaining)).await;
     crashes.print("a crash with connections reset, 150 nodes");
 
     let silent = nodes.remove(30);
     network.stall(silent.addr);
     let mut losses = Latencies::default();
     losses
-        .watch(&clusters(&nodes), "a silent failure", Duration::from_secs(10), |node| sees(node, left - 1))
+        .watch(&clusters(&nodes), "a silent failure", Duration::from_secs(10), |node| {
+            sees(node, remaining - 1)
+        })
         .await;
     losses.print("a silent failure, 150 nodes");
 
@@ -200,9 +202,9 @@ async fn joins_and_leaves_over_streams(start: Start<'_>) {
     join.print("a join, 40 nodes");
 
     let leaver = nodes.remove(7);
-    let staying = clusters(&nodes);
+    let remaining_nodes = clusters(&nodes);
     let mut leave = Latencies::default();
-    let watching = leave.watch(&staying, "a leave", max_wait, |node| sees(node, HTTP2_NODES));
+    let watching = leave.watch(&remaining_nodes, "a leave", max_wait, |node| sees(node, HTTP2_NODES));
     let (report, ()) = tokio::join!(leaver.cluster.leave(max_wait), watching);
     assert!(report.drained);
     leave.print("a planned leave, 40 nodes");

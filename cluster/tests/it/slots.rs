@@ -26,11 +26,11 @@ type StartedSlots = BTreeMap<(u64, u64), Vec<String>>;
 
 /// Records which node started each slot of each key.
 #[derive(Clone, Default)]
-struct Ledger {
+struct SlotLog {
     started: Arc<Mutex<StartedSlots>>,
 }
 
-impl Ledger {
+impl SlotLog {
     fn record(&self, key: u64, slot: u64, node: &str) {
         self.started.lock().entry((key, slot)).or_default().push(node.to_owned());
     }
@@ -65,7 +65,7 @@ impl Ledger {
 }
 
 /// Runs a loop for each assigned key, like a scrape component. A scrape takes 300 ms.
-async fn scrape(mut claims: Claims, name: String, ledger: Ledger) {
+async fn scrape(mut claims: Claims, name: String, slot_log: SlotLog) {
     let mut loops: HashMap<u64, AbortHandle> = HashMap::new();
     let mut tasks = JoinSet::new();
     while let Some(event) = claims.next_event().await {
@@ -78,7 +78,7 @@ async fn scrape(mut claims: Claims, name: String, ledger: Ledger) {
                     slots,
                     claims.clock().clone(),
                     name.clone(),
-                    ledger.clone(),
+                    slot_log.clone(),
                 ));
                 if let Some(old) = loops.insert(key, task) {
                     old.abort();
@@ -104,13 +104,13 @@ async fn scrape(mut claims: Claims, name: String, ledger: Ledger) {
     }
 }
 
-async fn scrape_loop(start: StartEvent, slots: SlotClock, clock: Clock, name: String, ledger: Ledger) {
+async fn scrape_loop(start: StartEvent, slots: SlotClock, clock: Clock, name: String, slot_log: SlotLog) {
     let mut slot = start.first_slot;
     loop {
         let wait = slots.instant(slot).saturating_sub(clock.now().wall_ms);
         tokio::time::sleep(Duration::from_millis(wait)).await;
         if begin(&start.lease, slot) {
-            ledger.record(start.key, slot, &name);
+            slot_log.record(start.key, slot, &name);
         }
         slot = slots.next_after(clock.now().wall_ms).max(slot + 1);
     }
@@ -123,7 +123,7 @@ fn begin(lease: &Lease, slot: u64) -> bool {
 struct Cluster {
     network: Network,
     clock: Clock,
-    ledger: Ledger,
+    slot_log: SlotLog,
     nodes: BTreeMap<u8, MemoryNode>,
     keys: Vec<u64>,
 }
@@ -132,10 +132,10 @@ impl Cluster {
     async fn start(size: u8, keys: u64) -> Self {
         let network = Network::new();
         let clock = clock();
-        let ledger = Ledger::default();
+        let slot_log = SlotLog::default();
         network.delay(Duration::from_millis(3));
         let keys = (0..keys).map(|key| key.wrapping_mul(0x9e37_79b9_7f4a_7c15)).collect();
-        let mut cluster = Self { network, clock, ledger, nodes: BTreeMap::new(), keys };
+        let mut cluster = Self { network, clock, slot_log, nodes: BTreeMap::new(), keys };
         for last in 1..=size {
             cluster.join(last);
         }
@@ -164,7 +164,7 @@ impl Cluster {
         let claims = node.cluster.claims("prometheus.scrape.default");
         claims
             .set_keys(self.keys.iter().map(|key| KeySpec { key: *key, interval_ms: INTERVAL_MS }).collect());
-        tokio::spawn(scrape(claims, name, self.ledger.clone()));
+        tokio::spawn(scrape(claims, name, self.slot_log.clone()));
         self.nodes.insert(last, node);
     }
 
@@ -193,7 +193,7 @@ impl Cluster {
 async fn every_slot_starts_once_during_joins_and_leaves() {
     let mut cluster = Cluster::start(3, 60).await;
     cluster.advance(5).await;
-    let start = cluster.ledger.len();
+    let start = cluster.slot_log.len();
     for last in 4..=6 {
         cluster.join(last);
         cluster.advance(2).await;
@@ -204,9 +204,9 @@ async fn every_slot_starts_once_during_joins_and_leaves() {
     }
     cluster.join(1);
     cluster.advance(5).await;
-    assert_eq!(cluster.ledger.duplicated(), []);
-    assert_eq!(cluster.ledger.missed(), []);
-    assert!(cluster.ledger.len() >= start + 60 * 13, "the cluster must have scraped throughout");
+    assert_eq!(cluster.slot_log.duplicated(), []);
+    assert_eq!(cluster.slot_log.missed(), []);
+    assert!(cluster.slot_log.len() >= start + 60 * 13, "the cluster must have scraped throughout");
     let moved: f64 =
         cluster.nodes.values().filter_map(|node| node.metric("collector_cluster_moves_in_total")).sum();
     assert!(moved > 20.0, "keys must have moved: {moved}");
@@ -223,8 +223,8 @@ async fn rolling_restart_misses_and_duplicates_no_slot() {
         cluster.wait_converged().await;
         cluster.advance(2).await;
     }
-    assert_eq!(cluster.ledger.duplicated(), []);
-    assert_eq!(cluster.ledger.missed(), []);
+    assert_eq!(cluster.slot_log.duplicated(), []);
+    assert_eq!(cluster.slot_log.missed(), []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -240,8 +240,8 @@ async fn rolling_protocol_upgrade_misses_and_duplicates_no_slot() {
             cluster.advance(2).await;
         }
     }
-    assert_eq!(cluster.ledger.duplicated(), []);
-    assert_eq!(cluster.ledger.missed(), []);
+    assert_eq!(cluster.slot_log.duplicated(), []);
+    assert_eq!(cluster.slot_log.missed(), []);
     let metric_name = "collector_cluster_rejected_peers_total{cluster_name=\"test\",reason=\"version\"}";
     let rejected: f64 = cluster.nodes.values().map(|node| node.metric(metric_name).unwrap()).sum();
     assert_eq!(rejected, 0.0, "no node may be rejected for its protocol version");
@@ -251,11 +251,11 @@ async fn rolling_protocol_upgrade_misses_and_duplicates_no_slot() {
 async fn crash_duplicates_nothing_and_costs_only_detection_time() {
     let mut cluster = Cluster::start(4, 60).await;
     cluster.advance(5).await;
-    assert_eq!((cluster.ledger.duplicated().len(), cluster.ledger.missed().len()), (0, 0));
+    assert_eq!((cluster.slot_log.duplicated().len(), cluster.slot_log.missed().len()), (0, 0));
     cluster.nodes.remove(&2).unwrap().crash();
     cluster.advance(10).await;
-    assert_eq!(cluster.ledger.duplicated(), []);
-    let missed = cluster.ledger.missed();
+    assert_eq!(cluster.slot_log.duplicated(), []);
+    let missed = cluster.slot_log.missed();
     let missed_by_key = missed.iter().fold(BTreeMap::<u64, usize>::new(), |mut by_key, (key, _)| {
         *by_key.entry(*key).or_default() += 1;
         by_key
@@ -279,8 +279,8 @@ async fn broken_streams_miss_and_duplicate_no_slot() {
         cluster.leave(5).await;
         cluster.advance(1).await;
     }
-    assert_eq!(cluster.ledger.duplicated(), []);
-    assert_eq!(cluster.ledger.missed(), []);
+    assert_eq!(cluster.slot_log.duplicated(), []);
+    assert_eq!(cluster.slot_log.missed(), []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -294,8 +294,8 @@ async fn node_found_by_cluster_learns_members_before_claiming() {
     cluster.join_at(9, &[addr(200)], Duration::from_secs(60));
     cluster.wait_converged().await;
     cluster.advance(5).await;
-    assert_eq!(cluster.ledger.duplicated(), []);
-    assert_eq!(cluster.ledger.missed(), []);
+    assert_eq!(cluster.slot_log.duplicated(), []);
+    assert_eq!(cluster.slot_log.missed(), []);
 }
 
 /// Applies a seeded sequence of overlapping changes: joins, leaves, broken streams and optionally crashes.
@@ -330,8 +330,8 @@ fn seeds() -> std::ops::Range<u64> {
 async fn random_planned_changes_miss_and_duplicate_no_slot() {
     for seed in seeds() {
         let cluster = run_random_changes(seed, false).await;
-        assert_eq!(cluster.ledger.duplicated(), [], "seed {seed}");
-        assert_eq!(cluster.ledger.missed(), [], "seed {seed}");
+        assert_eq!(cluster.slot_log.duplicated(), [], "seed {seed}");
+        assert_eq!(cluster.slot_log.missed(), [], "seed {seed}");
     }
 }
 
@@ -339,6 +339,6 @@ async fn random_planned_changes_miss_and_duplicate_no_slot() {
 async fn random_changes_with_crashes_duplicate_no_slot() {
     for seed in seeds() {
         let cluster = run_random_changes(seed, true).await;
-        assert_eq!(cluster.ledger.duplicated(), [], "seed {seed}");
+        assert_eq!(cluster.slot_log.duplicated(), [], "seed {seed}");
     }
 }

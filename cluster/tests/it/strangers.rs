@@ -48,7 +48,7 @@ async fn start_with_discovery(name: &str, result: DiscoveryResult) -> (Node, Arc
 }
 
 /// Returns the peer, cause and remedy of the first failure that a node reports at a step.
-async fn failure(node: &Node, wanted: Step) -> (String, String, String) {
+async fn wait_for_failure(node: &Node, wanted: Step) -> (String, String, String) {
     let mut events = node.cluster.join_events();
     let next = async {
         loop {
@@ -67,7 +67,7 @@ async fn node_waits_until_failing_source_recovers() {
     let seed = Node::start("a", &[]).await;
     let error = DiscoveryError { cause: "forbidden".into(), remedy: "grant access".into() };
     let (node, mock) = start_with_discovery("b", Err(error)).await;
-    let reported = failure(&node, Step::Discovery).await;
+    let reported = wait_for_failure(&node, Step::Discovery).await;
     assert_eq!(
         reported,
         ("--cluster.discover-peers (list)".into(), "forbidden".into(), "grant access".into())
@@ -94,7 +94,7 @@ async fn node_waits_until_failing_source_recovers() {
 #[tokio::test]
 async fn empty_discovery_result_is_an_error() {
     let (node, _) = start_with_discovery("a", Ok(Vec::new())).await;
-    let (_, cause, remedy) = failure(&node, Step::Discovery).await;
+    let (_, cause, remedy) = wait_for_failure(&node, Step::Discovery).await;
     assert!(cause.contains("not even this node") && remedy.contains("selectors"), "{cause}; {remedy}");
     assert_eq!(participants(&node.cluster), Vec::<String>::new());
 }
@@ -149,7 +149,7 @@ async fn server(map_status: impl Fn(StatusCode) -> StatusCode + Copy + Send + Sy
 async fn alloy_peer_is_identified_in_the_error() {
     let addr = server(|status| status).await;
     let node = Node::start("a", &[addr]).await;
-    let (peer, cause, remedy) = failure(&node, Step::Http).await;
+    let (peer, cause, remedy) = wait_for_failure(&node, Step::Http).await;
     assert_eq!(peer, addr.to_string());
     assert_eq!(cause, "the peer is a Grafana Alloy node");
     assert!(remedy.contains("cannot form a cluster together"), "{remedy}");
@@ -161,7 +161,7 @@ async fn server_with_constant_status_is_not_mistaken_for_alloy() {
     for status in [StatusCode::BAD_REQUEST, StatusCode::OK, StatusCode::NOT_FOUND] {
         let addr = server(move |_| status).await;
         let node = Node::start("a", &[addr]).await;
-        let (_, cause, _) = failure(&node, Step::Http).await;
+        let (_, cause, _) = wait_for_failure(&node, Step::Http).await;
         assert!(!cause.contains("Alloy") && cause.contains(status.as_str()), "{cause}");
     }
 }

@@ -25,7 +25,7 @@ const LOCALHOST: &str = "127.0.0.1";
 fn default_config(_: &mut Config) {}
 
 /// Returns the cause and remedy of the first failure that a node reports at the step `wanted`.
-async fn failure(node: &Node, wanted: Step) -> (String, String) {
+async fn wait_for_failure(node: &Node, wanted: Step) -> (String, String) {
     let mut events = node.cluster.join_events();
     tokio::time::timeout(TIMEOUT, async {
         loop {
@@ -49,7 +49,7 @@ fn rejection_count(node: &Node, reason: &str) -> f64 {
 async fn fail_to_join(own: &Arc<Certificates>, other: &Arc<Certificates>) -> (Node, String, String) {
     let seed = Node::start_tls("a", &[], own, default_config).await;
     let node = Node::start_tls("b", &[seed.addr], other, default_config).await;
-    let (cause, remedy) = failure(&node, Step::Tls).await;
+    let (cause, remedy) = wait_for_failure(&node, Step::Tls).await;
     assert_eq!(
         (participants(&seed.cluster), participants(&node.cluster)),
         (vec!["a".to_owned()], Vec::new())
@@ -117,13 +117,13 @@ async fn node_with_certificate_from_another_ca_reports_rejection() {
 #[tokio::test]
 async fn expired_certificate_is_rejected_on_both_sides() {
     let ca = Authority::new();
-    let (good, expired) = (
+    let (valid, expired) = (
         Certificates::new(&ca.sign(LOCALHOST), &[&ca]),
         Certificates::new(&ca.sign_expired(LOCALHOST), &[&ca]),
     );
-    let (_, cause, remedy) = fail_to_join(&expired, &good).await;
+    let (_, cause, remedy) = fail_to_join(&expired, &valid).await;
     assert!(cause.contains("expired") && remedy.contains("renew"), "{cause}; {remedy}");
-    let (seed, cause, _) = fail_to_join(&good, &expired).await;
+    let (seed, cause, _) = fail_to_join(&valid, &expired).await;
     assert!(cause.contains("CertificateExpired"), "{cause}");
     wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
 }
@@ -179,7 +179,7 @@ async fn seed_reports_wrong_address_in_new_nodes_certificate() {
     let node =
         Node::start_tls("b", &[seed.addr], &Certificates::new(&ca.sign("10.0.0.9"), &[&ca]), default_config)
             .await;
-    let (cause, _) = failure(&node, Step::Tls).await;
+    let (cause, _) = wait_for_failure(&node, Step::Tls).await;
     assert!(
         cause.contains("cannot reach the advertised address") && cause.contains("--cluster.tls-server-name"),
         "{cause}"
@@ -193,7 +193,7 @@ async fn plaintext_peer_is_rejected_by_tls_cluster() {
     let seed =
         Node::start_tls("a", &[], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config).await;
     let plain = Node::start("b", &[seed.addr]).await;
-    let (cause, remedy) = failure(&plain, Step::Tls).await;
+    let (cause, remedy) = wait_for_failure(&plain, Step::Tls).await;
     assert!(cause.contains("only over TLS") && remedy.contains("--cluster.enable-tls"), "{cause}; {remedy}");
     wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
     assert_eq!(participants(&seed.cluster), ["a"]);
@@ -206,7 +206,7 @@ async fn tls_node_reports_plaintext_cluster() {
     let node =
         Node::start_tls("b", &[seed.addr], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config)
             .await;
-    let (cause, remedy) = failure(&node, Step::Tls).await;
+    let (cause, remedy) = wait_for_failure(&node, Step::Tls).await;
     assert!(
         cause.contains("does not use TLS") && remedy.contains("--cluster.enable-tls"),
         "{cause}; {remedy}"
@@ -243,14 +243,14 @@ async fn ca_is_rotated_without_restart() {
     // First all nodes trust both CAs, then all present new certificates, then the old CA is removed.
     certificates.iter().for_each(|certificates| certificates.renew(&old.sign(LOCALHOST), &[&old, &new]));
     certificates.iter().for_each(|certificates| certificates.renew(&new.sign(LOCALHOST), &[&old, &new]));
-    let between = Node::start_tls(
+    let mid_rotation = Node::start_tls(
         "c",
         &[seed.addr],
         &Certificates::new(&new.sign(LOCALHOST), &[&new, &old]),
         default_config,
     )
     .await;
-    wait_until(TIMEOUT, "c has joined", || participants(&between.cluster) == ["a", "b", "c"]).await;
+    wait_until(TIMEOUT, "c has joined", || participants(&mid_rotation.cluster) == ["a", "b", "c"]).await;
     certificates.iter().for_each(|certificates| certificates.renew(&new.sign(LOCALHOST), &[&new]));
     let late = Node::start_tls(
         "d",
@@ -274,14 +274,16 @@ async fn ca_is_rotated_without_restart() {
 async fn certificate_and_key_are_both_required_when_configured() {
     let ca = Authority::new();
     let certificates = || Certificates::new(&ca.sign(LOCALHOST), &[&ca]);
-    let with = |text: &'static str| move |config: &mut Config| config.key = key(text);
-    let seed = Node::start_tls("a", &[], &certificates(), with("a key of the cluster, long enough")).await;
+    let with_key = |text: &'static str| move |config: &mut Config| config.key = key(text);
+    let seed =
+        Node::start_tls("a", &[], &certificates(), with_key("a key of the cluster, long enough")).await;
     let wrong =
-        Node::start_tls("b", &[seed.addr], &certificates(), with("another key, long enough too")).await;
-    let (cause, _) = failure(&wrong, Step::Key).await;
+        Node::start_tls("b", &[seed.addr], &certificates(), with_key("another key, long enough too")).await;
+    let (cause, _) = wait_for_failure(&wrong, Step::Key).await;
     assert!(cause.contains("differs"), "{cause}");
     let right =
-        Node::start_tls("c", &[seed.addr], &certificates(), with("a key of the cluster, long enough")).await;
+        Node::start_tls("c", &[seed.addr], &certificates(), with_key("a key of the cluster, long enough"))
+            .await;
     wait_until(TIMEOUT, "c has joined", || participants(&right.cluster) == ["a", "c"]).await;
 }
 
@@ -316,10 +318,11 @@ async fn key_is_rotated_without_restart() {
     renew(new.to_owned());
     with_both.cluster.renew_key(Key::new(new.as_bytes()).unwrap());
     let late = start("e", &[second.addr], old).await;
-    let (cause, _) = failure(&late, Step::Key).await;
+    let (cause, _) = wait_for_failure(&late, Step::Key).await;
     assert!(cause.contains("differs"), "{cause}");
-    let in_time = start("f", &[second.addr], new).await;
-    wait_until(TIMEOUT, "f has joined", || participants(&in_time.cluster).contains(&"f".to_owned())).await;
+    let with_new_key = start("f", &[second.addr], new).await;
+    wait_until(TIMEOUT, "f has joined", || participants(&with_new_key.cluster).contains(&"f".to_owned()))
+        .await;
     // After a stall, the departed node's leave message may have arrived too late.
     let lost = seed.metric("collector_cluster_members_lost_total").unwrap();
     assert!(lost <= f64::from(stall_count()), "open streams must survive the rotation");

@@ -19,7 +19,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    async fn of(size: u8, max_gossip_nodes: usize) -> Self {
+    async fn with_size(size: u8, max_gossip_nodes: usize) -> Self {
         let mut this = Self { network: Network::new(), clock: clock(), max_gossip_nodes, nodes: Vec::new() };
         this.network.delay(Duration::from_millis(1));
         this.start(1, &[], true);
@@ -57,7 +57,7 @@ impl Fixture {
 
 #[tokio::test(start_paused = true)]
 async fn clusters_merge_grow_and_detect_losses() {
-    let mut cluster = Fixture::of(3, 0).await;
+    let mut cluster = Fixture::with_size(3, 0).await;
     cluster.start(4, &[], true);
     cluster.start(5, &[4], true);
     sleep(SECOND).await;
@@ -85,7 +85,7 @@ async fn clusters_merge_grow_and_detect_losses() {
 
 #[tokio::test(start_paused = true)]
 async fn probes_bridge_failed_link_and_relay_updates() {
-    let mut cluster = Fixture::of(6, 0).await;
+    let mut cluster = Fixture::with_size(6, 0).await;
     cluster.network.cut(addr(1), addr(2));
     cluster.nodes[1].cluster.set_config_hash("new");
     sleep(60 * SECOND).await;
@@ -97,7 +97,7 @@ async fn probes_bridge_failed_link_and_relay_updates() {
 
 #[tokio::test(start_paused = true)]
 async fn five_second_stall_is_never_a_loss() {
-    let cluster = Fixture::of(3, 0).await;
+    let cluster = Fixture::with_size(3, 0).await;
     for step in 0..16 {
         cluster.network.stall(addr(2));
         sleep(5 * SECOND).await;
@@ -109,7 +109,7 @@ async fn five_second_stall_is_never_a_loss() {
 
 #[tokio::test(start_paused = true)]
 async fn partitioned_halves_keep_working_and_merge() {
-    let cluster = Fixture::of(10, 0).await;
+    let cluster = Fixture::with_size(10, 0).await;
     let keys: Vec<u64> = (0..120).collect();
     let components: Vec<_> =
         cluster.nodes.iter().map(|node| MockComponent::claim(&node.cluster, "d", &keys, 1_000)).collect();
@@ -128,7 +128,7 @@ async fn partitioned_halves_keep_working_and_merge() {
 
 #[tokio::test(start_paused = true)]
 async fn gossip_runs_in_small_or_mixed_release_cluster() {
-    let mut cluster = Fixture::of(5, 4).await;
+    let mut cluster = Fixture::with_size(5, 4).await;
     sleep(20 * SECOND).await;
     assert_eq!(cluster.sum("gossip_running"), 0.0);
     cluster.start(6, &[1], false);
@@ -149,7 +149,7 @@ async fn gossip_runs_in_small_or_mixed_release_cluster() {
 
 #[tokio::test(start_paused = true)]
 async fn single_witness_bridges_partition_between_groups() {
-    let cluster = Fixture::of(25, 0).await;
+    let cluster = Fixture::with_size(25, 0).await;
     for one in 1..=12 {
         (13..=24).for_each(|other| cluster.network.cut(addr(one), addr(other)));
     }

@@ -21,10 +21,10 @@ use crate::polled::{PollResult, Polled, all_items, cloud_api, request_timeout};
 use crate::target_builder::{TargetBuilder, string_at};
 
 /// API versions (<https://learn.microsoft.com/en-us/rest/api/azure/>).
-const COMPUTE: &str = "api-version=2024-07-01";
-const NETWORK: &str = "api-version=2024-05-01";
+const COMPUTE_API_VERSION: &str = "api-version=2024-07-01";
+const NETWORK_API_VERSION: &str = "api-version=2024-05-01";
 /// The only API version that can list the network resources of scale sets.
-const SCALE_SET_NETWORK: &str = "api-version=2018-10-01";
+const SCALE_SET_NETWORK_API_VERSION: &str = "api-version=2018-10-01";
 
 /// Discovers Azure virtual machines, including those in scale sets. Exactly one of the `oauth`,
 /// `managed_identity`, `sdk_auth` and `workload_identity` blocks must be set, and that identity needs the
@@ -152,21 +152,26 @@ impl Polled for Azure {
 
     async fn find(&mut self) -> PollResult {
         let compute = "Microsoft.Compute";
-        let machines = self.list_in_group(compute, "virtualMachines", COMPUTE).await?;
-        let sets = self.list_in_group(compute, "virtualMachineScaleSets", COMPUTE).await?;
+        let machines = self.list_in_group(compute, "virtualMachines", COMPUTE_API_VERSION).await?;
+        let scale_sets = self.list_in_group(compute, "virtualMachineScaleSets", COMPUTE_API_VERSION).await?;
         let mut networks = Networks::default();
-        networks.add(&self.network("networkInterfaces").await?);
-        networks.add_public(&empty_if_forbidden(self.network("publicIPAddresses").await)?);
+        networks.add_interfaces(&self.list_network_resources("networkInterfaces").await?);
+        networks.add_public_ips(&empty_if_forbidden(self.list_network_resources("publicIPAddresses").await)?);
         let mut targets: Vec<Target> =
             machines.iter().filter_map(|machine| self.target(machine, None, &networks)).collect();
         // The machines of flexible scale sets are already in the list of virtual machines.
-        for set in sets.iter().filter(|set| string_at(set, "/properties/orchestrationMode") != "Flexible") {
+        for set in
+            scale_sets.iter().filter(|set| string_at(set, "/properties/orchestrationMode") != "Flexible")
+        {
             let id = string_at(set, "/id");
             let mut networks = Networks::default();
-            networks.add(&self.list(&format!("{id}/networkInterfaces"), SCALE_SET_NETWORK).await?);
-            let public = self.list(&format!("{id}/publicipaddresses"), SCALE_SET_NETWORK).await;
-            networks.add_public(&empty_if_forbidden(public)?);
-            let machines = self.list(&format!("{id}/virtualMachines"), COMPUTE).await?;
+            networks.add_interfaces(
+                &self.list(&format!("{id}/networkInterfaces"), SCALE_SET_NETWORK_API_VERSION).await?,
+            );
+            let public_ips =
+                self.list(&format!("{id}/publicipaddresses"), SCALE_SET_NETWORK_API_VERSION).await;
+            networks.add_public_ips(&empty_if_forbidden(public_ips)?);
+            let machines = self.list(&format!("{id}/virtualMachines"), COMPUTE_API_VERSION).await?;
             let name = string_at(set, "/name");
             targets.extend(machines.iter().filter_map(|item| self.target(item, Some(&name), &networks)));
         }
@@ -179,16 +184,17 @@ impl Polled for Azure {
 #[derive(Default)]
 struct Networks {
     interfaces: HashMap<String, Value>,
-    public: HashMap<String, String>,
+    public_ips: HashMap<String, String>,
 }
 
 impl Networks {
-    fn add(&mut self, interfaces: &[Value]) {
+    fn add_interfaces(&mut self, interfaces: &[Value]) {
         self.interfaces.extend(interfaces.iter().map(|item| (id(item), item.clone())));
     }
 
-    fn add_public(&mut self, addresses: &[Value]) {
-        self.public.extend(addresses.iter().map(|item| (id(item), string_at(item, "/properties/ipAddress"))));
+    fn add_public_ips(&mut self, addresses: &[Value]) {
+        self.public_ips
+            .extend(addresses.iter().map(|item| (id(item), string_at(item, "/properties/ipAddress"))));
     }
 }
 
@@ -229,11 +235,12 @@ impl Azure {
 
     /// Lists network resources across the subscription, because they may be in a different resource group
     /// than their machines. Falls back to the configured group if the role is limited to it.
-    async fn network(&self, resource_type: &str) -> ListResult {
+    async fn list_network_resources(&self, resource_type: &str) -> ListResult {
         let provider = "Microsoft.Network";
-        let subscription_wide = self.list(&self.subscription_path(provider, resource_type), NETWORK).await;
+        let subscription_wide =
+            self.list(&self.subscription_path(provider, resource_type), NETWORK_API_VERSION).await;
         if is_forbidden(&subscription_wide) && !self.arguments.resource_group.is_empty() {
-            return self.list_in_group(provider, resource_type, NETWORK).await;
+            return self.list_in_group(provider, resource_type, NETWORK_API_VERSION).await;
         }
         subscription_wide
     }
@@ -254,19 +261,24 @@ impl Azure {
             .filter_map(|reference| networks.interfaces.get(&id(reference)))
             .find(|interface| interface["properties"]["primary"] == true)?;
         let address = interface.pointer("/properties/ipConfigurations/0/properties")?;
-        let private = Some(string_at(address, "/privateIPAddress")).filter(|address| !address.is_empty())?;
-        let public = address.get("publicIPAddress").and_then(|public| networks.public.get(&id(public)));
+        let private_ip =
+            Some(string_at(address, "/privateIPAddress")).filter(|address| !address.is_empty())?;
+        let public_ip =
+            address.get("publicIPAddress").and_then(|public_ip| networks.public_ips.get(&id(public_ip)));
         let machine_id = string_at(machine, "/id");
-        let flexible = string_at(machine, "/properties/virtualMachineScaleSet/id");
+        let flexible_scale_set_id = string_at(machine, "/properties/virtualMachineScaleSet/id");
         let mut builder = TargetBuilder::new("__meta_azure_");
         builder.set("subscription_id", &self.arguments.subscription_id);
         let tenant = self.arguments.oauth.as_ref().map(|oauth| &oauth.tenant_id);
         let tenant = tenant.or(self.arguments.sdk_auth.as_ref().map(|sdk| &sdk.tenant_id));
         builder.set("tenant_id", tenant.map_or("", |tenant| tenant));
         builder.set("machine_resource_group", machine_id.split('/').nth(4).unwrap_or_default());
-        builder.set("machine_scale_set", scale_set.or(flexible.rsplit('/').next()).unwrap_or_default());
-        builder.set("machine_public_ip", public.map_or("", |address| address));
-        builder.set("machine_private_ip", &private);
+        builder.set(
+            "machine_scale_set",
+            scale_set.or(flexible_scale_set_id.rsplit('/').next()).unwrap_or_default(),
+        );
+        builder.set("machine_public_ip", public_ip.map_or("", |address| address));
+        builder.set("machine_private_ip", &private_ip);
         builder.set_from_json(
             machine,
             &[
@@ -279,7 +291,7 @@ impl Azure {
             ],
         );
         builder.set_map("machine_tag_", machine.get("tags"));
-        Some(builder.build(&private, self.arguments.port))
+        Some(builder.build(&private_ip, self.arguments.port))
     }
 }
 

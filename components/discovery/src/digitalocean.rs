@@ -58,9 +58,9 @@ impl Polled for DigitalOcean {
     /// Lists droplets at the maximum page size of 200
     /// (<https://docs.digitalocean.com/reference/api/reference/droplets/>).
     async fn find(&mut self) -> PollResult {
-        let first = self.api.url_for(&["v2", "droplets"], "per_page=200");
-        let next = |_: &_, _: &_, page: &Value| string_at(page, "/links/pages/next").parse().ok();
-        let pages = self.api.pages(first, request_timeout(self.interval()), next).await?;
+        let first_page = self.api.url_for(&["v2", "droplets"], "per_page=200");
+        let next_page = |_: &_, _: &_, page: &Value| string_at(page, "/links/pages/next").parse().ok();
+        let pages = self.api.pages(first_page, request_timeout(self.interval()), next_page).await?;
         Ok(all_items(&pages, "droplets")?.into_iter().filter_map(|droplet| self.target(droplet)).collect())
     }
 }
@@ -73,9 +73,9 @@ impl DigitalOcean {
             let mut addresses = networks.filter(|network| string_at(network, "/type") == kind);
             addresses.next().map(|network| string_at(network, "/ip_address"))
         };
-        let public = address("/networks/v4", "public");
-        let private = address("/networks/v4", "private");
-        if public.is_none() && private.is_none() {
+        let public_ip = address("/networks/v4", "public");
+        let private_ip = address("/networks/v4", "private");
+        if public_ip.is_none() && private_ip.is_none() {
             return None;
         }
         let mut builder = TargetBuilder::new("__meta_digitalocean_");
@@ -92,16 +92,16 @@ impl DigitalOcean {
                 ("vpc", "/vpc_uuid"),
             ],
         );
-        let public = public.unwrap_or_default();
-        builder.set("public_ipv4", &public);
-        builder.set("private_ipv4", &private.unwrap_or_default());
+        let public_ip = public_ip.unwrap_or_default();
+        builder.set("public_ipv4", &public_ip);
+        builder.set("private_ipv4", &private_ip.unwrap_or_default());
         builder.set("public_ipv6", &address("/networks/v6", "public").unwrap_or_default());
         builder.set_list("features", strings_at(droplet, "/features"), ",").set_list(
             "tags",
             strings_at(droplet, "/tags"),
             ",",
         );
-        Some(builder.build(&public, self.arguments.port))
+        Some(builder.build(&public_ip, self.arguments.port))
     }
 }
 
@@ -114,9 +114,9 @@ mod tests {
 
     #[tokio::test]
     async fn discovers_droplets_across_pages() {
-        let page = |next: &str, id: u32, networks: Value| {
+        let page = |next_page: &str, id: u32, networks: Value| {
             let droplet = json!({"id": id, "name": "web", "image": {"slug": null, "name": "Debian"}, "region": {"slug": "fra1"}, "networks": networks, "tags": ["a", "b"]});
-            json!({"droplets": [droplet], "links": {"pages": {"next": next}}})
+            json!({"droplets": [droplet], "links": {"pages": {"next": next_page}}})
         };
         let server = mock_service(move |path| match path {
             "/v2/droplets?per_page=200" => page("https://127.0.0.1/v2/droplets?page=2", 1, json!({"v4": []})),

@@ -120,8 +120,8 @@ impl Docker {
             for (name, value) in &container.labels {
                 common.set(&format!("__meta_docker_container_label_{}", sanitized(name)), value);
             }
-            let first = if self.arguments.match_first_network { 1 } else { usize::MAX };
-            let addresses = networks_of(container, &by_id).values().flatten().take(first);
+            let max_networks = if self.arguments.match_first_network { 1 } else { usize::MAX };
+            let addresses = effective_networks(container, &by_id).values().flatten().take(max_networks);
             for address in addresses {
                 let mut labels = common.clone();
                 labels.set("__meta_docker_network_ip", &address.ip_address);
@@ -142,7 +142,7 @@ impl Docker {
         labels: &LabelsBuilder,
         targets: &mut Vec<model::Labels>,
     ) {
-        let count = targets.len();
+        let initial_len = targets.len();
         for port in container.ports.iter().filter(|port| port.kind == "tcp") {
             let mut labels = labels.clone();
             labels.set("__meta_docker_port_private", &port.private_port.to_string());
@@ -153,7 +153,7 @@ impl Docker {
             labels.set("__address__", &host_port(ip, port.private_port));
             targets.push(labels.build());
         }
-        if targets.len() == count {
+        if targets.len() == initial_len {
             let mut labels = labels.clone();
             let address = match container.host_config.network_mode.as_str() {
                 "host" => self.arguments.host_networking_host.clone(),
@@ -166,7 +166,7 @@ impl Docker {
 }
 
 /// Returns a container's networks, or those of the container whose network stack it shares.
-fn networks_of<'a>(container: &'a Container, by_id: &HashMap<&str, &'a Container>) -> &'a Networks {
+fn effective_networks<'a>(container: &'a Container, by_id: &HashMap<&str, &'a Container>) -> &'a Networks {
     let mut container = container;
     for _ in 0..by_id.len() {
         let other = container.host_config.network_mode.strip_prefix("container:");

@@ -34,7 +34,7 @@ pub struct Arguments {
     /// Address of a manager node, such as `unix:///var/run/docker.sock` or `tcp://host:2375`.
     #[syntax(required)]
     pub host: String,
-    /// Kind of resource to discover: `nodes`, `services` or `tasks`.
+    /// Kind of resource to discover: `nodes`, `services` or `task_targets`.
     #[syntax(required)]
     pub role: Role,
     /// Port to use for nodes, and for services and tasks that publish no TCP port.
@@ -96,13 +96,13 @@ impl Polled for DockerSwarm {
                 resources.iter().flat_map(|service| services(service, &networks, port)).collect()
             }
             Role::Tasks => {
-                let all = BTreeMap::new();
+                let no_filters = BTreeMap::new();
                 let swarm = Swarm {
-                    nodes: by_id(self.engine.swarm("nodes", &all).await?),
-                    services: by_id(self.engine.swarm("services", &all).await?),
+                    nodes: by_id(self.engine.swarm("nodes", &no_filters).await?),
+                    services: by_id(self.engine.swarm("services", &no_filters).await?),
                     networks: networks(&self.engine.networks().await?),
                 };
-                resources.iter().flat_map(|task| swarm.tasks(task, port)).collect()
+                resources.iter().flat_map(|task| swarm.task_targets(task, port)).collect()
             }
         })
     }
@@ -117,8 +117,8 @@ struct Swarm {
     networks: Networks,
 }
 
-fn by_id(all: Vec<Value>) -> HashMap<String, Value> {
-    all.into_iter().map(|item| (string_at(&item, "/ID"), item)).collect()
+fn by_id(resources: Vec<Value>) -> HashMap<String, Value> {
+    resources.into_iter().map(|item| (string_at(&item, "/ID"), item)).collect()
 }
 
 /// Returns the labels of each network, keyed by network ID.
@@ -176,17 +176,17 @@ fn service_labels(service: &Value) -> TargetBuilder {
 }
 
 /// Returns the published TCP ports of a service or task.
-fn ports<'a>(owner: &'a Value, pointer: &str) -> Vec<&'a Value> {
-    let ports = owner.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
-    ports.filter(|port| port["Protocol"] == "tcp").collect()
+fn tcp_ports<'a>(owner: &'a Value, pointer: &str) -> Vec<&'a Value> {
+    let tcp_ports = owner.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
+    tcp_ports.filter(|port| port["Protocol"] == "tcp").collect()
 }
 
-fn published(port: &Value) -> u64 {
+fn published_port(port: &Value) -> u64 {
     port["PublishedPort"].as_u64().unwrap_or_default()
 }
 
 /// Strips the prefix length from an address such as `10.0.0.2/24`.
-fn ip(address: &str) -> &str {
+fn strip_prefix_length(address: &str) -> &str {
     address.split('/').next().unwrap_or_default()
 }
 
@@ -201,7 +201,7 @@ fn services(service: &Value, networks: &Networks, port: u16) -> Vec<Target> {
             ("task_container_hostname", "/Spec/TaskTemplate/ContainerSpec/Hostname"),
         ],
     );
-    let published_ports = ports(service, "/Endpoint/Ports");
+    let published_ports = tcp_ports(service, "/Endpoint/Ports");
     let mut targets = Vec::new();
     for address in service.pointer("/Endpoint/VirtualIPs").and_then(Value::as_array).into_iter().flatten() {
         let mut labels = common.clone();
@@ -213,10 +213,10 @@ fn services(service: &Value, networks: &Networks, port: u16) -> Vec<Target> {
                 port,
                 &[("endpoint_port_name", "/Name"), ("endpoint_port_publish_mode", "/PublishMode")],
             );
-            targets.push(labels.build(ip(&address), published(port)));
+            targets.push(labels.build(strip_prefix_length(&address), published_port(port)));
         }
         if published_ports.is_empty() {
-            targets.push(labels.build(ip(&address), port));
+            targets.push(labels.build(strip_prefix_length(&address), port));
         }
     }
     targets
@@ -225,7 +225,7 @@ fn services(service: &Value, networks: &Networks, port: u16) -> Vec<Target> {
 impl Swarm {
     /// Builds a target for each port that a task publishes on its node, and for each port of its service in
     /// each of its networks.
-    fn tasks(&self, task: &Value, port: u16) -> Vec<Target> {
+    fn task_targets(&self, task: &Value, port: u16) -> Vec<Target> {
         let mut common = TargetBuilder::new("__meta_dockerswarm_");
         common.set_from_json(
             task,
@@ -247,19 +247,19 @@ impl Swarm {
         let mut add = |labels: &TargetBuilder, host: &str, port: &Value| {
             let mut labels = labels.clone();
             labels.set("task_port_publish_mode", &string_at(port, "/PublishMode"));
-            targets.push(labels.build(host, published(port)));
+            targets.push(labels.build(host, published_port(port)));
         };
         let host = node.map(|node| string_at(node, "/Status/Addr")).unwrap_or_default();
-        ports(task, "/Status/PortStatus/Ports").iter().for_each(|port| add(&common, &host, port));
-        let service_ports = service.map(|service| ports(service, "/Endpoint/Ports")).unwrap_or_default();
+        tcp_ports(task, "/Status/PortStatus/Ports").iter().for_each(|port| add(&common, &host, port));
+        let service_ports = service.map(|service| tcp_ports(service, "/Endpoint/Ports")).unwrap_or_default();
         let mut without_ports = Vec::new();
         for network in task["NetworksAttachments"].as_array().into_iter().flatten() {
             let mut labels = common.clone();
             labels.add(self.networks.get(&string_at(network, "/Network/ID")));
             for address in crate::target_builder::strings_at(network, "/Addresses") {
-                service_ports.iter().for_each(|port| add(&labels, ip(&address), port));
+                service_ports.iter().for_each(|port| add(&labels, strip_prefix_length(&address), port));
                 if service_ports.is_empty() {
-                    without_ports.push(labels.clone().build(ip(&address), port));
+                    without_ports.push(labels.clone().build(strip_prefix_length(&address), port));
                 }
             }
         }

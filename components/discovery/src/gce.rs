@@ -74,12 +74,12 @@ impl Polled for Gce {
     async fn find(&mut self) -> PollResult {
         let Arguments { project, zone, filter, .. } = &self.arguments;
         let query = query([("maxResults", "500"), ("filter", filter)]);
-        let first = self.api.url_for(&["projects", project, "zones", zone, "instances"], &query);
-        let next = |url: &_, _: &_, page: &Value| {
+        let first_page = self.api.url_for(&["projects", project, "zones", zone, "instances"], &query);
+        let next_page = |url: &_, _: &_, page: &Value| {
             let token = string_at(page, "/nextPageToken");
             (!token.is_empty()).then(|| with_parameter(url, "pageToken", &token))
         };
-        let pages = self.api.pages(first, request_timeout(self.interval()), next).await?;
+        let pages = self.api.pages(first_page, request_timeout(self.interval()), next_page).await?;
         // The API omits an empty list, so validate the response by its `kind`.
         if pages.iter().any(|page| string_at(page, "/kind") != "compute#instanceList") {
             return Err("the response is not a list of instances".into());

@@ -85,12 +85,12 @@ impl Hetzner {
     /// Lists cloud servers at the maximum page size of 50 (<https://docs.hetzner.cloud/reference/cloud>).
     async fn cloud_targets(&self) -> PollResult {
         let pages = async |path: &str| {
-            let next = |url: &_, _: &_, page: &Value| {
+            let next_page = |url: &_, _: &_, page: &Value| {
                 let number = string_at(page, "/meta/pagination/next_page");
                 (!number.is_empty()).then(|| with_parameter(url, "page", &number))
             };
-            let first = self.api.url_for(&[path], "per_page=50");
-            self.api.pages(first, request_timeout(self.interval()), next).await
+            let first_page = self.api.url_for(&[path], "per_page=50");
+            self.api.pages(first_page, request_timeout(self.interval()), next_page).await
         };
         let (servers, networks) = (pages("servers").await?, pages("networks").await?);
         let networks = all_items(&networks, "networks")?;
@@ -205,14 +205,14 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut builder = Vec::new();
+        let mut targets = Vec::new();
         for role in ["hcloud", "robot"] {
             let mut discovery = Hetzner::new(arguments(&format!("role = \"{role}\""))).unwrap();
             discovery.api.url = server.url("").parse().unwrap();
-            builder.extend(formatted(discovery.find().await));
+            targets.extend(formatted(discovery.find().await));
         }
         assert_eq!(
-            builder,
+            targets,
             [
                 r#"{__address__="203.0.113.1:80", __meta_hetzner_hcloud_cpu_cores="2", __meta_hetzner_hcloud_datacenter_location="fsn1", __meta_hetzner_hcloud_datacenter_location_network_zone="eu-central", __meta_hetzner_hcloud_disk_size_gb="40", __meta_hetzner_hcloud_label_my_key="v", __meta_hetzner_hcloud_labelpresent_my_key="true", __meta_hetzner_hcloud_location="fsn1", __meta_hetzner_hcloud_location_network_zone="eu-central", __meta_hetzner_hcloud_memory_size_gb="4", __meta_hetzner_hcloud_private_ipv4_my_net="10.0.0.2", __meta_hetzner_hcloud_server_type="cx22", __meta_hetzner_public_ipv4="203.0.113.1", __meta_hetzner_public_ipv6_network="2001:db8::/64", __meta_hetzner_role="hcloud", __meta_hetzner_server_id="42", __meta_hetzner_server_name="web", __meta_hetzner_server_status="running"}"#,
                 r#"{__address__="203.0.113.9:80", __meta_hetzner_datacenter="nbg1-dc1", __meta_hetzner_public_ipv4="203.0.113.9", __meta_hetzner_public_ipv6_network="2001:db8::/64", __meta_hetzner_robot_cancelled="false", __meta_hetzner_robot_datacenter="nbg1-dc1", __meta_hetzner_role="robot", __meta_hetzner_server_id="9"}"#

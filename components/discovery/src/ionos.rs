@@ -89,19 +89,19 @@ impl Polled for Ionos {
 
 impl Ionos {
     /// Builds the target for a server. Returns `None` if the server has no address yet.
-    fn target(&self, server: &Value, servers: &str) -> Option<Target> {
+    fn target(&self, server: &Value, servers_id: &str) -> Option<Target> {
         // As in Prometheus, the addresses of the last interface come first.
         let interfaces = server.pointer("/entities/nics/items").and_then(Value::as_array);
-        let (mut all, mut by_name) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+        let (mut all_addresses, mut by_name) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
         for interface in interfaces.into_iter().flatten().rev() {
             let name = interface.pointer("/properties/name").and_then(Value::as_str).unwrap_or("unnamed");
             let addresses = strings_at(interface, "/properties/ips");
             by_name.entry(name.to_owned()).or_default().extend(addresses.iter().cloned());
-            all.extend(addresses);
+            all_addresses.extend(addresses);
         }
-        let first = all.first()?.clone();
+        let first_address = all_addresses.first()?.clone();
         let mut builder = TargetBuilder::new("__meta_ionos_server_");
-        builder.set_list("ip", &all, ",").set("servers_id", servers);
+        builder.set_list("ip", &all_addresses, ",").set("servers_id", servers_id);
         for (name, addresses) in by_name {
             builder.set_list(&format!("nic_ip_{}", model::labels::sanitized(&name)), addresses, ",");
         }
@@ -120,7 +120,7 @@ impl Ionos {
                 ("boot_image_id", "/entities/volumes/items/0/properties/image"),
             ],
         );
-        Some(builder.build(&first, self.arguments.port))
+        Some(builder.build(&first_address, self.arguments.port))
     }
 }
 

@@ -49,7 +49,7 @@ pub struct Kuma {
     /// The version of the last response.
     version: String,
     nonce: String,
-    last: Vec<Target>,
+    last_targets: Vec<Target>,
 }
 
 impl Polled for Kuma {
@@ -59,7 +59,7 @@ impl Polled for Kuma {
 
     fn new(arguments: Arguments) -> Result<Self, String> {
         let api = api(&arguments.client, arguments.server.as_written())?;
-        Ok(Self { arguments, api, version: String::new(), nonce: String::new(), last: Vec::new() })
+        Ok(Self { arguments, api, version: String::new(), nonce: String::new(), last_targets: Vec::new() })
     }
 
     fn interval(&self) -> Duration {
@@ -73,8 +73,8 @@ impl Polled for Kuma {
     /// Long-polls with xDS over HTTP. The server responds when it has a different version, or with 304 when
     /// the timeout expires (<https://kuma.io/docs/latest/explore/observability/>).
     async fn find(&mut self) -> PollResult {
-        let wait = self.arguments.fetch_timeout;
-        let query = format!("fetch-timeout={}ms", wait.as_millis());
+        let fetch_timeout = self.arguments.fetch_timeout;
+        let query = format!("fetch-timeout={}ms", fetch_timeout.as_millis());
         let url = self.api.url_for(&["v3", "discovery:monitoringassignments"], &query);
         let request = Request::post(url.as_str()).header(CONTENT_TYPE, "application/json");
         let body = json!({
@@ -82,24 +82,25 @@ impl Polled for Kuma {
             "node": {"id": std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim()},
         });
         let request = request.header(ACCEPT, "application/json").body(body.to_string().into())?;
-        let response = match self.api.client.fetch(request, wait + ROUND_TRIP_MARGIN).await {
+        let response = match self.api.client.fetch(request, fetch_timeout + ROUND_TRIP_MARGIN).await {
             Err(FetchError::Rejected { status: StatusCode::NOT_MODIFIED, .. }) => {
-                return Ok(self.last.clone());
+                return Ok(self.last_targets.clone());
             }
             response => serde_json::from_slice::<Value>(&response?.body)?,
         };
         // Protobuf JSON allows both camelCase and snake_case field names, and omits empty lists.
         let marker_field = if response.get("versionInfo").is_some() { "versionInfo" } else { "version_info" };
-        self.last = optional_list(&response, "resources", marker_field)?.iter().flat_map(targets).collect();
+        self.last_targets =
+            optional_list(&response, "resources", marker_field)?.iter().flat_map(targets).collect();
         self.version = string_at(&response, &format!("/{marker_field}"));
         self.nonce = string_at(&response, "/nonce");
-        Ok(self.last.clone())
+        Ok(self.last_targets.clone())
     }
 }
 
 /// Reads a field by either of its names, since Protobuf JSON allows both camelCase and snake_case.
-fn field_or_alias(value: &Value, name: &str, other: &str) -> String {
-    value.get(name).or_else(|| value.get(other)).map(crate::target_builder::text).unwrap_or_default()
+fn field_or_alias(value: &Value, name: &str, alias: &str) -> String {
+    value.get(name).or_else(|| value.get(alias)).map(crate::target_builder::text).unwrap_or_default()
 }
 
 fn targets(assignment: &Value) -> Vec<Target> {

@@ -77,13 +77,16 @@ impl Polled for Linode {
             .into_iter()
             .map(|address| (string_at(address, "/address"), address))
             .collect();
-        let mut by_route = HashMap::<String, Vec<String>>::new();
+        let mut ranges_by_route_target = HashMap::<String, Vec<String>>::new();
         for range in all_items(&ranges, "data")? {
             let formatted = format!("{}/{}", string_at(range, "/range"), string_at(range, "/prefix"));
-            by_route.entry(string_at(range, "/route_target")).or_default().push(formatted);
+            ranges_by_route_target.entry(string_at(range, "/route_target")).or_default().push(formatted);
         }
         let instances = all_items(&instances, "data")?;
-        Ok(instances.into_iter().filter_map(|item| self.target(item, &addresses, &by_route)).collect())
+        Ok(instances
+            .into_iter()
+            .filter_map(|item| self.target(item, &addresses, &ranges_by_route_target))
+            .collect())
     }
 }
 
@@ -108,20 +111,20 @@ impl Linode {
     ) -> Option<Target> {
         let separator = &self.arguments.tag_separator;
         let mut builder = TargetBuilder::new("__meta_linode_");
-        let (mut public, mut private, mut extra) = (String::new(), String::new(), Vec::new());
+        let (mut public_ip, mut private_ip, mut extra_ips) = (String::new(), String::new(), Vec::new());
         let ipv4 = strings_at(instance, "/ipv4");
         for address in ipv4.iter().filter_map(|ipv4| addresses.get(ipv4)) {
             let (formatted, is_public) = (string_at(address, "/address"), address["public"] == true);
             let (kind, primary) = match is_public {
-                true => ("public", &mut public),
-                false => ("private", &mut private),
+                true => ("public", &mut public_ip),
+                false => ("private", &mut private_ip),
             };
             if primary.is_empty() {
                 builder.set(&format!("{kind}_ipv4"), &formatted);
                 builder.set(&format!("{kind}_ipv4_rdns"), &reverse_dns(address));
                 *primary = formatted;
             } else {
-                extra.push(formatted);
+                extra_ips.push(formatted);
             }
         }
         if ipv4.is_empty() {
@@ -133,7 +136,7 @@ impl Linode {
             builder.set("public_ipv6", ipv6).set("public_ipv6_rdns", &reverse_dns(address));
         }
         builder.set_list("ipv6_ranges", ranges.get(ipv6).into_iter().flatten(), separator);
-        builder.set_list("extra_ips", extra, separator).set_list(
+        builder.set_list("extra_ips", extra_ips, separator).set_list(
             "tags",
             strings_at(instance, "/tags"),
             separator,
@@ -159,7 +162,7 @@ impl Linode {
             let bytes = instance["specs"][field].as_u64().unwrap_or_default() << 20;
             builder.set(&format!("specs_{name}_bytes"), &bytes.to_string());
         }
-        Some(builder.build(&public, self.arguments.port))
+        Some(builder.build(&public_ip, self.arguments.port))
     }
 }
 

@@ -56,7 +56,7 @@ pub struct Marathon {
     arguments: Arguments,
     api: Api,
     /// The index of the server that responded last.
-    current: usize,
+    current_server: usize,
 }
 
 impl Polled for Marathon {
@@ -64,7 +64,11 @@ impl Polled for Marathon {
     type Arguments = Arguments;
 
     fn new(arguments: Arguments) -> Result<Self, String> {
-        Ok(Self { api: api(&arguments.client, arguments.servers[0].as_written())?, arguments, current: 0 })
+        Ok(Self {
+            api: api(&arguments.client, arguments.servers[0].as_written())?,
+            arguments,
+            current_server: 0,
+        })
     }
 
     fn interval(&self) -> Duration {
@@ -72,7 +76,7 @@ impl Polled for Marathon {
     }
 
     fn source(&self) -> String {
-        self.arguments.servers[self.current].to_string()
+        self.arguments.servers[self.current_server].to_string()
     }
 
     /// <https://mesosphere.github.io/marathon/api-console/index.html>
@@ -88,12 +92,12 @@ impl Polled for Marathon {
         }
         let mut failures = Vec::new();
         for _ in 0..self.arguments.servers.len() {
-            self.api.url = self.arguments.servers[self.current].clone();
+            self.api.url = self.arguments.servers[self.current_server].clone();
             match self.api.get(&["v2", "apps"], "embed=apps.tasks", request_timeout(self.interval())).await {
                 Ok(response) => return Ok(list(&response, "apps")?.iter().flat_map(targets).collect()),
                 Err(error) => failures.push(error.to_string()),
             }
-            self.current = (self.current + 1) % self.arguments.servers.len();
+            self.current_server = (self.current_server + 1) % self.arguments.servers.len();
         }
         Err(failures.join("; ").into())
     }
@@ -107,13 +111,13 @@ struct Port<'a> {
 }
 
 /// Returns the ports that an application declares, and the prefix for their labels.
-fn ports(app: &Value, in_container: bool) -> (Vec<Port<'_>>, &'static str) {
+fn ports(app: &Value, uses_container_network: bool) -> (Vec<Port<'_>>, &'static str) {
     let declared = |pointer: &str, field: &str, is_fixed: bool| {
         let ports = app.pointer(pointer).and_then(Value::as_array).into_iter().flatten();
         let number = |port: &Value| port[field].as_u64().filter(|port| is_fixed && *port > 0);
         ports.map(|port| Port { number: number(port), labels: port.get("labels") }).collect::<Vec<_>>()
     };
-    let field = if in_container { "containerPort" } else { "hostPort" };
+    let field = if uses_container_network { "containerPort" } else { "hostPort" };
     for pointer in ["/container/portMappings", "/container/docker/portMappings"] {
         let mappings = declared(pointer, field, true);
         if !mappings.is_empty() {
@@ -125,8 +129,8 @@ fn ports(app: &Value, in_container: bool) -> (Vec<Port<'_>>, &'static str) {
 
 /// Builds a target for each port of each task.
 fn targets(app: &Value) -> Vec<Target> {
-    let in_container = string_at(app, "/networks/0/mode") == "container";
-    let (declared, prefix) = ports(app, in_container);
+    let uses_container_network = string_at(app, "/networks/0/mode") == "container";
+    let (declared, prefix) = ports(app, uses_container_network);
     let mut common = TargetBuilder::new("__meta_marathon_");
     common.set_from_json(app, &[("app", "/id"), ("image", "/container/docker/image")]);
     common.set_map("app_label_", app.get("labels"));
@@ -135,7 +139,7 @@ fn targets(app: &Value) -> Vec<Target> {
         let task_ports: Vec<u64> =
             task["ports"].as_array().into_iter().flatten().filter_map(Value::as_u64).collect();
         let host = match string_at(task, "/ipAddresses/0/ipAddress") {
-            address if in_container && !address.is_empty() => address,
+            address if uses_container_network && !address.is_empty() => address,
             _ => string_at(task, "/host"),
         };
         let port_count = if declared.is_empty() { task_ports.len() } else { declared.len() };

@@ -94,7 +94,7 @@ impl Arguments {
 
     /// If `identity_endpoint` is empty, reads the settings from the environment variables of the OpenStack
     /// tools.
-    fn or_environment(mut self) -> Result<Self, String> {
+    fn with_environment_fallback(mut self) -> Result<Self, String> {
         if !self.identity_endpoint.is_empty() {
             return Ok(self);
         }
@@ -154,7 +154,7 @@ pub struct OpenStack {
 }
 
 /// An authenticated client and its service catalog.
-struct Cloud<'a> {
+struct Session<'a> {
     arguments: &'a Arguments,
     catalog: Value,
     api: Api,
@@ -165,7 +165,7 @@ impl Polled for OpenStack {
     type Arguments = Arguments;
 
     fn new(arguments: Arguments) -> Result<Self, String> {
-        let arguments = arguments.or_environment()?;
+        let arguments = arguments.with_environment_fallback()?;
         let tls_config = arguments.tls_config.clone();
         let client = HttpClientConfig { tls_config, ..HttpClientConfig::default() };
         Ok(Self { identity: api(&client, &arguments.identity_endpoint)?, arguments })
@@ -180,18 +180,18 @@ impl Polled for OpenStack {
     }
 
     async fn find(&mut self) -> PollResult {
-        let cloud = self.cloud().await?;
+        let authenticate = self.authenticate().await?;
         match self.arguments.role {
-            Role::Instance => cloud.instances().await,
-            Role::Hypervisor => cloud.hypervisors().await,
-            Role::LoadBalancer => cloud.load_balancers().await,
+            Role::Instance => authenticate.instances().await,
+            Role::Hypervisor => authenticate.hypervisors().await,
+            Role::LoadBalancer => authenticate.load_balancers().await,
         }
     }
 }
 
 impl OpenStack {
     /// Obtains a token and the service catalog.
-    async fn cloud(&self) -> Result<Cloud<'_>, String> {
+    async fn authenticate(&self) -> Result<Session<'_>, String> {
         let has_version = self.identity.url.parsed().path().trim_end_matches('/').ends_with("/v3");
         let path: &[&str] = if has_version { &["auth", "tokens"] } else { &["v3", "auth", "tokens"] };
         let request =
@@ -206,20 +206,20 @@ impl OpenStack {
         let catalog = serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
         let headers = vec![(HeaderName::from_static("x-auth-token"), token)];
         let api = Api { client: self.identity.client.clone(), url: self.identity.url.clone(), headers };
-        Ok(Cloud { arguments: &self.arguments, catalog, api })
+        Ok(Session { arguments: &self.arguments, catalog, api })
     }
 }
 
-impl Cloud<'_> {
+impl Session<'_> {
     /// Lists all items of a service's resource, following the pagination links.
     async fn list(
         &self,
-        service: &str,
+        service_url: &str,
         path: &[&str],
         name: &str,
         query: &str,
     ) -> Result<Vec<Value>, String> {
-        let api = Api { url: self.service(service)?, ..self.api.clone() };
+        let api = Api { url: self.service_url(service_url)?, ..self.api.clone() };
         let links = format!("{name}_links");
         let next = |_: &_, _: &_, page: &Value| {
             let mut links = page[&links].as_array().into_iter().flatten();
@@ -233,11 +233,11 @@ impl Cloud<'_> {
         Ok(all_items(&pages, name)?.into_iter().cloned().collect())
     }
 
-    fn service(&self, kind: &str) -> Result<net::HttpUrl, String> {
+    fn service_url(&self, kind: &str) -> Result<net::HttpUrl, String> {
         let Arguments { availability, region, .. } = self.arguments;
         let catalog = self.catalog.pointer("/token/catalog").and_then(Value::as_array).into_iter().flatten();
-        let services = catalog.filter(|service| string_at(service, "/type") == kind);
-        let mut endpoints = services.filter_map(|service| service["endpoints"].as_array()).flatten();
+        let services = catalog.filter(|service_url| string_at(service_url, "/type") == kind);
+        let mut endpoints = services.filter_map(|service_url| service_url["endpoints"].as_array()).flatten();
         let matched = endpoints.find(|endpoint| {
             string_at(endpoint, "/interface") == availability.as_str()
                 && [string_at(endpoint, "/region_id"), string_at(endpoint, "/region")].contains(region)
@@ -253,7 +253,7 @@ impl Cloud<'_> {
     /// <https://docs.openstack.org/api-ref/compute/#list-servers-detailed>
     async fn instances(&self) -> PollResult {
         let floating = self.floating().await?;
-        let public: HashSet<&String> = floating.values().collect();
+        let public_ips: HashSet<&String> = floating.values().collect();
         let query = if self.arguments.all_tenants { "all_tenants=true" } else { "" };
         let servers = self.list("compute", &["servers", "detail"], "servers", query).await?;
         let mut targets = Vec::new();
@@ -279,7 +279,7 @@ impl Cloud<'_> {
                     addresses.as_array().into_iter().flatten().map(|address| string_at(address, "/addr"))
                 {
                     // A floating IP is not a target. It becomes a label on the fixed address that it maps to.
-                    if !public.contains(&address) {
+                    if !public_ips.contains(&address) {
                         let mut builder = common.clone();
                         builder.set("address_pool", pool).set("private_ip", &address);
                         let floating = floating.get(&(string_at(server, "/id"), address.clone()));
@@ -409,16 +409,16 @@ mod tests {
             build_response(200, body.to_string())
         })
         .await;
-        let mut builder = Vec::new();
+        let mut targets = Vec::new();
         for role in ["instance", "hypervisor", "loadbalancer"] {
             let text = format!(
                 "identity_endpoint = \"{}\"\nregion = \"r\"\nusername = \"u\"\ndomain_name = \"d\"\npassword = \"p\"\nproject_name = \"x\"\nrole = \"{role}\"",
                 server.url("")
             );
-            builder.extend(formatted(OpenStack::new(arguments(&text)).unwrap().find().await));
+            targets.extend(formatted(OpenStack::new(arguments(&text)).unwrap().find().await));
         }
         assert_eq!(
-            builder,
+            targets,
             [
                 r#"{__address__="10.0.0.1:80", __meta_openstack_address_pool="private", __meta_openstack_instance_flavor="m1", __meta_openstack_instance_id="s", __meta_openstack_instance_name="web", __meta_openstack_private_ip="10.0.0.1", __meta_openstack_public_ip="203.0.113.1", __meta_openstack_tag_a_b="c"}"#,
                 r#"{__address__="192.168.0.1:80", __meta_openstack_hypervisor_host_ip="192.168.0.1", __meta_openstack_hypervisor_id="1", __meta_openstack_hypervisor_state="up"}"#,

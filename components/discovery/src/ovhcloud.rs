@@ -143,8 +143,10 @@ impl OvhCloud {
     async fn get(&self, path: &[&str], now: &str) -> Result<Value, ApiError> {
         let Arguments { application_key, application_secret, consumer_key, .. } = &self.arguments;
         let url = self.api.url_for(path, "");
-        let signed = format!("{}+{}+GET+{url}++{now}", application_secret.expose(), consumer_key.expose());
-        let signature: String = Sha1::digest(signed).iter().map(|byte| format!("{byte:02x}")).collect();
+        let signing_input =
+            format!("{}+{}+GET+{url}++{now}", application_secret.expose(), consumer_key.expose());
+        let signature: String =
+            Sha1::digest(signing_input).iter().map(|byte| format!("{byte:02x}")).collect();
         let request = Request::get(url.as_str())
             .header("x-ovh-application", application_key)
             .header("x-ovh-consumer", consumer_key.expose())
@@ -167,8 +169,10 @@ impl OvhCloud {
             |is_v6| addresses.iter().rfind(|address| address.is_ipv6() == is_v6).map(IpAddr::to_string);
         let address = last_address(false).or_else(|| last_address(true))?;
         let (mut builder, fields): (_, &[_]) = match self.arguments.service {
-            Service::Vps => (TargetBuilder::new("__meta_ovhcloud_vps_"), VPS),
-            Service::Dedicated => (TargetBuilder::new("__meta_ovhcloud_dedicated_server_"), DEDICATED),
+            Service::Vps => (TargetBuilder::new("__meta_ovhcloud_vps_"), VPS_FIELDS),
+            Service::Dedicated => {
+                (TargetBuilder::new("__meta_ovhcloud_dedicated_server_"), DEDICATED_SERVER_FIELDS)
+            }
         };
         builder.set_from_json(server, fields).set_unprefixed("instance", &string_at(server, "/name"));
         builder
@@ -182,7 +186,7 @@ impl OvhCloud {
     }
 }
 
-const VPS: &[(&str, &str)] = &[
+const VPS_FIELDS: &[(&str, &str)] = &[
     ("offer", "/model/offer"),
     ("model_vcore", "/model/vcore"),
     ("maximum_additional_ip", "/model/maximumAdditionnalIp"),
@@ -201,7 +205,7 @@ const VPS: &[(&str, &str)] = &[
     ("vcore", "/vcore"),
 ];
 
-const DEDICATED: &[(&str, &str)] = &[
+const DEDICATED_SERVER_FIELDS: &[(&str, &str)] = &[
     ("state", "/state"),
     ("commercial_range", "/commercialRange"),
     ("link_speed", "/linkSpeed"),
@@ -237,16 +241,16 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut builder = Vec::new();
+        let mut targets = Vec::new();
         for service in ["vps", "dedicated_server"] {
             let text = format!(
                 "endpoint = \"{}\"\napplication_key = \"k\"\napplication_secret = \"s\"\nconsumer_key = \"c\"\nservice = \"{service}\"",
                 server.url("")
             );
-            builder.extend(formatted(OvhCloud::new(arguments(&text)).unwrap().find().await));
+            targets.extend(formatted(OvhCloud::new(arguments(&text)).unwrap().find().await));
         }
         assert_eq!(
-            builder,
+            targets,
             [
                 r#"{__address__="203.0.113.1", __meta_ovhcloud_vps_datacenter="[x y]", __meta_ovhcloud_vps_disk="40", __meta_ovhcloud_vps_ipv4="203.0.113.1", __meta_ovhcloud_vps_ipv6="2001:db8::1", __meta_ovhcloud_vps_name="a", __meta_ovhcloud_vps_vcore="1", instance="a"}"#,
                 r#"{__address__="203.0.113.2", __meta_ovhcloud_dedicated_server_ipv4="203.0.113.2", __meta_ovhcloud_dedicated_server_link_speed="100", __meta_ovhcloud_dedicated_server_name="b", __meta_ovhcloud_dedicated_server_no_intervention="false", instance="b"}"#

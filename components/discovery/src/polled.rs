@@ -47,9 +47,9 @@ pub trait Polled: Sized + Send + 'static {
 }
 
 /// Adapts a [`Polled`] service to the `Discovery` trait.
-pub struct Poll<P>(P);
+pub struct PollingDiscovery<P>(P);
 
-impl<P: Polled> Discovery for Poll<P> {
+impl<P: Polled> Discovery for PollingDiscovery<P> {
     const NAME: &'static str = P::NAME;
     type Arguments = P::Arguments;
     type Metrics = Option<IntCounter>;

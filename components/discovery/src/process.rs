@@ -13,9 +13,9 @@ use prometheus::Registry;
 use syntax::Block;
 
 /// The label that holds a container ID, followed by the equivalent labels of other discoveries.
-const CONTAINER: &str = "__container_id__";
-const KUBERNETES_CONTAINER: &str = "__meta_kubernetes_pod_container_id";
-const DOCKER_CONTAINER: &str = "__meta_docker_container_id";
+const CONTAINER_ID_LABEL: &str = "__container_id__";
+const KUBERNETES_CONTAINER_ID_LABEL: &str = "__meta_kubernetes_pod_container_id";
+const DOCKER_CONTAINER_ID_LABEL: &str = "__meta_docker_container_id";
 /// The number of hexadecimal digits in a container ID.
 const ID_LENGTH: usize = 64;
 
@@ -158,12 +158,12 @@ fn process(dir: &Path, config: &Config, users: &HashMap<String, String>) -> io::
         }
     }
     if config.container_id || config.cgroup_path {
-        let groups = text("cgroup")?;
+        let cgroups = text("cgroup")?;
         if config.container_id {
-            labels.set(CONTAINER, groups.lines().find_map(container).unwrap_or_default());
+            labels.set(CONTAINER_ID_LABEL, cgroups.lines().find_map(container).unwrap_or_default());
         }
         if config.cgroup_path {
-            labels.set("__meta_process_cgroup_path", &groups.lines().collect::<Vec<_>>().join("|"));
+            labels.set("__meta_process_cgroup_path", &cgroups.lines().collect::<Vec<_>>().join("|"));
         }
     }
     Ok(labels)
@@ -194,11 +194,11 @@ fn container(line: &str) -> Option<&str> {
 
 /// Returns the container ID of a target.
 fn container_id(target: &Labels) -> Option<&str> {
-    let in_kubernetes = || {
-        let id = target.get(KUBERNETES_CONTAINER)?;
+    let kubernetes_id = || {
+        let id = target.get(KUBERNETES_CONTAINER_ID_LABEL)?;
         ["docker://", "containerd://", "cri-o://"].iter().find_map(|runtime| id.strip_prefix(runtime))
     };
-    target.get(CONTAINER).or_else(in_kubernetes).or_else(|| target.get(DOCKER_CONTAINER))
+    target.get(CONTAINER_ID_LABEL).or_else(kubernetes_id).or_else(|| target.get(DOCKER_CONTAINER_ID_LABEL))
 }
 
 /// Returns the processes, with the labels of their containers added, followed by the containers.
@@ -222,7 +222,7 @@ fn join_containers(processes: Vec<Labels>, containers: &[Target]) -> Vec<Target>
 mod tests {
     use super::*;
 
-    const A: &str = "7edda1de1e0d1d366351e478359cf5fa16bb8ab53063a99bb119e56971bfb7e2";
+    const CONTAINER_ID: &str = "7edda1de1e0d1d366351e478359cf5fa16bb8ab53063a99bb119e56971bfb7e2";
 
     #[tokio::test]
     async fn discovers_current_process() {
@@ -241,15 +241,17 @@ mod tests {
     #[test]
     fn extracts_container_id_from_cgroup() {
         for line in [
-            format!("12:cpuset:/kubepods/burstable/pod471203d1/{A}"),
-            format!("0::/system.slice/docker-{A}.scope"),
-            format!("0::/kubepods.slice/kubepods-pod1.slice/cri-containerd-{A}.scope/init"),
+            format!("12:cpuset:/kubepods/burstable/pod471203d1/{CONTAINER_ID}"),
+            format!("0::/system.slice/docker-{CONTAINER_ID}.scope"),
+            format!("0::/kubepods.slice/kubepods-pod1.slice/cri-containerd-{CONTAINER_ID}.scope/init"),
         ] {
-            assert_eq!(container(&line), Some(A), "{line}");
+            assert_eq!(container(&line), Some(CONTAINER_ID), "{line}");
         }
-        for line in
-            ["0::/user.slice/user-1000.slice".to_owned(), format!("0::/{A}/x"), format!("0::/{}g", &A[1..])]
-        {
+        for line in [
+            "0::/user.slice/user-1000.slice".to_owned(),
+            format!("0::/{CONTAINER_ID}/x"),
+            format!("0::/{}g", &CONTAINER_ID[1..]),
+        ] {
             assert_eq!(container(&line), None, "{line}");
         }
     }
@@ -257,13 +259,15 @@ mod tests {
     #[test]
     fn processes_inherit_container_labels() {
         let labels = |pairs: &[(&str, &str)]| pairs.iter().copied().collect::<Labels>();
-        let in_pod = format!("containerd://{A}");
+        let pod_container_id = format!("containerd://{CONTAINER_ID}");
         let containers = [
-            Target(labels(&[(KUBERNETES_CONTAINER, &in_pod), ("pod", "web")])),
+            Target(labels(&[(KUBERNETES_CONTAINER_ID_LABEL, &pod_container_id), ("pod", "web")])),
             Target(labels(&[("__address__", "other")])),
         ];
-        let processes =
-            vec![labels(&[("__process_pid__", "1"), (CONTAINER, A)]), labels(&[("__process_pid__", "2")])];
+        let processes = vec![
+            labels(&[("__process_pid__", "1"), (CONTAINER_ID_LABEL, CONTAINER_ID)]),
+            labels(&[("__process_pid__", "2")]),
+        ];
         let discovered = join_containers(processes, &containers);
         assert_eq!(discovered.len(), 4);
         assert_eq!((discovered[0].0.get("pod"), discovered[1].0.get("pod")), (Some("web"), None));

@@ -116,9 +116,9 @@ impl Scaleway {
     async fn list(&self, path: &[&str], name: &str, query: &str) -> Result<Vec<Value>, String> {
         let (size_parameter, page_size) =
             if path[0] == "instance" { ("per_page", 100) } else { ("page_size", 100) };
-        let first = self.api.url_for(path, query);
-        let first =
-            with_parameter(&with_parameter(&first, size_parameter, &page_size.to_string()), "page", "1");
+        let first_page = self.api.url_for(path, query);
+        let first_page =
+            with_parameter(&with_parameter(&first_page, size_parameter, &page_size.to_string()), "page", "1");
         let next = |url: &url::Url, response: &net::BufferedResponse, page: &Value| {
             let header_total =
                 response.headers.get("x-total-count").and_then(|count| count.to_str().ok()?.parse().ok());
@@ -127,7 +127,8 @@ impl Scaleway {
             let number = number.and_then(|(_, number)| number.parse::<u64>().ok()).unwrap_or(1);
             (number * page_size < total).then(|| with_parameter(url, "page", &(number + 1).to_string()))
         };
-        let pages: Result<_, ApiError> = self.api.pages(first, request_timeout(self.interval()), next).await;
+        let pages: Result<_, ApiError> =
+            self.api.pages(first_page, request_timeout(self.interval()), next).await;
         let pages = pages.map_err(|error| error.to_string())?;
         Ok(all_items(&pages, name)?.into_iter().cloned().collect())
     }
@@ -136,8 +137,8 @@ impl Scaleway {
         let Arguments { project_id, name_filter, tags_filter, zone, .. } = &self.arguments;
         let query = query([("project", project_id), ("name", name_filter), ("tags", &tags_filter.join(","))]);
         let servers = self.list(&["instance", "v1", "zones", zone, "servers"], "servers", &query).await?;
-        let private = self.private_addresses(&servers).await?;
-        Ok(servers.iter().filter_map(|server| self.instance(server, &private)).collect())
+        let private_ips = self.private_addresses(&servers).await?;
+        Ok(servers.iter().filter_map(|server| self.instance_target(server, &private_ips)).collect())
     }
 
     /// Looks up the private addresses of instances that report no address, keyed by interface ID.
@@ -165,24 +166,28 @@ impl Scaleway {
     }
 
     /// Builds the target for an instance. Returns `None` if the instance has no address yet.
-    fn instance(&self, server: &Value, private: &HashMap<String, String>) -> Option<Target> {
+    fn instance_target(&self, server: &Value, private_ips: &HashMap<String, String>) -> Option<Target> {
         let mut builder = TargetBuilder::new("__meta_scaleway_instance_");
-        builder.set_from_json(server, INSTANCE).set("region", region(&self.arguments.zone));
+        builder.set_from_json(server, INSTANCE_FIELDS).set("region", region(&self.arguments.zone));
         builder.set_list("tags", strings_at(server, "/tags"), ",");
         for (name, family) in [("public_ipv4_addresses", "inet"), ("public_ipv6_addresses", "inet6")] {
             let addresses = server["public_ips"].as_array().into_iter().flatten();
             let addresses = addresses.filter(|address| string_at(address, "/family") == family);
             builder.set_list(name, addresses.map(|address| string_at(address, "/address")), ",");
         }
-        let public = string_at(server, "/public_ip/address");
-        builder
-            .set("public_ipv4", if string_at(server, "/public_ip/family") == "inet6" { "" } else { &public });
+        let public_ip = string_at(server, "/public_ip/address");
+        builder.set(
+            "public_ipv4",
+            if string_at(server, "/public_ip/family") == "inet6" { "" } else { &public_ip },
+        );
         let mut private_ip = string_at(server, "/private_ip");
-        let mut candidates = vec![private_ip.clone(), public, string_at(server, "/ipv6/address")];
+        let mut candidates = vec![private_ip.clone(), public_ip, string_at(server, "/ipv6/address")];
         if candidates.iter().all(String::is_empty) {
             let interfaces = server["private_nics"].as_array().into_iter().flatten();
-            private_ip =
-                interfaces.filter_map(|interface| private.get(&string_at(interface, "/id"))).next()?.clone();
+            private_ip = interfaces
+                .filter_map(|interface| private_ips.get(&string_at(interface, "/id")))
+                .next()?
+                .clone();
             candidates.push(private_ip.clone());
         }
         builder.set("private_ipv4", &private_ip);
@@ -200,15 +205,15 @@ impl Scaleway {
         let by_id = |all: Vec<Value>| {
             all.into_iter().map(|item| (string_at(&item, "/id"), item)).collect::<HashMap<_, _>>()
         };
-        let (offers, systems) = (by_id(list("offers", "").await?), by_id(list("os", "").await?));
-        Ok(servers.iter().filter_map(|server| self.server(server, &offers, &systems)).collect())
+        let (offers, operating_systems) = (by_id(list("offers", "").await?), by_id(list("os", "").await?));
+        Ok(servers.iter().filter_map(|server| self.server(server, &offers, &operating_systems)).collect())
     }
 
     fn server(
         &self,
         server: &Value,
         offers: &HashMap<String, Value>,
-        systems: &HashMap<String, Value>,
+        operating_systems: &HashMap<String, Value>,
     ) -> Option<Target> {
         let address = |version: &str| {
             let mut addresses = server["ips"].as_array().into_iter().flatten();
@@ -234,14 +239,14 @@ impl Scaleway {
         if let Some(offer) = offers.get(&string_at(server, "/offer_id")) {
             builder.set("type", &string_at(offer, "/name"));
         }
-        if let Some(system) = systems.get(&string_at(server, "/install/os_id")) {
+        if let Some(system) = operating_systems.get(&string_at(server, "/install/os_id")) {
             builder.set_from_json(system, &[("os_name", "/name"), ("os_version", "/version")]);
         }
         Some(builder.build(&ipv4.or(ipv6)?, self.arguments.port))
     }
 }
 
-const INSTANCE: &[(&str, &str)] = &[
+const INSTANCE_FIELDS: &[(&str, &str)] = &[
     ("boot_type", "/boot_type"),
     ("hostname", "/hostname"),
     ("id", "/id"),
@@ -297,16 +302,16 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut builder = Vec::new();
+        let mut targets = Vec::new();
         for role in ["instance", "baremetal"] {
             let text = format!(
                 "api_url = \"{}\"\nproject_id = \"p\"\naccess_key = \"k\"\nsecret_key = \"s\"\ntags_filter = [\"a\", \"b\"]\nrole = \"{role}\"",
                 server.url("")
             );
-            builder.extend(formatted(Scaleway::new(arguments(&text)).unwrap().find().await));
+            targets.extend(formatted(Scaleway::new(arguments(&text)).unwrap().find().await));
         }
         assert_eq!(
-            builder,
+            targets,
             [
                 r#"{__address__="203.0.113.1:80", __meta_scaleway_instance_id="1", __meta_scaleway_instance_name="web", __meta_scaleway_instance_public_ipv4="203.0.113.1", __meta_scaleway_instance_public_ipv4_addresses=",203.0.113.1,", __meta_scaleway_instance_region="fr-par", __meta_scaleway_instance_tags=",a,b,", __meta_scaleway_instance_zone="fr-par-1"}"#,
                 r#"{__address__="172.16.0.2:80", __meta_scaleway_instance_id="2", __meta_scaleway_instance_private_ipv4="172.16.0.2", __meta_scaleway_instance_region="fr-par"}"#,

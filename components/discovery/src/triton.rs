@@ -142,17 +142,17 @@ mod tests {
             _ => Value::Null,
         })
         .await;
-        let mut builder = Vec::new();
+        let mut targets = Vec::new();
         for role in ["container", "cn"] {
             let text = format!(
                 "account = \"a\"\ndns_suffix = \"x.example\"\nendpoint = \"cmon\"\ngroups = [\"a\", \"b\"]\nrole = \"{role}\""
             );
             let mut discovery = Triton::new(arguments(&text)).unwrap();
             discovery.api.url = server.url("").parse().unwrap();
-            builder.extend(formatted(discovery.find().await));
+            targets.extend(formatted(discovery.find().await));
         }
         assert_eq!(
-            builder,
+            targets,
             [
                 r#"{__address__="1.x.example:9163", __meta_triton_groups=",a,", __meta_triton_machine_alias="web", __meta_triton_machine_id="1"}"#,
                 r#"{__address__="2.x.example:9163", __meta_triton_machine_alias="node", __meta_triton_machine_id="2"}"#

@@ -133,8 +133,8 @@ impl Uyuni {
     }
 
     async fn session(&mut self) -> Result<Value, String> {
-        if let Some((session, until)) = &self.session
-            && Instant::now() < *until
+        if let Some((session, renew_at)) = &self.session
+            && Instant::now() < *renew_at
         {
             return Ok(session.clone());
         }
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
     use crate::test_support::{arguments, formatted};
 
-    fn reply(value: &str) -> String {
+    fn rpc_response(value: &str) -> String {
         format!(
             "<?xml version=\"1.0\"?><methodResponse><params><param><value>{value}</value></param></params></methodResponse>"
         )
@@ -183,7 +183,7 @@ mod tests {
         let member =
             |name: &str, value: &str| format!("<member><name>{name}</name><value>{value}</value></member>");
         let list = |members: String| {
-            reply(&format!("<array><data><value><struct>{members}</struct></value></data></array>"))
+            rpc_response(&format!("<array><data><value><struct>{members}</struct></value></data></array>"))
         };
         let id = "<i4>1000</i4>";
         let groups = format!(
@@ -195,7 +195,7 @@ mod tests {
             build_response(
                 200,
                 match &body {
-                    body if body.contains("auth.login") => reply("key"),
+                    body if body.contains("auth.login") => rpc_response("key"),
                     body if body.contains("listSystemGroups") => {
                         list(member("id", id) + &member("system_groups", &groups))
                     }

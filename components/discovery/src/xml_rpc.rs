@@ -9,18 +9,18 @@ pub fn encode_call(method: &str, arguments: &[Value]) -> String {
     let mut text = format!("<?xml version=\"1.0\"?><methodCall><methodName>{method}</methodName><params>");
     for argument in arguments {
         text.push_str("<param>");
-        write(argument, &mut text);
+        write_value(argument, &mut text);
         text.push_str("</param>");
     }
     text + "</params></methodCall>"
 }
 
-fn write(value: &Value, out: &mut String) {
+fn write_value(value: &Value, out: &mut String) {
     out.push_str("<value>");
     match value {
         Value::Array(items) => {
             out.push_str("<array><data>");
-            items.iter().for_each(|item| write(item, out));
+            items.iter().for_each(|item| write_value(item, out));
             out.push_str("</data></array>");
         }
         Value::Number(number) => out.push_str(&format!("<int>{number}</int>")),
@@ -41,28 +41,33 @@ pub fn decode_response(text: &str) -> Result<Value, String> {
     let document = xml::parse(text)?;
     let root = document.root_element();
     if let Some(fault) = xml::child(root, "fault/value") {
-        return Err(read(fault)["faultString"].as_str().unwrap_or("the server rejected the call").to_owned());
+        return Err(read_value(fault)["faultString"]
+            .as_str()
+            .unwrap_or("the server rejected the call")
+            .to_owned());
     }
-    xml::child(root, "params/param/value").map(read).ok_or_else(|| "the response has no value".to_owned())
+    xml::child(root, "params/param/value")
+        .map(read_value)
+        .ok_or_else(|| "the response has no value".to_owned())
 }
 
-fn read(value: Node<'_>) -> Value {
-    let Some(kind) = value.children().find(Node::is_element) else {
+fn read_value(value: Node<'_>) -> Value {
+    let Some(typed) = value.children().find(Node::is_element) else {
         return value.text().unwrap_or_default().into();
     };
-    let text = kind.text().unwrap_or_default();
-    match kind.tag_name().name() {
+    let text = typed.text().unwrap_or_default();
+    match typed.tag_name().name() {
         "int" | "i4" | "i8" => text.trim().parse::<i64>().map_or(Value::Null, Value::from),
         "double" => text.trim().parse::<f64>().map_or(Value::Null, Value::from),
         "boolean" => (text.trim() == "1").into(),
         "array" => {
-            let items = xml::child(kind, "data").into_iter().flat_map(|data| xml::children(data, "value"));
-            items.map(read).collect()
+            let items = xml::child(typed, "data").into_iter().flat_map(|data| xml::children(data, "value"));
+            items.map(read_value).collect()
         }
         "struct" => {
-            let members = xml::children(kind, "member");
+            let members = xml::children(typed, "member");
             let member = |member| {
-                let value = xml::child(member, "value").map_or(Value::Null, read);
+                let value = xml::child(member, "value").map_or(Value::Null, read_value);
                 (xml::text_at(member, "name").to_owned(), value)
             };
             Value::Object(members.map(member).collect::<Map<_, _>>())

@@ -57,7 +57,7 @@ impl Exporter for Apache {
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::host_of(&self.url)
+        crate::url_authority(&self.url)
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
@@ -161,9 +161,9 @@ fn write_metrics(page: &str, out: &mut Families) {
     if let Some(version) = fields.get("ServerVersion").and_then(|text| version(text)) {
         add("version", Kind::Gauge, &[], version);
     }
-    if let Some(board) = fields.get("Scoreboard") {
+    if let Some(scoreboard) = fields.get("Scoreboard") {
         for (letter, state) in WORKER_STATES {
-            let count = board.chars().filter(|worker| *worker == letter).count();
+            let count = scoreboard.chars().filter(|worker| *worker == letter).count();
             add("scoreboard", Kind::Gauge, &[("state", state)], count as f64);
         }
     }
@@ -230,7 +230,7 @@ mod tests {
             "apache_proxy_balancer_status{balancer=\"balancer://a\",worker=\"https://b:1\",status=\"Init Ok\"} 1",
             "apache_proxy_balancer_request_kbytes_total{balancer=\"balancer://a\",worker=\"https://b:1\"} 12",
         ] {
-            assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
+            assert!(text.lines().any(|actual| actual == line), "{line} is not in\n{text}");
         }
     }
 }

@@ -108,21 +108,21 @@ impl Exporter for Consul {
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::host_of(&self.api.url)
+        crate::url_authority(&self.api.url)
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
-        let parts = [
-            self.cluster(scrape, out).await,
+        let results = [
+            self.collect_cluster(scrape, out).await,
             self.members(scrape, out).await,
             self.services(scrape, out).await,
             self.checks(scrape, out).await,
-            self.keys(scrape, out).await,
+            self.collect_kv(scrape, out).await,
         ];
-        for error in parts.iter().filter_map(|part| part.as_ref().err()) {
+        for error in results.iter().filter_map(|part| part.as_ref().err()) {
             out.report_error(format!("failed to collect some Consul metrics: {error}"));
         }
-        let is_up = parts.iter().all(Result::is_ok);
+        let is_up = results.iter().all(Result::is_ok);
         out.gauge("consul_up", "Whether all requests to Consul succeeded.")
             .add_unlabeled(f64::from(u8::from(is_up)));
         component::exporter::build_info("consul_exporter", out);
@@ -145,7 +145,7 @@ impl Consul {
         }
     }
 
-    async fn cluster(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
+    async fn collect_cluster(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let peers = self.get(&["status", "peers"], "", scrape).await?;
         out.gauge("consul_raft_peers", "Number of Raft peers (servers) in the cluster.")
             .add_unlabeled(len(&peers));
@@ -188,7 +188,7 @@ impl Consul {
             limit => limit,
         };
         let requests = names.into_iter().filter(|name| !name.starts_with('/')).cloned();
-        let requests: Vec<_> = requests.map(|name| self.health(name, scrape)).collect();
+        let requests: Vec<_> = requests.map(|name| self.fetch_service_health(name, scrape)).collect();
         let mut responses = futures_util::stream::iter(requests).buffered(limit);
         let mut result = Ok(());
         while let Some(response) = responses.next().await {
@@ -202,7 +202,7 @@ impl Consul {
         result
     }
 
-    async fn health(&self, service: String, scrape: &Scrape) -> Result<Value, ApiError> {
+    async fn fetch_service_health(&self, service: String, scrape: &Scrape) -> Result<Value, ApiError> {
         self.get(&["health", "service", &service], self.consistency(), scrape).await
     }
 
@@ -212,12 +212,12 @@ impl Consul {
             let (id, node) = (text(check, "CheckID"), text(check, "Node"));
             let (service, service_name) = (text(check, "ServiceID"), text(check, "ServiceName"));
             for status in ["passing", "warning", "critical", "maintenance"] {
-                let flag_value = f64::from(u8::from(text(check, "Status") == status));
+                let has_status = f64::from(u8::from(text(check, "Status") == status));
                 if service.is_empty() {
                     let labels = [("check", id), ("node", node), ("status", status)];
                     let help = "Whether the node health check has this status.";
                     out.get_or_create("consul_health_node_status", help, Kind::Gauge)
-                        .add(&labels, flag_value);
+                        .add(&labels, has_status);
                 } else {
                     let labels = [
                         ("check", id),
@@ -228,7 +228,7 @@ impl Consul {
                     ];
                     let help = "Whether the service health check has this status.";
                     out.get_or_create("consul_health_service_status", help, Kind::Gauge)
-                        .add(&labels, flag_value);
+                        .add(&labels, has_status);
                 }
             }
             if !service.is_empty() {
@@ -250,7 +250,7 @@ impl Consul {
         Ok(())
     }
 
-    async fn keys(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
+    async fn collect_kv(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         if self.arguments.kv_prefix.is_empty() {
             return Ok(());
         }

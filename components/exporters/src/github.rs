@@ -95,7 +95,7 @@ impl Exporter for Github {
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::host_of(&self.url)
+        crate::url_authority(&self.url)
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
@@ -148,14 +148,14 @@ impl Github {
         // Backdate the JWT to allow for clock skew. GitHub limits its lifetime to ten minutes.
         let claims =
             json!({ "iat": now - 60, "exp": now + 540, "iss": self.arguments.github_app_id.to_string() });
-        let signed = net::jwt::signed(&read(path).await?, None, &claims)
+        let jwt = net::jwt::signed(&read(path).await?, None, &claims)
             .map_err(|error| format!("{path}: {error}"))?;
         let installation = self.arguments.github_app_installation_id.to_string();
         let mut url = self.url.parsed().clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(["app", "installations", &installation, "access_tokens"]);
         }
-        let request = Request::post(url.as_str()).header(header::AUTHORIZATION, format!("Bearer {signed}"));
+        let request = Request::post(url.as_str()).header(header::AUTHORIZATION, format!("Bearer {jwt}"));
         let request = request.body(Default::default()).map_err(|error| error.to_string())?;
         let response = self.client.fetch(request, timeout).await.map_err(|error| error.to_string())?;
         let response: Value = serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
@@ -179,28 +179,30 @@ impl ApiSession {
         kind: &str,
         name: &'a str,
     ) -> (&'a str, Result<Vec<Repository>, ApiError>) {
-        let parts: Vec<&str> = std::iter::once(kind).chain(name.split('/')).collect();
+        let path_segments: Vec<&str> = std::iter::once(kind).chain(name.split('/')).collect();
         let fetched = async {
             if kind != "repos" {
-                let all = self.pages(&[&*parts, &["repos"]].concat()).await?;
-                return Ok(all.into_iter().map(Repository::without_activity).collect());
+                let items = self.fetch_all_pages(&[&*path_segments, &["repos"]].concat()).await?;
+                return Ok(items.into_iter().map(Repository::without_activity).collect());
             }
             Ok(vec![Repository {
-                details: self.api.get(&parts, "", self.timeout).await?,
-                releases: self.pages(&[&*parts, &["releases"]].concat()).await?,
-                pulls: self.pages(&[&*parts, &["pulls"]].concat()).await?.len() as f64,
+                details: self.api.get(&path_segments, "", self.timeout).await?,
+                releases: self.fetch_all_pages(&[&*path_segments, &["releases"]].concat()).await?,
+                open_pull_requests: self.fetch_all_pages(&[&*path_segments, &["pulls"]].concat()).await?.len()
+                    as f64,
             }])
         };
         (name, fetched.await)
     }
 
     /// Fetches all pages of a list.
-    async fn pages(&self, path: &[&str]) -> Result<Vec<Value>, ApiError> {
+    async fn fetch_all_pages(&self, path: &[&str]) -> Result<Vec<Value>, ApiError> {
         let next = |_: &Url, response: &BufferedResponse, _: &Value| {
             response.headers.get(header::LINK).and_then(|links| next_page(links.to_str().ok()?))
         };
-        let pages = self.api.pages(self.api.url_for(path, "per_page=100"), self.timeout, next).await?;
-        let lists = pages.into_iter().filter_map(|page| match page {
+        let fetch_all_pages =
+            self.api.pages(self.api.url_for(path, "per_page=100"), self.timeout, next).await?;
+        let lists = fetch_all_pages.into_iter().filter_map(|page| match page {
             Value::Array(items) => Some(items),
             _ => None,
         });
@@ -241,12 +243,12 @@ fn next_page(links: &str) -> Option<Url> {
 struct Repository {
     details: Value,
     releases: Vec<Value>,
-    pulls: f64,
+    open_pull_requests: f64,
 }
 
 impl Repository {
     fn without_activity(details: Value) -> Self {
-        Self { details, releases: Vec::new(), pulls: 0.0 }
+        Self { details, releases: Vec::new(), open_pull_requests: 0.0 }
     }
 
     fn write_metrics(&self, out: &mut Families) {
@@ -271,8 +273,13 @@ impl Repository {
         add("watchers", "Number of watchers.", &labels, number("subscribers_count"));
         add("size_kb", "Size in KiB.", &labels, number("size"));
         // GitHub's count of open issues includes pull requests.
-        add("open_issues", "Number of open issues.", &labels, number("open_issues") - self.pulls);
-        add("pull_request_count", "Number of open pull requests.", &base_labels, self.pulls);
+        add(
+            "open_issues",
+            "Number of open issues.",
+            &labels,
+            number("open_issues") - self.open_pull_requests,
+        );
+        add("pull_request_count", "Number of open pull requests.", &base_labels, self.open_pull_requests);
         for release in &self.releases {
             let field = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
             for asset in release["assets"].as_array().into_iter().flatten() {

@@ -62,8 +62,9 @@ pub static COMPONENTS: &[Registration] = &[
 
 /// Returns `HOSTNAME` if it is set, and the kernel's hostname otherwise, as Alloy does.
 fn hostname() -> String {
-    let system = || std::fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned());
-    std::env::var("HOSTNAME").or_else(|_| system()).unwrap_or_else(|_| "localhost".to_owned())
+    let kernel_hostname =
+        || std::fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned());
+    std::env::var("HOSTNAME").or_else(|_| kernel_hostname()).unwrap_or_else(|_| "localhost".to_owned())
 }
 
 /// Removes the username and password from an address, so that it can be used in a label.
@@ -88,7 +89,7 @@ fn host_and_port(address: &str, default_port: u16) -> Result<(String, u16), Stri
 }
 
 /// Returns the host and port of a URL as they were written.
-fn host_of(url: &HttpUrl) -> String {
+fn url_authority(url: &HttpUrl) -> String {
     let text = strip_userinfo(url.as_written());
     let host = text.split_once("://").map_or(&*text, |(_, rest)| rest);
     host.split(['/', '?', '#']).next().unwrap_or_default().to_owned()

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
 use component::{BuildError, Setup};
-use net::{Dialer, TlsConfig, Wire};
+use net::{BoxedStream, Dialer, TlsConfig};
 use syntax::Block;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
@@ -88,7 +88,7 @@ impl Memcached {
         Ok(responses)
     }
 
-    async fn connect(&self, deadline: tokio::time::Instant) -> Result<Wire, String> {
+    async fn connect(&self, deadline: tokio::time::Instant) -> Result<BoxedStream, String> {
         let address = &*self.arguments.address;
         if address.contains('/') {
             return Dialer::connect_unix(address.as_ref()).await.map_err(|error| error.to_string());
@@ -107,7 +107,7 @@ impl Memcached {
 }
 
 /// Reads lines such as `STAT pid 1234` until `END`.
-async fn read_stats(io: &mut BufReader<Wire>) -> Result<Stats, String> {
+async fn read_stats(io: &mut BufReader<BoxedStream>) -> Result<Stats, String> {
     /// The response size limit. It allows hundreds of thousands of lines; servers send a few hundred.
     const MAX_BYTES: u64 = 16 << 20;
     let (mut stats, mut line, mut io) = (Stats::new(), String::new(), io.take(MAX_BYTES));
@@ -134,7 +134,7 @@ const COUNTER: Kind = Kind::Counter;
 const GAUGE: Kind = Kind::Gauge;
 
 /// The name of each statistic, with its metric name and type.
-const GENERAL: &[(&str, &str, Kind)] = &[
+const GENERAL_STATS: &[(&str, &str, Kind)] = &[
     ("uptime", "uptime_seconds", COUNTER),
     ("time", "time_seconds", GAUGE),
     ("rusage_user", "process_user_cpu_seconds_total", COUNTER),
@@ -180,7 +180,7 @@ const GENERAL: &[(&str, &str, Kind)] = &[
     ("extstore_io_queue", "extstore_io_queue_depth", GAUGE),
 ];
 
-const CRAWLER: &[(&str, &str, Kind)] = &[
+const CRAWLER_SETTINGS: &[(&str, &str, Kind)] = &[
     ("lru_crawler", "lru_crawler_enabled", GAUGE),
     ("lru_crawler_sleep", "lru_crawler_sleep", GAUGE),
     ("lru_crawler_tocrawl", "lru_crawler_to_crawl", GAUGE),
@@ -191,7 +191,7 @@ const CRAWLER: &[(&str, &str, Kind)] = &[
     ("warm_max_factor", "lru_crawler_warm_max_factor", GAUGE),
 ];
 
-const ITEMS: &[(&str, &str, Kind)] = &[
+const ITEM_STATS: &[(&str, &str, Kind)] = &[
     ("number", "slab_current_items", GAUGE),
     ("age", "slab_items_age_seconds", GAUGE),
     ("crawler_reclaimed", "slab_items_crawler_reclaimed_total", COUNTER),
@@ -214,7 +214,7 @@ const ITEMS: &[(&str, &str, Kind)] = &[
     ("age_warm", "slab_warm_age_seconds", GAUGE),
 ];
 
-const SLABS: &[(&str, &str, Kind)] = &[
+const SLAB_STATS: &[(&str, &str, Kind)] = &[
     ("chunk_size", "slab_chunk_size_bytes", GAUGE),
     ("chunks_per_page", "slab_chunks_per_page", GAUGE),
     ("total_pages", "slab_current_pages", GAUGE),
@@ -265,18 +265,18 @@ fn write_metrics(stats: &Stats, out: &mut Families) {
     let cas =
         ["cas_misses", "cas_hits", "cas_badval"].iter().filter_map(|name| number(stats, name)).sum::<f64>();
     command("set", "hit", number(stats, "cmd_set").map(|sets| sets - cas));
-    add_all(GENERAL, &[], stats, out);
+    add_all(GENERAL_STATS, &[], stats, out);
 }
 
 fn write_settings(settings: &Stats, out: &mut Families) {
     add(out, "max_connections", GAUGE, &[], number(settings, "maxconns"));
     if number(settings, "lru_crawler") == Some(1.0) {
-        add_all(CRAWLER, &[], settings, out);
+        add_all(CRAWLER_SETTINGS, &[], settings, out);
     }
 }
 
 /// Groups statistics such as `items:1:number` and `1:chunk_size` by slab.
-fn by_slab(stats: &Stats) -> BTreeMap<u32, Stats> {
+fn group_by_slab(stats: &Stats) -> BTreeMap<u32, Stats> {
     let mut slabs: BTreeMap<u32, Stats> = BTreeMap::new();
     for (name, value) in stats {
         let parts = name.trim_start_matches("items:").split_once(':');
@@ -288,9 +288,9 @@ fn by_slab(stats: &Stats) -> BTreeMap<u32, Stats> {
 }
 
 fn write_items(stats: &Stats, out: &mut Families) {
-    for (slab, stats) in by_slab(stats) {
+    for (slab, stats) in group_by_slab(stats) {
         let slab = slab.to_string();
-        add_all(ITEMS, &[("slab", &slab)], &stats, out);
+        add_all(ITEM_STATS, &[("slab", &slab)], &stats, out);
         for (field, lru) in [
             ("hits_to_hot", "hot"),
             ("hits_to_warm", "warm"),
@@ -304,7 +304,7 @@ fn write_items(stats: &Stats, out: &mut Families) {
 
 fn write_slabs(stats: &Stats, out: &mut Families) {
     add(out, "malloced_bytes", GAUGE, &[], number(stats, "total_malloced"));
-    for (slab, stats) in by_slab(stats) {
+    for (slab, stats) in group_by_slab(stats) {
         let slab = slab.to_string();
         let mut command = |command, status, value| {
             let labels = [("slab", &*slab), ("command", command), ("status", status)];
@@ -316,6 +316,6 @@ fn write_slabs(stats: &Stats, out: &mut Families) {
         command("cas", "badval", number(&stats, "cas_badval"));
         let cas = ["cas_hits", "cas_badval"].iter().filter_map(|name| number(&stats, name)).sum::<f64>();
         command("set", "hit", number(&stats, "cmd_set").map(|sets| sets - cas));
-        add_all(SLABS, &[("slab", &slab)], &stats, out);
+        add_all(SLAB_STATS, &[("slab", &slab)], &stats, out);
     }
 }

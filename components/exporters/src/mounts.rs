@@ -20,10 +20,10 @@ const NON_BLOCKING_TYPES: [&str; 8] =
 #[derive(Debug, PartialEq)]
 pub struct Mount {
     /// The device number, such as `8:1`.
-    pub number: String,
+    pub device_number: String,
     pub device: String,
-    pub point: String,
-    pub kind: String,
+    pub mount_point: String,
+    pub fs_type: String,
     pub is_read_only: bool,
     /// Whether `statfs` cannot block: this file system and all those above it are of a `NON_BLOCKING_TYPES` type.
     is_non_blocking: bool,
@@ -33,10 +33,11 @@ impl Mount {
     /// Parses a whole mount table.
     pub fn parse_table(table: &str, root: &Path) -> Vec<Self> {
         let mut mounts: Vec<Self> = table.lines().filter_map(|line| Self::parse(line, root)).collect();
-        let slow = mounts.iter().filter(|mount| !NON_BLOCKING_TYPES.contains(&&*mount.kind));
-        let slow: HashSet<PathBuf> = slow.map(|mount| PathBuf::from(&mount.point)).collect();
+        let may_block = mounts.iter().filter(|mount| !NON_BLOCKING_TYPES.contains(&&*mount.fs_type));
+        let may_block: HashSet<PathBuf> = may_block.map(|mount| PathBuf::from(&mount.mount_point)).collect();
         for mount in &mut mounts {
-            mount.is_non_blocking = !Path::new(&mount.point).ancestors().any(|dir| slow.contains(dir));
+            mount.is_non_blocking =
+                !Path::new(&mount.mount_point).ancestors().any(|dir| may_block.contains(dir));
         }
         mounts
     }
@@ -44,25 +45,26 @@ impl Mount {
     /// Parses a line such as `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda1 rw`
     /// (<https://man7.org/linux/man-pages/man5/proc_pid_mountinfo.5.html>).
     pub fn parse(line: &str, root: &Path) -> Option<Self> {
-        let (first, last) = line.split_once(" - ")?;
-        let mut first = first.split(' ').skip(2);
-        let number = first.next()?.to_owned();
-        let mut first = first.skip(1);
-        let (point, options) = (unescape(first.next()?), first.next()?);
-        let mut last = last.splitn(3, ' ');
-        let (kind, device, super_options) = (last.next()?, last.next()?, last.next().unwrap_or_default());
+        let (mount_fields, fs_fields) = line.split_once(" - ")?;
+        let mut mount_fields = mount_fields.split(' ').skip(2);
+        let device_number = mount_fields.next()?.to_owned();
+        let mut mount_fields = mount_fields.skip(1);
+        let (mount_point, options) = (unescape(mount_fields.next()?), mount_fields.next()?);
+        let mut fs_fields = fs_fields.splitn(3, ' ');
+        let (fs_type, device, super_options) =
+            (fs_fields.next()?, fs_fields.next()?, fs_fields.next().unwrap_or_default());
         // In a container, the host's root is mounted at `root`, so strip that prefix.
-        let point = match Path::new(&point).strip_prefix(root) {
+        let mount_point = match Path::new(&mount_point).strip_prefix(root) {
             Ok(rest) => format!("/{}", rest.display()),
-            Err(_) => point,
+            Err(_) => mount_point,
         };
         let mut options = options.split(',').chain(super_options.split(','));
         let is_read_only = options.any(|option| ["ro", "emergency_ro"].contains(&option));
         Some(Self {
-            number,
+            device_number,
             device: unescape(device),
-            point,
-            kind: kind.to_owned(),
+            mount_point,
+            fs_type: fs_type.to_owned(),
             is_read_only,
             is_non_blocking: false,
         })
@@ -79,7 +81,7 @@ type StatfsJob = (Vec<(usize, PathBuf)>, mpsc::Sender<(usize, StatfsResult)>);
 pub struct StatfsRunner {
     timeout: Duration,
     /// Mount points on which a `statfs` call is still running.
-    stuck: Arc<Mutex<HashSet<PathBuf>>>,
+    in_flight: Arc<Mutex<HashSet<PathBuf>>>,
     /// An idle worker thread. It is reused because spawning one takes longer than most calls.
     idle: Mutex<Option<mpsc::Sender<StatfsJob>>>,
 }
@@ -87,25 +89,25 @@ pub struct StatfsRunner {
 impl StatfsRunner {
     /// Creates an instance whose `timeout` applies to all mount points together.
     pub fn with_timeout(timeout: Duration) -> Self {
-        Self { timeout, stuck: Arc::default(), idle: Mutex::default() }
+        Self { timeout, in_flight: Arc::default(), idle: Mutex::default() }
     }
 
     /// Returns the state of each mount.
     ///
     /// Each remote file system gets its own thread, and the other mounts that could block share one. A mount
     /// whose call hangs is skipped until that call returns.
-    pub fn states(&self, mounts: &[Mount], root: &Path) -> Vec<StatfsResult> {
-        let paths = mounts.iter().map(|mount| root.join(mount.point.trim_start_matches('/')));
-        let mut states: Vec<StatfsResult> =
+    pub fn stat_all(&self, mounts: &[Mount], root: &Path) -> Vec<StatfsResult> {
+        let paths = mounts.iter().map(|mount| root.join(mount.mount_point.trim_start_matches('/')));
+        let mut stat_all: Vec<StatfsResult> =
             mounts.iter().map(|_| Err("mountpoint timeout".to_owned())).collect();
         let (mut local, mut groups) = (Vec::new(), Vec::new());
         for (index, path) in paths.enumerate() {
-            if self.stuck.lock().contains(&path) {
+            if self.in_flight.lock().contains(&path) {
                 continue;
             }
             if mounts[index].is_non_blocking {
-                states[index] = stat_filesystem(&path);
-            } else if REMOTE_TYPES.iter().any(|kind| mounts[index].kind.starts_with(kind)) {
+                stat_all[index] = stat_filesystem(&path);
+            } else if REMOTE_TYPES.iter().any(|kind| mounts[index].fs_type.starts_with(kind)) {
                 groups.push(vec![(index, path)]);
             } else {
                 local.push((index, path));
@@ -113,24 +115,24 @@ impl StatfsRunner {
         }
         groups.push(local);
         let (sender, results) = mpsc::channel();
-        let mut threads = Vec::new();
+        let mut workers = Vec::new();
         for group in groups.into_iter().filter(|group| !group.is_empty()) {
             let idle_worker = self.idle.lock().take();
-            threads.push(self.dispatch((group, sender.clone()), idle_worker));
+            workers.push(self.dispatch((group, sender.clone()), idle_worker));
         }
         drop(sender);
         let deadline = Instant::now() + self.timeout;
-        let end = loop {
+        let recv_error = loop {
             match results.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-                Ok((index, state)) => states[index] = state,
-                Err(end) => break end,
+                Ok((index, state)) => stat_all[index] = state,
+                Err(recv_error) => break recv_error,
             }
         };
         // All workers have finished, so keep one for the next scrape.
-        if end == mpsc::RecvTimeoutError::Disconnected {
-            *self.idle.lock() = threads.pop();
+        if recv_error == mpsc::RecvTimeoutError::Disconnected {
+            *self.idle.lock() = workers.pop();
         }
-        states
+        stat_all
     }
 
     /// Sends a job to the idle worker, or to a new one. Returns that worker's channel.
@@ -142,9 +144,9 @@ impl StatfsRunner {
             }
         }
         let (sender, jobs) = mpsc::channel::<StatfsJob>();
-        let stuck = self.stuck.clone();
+        let in_flight = self.in_flight.clone();
         std::thread::spawn(move || {
-            jobs.into_iter().for_each(|(group, results)| run_job(group, &stuck, &results));
+            jobs.into_iter().for_each(|(group, results)| run_job(group, &in_flight, &results));
         });
         let _ = sender.send(job); // Cannot fail: the new thread holds the receiver.
         sender
@@ -154,13 +156,13 @@ impl StatfsRunner {
 /// Calls `statfs` on each mount point in turn, until the result channel is closed.
 fn run_job(
     group: Vec<(usize, PathBuf)>,
-    stuck: &Mutex<HashSet<PathBuf>>,
+    in_flight: &Mutex<HashSet<PathBuf>>,
     results: &mpsc::Sender<(usize, StatfsResult)>,
 ) {
     for (index, path) in group {
-        stuck.lock().insert(path.clone());
+        in_flight.lock().insert(path.clone());
         let state = stat_filesystem(&path);
-        stuck.lock().remove(&path);
+        in_flight.lock().remove(&path);
         if results.send((index, state)).is_err() {
             return;
         }
@@ -201,27 +203,32 @@ mod tests {
         let table = mounts.map(|(point, kind)| format!("1 1 8:1 / {point} rw - {kind} x rw\n")).concat();
         let non_blocking =
             Mount::parse_table(&table, Path::new("/")).into_iter().filter(|mount| mount.is_non_blocking);
-        assert_eq!(non_blocking.map(|mount| mount.point).collect::<Vec<_>>(), ["/", "/netto"]);
+        assert_eq!(non_blocking.map(|mount| mount.mount_point).collect::<Vec<_>>(), ["/", "/netto"]);
     }
 
     #[test]
     fn mount_points_are_relative_to_the_host_root() {
         let line =
             "36 35 98:0 / /host/my\\040disk rw,noatime shared:1 master:2 - ext4 /dev/sda1 ro,errors=continue";
-        let found = Mount::parse(line, Path::new("/host")).unwrap();
+        let mount = Mount::parse(line, Path::new("/host")).unwrap();
         let expected = Mount {
-            number: "98:0".to_owned(),
+            device_number: "98:0".to_owned(),
             device: "/dev/sda1".to_owned(),
-            point: "/my disk".to_owned(),
-            kind: "ext4".to_owned(),
+            mount_point: "/my disk".to_owned(),
+            fs_type: "ext4".to_owned(),
             is_read_only: true,
             is_non_blocking: false,
         };
-        assert_eq!(found, expected);
+        assert_eq!(mount, expected);
         assert_eq!(
-            Mount::parse("36 35 98:0 / /host rw - ext4 /dev/sda1 rw", Path::new("/host")).unwrap().point,
+            Mount::parse("36 35 98:0 / /host rw - ext4 /dev/sda1 rw", Path::new("/host"))
+                .unwrap()
+                .mount_point,
             "/"
         );
-        assert_eq!(Mount::parse("36 35 98:0 / / rw - ext4 /dev/sda1 rw", Path::new("/")).unwrap().point, "/");
+        assert_eq!(
+            Mount::parse("36 35 98:0 / / rw - ext4 /dev/sda1 rw", Path::new("/")).unwrap().mount_point,
+            "/"
+        );
     }
 }

@@ -189,9 +189,9 @@ fn write_info(page: &str, out: &mut Families) {
             "Service_Name" => service.push(("Service_Name", value.to_owned())),
             "Start_Time" | "Current_Time" => {}
             _ => match value.strip_prefix("5min:").and_then(|rest| rest.split_once("60min:")) {
-                Some((short, long)) => {
-                    add(&format!("{name}_5min"), first_number(short));
-                    add(&format!("{name}_60min"), first_number(long));
+                Some((last_5min, last_60min)) => {
+                    add(&format!("{name}_5min"), first_number(last_5min));
+                    add(&format!("{name}_60min"), first_number(last_60min));
                 }
                 None => add(&name, first_number(value)),
             },

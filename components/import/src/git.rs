@@ -129,7 +129,7 @@ pub struct Git {
     /// together.
     dir: PathBuf,
     /// The most recently exported commit and its module source, which holds the runtime's load result.
-    last: Option<(String, ModuleSource)>,
+    last_exported: Option<(String, ModuleSource)>,
     /// The commit that the runtime is running, if known.
     running: Option<String>,
 }
@@ -153,7 +153,7 @@ impl Remote for Git {
                 environment: Environment::from_process(),
             }),
         };
-        Ok(Self { arguments, repository, dir, last: None, running: None })
+        Ok(Self { arguments, repository, dir, last_exported: None, running: None })
     }
 
     fn interval(&self) -> Option<Duration> {
@@ -170,8 +170,8 @@ impl Remote for Git {
 impl Git {
     async fn update(&mut self) -> Result<Option<Exports>, String> {
         let revision = self.repository.resolve(&self.arguments.revision).await?;
-        if let Some((commit, offer)) = &self.last {
-            if *offer.0.status.borrow() == SourceStatus::Accepted {
+        if let Some((commit, source)) = &self.last_exported {
+            if *source.0.status.borrow() == SourceStatus::Accepted {
                 self.running = Some(commit.clone());
             }
             if *commit == revision.commit {
@@ -187,15 +187,17 @@ impl Git {
         if !dir.is_dir() {
             let objects = self.repository.fetch(&revision).await?;
             // Delete no checkout until the running commit is known, because any of them may be in use.
-            let last = self.last.as_ref().map(|(commit, _)| commit.clone());
-            let keep =
-                self.running.clone().map(|running| [Some(running), last].into_iter().flatten().collect());
-            let (commit, into) = (revision.commit.clone(), dir.clone());
-            let write = move || tree::check_out(&objects, &commit, &into, keep);
+            let last_exported = self.last_exported.as_ref().map(|(commit, _)| commit.clone());
+            let keep = self
+                .running
+                .clone()
+                .map(|running| [Some(running), last_exported].into_iter().flatten().collect());
+            let (commit, checkout_dir) = (revision.commit.clone(), dir.clone());
+            let write = move || tree::check_out(&objects, &commit, &checkout_dir, keep);
             tokio::task::spawn_blocking(write).await.map_err(|error| error.to_string())??;
         }
         let exports = Exports::from_files(files(&dir, &self.arguments.path)?, dir.display().to_string());
-        self.last = Some((revision.commit, exports.definitions.clone()));
+        self.last_exported = Some((revision.commit, exports.definitions.clone()));
         Ok(Some(exports))
     }
 }
@@ -204,13 +206,15 @@ impl Git {
 /// contents.
 fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
     let relative = path.trim_matches('/');
-    let at = root.join(relative);
-    let inside =
-        at.canonicalize().ok().filter(|at| root.canonicalize().is_ok_and(|root| at.starts_with(root)));
-    let Some(at) = inside else { return Err(format!("{path} is not in the repository")) };
+    let full_path = root.join(relative);
+    let contained_path = full_path
+        .canonicalize()
+        .ok()
+        .filter(|full_path| root.canonicalize().is_ok_and(|root| full_path.starts_with(root)));
+    let Some(full_path) = contained_path else { return Err(format!("{path} is not in the repository")) };
     let mut names = vec![relative.to_owned()];
-    if at.is_dir() {
-        let entries = std::fs::read_dir(&at).map_err(|error| format!("{path}: {error}"))?;
+    if full_path.is_dir() {
+        let entries = std::fs::read_dir(&full_path).map_err(|error| format!("{path}: {error}"))?;
         let file_names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
         names = file_names.filter(|name| name.ends_with(".alloy") && !name.starts_with('.')).collect();
         names.sort();

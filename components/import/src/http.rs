@@ -35,9 +35,9 @@ impl Remote for Http {
     }
 
     async fn read(&mut self) -> Result<Option<Exports>, String> {
-        let Some(page) = self.0.fetch().await? else { return Ok(None) };
+        let Some(body) = self.0.fetch().await? else { return Ok(None) };
         let name = self.0.config().url.to_string();
-        let text = syntax::source_from_bytes(&name, &page).map_err(|error| error.to_string())?.into_owned();
+        let text = syntax::source_from_bytes(&name, &body).map_err(|error| error.to_string())?.into_owned();
         // Keep the trailing slash, as Alloy does, so that file names can be appended.
         let url = self.0.config().url.as_written();
         let directory = url.rfind('/').map_or(url, |slash| &url[..=slash]).to_owned();

@@ -27,7 +27,7 @@ const JITTER: Duration = Duration::from_millis(100);
 /// The timeout for unregistering from the server, as in Alloy.
 const UNREGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The prefix of the attributes that users cannot set.
-const RESERVED: &str = "collector.";
+const RESERVED_PREFIX: &str = "collector.";
 
 /// Polls a configuration server and runs the configuration that it returns, in addition to the local one.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -56,8 +56,10 @@ impl Arguments {
         if self.poll_frequency < Duration::from_secs(10) {
             return Err(format!("poll_frequency must be at least \"10s\", got {:?}", self.poll_frequency));
         }
-        match self.attributes.keys().find(|name| name.starts_with(RESERVED)) {
-            Some(name) => Err(format!("attribute {name:?}: names that begin with {RESERVED:?} are reserved")),
+        match self.attributes.keys().find(|name| name.starts_with(RESERVED_PREFIX)) {
+            Some(name) => {
+                Err(format!("attribute {name:?}: names that begin with {RESERVED_PREFIX:?} are reserved"))
+            }
             None => Ok(()),
         }
     }
@@ -72,7 +74,7 @@ pub struct RemoteConfig {
     /// The server's hash of the configuration that it sent last.
     hash: String,
     /// The last received configuration, and a channel for the runtime's result of loading it.
-    last_offer: Option<(Arc<ModuleSourceData>, watch::Receiver<SourceStatus>)>,
+    last_received: Option<(Arc<ModuleSourceData>, watch::Receiver<SourceStatus>)>,
     status: RemoteConfigStatus,
     /// The remote configuration that is currently running.
     effective: Option<String>,
@@ -94,7 +96,7 @@ impl Component for RemoteConfig {
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
             is_registered: false,
             hash: String::new(),
-            last_offer: None,
+            last_received: None,
             status: RemoteConfigStatus::default(),
             effective: None,
             failure: None,
@@ -134,7 +136,7 @@ impl RemoteConfig {
                 (self.server, self.poll_interval) = (server, poll_interval);
                 // The server or the identity may have changed, so register again and request everything.
                 (self.is_registered, self.hash) = (false, String::new());
-                if self.server.is_none() && self.last_offer.take().is_some() {
+                if self.server.is_none() && self.last_received.take().is_some() {
                     context.export(Exports::from_files(vec![], String::new()));
                 }
             }
@@ -206,20 +208,22 @@ impl RemoteConfig {
             return;
         }
         let exports = Exports::from_files(vec![("remotecfg".to_owned(), content)], String::new());
-        let last_offer = exports.definitions.0.clone();
-        if self.last_offer.as_ref().is_some_and(|(last, _)| **last == *last_offer) {
+        let last_received = exports.definitions.0.clone();
+        if self.last_received.as_ref().is_some_and(|(last, _)| **last == *last_received) {
             return;
         }
-        self.metrics.received(&hash(&last_offer));
-        self.last_offer = Some((last_offer.clone(), last_offer.status.subscribe()));
+        self.metrics.received(&hash(&last_received));
+        self.last_received = Some((last_received.clone(), last_received.status.subscribe()));
         self.set_status(Status::Applying, String::new());
         context.export(exports);
     }
 
     /// Waits until the next poll is due or there is a new status to report.
     async fn wait_until(&mut self, next: Instant) {
-        let Some((last_offer, load_result)) = &mut self.last_offer else { return sleep_until(next).await };
-        let last_offer = last_offer.clone();
+        let Some((last_received, load_result)) = &mut self.last_received else {
+            return sleep_until(next).await;
+        };
+        let last_received = last_received.clone();
         tokio::select! {
             () = sleep_until(next) => return,
             Ok(()) = load_result.changed() => {}
@@ -228,8 +232,8 @@ impl RemoteConfig {
         match load_result {
             SourceStatus::Pending => {}
             SourceStatus::Accepted => {
-                self.metrics.loaded(&hash(&last_offer));
-                self.effective = last_offer.files.first().map(|(_, text)| text.clone());
+                self.metrics.loaded(&hash(&last_received));
+                self.effective = last_received.files.first().map(|(_, text)| text.clone());
                 self.set_status(Status::Applied, String::new());
             }
             SourceStatus::Rejected(reason) => {
@@ -253,7 +257,7 @@ impl RemoteConfig {
     }
 }
 
-fn hash(offered: &ModuleSourceData) -> String {
-    let text = offered.files.first().map_or("", |(_, text)| text);
+fn hash(source: &ModuleSourceData) -> String {
+    let text = source.files.first().map_or("", |(_, text)| text);
     Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -163,14 +163,16 @@ fn watch(watcher: &mut Watcher, arguments: &Arguments) {
 /// Reads a file as text, in any encoding that editors commonly save. Whitespace is kept because it may be
 /// significant; consumers of credentials trim trailing newlines themselves.
 fn read(path: &Path) -> Result<String, String> {
-    let failed = |cause: &dyn std::fmt::Display| format!("failed to read file: {}: {cause}", path.display());
-    let file = File::open(path).map_err(|error| failed(&error))?;
+    let read_error =
+        |cause: &dyn std::fmt::Display| format!("failed to read file: {}: {cause}", path.display());
+    let file = File::open(path).map_err(|error| read_error(&error))?;
     let mut content = Vec::new();
-    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut content).map_err(|error| failed(&error))?;
+    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut content).map_err(|error| read_error(&error))?;
     if content.len() as u64 > MAX_FILE_BYTES {
-        return Err(failed(&format_args!("the file is larger than {MAX_FILE_BYTES} bytes")));
+        return Err(read_error(&format_args!("the file is larger than {MAX_FILE_BYTES} bytes")));
     }
-    let text = syntax::decode_text(&content).map_err(|error| failed(&format_args!("the file {error}")))?;
+    let text =
+        syntax::decode_text(&content).map_err(|error| read_error(&format_args!("the file {error}")))?;
     Ok(text.into_owned())
 }
 

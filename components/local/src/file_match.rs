@@ -6,7 +6,7 @@ use component::Target;
 use component::discovery::{Discovery, RefreshResult};
 use prometheus::Registry;
 use syntax::Block;
-use tail::Search;
+use tail::FileSearch;
 use tokio::task::spawn_blocking;
 
 /// Discovers files that match glob patterns, and exports one target per file. Patterns support `*`, `?`,
@@ -64,34 +64,37 @@ impl Discovery for FileMatch {
 }
 
 fn find(arguments: &Arguments) -> RefreshResult {
-    let (mut targets, mut failures, mut empty) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut targets, mut failures, mut unmatched_patterns) = (Vec::new(), Vec::new(), Vec::new());
     for Target(labels) in &arguments.path_targets {
         let label = |name| labels.get(name).unwrap_or_default();
-        let search =
-            match Search::new(label("__path__"), label("__path_exclude__"), arguments.ignore_older_than) {
-                Ok(search) => search,
-                Err(error) => {
-                    failures.push(error);
-                    continue;
-                }
-            };
-        let found = search.find();
-        if found.files.is_empty() && found.errors.is_empty() {
-            empty.push(label("__path__"));
+        let search = match FileSearch::new(
+            label("__path__"),
+            label("__path_exclude__"),
+            arguments.ignore_older_than,
+        ) {
+            Ok(search) => search,
+            Err(error) => {
+                failures.push(error);
+                continue;
+            }
+        };
+        let result = search.find();
+        if result.files.is_empty() && result.errors.is_empty() {
+            unmatched_patterns.push(label("__path__"));
         }
-        failures.extend(found.errors);
-        for path in found.files.iter().filter_map(|path| path.to_str()) {
+        failures.extend(result.errors);
+        for path in result.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);
             targets.push(Target(labels.build()));
         }
     }
-    let remark = match &empty[..] {
+    let warning = match &unmatched_patterns[..] {
         [] => String::new(),
         [pattern] => format!("no files match {pattern}"),
         [first, others @ ..] => format!("no files match {first} or {} other patterns", others.len()),
     };
-    RefreshResult { targets: Some(targets), failures, warning: remark }
+    RefreshResult { targets: Some(targets), failures, warning }
 }
 
 #[cfg(test)]
@@ -104,15 +107,22 @@ mod tests {
         std::fs::write(dir.path().join("a.log"), "").unwrap();
         let pattern = |path: String| Target([("__path__", &*path), ("app", "a")].into_iter().collect());
         let good = format!("{}/*.log", dir.path().display());
-        let empty = format!("{}/*.txt", dir.path().display());
+        let unmatched_patterns = format!("{}/*.txt", dir.path().display());
         let arguments = Arguments {
-            path_targets: vec![pattern("/x/{".to_owned()), pattern(good), pattern(empty.clone())],
+            path_targets: vec![
+                pattern("/x/{".to_owned()),
+                pattern(good),
+                pattern(unmatched_patterns.clone()),
+            ],
             sync_period: Duration::from_secs(1),
             ignore_older_than: Duration::ZERO,
         };
-        let found = find(&arguments);
-        assert_eq!((found.failures.len(), found.warning), (1, format!("no files match {empty}")));
-        let [Target(labels)] = &found.targets.unwrap()[..] else { panic!("expected one file") };
+        let result = find(&arguments);
+        assert_eq!(
+            (result.failures.len(), result.warning),
+            (1, format!("no files match {unmatched_patterns}"))
+        );
+        let [Target(labels)] = &result.targets.unwrap()[..] else { panic!("expected one file") };
         assert!(labels.get("__path__").unwrap().ends_with("/a.log") && labels.get("app") == Some("a"));
     }
 }

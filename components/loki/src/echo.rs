@@ -53,9 +53,9 @@ impl Transform for Echo {
                 target: "loki_components::echo",
                 component_id = &*self.id,
                 entry = entry.line,
-                entry_timestamp = time(entry),
+                entry_timestamp = format_timestamp(entry),
                 labels,
-                structured_metadata = metadata(&lines, entry),
+                structured_metadata = format_metadata(&lines, entry),
                 "received log entry"
             );
         }
@@ -63,13 +63,13 @@ impl Transform for Echo {
 }
 
 /// Formats the timestamp as RFC 3339, or as a number if it is out of range.
-fn time(entry: &Entry<'_>) -> String {
+fn format_timestamp(entry: &Entry<'_>) -> String {
     jiff::Timestamp::from_nanosecond(entry.time.into())
         .map_or_else(|_| entry.time.to_string(), |time| time.to_string())
 }
 
 /// Formats the entry's structured metadata as a JSON object.
-fn metadata(lines: &Lines<'_>, entry: &Entry<'_>) -> String {
+fn format_metadata(lines: &Lines<'_>, entry: &Entry<'_>) -> String {
     let pairs: BTreeMap<&str, &str> = lines.metadata_of(entry).iter().copied().collect();
     serde_json::to_string(&pairs).unwrap_or_default() // a string map always serializes
 }
@@ -83,10 +83,10 @@ mod tests {
     #[test]
     fn times_and_metadata_are_readable() {
         let entry = Entry { time: 1_763_637_480_123_000_000, line: "x", stream: 0, metadata: 1 };
-        assert_eq!(time(&entry), "2025-11-20T11:18:00.123Z");
+        assert_eq!(format_timestamp(&entry), "2025-11-20T11:18:00.123Z");
         let metadata_of: [model::logs::Pairs<'_>; 1] = [&[("trace_id", "\"7\"")]];
         let lines =
             Lines { entries: &[], streams: &[], metadata: &metadata_of, receipt: &Receipt::default() };
-        assert_eq!(metadata(&lines, &entry), r#"{"trace_id":"\"7\""}"#);
+        assert_eq!(format_metadata(&lines, &entry), r#"{"trace_id":"\"7\""}"#);
     }
 }

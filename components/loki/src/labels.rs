@@ -30,7 +30,7 @@ pub(crate) fn apply_relabel_rules(
 pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     let mut text = String::with_capacity(256);
     let (mut valid, mut invalid) = (Vec::<Cow<'a, str>>::with_capacity(16), Vec::new());
-    let mut put = |name: &str, value: &str| {
+    let mut append = |name: &str, value: &str| {
         text.extend([if text.is_empty() { "{" } else { ", " }, name, "="]);
         // Most values have nothing to escape.
         if value.bytes().all(|byte| matches!(byte, b' '..=b'~') && byte != b'"' && byte != b'\\') {
@@ -41,7 +41,7 @@ pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Stri
     };
     for (name, value) in labels.filter(|(name, _)| !name.starts_with(INTERNAL_PREFIX) && !name.is_empty()) {
         if is_name(name) {
-            put(name, value);
+            append(name, value);
             valid.push(name.into());
         } else {
             invalid.push((model::labels::sanitized(name), value));
@@ -49,7 +49,7 @@ pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Stri
     }
     for (name, value) in invalid {
         if valid.iter().all(|existing| *existing != name) {
-            put(&name, value);
+            append(&name, value);
             valid.push(name.into());
         }
     }
@@ -116,9 +116,9 @@ fn split_quoted(text: &str) -> Option<(String, &str)> {
     let quote = text.chars().next().filter(|char| "\"'`".contains(*char))?;
     let mut escaped = false;
     let end = text.char_indices().skip(1).find(|(_, char)| {
-        let ends = *char == quote && !escaped;
+        let is_closing_quote = *char == quote && !escaped;
         escaped = *char == '\\' && !escaped && quote != '`';
-        ends
+        is_closing_quote
     });
     let (literal, rest) = text.split_at(end?.0 + 1);
     Some((String::from_utf8_lossy(&syntax::string_value(literal)).into_owned(), rest))
@@ -175,8 +175,8 @@ mod tests {
     proptest! {
         #[test]
         fn arbitrary_values_round_trip(value in "\\PC*|.*") {
-            let written = text([("a", value.as_str())].into_iter());
-            let read = parse(&written).unwrap();
+            let formatted = text([("a", value.as_str())].into_iter());
+            let read = parse(&formatted).unwrap();
             prop_assert_eq!(read.get("a").unwrap_or_default(), value);
         }
 

@@ -28,7 +28,7 @@ stage.labels {
 
 /// Runs lines through `loki.process`. Returns the output, the live debugging events, and whether the receipt
 /// was acknowledged.
-fn processed(lines: &[&str], wanted: TapFilter) -> (Vec<String>, Vec<TapEvent>, bool) {
+fn run_with_tap(lines: &[&str], filter: TapFilter) -> (Vec<String>, Vec<TapEvent>, bool) {
     let receiver = LogsReceiver::new("to");
     let collected = CollectedLines::with(MockQueue::default());
     receiver.fill(collected.clone());
@@ -36,7 +36,7 @@ fn processed(lines: &[&str], wanted: TapFilter) -> (Vec<String>, Vec<TapEvent>, 
     let arguments = syntax::decode_str(STAGES, &scope).unwrap();
     let setup = Setup::detached("loki.process.x", Path::new("/nowhere"), Services::default());
     let (_component, exports) = TransformComponent::<stages::Process>::build(arguments, &setup).unwrap();
-    let mut passed = setup.tap().subscribe(wanted);
+    let mut subscription = setup.tap().subscribe(filter);
     let is_acknowledged = Arc::new(AtomicBool::new(false));
     let acknowledged = is_acknowledged.clone();
     let receipt = Receipt::new(move |is_acked| acknowledged.store(is_acked, Ordering::Relaxed));
@@ -46,7 +46,7 @@ fn processed(lines: &[&str], wanted: TapFilter) -> (Vec<String>, Vec<TapEvent>, 
     let lines = Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &receipt };
     exports.receiver.consume(lines);
     receipt.acknowledge();
-    let events = std::iter::from_fn(|| passed.try_recv().ok()).collect();
+    let events = std::iter::from_fn(|| subscription.try_recv().ok()).collect();
     (
         collected.take().into_iter().map(|line| line.text).collect(),
         events,
@@ -57,7 +57,7 @@ fn processed(lines: &[&str], wanted: TapFilter) -> (Vec<String>, Vec<TapEvent>, 
 #[test]
 fn live_debugging_shows_the_outcome_of_each_line() {
     let lines = ["level=info a", "level=debug b", "c"];
-    let (out, events, is_acknowledged) = processed(&lines, TapFilter::default());
+    let (out, events, is_acknowledged) = run_with_tap(&lines, TapFilter::default());
     assert_eq!((out, is_acknowledged), (vec!["level=info a".to_owned(), "c".to_owned()], true));
     let outcomes: Vec<_> = events.iter().map(|events| (events.is_changed(), events.is_dropped())).collect();
     assert_eq!(outcomes, [(true, false), (false, true), (false, false)]);
@@ -70,7 +70,8 @@ fn live_debugging_shows_the_outcome_of_each_line() {
 fn unwatched_lines_keep_their_order() {
     let lines: Vec<String> = (0..100).map(|number| format!("line {number}")).collect();
     let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-    let (out, events, _) = processed(&lines, TapFilter { text: "7".to_owned(), outcome: OutcomeFilter::All });
+    let (out, events, _) =
+        run_with_tap(&lines, TapFilter { text: "7".to_owned(), outcome: OutcomeFilter::All });
     assert_eq!(out, lines);
     assert_eq!(events.len(), 19, "7, 17, …, 97, and 70 to 79");
 }

@@ -27,7 +27,7 @@ pub(crate) fn connector_limit(size: usize) -> usize {
 
 /// The error for a request that exceeds `limit`.
 pub(crate) fn exceeded(limit: usize) -> Rejection {
-    Rejection::ExpandsTooMuch(format!(
+    Rejection::ExpansionLimit(format!(
         "the request expands to more than {limit} bytes when its shared attributes are copied to each item; \
          send fewer items per request"
     ))

@@ -25,13 +25,13 @@ const PER_UNITS: &[(&str, &str)] = &[
 
 /// Converts an attribute key to a label name.
 pub(crate) fn label(name: &str) -> String {
-    let clean: String =
+    let sanitized: String =
         name.chars().map(|letter| if letter.is_alphanumeric() { letter } else { '_' }).collect();
-    match clean.as_bytes() {
-        [b'0'..=b'9', ..] => format!("key_{clean}"),
-        [b'_', b'_', ..] => clean,
-        [b'_', ..] => format!("key{clean}"),
-        _ => clean,
+    match sanitized.as_bytes() {
+        [b'0'..=b'9', ..] => format!("key_{sanitized}"),
+        [b'_', b'_', ..] => sanitized,
+        [b'_', ..] => format!("key{sanitized}"),
+        _ => sanitized,
     }
 }
 
@@ -46,26 +46,26 @@ pub(crate) fn metric(
     let is_allowed = |letter: char| letter.is_alphanumeric() || !suffixes && (letter == '_' || letter == ':');
     let mut words: Vec<&str> =
         name.split(|letter| !is_allowed(letter)).filter(|word| !word.is_empty()).collect();
-    let (main, per);
+    let (main_unit, per_unit);
     if suffixes {
         let (numerator, denominator) = unit.split_once('/').unwrap_or((unit, ""));
-        main = full_unit_name(numerator, UNITS);
-        per = full_unit_name(denominator, PER_UNITS);
-        if !main.is_empty() && !words.contains(&&*main) {
-            words.push(&main);
+        main_unit = full_unit_name(numerator, UNITS);
+        per_unit = full_unit_name(denominator, PER_UNITS);
+        if !main_unit.is_empty() && !words.contains(&&*main_unit) {
+            words.push(&main_unit);
         }
-        if !per.is_empty() && !words.contains(&&*per) {
-            words.extend(["per", &*per]);
+        if !per_unit.is_empty() && !words.contains(&&*per_unit) {
+            words.extend(["per", &*per_unit]);
         }
-        let last = match shape {
+        let type_suffix = match shape {
             MetricKind::Sum if is_monotonic => Some("total"),
             // Only gauges get `ratio`, because many clients use the unit "1" for plain counts.
             MetricKind::Gauge if unit == "1" => Some("ratio"),
             _ => None,
         };
-        if let Some(last) = last {
-            words.retain(|word| *word != last);
-            words.push(last);
+        if let Some(type_suffix) = type_suffix {
+            words.retain(|word| *word != type_suffix);
+            words.push(type_suffix);
         }
     }
     let name = words.join("_");

@@ -19,12 +19,12 @@ pub struct Output {
 impl Output {
     /// Returns whether this signal has at least one consumer.
     pub(crate) fn accepts(&self, kind: Kind) -> bool {
-        let to = match kind {
+        let consumers = match kind {
             Kind::Traces => &self.traces,
             Kind::Metrics => &self.metrics,
             Kind::Logs => &self.logs,
         };
-        !to.is_empty()
+        !consumers.is_empty()
     }
 
     /// Returns all consumers, each restricted to the signal that it is listed for.

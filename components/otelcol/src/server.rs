@@ -10,7 +10,7 @@ use crate::client::Tpm;
 
 /// The default idle timeout of a gRPC connection. It equals the default keepalive time of gRPC servers
 /// (`keepalive.ServerParameters` in grpc-go).
-const GRPC_IDLE: Duration = Duration::from_secs(2 * 3600);
+const DEFAULT_GRPC_IDLE_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
 /// The settings of a gRPC server, except for the address, whose default depends on the receiver.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -185,7 +185,7 @@ impl GrpcServer {
         let keepalive = &self.keepalive.server_parameters;
         let or_default =
             |configured: Duration, default| if configured.is_zero() { default } else { configured };
-        config.server_idle_timeout = or_default(keepalive.max_connection_idle, GRPC_IDLE);
+        config.server_idle_timeout = or_default(keepalive.max_connection_idle, DEFAULT_GRPC_IDLE_TIMEOUT);
         config.max_connection_age = keepalive.max_connection_age;
         config.http2.read_idle_timeout = keepalive.time;
         config.http2.ping_timeout = or_default(keepalive.timeout, Duration::from_secs(20));
@@ -203,9 +203,9 @@ impl HttpServer {
     pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
         let mut config = listener_config(endpoint, self.tls.as_ref())?;
-        let mut set = |to: fn(&mut HttpServerConfig) -> &mut Duration, configured: Duration| {
+        let mut set = |select_field: fn(&mut HttpServerConfig) -> &mut Duration, configured: Duration| {
             if !configured.is_zero() {
-                *to(&mut config) = configured;
+                *select_field(&mut config) = configured;
             }
         };
         set(|config| &mut config.server_read_timeout, self.read_timeout);

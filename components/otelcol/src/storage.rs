@@ -35,8 +35,8 @@ impl Storage {
         // Mirror the layout below `--storage.path`, starting at the component's directory.
         let is_component = |part: &Part<'_>| part.as_os_str().to_string_lossy().starts_with("otelcol.");
         let parts: Vec<_> = default_dir.components().collect();
-        let from = parts.iter().position(is_component).unwrap_or(parts.len().saturating_sub(3));
-        self.dir.join(parts[from..].iter().collect::<PathBuf>())
+        let start = parts.iter().position(is_component).unwrap_or(parts.len().saturating_sub(3));
+        self.dir.join(parts[start..].iter().collect::<PathBuf>())
     }
 }
 

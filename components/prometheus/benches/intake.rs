@@ -14,12 +14,12 @@ use proto::write_v2;
 
 const NOW: i64 = 1_763_637_480_000;
 /// The maximum number of series that `prometheus.remote_write` sends in a request.
-const PER_REQUEST: usize = 2000;
+const SERIES_PER_REQUEST: usize = 2000;
 
 fn main() {
     // Skip this if a single benchmark is selected, for example under a profiler.
     if std::env::args().skip(1).all(|argument| argument.starts_with("--")) {
-        shifting();
+        print_shifting_hit_rate();
     }
     divan::main();
 }
@@ -94,7 +94,7 @@ fn decode(decoder: &RequestDecoder, body: &[u8], version: Version) -> usize {
 
 /// Prints the cache hit rate when 200 targets of 847 series are split into requests of 2000 series, at
 /// different offsets in each round.
-fn shifting() {
+fn print_shifting_hit_rate() {
     let decoder = new_decoder();
     let all: Vec<TimeSeries> =
         (0..200).flat_map(|target| (0..847).map(move |n| series(target * 1000 + n))).collect();
@@ -108,7 +108,7 @@ fn shifting() {
             decoder
                 .decode_uncompressed(&request.encode_to_vec(), Version::V1, NOW, &mut Rejections::default())
                 .unwrap();
-            (index, next) = (end, end + PER_REQUEST);
+            (index, next) = (end, end + SERIES_PER_REQUEST);
         }
         let now = decoder.stats();
         let hit_rate = (now.cached - before.cached) as f64 / all.len() as f64;
@@ -123,39 +123,39 @@ fn shifting() {
 /// Decompression alone, which the other benchmarks include.
 #[divan::bench]
 fn decompress_v1(bencher: Bencher<'_, '_>) {
-    let body = compress(&v1(0, PER_REQUEST));
+    let body = compress(&v1(0, SERIES_PER_REQUEST));
     let mut buffer = vec![0; snap::raw::decompress_len(&body).unwrap()];
     bencher
-        .counter(ItemsCount::new(PER_REQUEST))
+        .counter(ItemsCount::new(SERIES_PER_REQUEST))
         .bench_local(|| snap::raw::Decoder::new().decompress(divan::black_box(&body), &mut buffer).unwrap());
 }
 
 #[divan::bench]
 fn decompress_v2(bencher: Bencher<'_, '_>) {
-    let body = compress(&v2(0, PER_REQUEST));
+    let body = compress(&v2(0, SERIES_PER_REQUEST));
     let mut buffer = vec![0; snap::raw::decompress_len(&body).unwrap()];
     bencher
-        .counter(ItemsCount::new(PER_REQUEST))
+        .counter(ItemsCount::new(SERIES_PER_REQUEST))
         .bench_local(|| snap::raw::Decoder::new().decompress(divan::black_box(&body), &mut buffer).unwrap());
 }
 
 /// Baseline: decoding into generated types, without decompression or conversion.
 #[divan::bench]
 fn generated_types_v1(bencher: Bencher<'_, '_>) {
-    let request = v1(0, PER_REQUEST);
+    let request = v1(0, SERIES_PER_REQUEST);
     bencher
-        .counter(ItemsCount::new(PER_REQUEST))
+        .counter(ItemsCount::new(SERIES_PER_REQUEST))
         .bench_local(|| WriteRequest::decode(divan::black_box(&request[..])).unwrap());
 }
 
 #[divan::bench]
 fn known_v1(bencher: Bencher<'_, '_>) {
-    bench_cached(bencher, &compress(&v1(0, PER_REQUEST)), Version::V1);
+    bench_cached(bencher, &compress(&v1(0, SERIES_PER_REQUEST)), Version::V1);
 }
 
 #[divan::bench]
 fn known_v2(bencher: Bencher<'_, '_>) {
-    bench_cached(bencher, &compress(&v2(0, PER_REQUEST)), Version::V2);
+    bench_cached(bencher, &compress(&v2(0, SERIES_PER_REQUEST)), Version::V2);
 }
 
 fn bench_cached(bencher: Bencher<'_, '_>, body: &[u8], version: Version) {
@@ -163,22 +163,22 @@ fn bench_cached(bencher: Bencher<'_, '_>, body: &[u8], version: Version) {
     for _ in 0..3 {
         decode(&decoder, body, version);
     }
-    bencher.counter(ItemsCount::new(PER_REQUEST)).bench_local(|| decode(&decoder, body, version));
+    bencher.counter(ItemsCount::new(SERIES_PER_REQUEST)).bench_local(|| decode(&decoder, body, version));
 }
 
 #[divan::bench]
 fn new_v1(bencher: Bencher<'_, '_>) {
-    new(bencher, &compress(&v1(0, PER_REQUEST)), Version::V1);
+    new(bencher, &compress(&v1(0, SERIES_PER_REQUEST)), Version::V1);
 }
 
 #[divan::bench]
 fn new_v2(bencher: Bencher<'_, '_>) {
-    new(bencher, &compress(&v2(0, PER_REQUEST)), Version::V2);
+    new(bencher, &compress(&v2(0, SERIES_PER_REQUEST)), Version::V2);
 }
 
 fn new(bencher: Bencher<'_, '_>, body: &[u8], version: Version) {
     bencher
-        .counter(ItemsCount::new(PER_REQUEST))
+        .counter(ItemsCount::new(SERIES_PER_REQUEST))
         .with_inputs(new_decoder)
         .bench_local_refs(|decoder| decode(decoder, body, version));
 }

@@ -33,13 +33,13 @@ impl Arguments {
         }
     }
 
-    fn writer(&self) -> Writer {
+    fn formatter(&self) -> Formatter {
         if self.format == "openmetrics" { open_metrics::exposition } else { lines }
     }
 }
 
 /// Formats a batch.
-type Writer = fn(&Batch) -> String;
+type Formatter = fn(&Batch) -> String;
 
 /// Exports of `prometheus.echo`.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -53,7 +53,7 @@ pub struct Exports {
 pub struct Echo {
     receiver: MetricsReceiver,
     batches: mpsc::Receiver<Batch>,
-    writer: Writer,
+    formatter: Formatter,
 }
 
 impl Component for Echo {
@@ -65,7 +65,10 @@ impl Component for Echo {
         let receiver = setup.receiver();
         let (inbox, batches) = Inbox::new(QUEUE_CAPACITY, setup.metrics()).map_err(BuildError::new)?;
         receiver.fill_terminal(EchoInput(inbox), setup);
-        Ok((Self { receiver: receiver.clone(), batches, writer: arguments.writer() }, Exports { receiver }))
+        Ok((
+            Self { receiver: receiver.clone(), batches, formatter: arguments.formatter() },
+            Exports { receiver },
+        ))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
@@ -73,16 +76,16 @@ impl Component for Echo {
         loop {
             tokio::select! {
                 event = context.next() => match event {
-                    Event::Update(arguments) => self.writer = arguments.writer(),
+                    Event::Update(arguments) => self.formatter = arguments.formatter(),
                     Event::Debug(_) => {}
                     Event::Stop(_) => break,
                 },
-                Some(batch) = self.batches.recv() => print(batch, self.writer).await?,
+                Some(batch) = self.batches.recv() => print(batch, self.formatter).await?,
             }
         }
         self.receiver.clear();
         while let Ok(batch) = self.batches.try_recv() {
-            print(batch, self.writer).await?;
+            print(batch, self.formatter).await?;
         }
         Ok(())
     }
@@ -104,8 +107,8 @@ impl Consume<Samples> for EchoInput {
 }
 
 /// Writes a batch on a blocking thread, because standard output may block.
-async fn print(batch: Batch, writer: Writer) -> Result<(), RunError> {
-    let write = move || std::io::stdout().lock().write_all(writer(&batch).as_bytes());
+async fn print(batch: Batch, formatter: Formatter) -> Result<(), RunError> {
+    let write = move || std::io::stdout().lock().write_all(formatter(&batch).as_bytes());
     tokio::task::spawn_blocking(write).await.map_err(RunError::new)?.map_err(RunError::new)
 }
 
@@ -113,40 +116,40 @@ fn lines(batch: &Batch) -> String {
     let mut text = String::new();
     for (series, timestamp, value) in batch.iter() {
         write_series(&mut text, series.metric_name(), series.iter().filter(|(name, _)| *name != METRIC_NAME));
-        let _ = writeln!(text, " {} {timestamp}", number(value)); // writing to a string cannot fail
+        let _ = writeln!(text, " {} {timestamp}", format_float(value)); // writing to a string cannot fail
     }
     text
 }
 
 /// Writes a name with labels, or labels alone. Names that need quoting go inside the braces.
 fn write_series<'a>(text: &mut String, name: &str, labels: impl Iterator<Item = (&'a str, &'a str)>) {
-    let mut open = '{';
-    if is_plain(name) || name.is_empty() {
+    let mut separator = '{';
+    if is_legacy_name(name) || name.is_empty() {
         text.push_str(name);
     } else {
-        let _ = write!(text, "{{\"{}\"", escaped(name));
-        open = ',';
+        let _ = write!(text, "{{\"{}\"", escape(name));
+        separator = ',';
     }
     for (name, value) in labels {
         let quote = if is_valid_label_name(name, NameScheme::Legacy) { "" } else { "\"" };
-        let _ = write!(text, "{open}{quote}{}{quote}=\"{}\"", escaped(name), escaped(value));
-        open = ',';
+        let _ = write!(text, "{separator}{quote}{}{quote}=\"{}\"", escape(name), escape(value));
+        separator = ',';
     }
-    if open == ',' {
+    if separator == ',' {
         text.push('}');
     }
 }
 
 /// Whether a name needs no quotes.
-fn is_plain(name: &str) -> bool {
+fn is_legacy_name(name: &str) -> bool {
     is_valid_label_name(&name.replace(':', "_"), NameScheme::Legacy)
 }
 
-fn escaped(text: &str) -> String {
+fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-fn number(value: f64) -> String {
+fn format_float(value: f64) -> String {
     match value {
         value if value.is_nan() => "NaN".to_owned(),
         value if value.is_infinite() => if value > 0.0 { "+Inf" } else { "-Inf" }.to_owned(),

@@ -49,7 +49,7 @@ impl Arguments {
     }
 
     /// Which target label must equal which metric label.
-    fn pairs(&self) -> Vec<(&str, &str)> {
+    fn match_pairs(&self) -> Vec<(&str, &str)> {
         if !self.target_to_metric_match.is_empty() {
             return self
                 .target_to_metric_match
@@ -76,7 +76,7 @@ pub struct Exports {
 
 /// The lookup table for one set of arguments.
 pub struct Enrich {
-    lookup: Lookup,
+    lookup: TargetLookup,
     cache: LayoutMapper,
     reporter: RelabelReporter,
 }
@@ -90,7 +90,7 @@ impl Transform for Enrich {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let lookup = Lookup::new(arguments);
+        let lookup = TargetLookup::new(arguments);
         let size = setup.metrics().gauge("alloy_prometheus_target_cache_size", "Total size of targets cache");
         size.map_err(BuildError::new)?.set(lookup.targets.len() as i64);
         // Cache the result for all live series, as `prometheus.relabel` does.
@@ -124,16 +124,16 @@ impl Transform for Enrich {
 }
 
 /// Finds the target of a series.
-struct Lookup {
+struct TargetLookup {
     /// The series labels whose values form the key.
     metric_labels: Vec<String>,
     /// The labels to copy, by key.
     targets: HashMap<Box<[u8]>, Labels>,
 }
 
-impl Lookup {
+impl TargetLookup {
     fn new(arguments: &Arguments) -> Self {
-        let pairs = arguments.pairs();
+        let pairs = arguments.match_pairs();
         let mut targets = HashMap::new();
         for Target(target) in &arguments.targets {
             let Some(key) = key(pairs.iter().map(|(label, _)| target.get(label))) else { continue };
@@ -179,38 +179,38 @@ mod tests {
     const TARGETS: &str = "targets = [\n{\"host\" = \"a\", \"zone\" = \"z1\", \"rack\" = \"r1\", \"__meta_x\" = \"m\"},\n\
                            {\"host\" = \"b\", \"zone\" = \"z2\"},\n{\"zone\" = \"lonely\"},\n]\n";
 
-    fn decode(source: &str, to: &MetricsReceiver) -> Result<Arguments, String> {
-        let scope = Scope::new().with("to", to.to_value());
+    fn decode(source: &str, receiver: &MetricsReceiver) -> Result<Arguments, String> {
+        let scope = Scope::new().with("to", receiver.to_value());
         syntax::decode_str(&format!("forward_to = [to]\n{TARGETS}{source}"), &scope)
             .map_err(|error| error.to_string())
     }
 
-    struct Stage {
+    struct Harness {
         component: TransformComponent<Enrich>,
         exports: Exports,
-        collected: MockQueue,
-        to: MetricsReceiver,
+        queue: MockQueue,
+        receiver: MetricsReceiver,
         setup: Setup,
     }
 
-    fn stage(source: &str) -> Stage {
-        let to = MetricsReceiver::new("to");
-        let collected = MockQueue::default();
-        to.fill(collected.clone());
+    fn harness(source: &str) -> Harness {
+        let receiver = MetricsReceiver::new("to");
+        let queue = MockQueue::default();
+        receiver.fill(queue.clone());
         let setup =
             Setup::detached("prometheus.enrich.x", std::path::Path::new("/nowhere"), Services::default());
         let (component, exports) =
-            TransformComponent::<Enrich>::build(decode(source, &to).unwrap(), &setup).unwrap();
-        Stage { component, exports, collected, to, setup }
+            TransformComponent::<Enrich>::build(decode(source, &receiver).unwrap(), &setup).unwrap();
+        Harness { component, exports, queue, receiver, setup }
     }
 
-    impl Stage {
+    impl Harness {
         /// Returns the enriched form of a series with these labels and a name.
         fn enriched(&self, labels: &[(&str, &str)]) -> String {
             let mut layout = LayoutBuilder::default();
             layout.push([("__name__", "up")].into_iter().chain(labels.iter().copied())).unwrap();
             self.exports.receiver.consume(Batch::new(1, Arc::new(layout.finish()), 5, vec![1.0]));
-            let last = self.collected.take().pop().unwrap();
+            let last = self.queue.take().pop().unwrap();
             last.layout
                 .iter()
                 .next()
@@ -223,7 +223,7 @@ mod tests {
                 .to_string()
         }
 
-        fn size(&self) -> f64 {
+        fn cache_size(&self) -> f64 {
             let families = self.setup.registry().gather();
             let family =
                 families.iter().find(|family| family.name() == "alloy_prometheus_target_cache_size").unwrap();
@@ -233,35 +233,35 @@ mod tests {
 
     #[test]
     fn series_gets_labels_of_matching_target() {
-        let stage = stage("target_to_metric_match = { \"host\" = \"instance\" }");
+        let harness = harness("target_to_metric_match = { \"host\" = \"instance\" }");
         assert_eq!(
-            stage.enriched(&[("instance", "a")]),
+            harness.enriched(&[("instance", "a")]),
             r#"{__meta_x="m", host="a", instance="a", rack="r1", zone="z1"}"#
         );
         assert_eq!(
-            stage.enriched(&[("instance", "b"), ("zone", "own")]),
+            harness.enriched(&[("instance", "b"), ("zone", "own")]),
             r#"{host="b", instance="b", zone="z2"}"#
         );
-        assert_eq!(stage.size(), 2.0, "a target without the match label is skipped");
+        assert_eq!(harness.cache_size(), 2.0, "a target without the match label is skipped");
     }
 
     #[test]
     fn unmatched_series_passes_unchanged() {
-        let stage = stage("target_to_metric_match = { \"host\" = \"instance\" }");
-        assert_eq!(stage.enriched(&[("instance", "c")]), r#"{instance="c"}"#);
-        assert_eq!(stage.enriched(&[]), "{}");
+        let harness = harness("target_to_metric_match = { \"host\" = \"instance\" }");
+        assert_eq!(harness.enriched(&[("instance", "c")]), r#"{instance="c"}"#);
+        assert_eq!(harness.enriched(&[]), "{}");
     }
 
     #[test]
     fn all_pairs_must_match_and_only_listed_labels_are_copied() {
-        let stage = stage(
+        let harness = harness(
             "target_to_metric_match = { \"host\" = \"h\", \"rack\" = \"r\" }\nlabels_to_copy = [\"zone\", \"nowhere\"]",
         );
-        assert_eq!(stage.enriched(&[("h", "a"), ("r", "r1")]), r#"{h="a", r="r1", zone="z1"}"#);
-        assert_eq!(stage.enriched(&[("h", "a"), ("r", "r2")]), r#"{h="a", r="r2"}"#);
-        assert_eq!(stage.enriched(&[("h", "a")]), r#"{h="a"}"#);
+        assert_eq!(harness.enriched(&[("h", "a"), ("r", "r1")]), r#"{h="a", r="r1", zone="z1"}"#);
+        assert_eq!(harness.enriched(&[("h", "a"), ("r", "r2")]), r#"{h="a", r="r2"}"#);
+        assert_eq!(harness.enriched(&[("h", "a")]), r#"{h="a"}"#);
         assert_eq!(
-            stage.enriched(&[("h", "ar"), ("r", "1")]),
+            harness.enriched(&[("h", "ar"), ("r", "1")]),
             r#"{h="ar", r="1"}"#,
             "key values are delimited"
         );
@@ -270,11 +270,11 @@ mod tests {
     #[test]
     fn deprecated_arguments_work_but_have_lower_precedence() {
         let copy = "labels_to_copy = [\"zone\"]\n";
-        let same = stage(&format!("{copy}target_match_label = \"host\""));
+        let same = harness(&format!("{copy}target_match_label = \"host\""));
         assert_eq!(same.enriched(&[("host", "a")]), r#"{host="a", zone="z1"}"#);
-        let other = stage(&format!("{copy}target_match_label = \"host\"\nmetrics_match_label = \"node\""));
+        let other = harness(&format!("{copy}target_match_label = \"host\"\nmetrics_match_label = \"node\""));
         assert_eq!(other.enriched(&[("node", "b")]), r#"{node="b", zone="z2"}"#);
-        let both = stage(&format!(
+        let both = harness(&format!(
             "{copy}target_match_label = \"rack\"\ntarget_to_metric_match = {{ \"host\" = \"host\" }}"
         ));
         assert_eq!(both.enriched(&[("host", "b")]), r#"{host="b", zone="z2"}"#);
@@ -282,10 +282,10 @@ mod tests {
 
     #[test]
     fn missing_match_arguments_are_rejected() {
-        let to = MetricsReceiver::new("to");
-        assert!(decode("", &to).unwrap_err().contains("at least one match mechanism"));
+        let receiver = MetricsReceiver::new("to");
+        assert!(decode("", &receiver).unwrap_err().contains("at least one match mechanism"));
         assert!(
-            decode("metrics_match_label = \"x\"", &to)
+            decode("metrics_match_label = \"x\"", &receiver)
                 .unwrap_err()
                 .contains("target_match_label must be set")
         );
@@ -293,16 +293,20 @@ mod tests {
 
     #[test]
     fn target_update_invalidates_cached_series() {
-        let stage = stage("target_to_metric_match = { \"host\" = \"host\" }\nlabels_to_copy = [\"zone\"]");
-        assert_eq!(stage.enriched(&[("host", "a")]), r#"{host="a", zone="z1"}"#);
+        let harness =
+            harness("target_to_metric_match = { \"host\" = \"host\" }\nlabels_to_copy = [\"zone\"]");
+        assert_eq!(harness.enriched(&[("host", "a")]), r#"{host="a", zone="z1"}"#);
         let mut arguments = decode(
             "target_to_metric_match = { \"host\" = \"host\" }\nlabels_to_copy = [\"rack\"]",
-            &stage.to,
+            &harness.receiver,
         )
         .unwrap();
         arguments.targets.truncate(1);
-        stage.component.update(&arguments, &stage.setup).unwrap();
-        assert_eq!(stage.enriched(&[("host", "a")]), r#"{host="a", rack="r1"}"#);
-        assert_eq!((stage.enriched(&[("host", "b")]), stage.size()), (r#"{host="b"}"#.to_owned(), 1.0));
+        harness.component.update(&arguments, &harness.setup).unwrap();
+        assert_eq!(harness.enriched(&[("host", "a")]), r#"{host="a", rack="r1"}"#);
+        assert_eq!(
+            (harness.enriched(&[("host", "b")]), harness.cache_size()),
+            (r#"{host="b"}"#.to_owned(), 1.0)
+        );
     }
 }

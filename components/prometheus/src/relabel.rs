@@ -16,7 +16,7 @@ use crate::relabel_warnings::RelabelReporter;
 
 /// The default of `max_cache_size`. With this value the cache is unbounded and holds all live series, because
 /// evicting some of them in every round would make it useless.
-const DEFAULT_CACHE: usize = 100_000;
+const DEFAULT_CACHE_SIZE: usize = 100_000;
 
 /// The minimum `cache_ttl` that Alloy accepts (`minCacheTTL` in
 /// `internal/component/prometheus/relabel/relabel.go`).
@@ -31,7 +31,7 @@ pub struct Arguments {
     pub forward_to: Vec<MetricsReceiver>,
     /// Maximum number of series in the relabeling cache. With the default value, or with 0 and `cache_ttl`
     /// set, all live series are cached.
-    #[syntax(default = DEFAULT_CACHE)]
+    #[syntax(default = DEFAULT_CACHE_SIZE)]
     pub max_cache_size: usize,
     /// Accepted for compatibility: entries are cached as long as their series exist. Must be at least `"1m"`
     /// if `max_cache_size = 0`.
@@ -62,7 +62,7 @@ impl Arguments {
     }
 
     fn cache(&self) -> LayoutMapper {
-        LayoutMapper::new(if [0, DEFAULT_CACHE].contains(&self.max_cache_size) {
+        LayoutMapper::new(if [0, DEFAULT_CACHE_SIZE].contains(&self.max_cache_size) {
             usize::MAX
         } else {
             self.max_cache_size
@@ -168,23 +168,23 @@ mod tests {
         syntax::decode_str(&format!("forward_to = [to]\n{rules}"), &scope).unwrap()
     }
 
-    struct Stage {
+    struct Harness {
         component: TransformComponent<Relabel>,
         exports: Exports,
-        collected: MockQueue,
+        queue: MockQueue,
         to: MetricsReceiver,
         setup: Setup,
     }
 
-    fn build_stage(rules: &str) -> Stage {
+    fn build_harness(rules: &str) -> Harness {
         let to = MetricsReceiver::new("to");
-        let collected = MockQueue::default();
-        to.fill(collected.clone());
+        let queue = MockQueue::default();
+        to.fill(queue.clone());
         let setup =
             Setup::detached("prometheus.relabel.x", std::path::Path::new("/nowhere"), Services::default());
         let (component, exports) =
             TransformComponent::<Relabel>::build(arguments(rules, &to), &setup).unwrap();
-        Stage { component, exports, collected, to, setup }
+        Harness { component, exports, queue, to, setup }
     }
 
     fn batch() -> Batch {
@@ -196,56 +196,56 @@ mod tests {
 
     #[test]
     fn rules_drop_and_modify_series() {
-        let Stage { exports, collected, .. } = build_stage(
+        let Harness { exports, queue, .. } = build_harness(
             "rule {\nsource_labels = [\"__name__\"]\nregex = \"a\"\naction = \"drop\"\n}\nrule {\ntarget_label = \"y\"\nreplacement = \"new\"\n}",
         );
         exports.receiver.consume(batch());
-        let got = collected.batches();
-        assert_eq!(got.len(), 1);
-        let (series, timestamp, value) = got[0].iter().next().unwrap();
+        let batches = queue.batches();
+        assert_eq!(batches.len(), 1);
+        let (series, timestamp, value) = batches[0].iter().next().unwrap();
         assert_eq!((series.metric_name(), series.get("y"), timestamp, value), ("b", Some("new"), 1000, 2.0));
-        assert_eq!(got[0].len(), 1);
+        assert_eq!(batches[0].len(), 1);
     }
 
     #[test]
     fn tap_reports_each_result_without_changing_output() {
-        let Stage { exports, collected, setup, .. } = build_stage(
+        let Harness { exports, queue, setup, .. } = build_harness(
             "rule {\nsource_labels = [\"__name__\"]\nregex = \"a\"\naction = \"drop\"\n}\nrule {\ntarget_label = \"y\"\nreplacement = \"new\"\n}",
         );
-        let mut passed = setup.tap().subscribe(component::TapFilter::default());
+        let mut subscription = setup.tap().subscribe(component::TapFilter::default());
         exports.receiver.consume(batch());
-        let mut seen: Vec<_> = std::iter::from_fn(|| passed.try_recv().ok()).collect();
-        seen.sort_by_key(|event| !event.is_dropped());
-        assert!(seen.len() == 2 && seen[0].is_dropped() && seen[1].is_changed(), "{seen:?}");
-        let output = &seen[1].output.as_ref().unwrap()[0];
+        let mut events: Vec<_> = std::iter::from_fn(|| subscription.try_recv().ok()).collect();
+        events.sort_by_key(|event| !event.is_dropped());
+        assert!(events.len() == 2 && events[0].is_dropped() && events[1].is_changed(), "{events:?}");
+        let output = &events[1].output.as_ref().unwrap()[0];
         assert_eq!((output.labels.get("y"), &*output.text), (Some("new"), "2"));
-        assert_eq!((collected.len(), collected.batches()[0].len()), (1, 1));
+        assert_eq!((queue.len(), queue.batches()[0].len()), (1, 1));
     }
 
     #[test]
     fn new_rules_apply_from_next_batch() {
-        let Stage { component, exports, collected, to, setup } = build_stage("");
+        let Harness { component, exports, queue, to, setup } = build_harness("");
         exports.receiver.consume(batch());
         let drop_all = "rule {\nsource_labels = [\"__name__\"]\nregex = \".*\"\naction = \"drop\"\n}";
         component.update(&arguments(drop_all, &to), &setup).unwrap();
         exports.receiver.consume(batch());
-        assert_eq!(collected.len(), 1);
+        assert_eq!(queue.len(), 1);
     }
 
     #[test]
     fn unchanged_layout_is_forwarded_as_is() {
-        let Stage { exports, collected, .. } = build_stage("");
+        let Harness { exports, queue, .. } = build_harness("");
         let batch = batch();
         exports.receiver.consume(batch.clone());
-        assert!(Arc::ptr_eq(&collected.batches()[0].layout, &batch.layout));
+        assert!(Arc::ptr_eq(&queue.batches()[0].layout, &batch.layout));
     }
 
     #[test]
     fn collisions_and_invalid_names_are_reported_once() {
         let rules = "rule {\nsource_labels = [\"x\"]\ntarget_label = \"$1\"\n}\nrule {\nregex = \"x|__name__\"\naction = \"labeldrop\"\n}";
-        let Stage { exports, collected, setup, .. } = build_stage(rules);
+        let Harness { exports, queue, setup, .. } = build_harness(rules);
         (0..2).for_each(|_| exports.receiver.consume(batch()));
-        assert_eq!(collected.batches().iter().map(Batch::len).collect::<Vec<_>>(), [1, 1]);
+        assert_eq!(queue.batches().iter().map(Batch::len).collect::<Vec<_>>(), [1, 1]);
         let message = setup.health().get().message;
         assert_eq!(message.matches("multiple series are relabeled to {}").count(), 1, "{message}");
         assert_eq!(

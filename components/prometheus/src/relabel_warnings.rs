@@ -30,7 +30,7 @@ impl RelabelReporter {
         if let Some(labels) = cache.merged()
             && !self.collision_reported.swap(true, Ordering::Relaxed)
         {
-            self.tell(&format!(
+            self.report(&format!(
                 "multiple series are relabeled to {labels}, so only the first sample is kept; keep a \
                  label that distinguishes them"
             ));
@@ -38,13 +38,13 @@ impl RelabelReporter {
         if let Some((rule_number, name)) = rules.and_then(Rules::rejected_name)
             && !self.invalid_name_reported.swap(true, Ordering::Relaxed)
         {
-            self.tell(&format!(
+            self.report(&format!(
                 "rule {rule_number} is skipped for series where it would write the invalid label name {name:?}"
             ));
         }
     }
 
-    fn tell(&self, warning: &str) {
+    fn report(&self, warning: &str) {
         tracing::warn!(component_id = &*self.component_id, detail = %warning, "relabeling has unintended effects");
         self.health.healthy(format!("{}; {warning}", self.health.get().message));
     }

@@ -32,6 +32,6 @@ pub static COMPONENTS: &[Registration] = &[
 
 /// Returns the current time in milliseconds since the epoch.
 fn now() -> i64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as i64)
+    let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+    since_epoch.map_or(0, |since_epoch| since_epoch.as_millis() as i64)
 }

@@ -74,7 +74,7 @@ impl Route {
 
 impl Push for ReceiveHttp {
     const NAME: &'static str = "pyroscope.receive_http";
-    const METRICS: &'static str = "pyroscope_receive_http";
+    const METRICS_PREFIX: &'static str = "pyroscope_receive_http";
     type Arguments = Arguments;
     type Debug = DebugInfo;
     type Signal = Profiles;
@@ -110,8 +110,8 @@ impl Push for ReceiveHttp {
         }
     }
 
-    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(handle_request(intake, request))
+    fn handle(push_state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+        Box::pin(handle_request(push_state, request))
     }
 
     fn debug(&self, listening_on: String) -> DebugInfo {
@@ -125,7 +125,7 @@ pub struct DebugInfo {
     listening_on: String,
 }
 
-async fn handle_request(intake: Arc<PushState<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
+async fn handle_request(push_state: Arc<PushState<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
     let Some(route) = Route::from_path(request.uri().path()) else {
         return push_source::text_response(
             StatusCode::NOT_FOUND,
@@ -133,21 +133,22 @@ async fn handle_request(intake: Arc<PushState<ReceiveHttp>>, request: Request<Re
         );
     };
     let is_json = content_type(request.headers()).starts_with(JSON);
-    match accept_request(&intake, route, request).await {
+    match accept_request(&push_state, route, request).await {
         Ok(()) => {
             // A push call is acknowledged with an empty message.
-            let mut reply = Response::new(if is_json { ReplyBody::from("{}") } else { ReplyBody::default() });
+            let mut response =
+                Response::new(if is_json { ReplyBody::from("{}") } else { ReplyBody::default() });
             if let Route::Push = route {
                 let content_type = if is_json { JSON } else { "application/proto" };
-                reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+                response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
             }
-            reply
+            response
         }
         Err(rejection) => {
-            intake.push.rejected.with_label_values(&[rejection.reason()]).inc();
-            tracing::debug!(component_id = &*intake.id, error = %rejection, "rejected a request");
+            push_state.push.rejected.with_label_values(&[rejection.reason()]).inc();
+            tracing::debug!(component_id = &*push_state.id, error = %rejection, "rejected a request");
             match route {
-                Route::Push => call_error(&rejection),
+                Route::Push => connect_error(&rejection),
                 Route::Ingest => rejection.to_response(),
             }
         }
@@ -156,40 +157,42 @@ async fn handle_request(intake: Arc<PushState<ReceiveHttp>>, request: Request<Re
 
 /// Converts a rejection to a Connect error, whose code clients act on
 /// (<https://connectrpc.com/docs/protocol#error-codes>).
-fn call_error(rejection: &Rejection) -> Reply {
-    let mut reply = rejection.to_response();
-    let code = match reply.status() {
+fn connect_error(rejection: &Rejection) -> Reply {
+    let mut response = rejection.to_response();
+    let code = match response.status() {
         StatusCode::SERVICE_UNAVAILABLE => "unavailable",
         StatusCode::REQUEST_TIMEOUT => "deadline_exceeded",
         StatusCode::METHOD_NOT_ALLOWED | StatusCode::UNSUPPORTED_MEDIA_TYPE => "unimplemented",
         _ => "invalid_argument",
     };
     let body = serde_json::json!({ "code": code, "message": rejection.to_string() });
-    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
-    *reply.body_mut() = body.to_string().into();
-    reply
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
+    *response.body_mut() = body.to_string().into();
+    response
 }
 
 async fn accept_request(
-    intake: &Arc<PushState<ReceiveHttp>>,
+    push_state: &Arc<PushState<ReceiveHttp>>,
     route: Route,
     request: Request<RequestBody>,
 ) -> Result<(), Rejection> {
     if request.method() != Method::POST {
-        return Err(Rejection::Method);
+        return Err(Rejection::MethodNotAllowed);
     }
-    intake.check_capacity(())?; // Check before the body is read into memory.
+    push_state.check_capacity(())?; // Check before the body is read into memory.
     let encoding = BodyEncoding::from_headers(request.headers())
         .map_err(|other| Rejection::Malformed(format!("Content-Encoding {other:?} not supported")))?;
-    let (head, body) = intake.read(request, MAX_BYTES).await?;
-    let processing = intake.process(body, usize::MAX, move |intake, body| {
+    let (parts, body) = push_state.read(request, MAX_BYTES).await?;
+    let processing = push_state.process(body, usize::MAX, move |push_state, body| {
         let body = Bytes::from(encoding.decompress(body, MAX_BYTES).map_err(malformed)?.into_owned());
         let profiles = match route {
-            Route::Push => decode_push(&head.headers, body)?,
-            Route::Ingest => vec![decode_ingest(head.uri.query().unwrap_or_default(), &head.headers, body)?],
+            Route::Push => decode_push(&parts.headers, body)?,
+            Route::Ingest => {
+                vec![decode_ingest(parts.uri.query().unwrap_or_default(), &parts.headers, body)?]
+            }
         };
-        intake.check_capacity(())?;
-        let next = intake.downstream();
+        push_state.check_capacity(())?;
+        let next = push_state.downstream();
         profiles.into_iter().for_each(|profile| next.consume(profile));
         Ok(())
     });
@@ -209,19 +212,19 @@ fn content_type(headers: &HeaderMap) -> &str {
 
 /// Decodes the profiles of a push request.
 fn decode_push(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Rejection> {
-    let media = content_type(headers).split(';').next().unwrap_or_default().trim();
+    let media_type = content_type(headers).split(';').next().unwrap_or_default().trim();
     let malformed = |error: &dyn Display| Rejection::Malformed(format!("invalid push request: {error}"));
     let size = body.len();
-    let items = || match media {
+    let items = || match media_type {
         JSON => Ok(push_source::count_json_items(&body)),
         _ => protobuf_items(&body).map_err(|error| malformed(&error)),
     };
     // Each item takes at least one byte, so small requests need no counting pass.
     if size > MAX_ITEMS && items()? > MAX_ITEMS {
         let text = format!("more than {MAX_ITEMS} series, labels and profiles; send smaller requests");
-        return Err(Rejection::ExpandsTooMuch(text));
+        return Err(Rejection::ExpansionLimit(text));
     }
-    let request: PushRequest = match media {
+    let request: PushRequest = match media_type {
         JSON => serde_json::from_slice(&body).map_err(|error| malformed(&error))?,
         "application/proto" | "application/protobuf" | "application/x-protobuf" | "" => {
             PushRequest::decode(body).map_err(|error| malformed(&error))?
@@ -333,9 +336,9 @@ mod tests {
         );
         let grpc = decode_push(&headers("application/grpc"), Bytes::new()).unwrap_err();
         assert!(grpc.to_string().contains("application/grpc"), "{grpc}");
-        let reply = call_error(&grpc);
+        let response = connect_error(&grpc);
         assert_eq!(
-            (reply.status().as_u16(), &reply.headers()[CONTENT_TYPE]),
+            (response.status().as_u16(), &response.headers()[CONTENT_TYPE]),
             (415, &HeaderValue::from_static(JSON))
         );
         assert!(decode_push(&headers("application/proto"), Bytes::from_static(b"\xff")).is_err());
@@ -360,16 +363,17 @@ mod tests {
         use syntax::{Scope, ToValue as _};
 
         let queue = testkit::MockQueue::default();
-        let (profiles, to) = (testkit::CollectedProfiles::with(queue.clone()), ProfilesReceiver::new("to"));
-        to.fill(profiles.clone());
+        let (profiles, receiver) =
+            (testkit::CollectedProfiles::with(queue.clone()), ProfilesReceiver::new("to"));
+        receiver.fill(profiles.clone());
         let source = "forward_to = [to]\nhttp {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
-        let arguments = syntax::decode_str(source, &Scope::new().with("to", to.to_value())).unwrap();
+        let arguments = syntax::decode_str(source, &Scope::new().with("to", receiver.to_value())).unwrap();
         let setup = Setup::detached("x", std::path::Path::new("/nowhere"), Services::default());
         let (component, _) = push_source::PushComponent::<ReceiveHttp>::build(arguments, &setup).unwrap();
         let client =
             net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-        for (room, status, count) in [(Capacity::Full, 503, 0), (Capacity::Available, 200, 1)] {
-            queue.set_capacity(room);
+        for (capacity, status, count) in [(Capacity::Full, 503, 0), (Capacity::Available, 200, 1)] {
+            queue.set_capacity(capacity);
             let request = Request::post(format!("http://{}/ingest?name=app", component.address()));
             let response = client.send(request.body(Bytes::from_static(b"x").into()).unwrap()).await.unwrap();
             assert_eq!((response.status().as_u16(), profiles.len()), (status, count));

@@ -27,7 +27,7 @@ pub struct Exports {
 
 /// The `remote.http` implementation.
 pub struct Http {
-    page: UrlPoller,
+    poller: UrlPoller,
     is_secret: bool,
 }
 
@@ -37,17 +37,17 @@ impl Remote for Http {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(Arguments { page, is_secret }: Arguments, _: &Setup) -> Result<Self, String> {
-        Ok(Self { page: UrlPoller::new(page)?, is_secret })
+    fn new(Arguments { page: poller, is_secret }: Arguments, _: &Setup) -> Result<Self, String> {
+        Ok(Self { poller: UrlPoller::new(poller)?, is_secret })
     }
 
     fn interval(&self) -> Option<Duration> {
-        Some(self.page.config().poll_frequency)
+        Some(self.poller.config().poll_frequency)
     }
 
     async fn read(&mut self) -> Result<Option<Exports>, String> {
-        let Some(page) = self.page.fetch().await? else { return Ok(None) };
-        let text = String::from_utf8_lossy(&page);
+        let Some(body) = self.poller.fetch().await? else { return Ok(None) };
+        let text = String::from_utf8_lossy(&body);
         let wrap = if self.is_secret { OptionalSecret::hidden } else { OptionalSecret::plain };
         Ok(Some(Exports { content: wrap(text.trim()) }))
     }

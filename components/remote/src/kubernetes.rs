@@ -122,12 +122,12 @@ async fn read<H: DataObject>(api: &Arc<Api>, arguments: &Arguments) -> Result<Ex
     let object = timeout(*poll_timeout, api.object::<H>(namespace, name)).await;
     match object {
         Ok(Ok(object)) => Ok(Exports { data: object.values() }),
-        Ok(Err(rejection)) => {
-            let remedy = match rejection.status {
+        Ok(Err(error)) => {
+            let hint = match error.status {
                 Some(403) => format!("; {}", permission_hint(H::RESOURCE, namespace, &["get"])),
                 _ => String::new(),
             };
-            Err(format!("{} {namespace}/{name}: {rejection}{remedy}", H::KIND))
+            Err(format!("{} {namespace}/{name}: {error}{hint}", H::KIND))
         }
         Err(_) => Err(format!("{} {namespace}/{name}: no response within {poll_timeout:?}", H::KIND)),
     }

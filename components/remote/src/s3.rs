@@ -73,9 +73,9 @@ impl Arguments {
             ));
         };
         let S3Client { endpoint, region, use_path_style, .. } = &self.client;
-        let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let env_var = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         let region = Some(region.clone()).filter(|region| !region.is_empty());
-        let region = region.or_else(|| variable("AWS_REGION")).or_else(|| variable("AWS_DEFAULT_REGION"));
+        let region = region.or_else(|| env_var("AWS_REGION")).or_else(|| env_var("AWS_DEFAULT_REGION"));
         let region = region.unwrap_or_else(|| "us-east-1".to_owned());
         let base = match &**endpoint {
             "" => net::aws_endpoint("s3", &region).trim_end_matches('/').to_owned(),
@@ -85,8 +85,8 @@ impl Arguments {
         let key = utf8_percent_encode(key, crate::PATH_ENCODE_SET);
         // Like the AWS tools, use path style for IP addresses, which have no subdomains, and for bucket names
         // with dots, which a wildcard certificate does not cover.
-        let is_address = base.parse::<HttpUrl>().is_ok_and(|base| base.parsed().domain().is_none());
-        let url = match *use_path_style || is_address || scheme == "https" && bucket.contains('.') {
+        let is_ip_address = base.parse::<HttpUrl>().is_ok_and(|base| base.parsed().domain().is_none());
+        let url = match *use_path_style || is_ip_address || scheme == "https" && bucket.contains('.') {
             true => format!("{scheme}://{host}/{bucket}/{key}"),
             false => format!("{scheme}://{bucket}.{host}/{key}"),
         };
@@ -177,14 +177,14 @@ impl S3 {
         let body = String::from_utf8_lossy(&body).into_owned();
         match status {
             StatusCode::OK => Ok(body),
-            status => Err(format!("{status}{}", reason(&body))),
+            status => Err(format!("{status}{}", error_details(&body))),
         }
     }
 }
 
 /// Extracts the code and message from an error body such as
 /// `<Error><Code>NoSuchKey</Code><Message>…</Message>…` (Amazon S3 API reference, "Error responses").
-fn reason(body: &str) -> String {
+fn error_details(body: &str) -> String {
     let part = |name: &str| {
         let (_, rest) = body.split_once(&format!("<{name}>"))?;
         rest.split_once(&format!("</{name}>")).map(|(text, _)| text)
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn error_code_and_message_are_extracted() {
         let body = "<?xml version=\"1.0\"?><Error><Code>NoSuchKey</Code><Message>The key does not exist.</Message></Error>";
-        assert_eq!(reason(body), ": NoSuchKey: The key does not exist.");
-        assert_eq!(reason("<html>"), "");
+        assert_eq!(error_details(body), ": NoSuchKey: The key does not exist.");
+        assert_eq!(error_details("<html>"), "");
     }
 }

@@ -1,6 +1,6 @@
 //! `remote.vault`: reads a secret from a KV version 2 engine of HashiCorp Vault or OpenBao.
 
-mod clouds;
+mod cloud_auth;
 mod login;
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use serde_json::Value;
 use syntax::{Block, Secret};
 use tokio::time::{Instant, sleep, timeout};
 
-use clouds::CloudProviders;
+use cloud_auth::CloudProviders;
 pub use login::AuthBlock;
 
 /// The maximum response size. Vault accepts secrets of up to 1 MiB
@@ -27,7 +27,7 @@ const MAX_RESPONSE_BYTES: usize = 4 << 20;
 /// The fraction of a token's lifetime after which it is renewed, as in Vault's own clients.
 const RENEWAL_FRACTION: f64 = 2.0 / 3.0;
 /// The minimum time between renewals.
-const MIN_RENEWAL: Duration = Duration::from_secs(1);
+const MIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reads a secret from a KV version 2 engine of HashiCorp Vault or OpenBao and exports its values. The
 /// component renews its token and can reread the secret periodically.
@@ -118,7 +118,7 @@ pub struct Vault {
 
 /// The Vault token that authenticates requests.
 struct Token {
-    text: Secret,
+    secret: Secret,
     /// When to renew the token, or `None` if it does not expire.
     renew_at: Option<Instant>,
 }
@@ -132,17 +132,16 @@ impl Remote for Vault {
     fn new(mut arguments: Arguments, setup: &Setup) -> Result<Self, String> {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(|error| error.to_string());
         // These are the environment variables that Vault's own clients use.
-        let variable = |name| std::env::var(name).unwrap_or_default();
+        let env_var = |name| std::env::var(name).unwrap_or_default();
         if arguments.namespace.is_empty() {
-            arguments.namespace = variable("VAULT_NAMESPACE");
+            arguments.namespace = env_var("VAULT_NAMESPACE");
         }
         let tls_config = TlsConfig {
-            ca_file: variable("VAULT_CACERT"),
-            cert_file: variable("VAULT_CLIENT_CERT"),
-            key_file: variable("VAULT_CLIENT_KEY"),
-            server_name: variable("VAULT_TLS_SERVER_NAME"),
-            insecure_skip_verify: ["1", "t", "true"]
-                .contains(&&*variable("VAULT_SKIP_VERIFY").to_lowercase()),
+            ca_file: env_var("VAULT_CACERT"),
+            cert_file: env_var("VAULT_CLIENT_CERT"),
+            key_file: env_var("VAULT_CLIENT_KEY"),
+            server_name: env_var("VAULT_TLS_SERVER_NAME"),
+            insecure_skip_verify: ["1", "t", "true"].contains(&&*env_var("VAULT_SKIP_VERIFY").to_lowercase()),
             ..TlsConfig::default()
         };
         let proxy = net::ProxyConfig::from_environment();
@@ -170,7 +169,8 @@ impl Remote for Vault {
     fn interval(&self) -> Option<Duration> {
         let reread = Some(self.arguments.reread_frequency).filter(|interval| !interval.is_zero());
         let renewal = self.token.as_ref().and_then(|token| token.renew_at);
-        let renewal = renewal.map(|at| at.saturating_duration_since(Instant::now()).max(MIN_RENEWAL));
+        let renewal =
+            renewal.map(|at| at.saturating_duration_since(Instant::now()).max(MIN_RENEWAL_INTERVAL));
         reread.into_iter().chain(renewal).min()
     }
 
@@ -200,9 +200,9 @@ impl Remote for Vault {
 impl Vault {
     /// Returns the token, renewing it if that is due. Logs in if there is no token or the renewal fails.
     async fn token(&mut self) -> Result<Secret, String> {
-        if let Some(Token { text, renew_at }) = self.token.take() {
+        if let Some(Token { secret: text, renew_at }) = self.token.take() {
             if renew_at.is_none_or(|at| Instant::now() < at) {
-                self.token = Some(Token { text: text.clone(), renew_at });
+                self.token = Some(Token { secret: text.clone(), renew_at });
                 return Ok(text);
             }
             if let Ok(response) = self.request(Method::POST, "auth/token/renew-self", None, Some(&text)).await
@@ -224,7 +224,7 @@ impl Vault {
         let lease_seconds = response["auth"]["lease_duration"].as_f64().filter(|seconds| *seconds > 0.0);
         let renew_at =
             lease_seconds.map(|seconds| Instant::now() + Duration::from_secs_f64(seconds * RENEWAL_FRACTION));
-        self.token = Some(Token { text: text.clone(), renew_at });
+        self.token = Some(Token { secret: text.clone(), renew_at });
         text
     }
 
@@ -236,13 +236,15 @@ impl Vault {
         body: Option<Value>,
         token: Option<&Secret>,
     ) -> Result<Value, RequestError> {
-        let VaultClient { min_retry_wait, max_retry_wait, max_retries, timeout: limit } =
+        let VaultClient { min_retry_wait, max_retry_wait, max_retries, timeout: request_timeout } =
             self.arguments.client_options;
         let mut attempt = 0;
         loop {
-            let result = timeout(limit, self.request_once(&method, path, body.as_ref(), token)).await;
-            let result = result
-                .unwrap_or_else(|_| Err(RequestError::transient(format!("no response within {limit:?}"))));
+            let result =
+                timeout(request_timeout, self.request_once(&method, path, body.as_ref(), token)).await;
+            let result = result.unwrap_or_else(|_| {
+                Err(RequestError::transient(format!("no response within {request_timeout:?}")))
+            });
             match result {
                 Ok(response) => return Ok(response),
                 Err(error) if error.is_retryable && attempt < max_retries => {

@@ -82,31 +82,40 @@ impl Kubernetes {
     async fn page(&self, continue_token: &str) -> Result<Page<Pod>, DiscoveryError> {
         let page = tokio::time::timeout(REQUEST_TIMEOUT, self.pods.page(&self.api, continue_token)).await;
         match page {
-            Ok(page) => page.map_err(|rejection| self.discovery_error(rejection)),
-            Err(_) => Err(failure(format!("listing pods timed out after {REQUEST_TIMEOUT:?}"), RETRY_REMEDY)),
+            Ok(page) => page.map_err(|request_error| self.discovery_error(request_error)),
+            Err(_) => Err(new_discovery_error(
+                format!("listing pods timed out after {REQUEST_TIMEOUT:?}"),
+                RETRY_REMEDY,
+            )),
         }
     }
 
     /// Converts an API error. The message for an invalid selector is omitted, because it quotes the selector.
-    fn discovery_error(&self, rejection: RequestError) -> DiscoveryError {
-        let RequestError { status, step, message, .. } = rejection;
+    fn discovery_error(&self, request_error: RequestError) -> DiscoveryError {
+        let RequestError { status, step, message, .. } = request_error;
         let status_message = format!("the API server responded with status {}", status.unwrap_or_default());
         match status {
-            Some(401) => failure(
+            Some(401) => new_discovery_error(
                 status_message,
                 "give the pod a service account token (automountServiceAccountToken), or renew the kubeconfig's credentials",
             ),
-            Some(403) => failure(message, permission_hint(Pod::RESOURCE, &self.pods.namespace, &["list"])),
-            Some(400) => failure(
+            Some(403) => {
+                new_discovery_error(message, permission_hint(Pod::RESOURCE, &self.pods.namespace, &["list"]))
+            }
+            Some(400) => new_discovery_error(
                 status_message,
                 "check label_selector and field_selector: the API server cannot parse them",
             ),
-            Some(410) => {
-                failure(format!("{status_message}: the list changed during pagination"), RETRY_REMEDY)
-            }
-            Some(404) => failure(status_message, "check that the address is that of a Kubernetes API server"),
-            Some(_) => failure(status_message, RETRY_REMEDY),
-            None => failure(message, step.map_or(INVALID_LIST_REMEDY, remedy)),
+            Some(410) => new_discovery_error(
+                format!("{status_message}: the list changed during pagination"),
+                RETRY_REMEDY,
+            ),
+            Some(404) => new_discovery_error(
+                status_message,
+                "check that the address is that of a Kubernetes API server",
+            ),
+            Some(_) => new_discovery_error(status_message, RETRY_REMEDY),
+            None => new_discovery_error(message, step.map_or(INVALID_LIST_REMEDY, remedy)),
         }
     }
 }
@@ -125,20 +134,20 @@ impl PeerDiscovery for Kubernetes {
         let mut continue_token = String::new();
         for _ in 0..MAX_PAGES {
             let page = self.page(&continue_token).await?;
-            peers.extend(page.objects.iter().filter_map(|pod| peer(pod, self.host_network)));
+            peers.extend(page.objects.iter().filter_map(|pod| peer_address(pod, self.host_network)));
             continue_token = page.next;
             if continue_token.is_empty() {
                 return Ok(peers);
             }
         }
-        Err(failure(
+        Err(new_discovery_error(
             format!("there are more than {} pods", MAX_PAGES * PAGE_SIZE),
             "select this cluster's pods with label_selector",
         ))
     }
 }
 
-fn failure(cause: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> DiscoveryError {
+fn new_discovery_error(cause: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> DiscoveryError {
     DiscoveryError { cause: cause.into(), remedy: remedy.into() }
 }
 
@@ -151,13 +160,13 @@ fn remedy(step: Step) -> &'static str {
 }
 
 /// Returns a pod's address, or `None` if the pod has terminated, has no IP yet, or names a missing port.
-fn peer(pod: &Pod, host_network: bool) -> Option<(IpAddr, Option<u16>)> {
+fn peer_address(pod: &Pod, host_network: bool) -> Option<(IpAddr, Option<u16>)> {
     if !matches!(&*pod.status.phase, "Running" | "Pending") {
         return None;
     }
     let ip = if host_network { &pod.status.host_ip } else { &pod.status.pod_ip };
-    let named = pod.metadata.annotations.get(PORT_ANNOTATION).filter(|name| !name.is_empty());
-    let annotated_port = match named {
+    let port_annotation = pod.metadata.annotations.get(PORT_ANNOTATION).filter(|name| !name.is_empty());
+    let annotated_port = match port_annotation {
         Some(name) => Some(port(pod, name, host_network)?),
         None => None,
     };

@@ -65,16 +65,20 @@ pub fn is_in_pod() -> bool {
 }
 
 /// The API server as a source for the endpoints of Services, if the process runs in a pod.
-pub fn service_endpoints(own: IpAddr) -> Option<Arc<dyn ServiceEndpoints>> {
-    is_in_pod()
-        .then(|| Arc::new(services::Services::new(::kubernetes::HostEnvironment::from_process(), own)) as _)
+pub fn service_endpoints(advertised_ip: IpAddr) -> Option<Arc<dyn ServiceEndpoints>> {
+    is_in_pod().then(|| {
+        Arc::new(services::ServiceEndpointsClient::new(
+            ::kubernetes::HostEnvironment::from_process(),
+            advertised_ip,
+        )) as _
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn rejection(flag: &str) -> String {
+    fn error_message(flag: &str) -> String {
         let error = from_flag(flag).unwrap_err().to_string();
         assert!(error.contains("--cluster.discover-peers") && !error.contains("hunter2"), "{error}");
         error
@@ -89,14 +93,14 @@ mod tests {
     #[test]
     fn unsupported_providers_are_rejected_without_leaking_arguments() {
         for provider in UNSUPPORTED_PROVIDERS {
-            let error = rejection(&format!("provider={provider} secret_access_key=hunter2"));
+            let error = error_message(&format!("provider={provider} secret_access_key=hunter2"));
             assert!(
                 error.contains(&format!("the provider {provider} ")) && error.contains("only k8s"),
                 "{error}"
             );
         }
-        assert!(rejection("secret_access_key=hunter2").contains("provider=k8s"));
-        assert!(rejection("provider=hunter2").contains("unknown provider"));
-        assert!(rejection("provider=k8s hunter2=x").contains("pair 2"));
+        assert!(error_message("secret_access_key=hunter2").contains("provider=k8s"));
+        assert!(error_message("provider=hunter2").contains("unknown provider"));
+        assert!(error_message("provider=k8s hunter2=x").contains("pair 2"));
     }
 }

@@ -18,7 +18,7 @@ impl Pairs {
             let number = pairs.len() + 1;
             let invalid =
                 |problem: &str| anyhow::anyhow!("--cluster.discover-peers: pair {number} {problem}");
-            let (key, after) = word(rest).map_err(invalid)?;
+            let (key, after) = split_word(rest).map_err(invalid)?;
             if key.is_empty() {
                 return Err(invalid("has no key; double-quote values that contain ="));
             }
@@ -26,7 +26,7 @@ impl Pairs {
                 return Err(invalid("has no = after its key; double-quote values that contain spaces"));
             };
             let after = after.trim_start_matches(' ');
-            let (value, after) = word(after).map_err(invalid)?;
+            let (value, after) = split_word(after).map_err(invalid)?;
             if after.starts_with('=') {
                 return Err(invalid("has a second =; double-quote its value"));
             }
@@ -47,21 +47,21 @@ impl Pairs {
     /// Rejects unknown keys.
     ///
     /// # Errors
-    /// A key is not in `known`. The message has its position and the known keys.
-    pub fn reject_unknown_keys(&self, known: &[&str]) -> Result<()> {
-        match self.0.iter().position(|(key, _)| !known.contains(&key.as_str())) {
+    /// A key is not in `valid_keys`. The message has its position and the known keys.
+    pub fn reject_unknown_keys(&self, valid_keys: &[&str]) -> Result<()> {
+        match self.0.iter().position(|(key, _)| !valid_keys.contains(&key.as_str())) {
             None => Ok(()),
             Some(index) => anyhow::bail!(
                 "--cluster.discover-peers: pair {} has an unknown key; valid keys: {}",
                 index + 1,
-                known.join(", ")
+                valid_keys.join(", ")
             ),
         }
     }
 }
 
 /// Splits off the first word, which may be quoted.
-fn word(text: &str) -> Result<(String, &str), &'static str> {
+fn split_word(text: &str) -> Result<(String, &str), &'static str> {
     let Some(quoted) = text.strip_prefix('"') else {
         let end = text.find([' ', '=']).unwrap_or(text.len());
         return Ok((text[..end].to_owned(), &text[end..]));
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn malformed_pairs_are_reported_by_position_only() {
-        for (flag, part) in [
+        for (flag, expected_text) in [
             ("hunter2", "pair 1 has no ="),
             ("a=b hunter2", "pair 2 has no ="),
             ("a=b =hunter2", "pair 2 has no key"),
@@ -117,7 +117,7 @@ mod tests {
             ("a=hunter2 a=hunter2", "pair 2 has a duplicate key"),
         ] {
             let error = Pairs::parse(flag).err().unwrap().to_string();
-            assert!(error.contains(part) && !error.contains("hunter2"), "{flag}: {error}");
+            assert!(error.contains(expected_text) && !error.contains("hunter2"), "{flag}: {error}");
         }
     }
 }

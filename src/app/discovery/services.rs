@@ -17,9 +17,9 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const DENIED_BACKOFF: Duration = Duration::from_secs(10);
 
 /// The API server of the pod that the process runs in.
-pub struct Services {
+pub struct ServiceEndpointsClient {
     api: Arc<Api>,
-    context: HostEnvironment,
+    host_environment: HostEnvironment,
     /// The node's advertised address. Only endpoints of its family are returned.
     advertised_ip: IpAddr,
     state: Mutex<State>,
@@ -32,25 +32,30 @@ struct State {
     is_logged: bool,
 }
 
-impl std::fmt::Debug for Services {
+impl std::fmt::Debug for ServiceEndpointsClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Services")
     }
 }
 
-impl Services {
+impl ServiceEndpointsClient {
     /// Makes no request yet.
-    pub fn new(context: HostEnvironment, advertised_ip: IpAddr) -> Self {
-        Self { api: Api::new(Access::Pod, context.clone()), context, advertised_ip, state: Mutex::default() }
+    pub fn new(host_environment: HostEnvironment, advertised_ip: IpAddr) -> Self {
+        Self {
+            api: Api::new(Access::Pod, host_environment.clone()),
+            host_environment,
+            advertised_ip,
+            state: Mutex::default(),
+        }
     }
 
     /// The addresses of a headless Service, or why they cannot be read.
     pub(super) async fn list(&self, name: &str, namespace: Option<&str>) -> Result<Vec<IpAddr>, String> {
-        let namespace =
-            namespace.map_or_else(|| self.context.namespace(), |explicit| Ok(explicit.to_owned()))?;
+        let namespace = namespace
+            .map_or_else(|| self.host_environment.namespace(), |explicit| Ok(explicit.to_owned()))?;
         // The lookup is optional, so it must not leave denied requests in the audit log.
         let is_allowed = self.api.may_list(EndpointSlice::RESOURCE, &namespace).await;
-        if !is_allowed.map_err(|rejection| rejection.message)? {
+        if !is_allowed.map_err(|error| error.message)? {
             self.state.lock().retry_at = Some(Instant::now() + DENIED_BACKOFF);
             let remedy = permission_hint(EndpointSlice::RESOURCE, &namespace, &["list"]);
             return Err(format!("the API server denied access; {remedy}"));
@@ -59,8 +64,7 @@ impl Services {
         let labels = format!("kubernetes.io/service-name={name},service.kubernetes.io/headless");
         let query = Query { namespace, labels, ..Query::default() };
         // One page of slices holds more endpoints than a join address may have.
-        let page: Page<EndpointSlice> =
-            query.page(&self.api, "").await.map_err(|rejection| rejection.message)?;
+        let page: Page<EndpointSlice> = query.page(&self.api, "").await.map_err(|error| error.message)?;
         let endpoints = page.objects.iter().flat_map(|slice| &slice.endpoints);
         let ips = endpoints.filter_map(|endpoint| endpoint.addresses.first()?.parse::<IpAddr>().ok());
         Ok(ips.filter(|ip| ip.is_ipv4() == self.advertised_ip.is_ipv4()).collect())
@@ -68,7 +72,7 @@ impl Services {
 }
 
 #[async_trait]
-impl ServiceEndpoints for Services {
+impl ServiceEndpoints for ServiceEndpointsClient {
     async fn addresses(&self, host: &str) -> Vec<IpAddr> {
         let host = host.to_ascii_lowercase();
         let is_backing_off = self.state.lock().retry_at.is_some_and(|at| Instant::now() < at);
@@ -76,18 +80,18 @@ impl ServiceEndpoints for Services {
             return Vec::new();
         }
         let Some((name, namespace)) = parse_service_name(&host) else { return Vec::new() };
-        let listed = timeout(TIMEOUT, self.list(name, namespace)).await;
-        let listed =
-            listed.unwrap_or_else(|_| Err(format!("the API server did not respond within {TIMEOUT:?}")));
-        let was_logged = std::mem::replace(&mut self.state.lock().is_logged, listed.is_err());
-        if let (Err(cause), false) = (&listed, was_logged) {
+        let result = timeout(TIMEOUT, self.list(name, namespace)).await;
+        let result =
+            result.unwrap_or_else(|_| Err(format!("the API server did not respond within {TIMEOUT:?}")));
+        let was_logged = std::mem::replace(&mut self.state.lock().is_logged, result.is_err());
+        if let (Err(cause), false) = (&result, was_logged) {
             tracing::info!(
                 service = host,
                 cause,
                 "cannot read the endpoints of the join address from the API server; using DNS only"
             );
         }
-        listed.unwrap_or_default()
+        result.unwrap_or_default()
     }
 }
 

@@ -40,7 +40,7 @@ pub(super) enum Output {
 
 impl ClientArgs {
     /// Formats a response as a table or as JSON, according to `--output`.
-    pub(super) fn print<T: Serialize + ?Sized>(
+    pub(super) fn format_output<T: Serialize + ?Sized>(
         &self,
         response: &T,
         table: impl FnOnce(&T) -> String,
@@ -52,7 +52,7 @@ impl ClientArgs {
     }
 
     /// Fetches the `data` of a Prometheus-style API response, and prints its warnings to standard error.
-    pub(super) async fn data(&self, path: &str) -> Result<Value> {
+    pub(super) async fn get_data(&self, path: &str) -> Result<Value> {
         let mut response: Value = self.get(path).await?;
         for warning in response["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             eprintln!("Warning: {warning}");

@@ -23,8 +23,8 @@ impl Delivery {
     }
 
     async fn query_once(&self) -> Result<String> {
-        let data = self.asked.data("/api/v1/cluster/delivery").await?;
-        self.asked.print(&data["endpoints"], render)
+        let data = self.asked.get_data("/api/v1/cluster/delivery").await?;
+        self.asked.format_output(&data["endpoints"], render)
     }
 }
 
@@ -42,8 +42,8 @@ fn render(endpoints: &Value) -> String {
             (true, held) => format!("{held} samples held until another node sends earlier ones"),
         };
         let disk = format!("{:.1} MiB", count("diskBytes") as f64 / f64::from(1 << 20));
-        let [waiting, lost] = ["waitingSamples", "lostSamples"].map(|field| count(field).to_string());
-        [text("node"), text("component"), text("url"), waiting, lag, disk, lost, problem]
+        let [pending, lost] = ["waitingSamples", "lostSamples"].map(|field| count(field).to_string());
+        [text("node"), text("component"), text("url"), pending, lag, disk, lost, problem]
     };
     let mut rows: Vec<_> = endpoints.iter().map(row).collect();
     rows.sort();

@@ -22,8 +22,8 @@ pub(super) struct Explain {
 impl Explain {
     pub(super) async fn run(&self) -> Result<String> {
         let target: String = byte_serialize(self.target.as_bytes()).collect();
-        let data = self.asked.data(&format!("/api/v1/cluster/explain?target={target}")).await?;
-        self.asked.print(&data, |data| render(data).unwrap_or_default())
+        let data = self.asked.get_data(&format!("/api/v1/cluster/explain?target={target}")).await?;
+        self.asked.format_output(&data, |data| render(data).unwrap_or_default())
     }
 }
 
@@ -36,18 +36,23 @@ fn render(data: &Value) -> Result<String, fmt::Error> {
         }
         write_target(&mut text, target)?;
     }
-    let rest = data["found"].as_u64().unwrap_or_default().saturating_sub(targets.len() as u64);
-    if rest > 0 {
-        writeln!(text, "\n{rest} more targets match; use a more specific query")?;
+    let omitted = data["found"].as_u64().unwrap_or_default().saturating_sub(targets.len() as u64);
+    if omitted > 0 {
+        writeln!(text, "\n{omitted} more targets match; use a more specific query")?;
     }
     for (index, dropped) in data["dropped"].as_array().into_iter().flatten().enumerate() {
-        writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, printable(str_of(dropped)))?;
+        writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, printable(as_str_or_empty(dropped)))?;
     }
     Ok(text)
 }
 
 fn write_target(text: &mut String, target: &Value) -> fmt::Result {
-    writeln!(text, "{}  ({})", str_of(&target["scrapeUrl"]), str_of(&target["scrapePool"]))?;
+    writeln!(
+        text,
+        "{}  ({})",
+        as_str_or_empty(&target["scrapeUrl"]),
+        as_str_or_empty(&target["scrapePool"])
+    )?;
     write_health(text, target)?;
     let views = target["views"].as_array().map_or(&[][..], Vec::as_slice);
     write_owner(text, views)?;
@@ -58,14 +63,15 @@ fn write_target(text: &mut String, target: &Value) -> fmt::Result {
     let candidates = target["candidates"].as_array().map_or(&[][..], Vec::as_slice);
     if let Some(first) = candidates.first() {
         write_line(text, "reason", placement_reason(first, zones.is_some()))?;
-        let next: Vec<&str> = candidates[1..].iter().map(|candidate| str_of(&candidate["node"])).collect();
+        let next: Vec<&str> =
+            candidates[1..].iter().map(|candidate| as_str_or_empty(&candidate["node"])).collect();
         write_line(
             text,
             "next",
             if next.is_empty() { "none: there is no other node".to_owned() } else { next.join(", ") },
         )?;
         for stranger in candidates.iter().filter(|candidate| candidate["knowsTarget"] == false) {
-            write_line(text, "", format!("{} has not discovered it", str_of(&stranger["node"])))?;
+            write_line(text, "", format!("{} has not discovered it", as_str_or_empty(&stranger["node"])))?;
         }
     }
     let (interval, phase) = (
@@ -75,9 +81,9 @@ fn write_target(text: &mut String, target: &Value) -> fmt::Result {
     write_line(
         text,
         "scraped",
-        format!("every {} at offset {}, on any node", seconds(interval), seconds(phase)),
+        format!("every {} at offset {}, on any node", format_seconds(interval), format_seconds(phase)),
     )?;
-    write_line(text, "key", str_of(&target["key"]))?;
+    write_line(text, "key", as_str_or_empty(&target["key"]))?;
     write_path(text, target)?;
     write_line(text, "labels", format_labels(&target["labels"]))?;
     let preferred_node = candidates.first().map_or(&Value::Null, |first| &first["node"]);
@@ -85,7 +91,7 @@ fn write_target(text: &mut String, target: &Value) -> fmt::Result {
         write_line(
             text,
             "differs",
-            format!("{} proposes {}", str_of(&view["node"]), str_of(&view["proposes"])),
+            format!("{} proposes {}", as_str_or_empty(&view["node"]), as_str_or_empty(&view["proposes"])),
         )?;
     }
     Ok(())
@@ -93,7 +99,7 @@ fn write_target(text: &mut String, target: &Value) -> fmt::Result {
 
 /// Writes the target's health, which matters most when data is missing.
 fn write_health(text: &mut String, target: &Value) -> fmt::Result {
-    let health = match str_of(&target["health"]) {
+    let health = match as_str_or_empty(&target["health"]) {
         // There is no owner, or its version does not report health.
         "" | "unknown" => {
             return write_line(
@@ -111,10 +117,10 @@ fn write_health(text: &mut String, target: &Value) -> fmt::Result {
         "health",
         format!(
             "{health}; last scraped {} in {duration:.3} s, {samples} samples",
-            str_of(&target["lastScrape"])
+            as_str_or_empty(&target["lastScrape"])
         ),
     )?;
-    match str_of(&target["lastError"]) {
+    match as_str_or_empty(&target["lastError"]) {
         "" => Ok(()),
         error => write_line(text, "error", printable(error)),
     }
@@ -130,18 +136,28 @@ fn write_owner(text: &mut String, views: &[Value]) -> fmt::Result {
     }
     for owner in owners {
         let since = owner["since"].as_str().map(|since| format!(", since {since}")).unwrap_or_default();
-        write_line(text, "node", format!("{}{since}: {}", str_of(&owner["node"]), str_of(&owner["reason"])))?;
+        write_line(
+            text,
+            "node",
+            format!("{}{since}: {}", as_str_or_empty(&owner["node"]), as_str_or_empty(&owner["reason"])),
+        )?;
     }
-    for view in views.iter().filter(|view| !["held", "left to others"].contains(&str_of(&view["stands"]))) {
-        write_line(text, "", format!("{}: {}", str_of(&view["node"]), str_of(&view["stands"])))?;
+    for view in
+        views.iter().filter(|view| !["held", "left to others"].contains(&as_str_or_empty(&view["stands"])))
+    {
+        write_line(
+            text,
+            "",
+            format!("{}: {}", as_str_or_empty(&view["node"]), as_str_or_empty(&view["stands"])),
+        )?;
     }
     Ok(())
 }
 
 /// Explains why a candidate ranks first.
 fn placement_reason(candidate: &Value, has_zone: bool) -> String {
-    let node = str_of(&candidate["node"]);
-    match str_of(&candidate["because"]) {
+    let node = as_str_or_empty(&candidate["node"]);
+    match as_str_or_empty(&candidate["because"]) {
         "ring" => format!("the hash ring selects {node}"),
         "table" if has_zone => format!("the placement table assigns {node}, by load and zone"),
         "table" => format!("the placement table assigns {node} to balance load"),
@@ -153,21 +169,24 @@ fn placement_reason(candidate: &Value, has_zone: bool) -> String {
 /// Writes the components that the target passed through, and the changes that their rules made.
 fn write_path(text: &mut String, target: &Value) -> fmt::Result {
     let hops = target["way"].as_array().map_or(&[][..], Vec::as_slice);
-    let names = hops.iter().map(|hop| str_of(&hop["component"])).chain([str_of(&target["scrapePool"])]);
+    let names = hops
+        .iter()
+        .map(|hop| as_str_or_empty(&hop["component"]))
+        .chain([as_str_or_empty(&target["scrapePool"])]);
     write_line(text, "from", names.collect::<Vec<_>>().join(" > "))?;
     for hop in hops {
         for step in hop["steps"].as_array().into_iter().flatten() {
             for change in step["changes"].as_array().into_iter().flatten() {
                 let rule = &step["rule"];
-                let action = str_of(&step["action"]);
+                let action = as_str_or_empty(&step["action"]);
                 let description = match &change["after"] {
-                    Value::String(after) => format!("{}={after:?}", str_of(&change["label"])),
-                    _ => format!("{} removed", str_of(&change["label"])),
+                    Value::String(after) => format!("{}={after:?}", as_str_or_empty(&change["label"])),
+                    _ => format!("{} removed", as_str_or_empty(&change["label"])),
                 };
                 write_line(
                     text,
                     "",
-                    format!("{} rule {rule} ({action}): {description}", str_of(&hop["component"])),
+                    format!("{} rule {rule} ({action}): {description}", as_str_or_empty(&hop["component"])),
                 )?;
             }
         }
@@ -175,21 +194,22 @@ fn write_path(text: &mut String, target: &Value) -> fmt::Result {
     Ok(())
 }
 
-fn write_line(text: &mut String, heading: &str, rest: impl fmt::Display) -> fmt::Result {
-    writeln!(text, "  {heading:<8}  {rest}")
+fn write_line(text: &mut String, heading: &str, value: impl fmt::Display) -> fmt::Result {
+    writeln!(text, "  {heading:<8}  {value}")
 }
 
-fn str_of(value: &Value) -> &str {
+fn as_str_or_empty(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 fn format_labels(labels: &Value) -> String {
     let pairs = labels.as_object().into_iter().flatten();
-    let pairs: Vec<String> = pairs.map(|(name, value)| format!("{name}={:?}", str_of(value))).collect();
+    let pairs: Vec<String> =
+        pairs.map(|(name, value)| format!("{name}={:?}", as_str_or_empty(value))).collect();
     format!("{{{}}}", pairs.join(", "))
 }
 
-fn seconds(ms: u64) -> String {
+fn format_seconds(ms: u64) -> String {
     format!("{} s", ms as f64 / 1_000.0)
 }
 

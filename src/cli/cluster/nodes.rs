@@ -30,7 +30,7 @@ impl Nodes {
         let peers: Vec<Peer> = self.asked.get("/api/v0/web/peers").await?;
         let is_standalone = matches!(&peers[..], [peer] if !peer.clustered);
         let lost: Vec<LostNode> = peers.iter().flat_map(|peer| &peer.lost_nodes).cloned().collect();
-        let mut data = self.asked.data("/api/v1/targets?scope=cluster&state=active").await?;
+        let mut data = self.asked.get_data("/api/v1/targets?scope=cluster&state=active").await?;
         let targets = match data["activeTargets"].take() {
             Value::Array(targets) => targets,
             _ => Vec::new(),
@@ -39,7 +39,7 @@ impl Nodes {
         if !is_standalone {
             reason::annotate(&mut nodes, &targets);
         }
-        self.asked.print(&nodes[..], |nodes| {
+        self.asked.format_output(&nodes[..], |nodes| {
             let note = if is_standalone {
                 "\nClustering is disabled: this node scrapes all of its targets.\n"
             } else {
@@ -95,7 +95,7 @@ fn default_true() -> bool {
 
 /// A row of the output.
 #[derive(Debug, Default, PartialEq, Serialize)]
-pub(super) struct Node {
+pub(super) struct NodeRow {
     pub(super) name: String,
     pub(super) address: String,
     pub(super) state: String,
@@ -121,7 +121,7 @@ pub(super) struct Node {
     pub(super) reason: Option<String>,
 }
 
-fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
+fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<NodeRow> {
     let mut shares: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for target in targets {
         let owner = target["owner"].as_str().unwrap_or_default();
@@ -129,11 +129,11 @@ fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
         *target_count += 1;
         *sample_count += target["samples"].as_u64().unwrap_or_default();
     }
-    let mut nodes: Vec<Node> = peers
+    let mut nodes: Vec<NodeRow> = peers
         .into_iter()
         .map(|peer| {
             let (targets, samples) = shares.remove(&*peer.name).unwrap_or_default();
-            Node {
+            NodeRow {
                 name: peer.name,
                 address: peer.addr,
                 state: peer.state,
@@ -151,17 +151,17 @@ fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
             }
         })
         .collect();
-    nodes.sort_by(|one, other| one.name.cmp(&other.name));
+    nodes.sort_by(|left, right| left.name.cmp(&right.name));
     // Targets without an owner, or whose owner left between the requests.
     let unowned = shares.into_iter().map(|(name, (targets, samples))| {
         let name = if name.is_empty() { "(unowned)" } else { name };
-        Node { name: name.to_owned(), targets, samples, ..Node::default() }
+        NodeRow { name: name.to_owned(), targets, samples, ..NodeRow::default() }
     });
     nodes.extend(unowned);
     nodes
 }
 
-fn nodes_table(nodes: &[Node], lost: &[LostNode]) -> String {
+fn nodes_table(nodes: &[NodeRow], lost: &[LostNode]) -> String {
     let headings = [
         "NODE",
         "ADDRESS",
@@ -179,9 +179,10 @@ fn nodes_table(nodes: &[Node], lost: &[LostNode]) -> String {
     table(headings, nodes.iter().map(row).chain(lost.iter().map(lost_row)).collect())
 }
 
-fn row(node: &Node) -> [String; 12] {
-    let marked = |text: &str, differs: bool| text.to_owned() + if differs { " (differs)" } else { "" };
-    let known = node.known.map(|known| known.to_string()).unwrap_or_default();
+fn row(node: &NodeRow) -> [String; 12] {
+    let mark_if_differs =
+        |text: &str, differs: bool| text.to_owned() + if differs { " (differs)" } else { "" };
+    let discovered = node.known.map(|discovered| discovered.to_string()).unwrap_or_default();
     [
         node.name.clone(),
         node.address.clone(),
@@ -190,8 +191,8 @@ fn row(node: &Node) -> [String; 12] {
         node.samples.to_string(),
         // Rows that are not nodes have no load.
         if node.state.is_empty() { String::new() } else { format!("{:.1}", node.load) },
-        marked(&known, node.differs),
-        marked(&node.config, node.config_differs),
+        mark_if_differs(&discovered, node.differs),
+        mark_if_differs(&node.config, node.config_differs),
         node.zone.clone(),
         node.clock_skew_seconds.map(|skew| format!("{skew:+.3} s")).unwrap_or_default(),
         node.version.clone(),
@@ -215,22 +216,22 @@ mod tests {
 
     use super::*;
 
-    fn peer(name: &str, known: u64) -> Peer {
+    fn peer(name: &str, target_keys: u64) -> Peer {
         let state = "participant".to_owned();
-        let clock_skew_seconds = (known < 3).then_some(-0.25);
+        let clock_skew_seconds = (target_keys < 3).then_some(-0.25);
         Peer {
             name: name.to_owned(),
             addr: format!("{name}:1"),
             state,
-            target_keys: Some(known),
-            targets_differ: known < 3,
+            target_keys: Some(target_keys),
+            targets_differ: target_keys < 3,
             version: "1.0".to_owned(),
             zone: "east".to_owned(),
             load: 90,
             clock_skew_seconds,
             clustered: true,
-            config_hash: if known < 3 { "0ff1ce".to_owned() } else { "abcdef".to_owned() },
-            config_differs: known < 3,
+            config_hash: if target_keys < 3 { "0ff1ce".to_owned() } else { "abcdef".to_owned() },
+            config_differs: target_keys < 3,
             lost_nodes: Vec::new(),
         }
     }

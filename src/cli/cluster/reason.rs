@@ -2,38 +2,41 @@
 
 use serde_json::Value;
 
-use super::nodes::Node;
+use super::nodes::NodeRow;
 
 /// A target is heavy if its load is at least an even share divided by this.
 const HEAVY_DIVISOR: u64 = 4;
 /// The percentage of an even share above which a node needs an explanation. Placement allows 15% more.
-const EVEN_PERCENT: u64 = 115;
+const OVERLOAD_PERCENT: u64 = 115;
 
 /// Gives a reason to each node that needs one.
-pub(super) fn annotate(nodes: &mut [Node], targets: &[Value]) {
+pub(super) fn annotate(nodes: &mut [NodeRow], targets: &[Value]) {
     let load = |target: &Value| target["load"].as_u64().unwrap_or_default();
     let total: u64 = targets.iter().map(load).sum();
     let participants = nodes.iter().filter(|node| node.state == "participant").count();
-    let share = total.checked_div(participants as u64).unwrap_or_default();
+    let even_share = total.checked_div(participants as u64).unwrap_or_default();
     for node in nodes.iter_mut().filter(|node| !node.state.is_empty()) {
-        let own = targets.iter().filter(|target| target["owner"] == *node.name).map(load);
-        let heavy: Vec<u64> = own.filter(|load| *load > 0 && *load >= share / HEAVY_DIVISOR).collect();
-        let sum: u64 = heavy.iter().sum();
+        let node_loads = targets.iter().filter(|target| target["owner"] == *node.name).map(load);
+        let heavy_loads: Vec<u64> =
+            node_loads.filter(|load| *load > 0 && *load >= even_share / HEAVY_DIVISOR).collect();
+        let heavy_load: u64 = heavy_loads.iter().sum();
         node.reason = match node.targets {
             0 => Some(reason_for_no_targets(node, targets.len(), participants, total)),
-            _ if sum * 100 > share * EVEN_PERCENT => {
-                Some(format!("{} {}% of the cluster's load", count(heavy.len()), sum * 100 / total))
-            }
+            _ if heavy_load * 100 > even_share * OVERLOAD_PERCENT => Some(format!(
+                "{} {}% of the cluster's load",
+                count_phrase(heavy_loads.len()),
+                heavy_load * 100 / total
+            )),
             _ => None,
         };
     }
 }
 
-fn count(targets: usize) -> String {
+fn count_phrase(targets: usize) -> String {
     if targets == 1 { "1 target accounts for".to_owned() } else { format!("{targets} targets account for") }
 }
 
-fn reason_for_no_targets(node: &Node, targets: usize, participants: usize, total: u64) -> String {
+fn reason_for_no_targets(node: &NodeRow, targets: usize, participants: usize, total: u64) -> String {
     match (&*node.state, node.known) {
         ("terminating", _) => "leaving; its targets have been handed over".to_owned(),
         ("participant", Some(0)) => "discovered no targets in clustered components".to_owned(),
@@ -55,13 +58,13 @@ mod tests {
 
     use super::*;
 
-    fn node(name: &str, targets: u64) -> Node {
-        Node {
+    fn node(name: &str, targets: u64) -> NodeRow {
+        NodeRow {
             name: name.to_owned(),
             state: "participant".to_owned(),
             known: Some(40),
             targets,
-            ..Node::default()
+            ..NodeRow::default()
         }
     }
 
@@ -69,7 +72,7 @@ mod tests {
         loads.iter().map(|(owner, load)| json!({ "owner": owner, "load": load })).collect()
     }
 
-    fn reasons(mut nodes: Vec<Node>, targets: &[Value]) -> Vec<Option<String>> {
+    fn reasons(mut nodes: Vec<NodeRow>, targets: &[Value]) -> Vec<Option<String>> {
         annotate(&mut nodes, targets);
         nodes.into_iter().map(|node| node.reason).collect()
     }
@@ -95,7 +98,7 @@ mod tests {
     #[test]
     fn node_without_targets_always_has_a_reason() {
         let loads = targets(&[("a", 1), ("a", 1), ("a", 1)]);
-        let reason = |change: fn(&mut Node)| {
+        let reason = |change: fn(&mut NodeRow)| {
             let mut idle = node("b", 0);
             change(&mut idle);
             reasons(vec![node("a", 3), idle], &loads)[1].clone().unwrap()
@@ -105,7 +108,7 @@ mod tests {
         assert!(reason(|node| node.differs = true).contains("different targets"));
         assert!(reason(|node| node.state = "terminating".to_owned()).contains("leaving"));
         assert!(reason(|node| node.state = "viewer".to_owned()).contains("not a participant yet"));
-        let few = reasons(vec![node("a", 1), node("b", 0)], &targets(&[("a", 5)]));
-        assert_eq!(few[1].as_deref(), Some("there are fewer targets (1) than nodes (2)"));
+        let with_few_targets = reasons(vec![node("a", 1), node("b", 0)], &targets(&[("a", 5)]));
+        assert_eq!(with_few_targets[1].as_deref(), Some("there are fewer targets (1) than nodes (2)"));
     }
 }

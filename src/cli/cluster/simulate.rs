@@ -26,8 +26,8 @@ pub(super) struct Simulate {
 
 impl Simulate {
     pub(super) async fn run(&self) -> Result<String> {
-        let data = self.asked.data(&format!("/api/v1/cluster/simulate?{}", self.query()?)).await?;
-        self.asked.print(&data, render)
+        let data = self.asked.get_data(&format!("/api/v1/cluster/simulate?{}", self.query()?)).await?;
+        self.asked.format_output(&data, render)
     }
 
     fn query(&self) -> Result<String> {
@@ -37,7 +37,7 @@ impl Simulate {
         let counts: Vec<usize> = self.add.iter().filter_map(|add| add.trim().parse().ok()).collect();
         let add = match counts.len() {
             0 => self.add.join(","),
-            all if all == self.add.len() => counts.into_iter().fold(0, usize::saturating_add).to_string(),
+            count if count == self.add.len() => counts.into_iter().fold(0, usize::saturating_add).to_string(),
             _ => bail!("--add was given both a number and names; use only numbers or only names"),
         };
         let encode = |text: String| byte_serialize(text.as_bytes()).collect::<String>();
@@ -50,7 +50,7 @@ fn render(data: &Value) -> String {
     let nodes = list("nodes").iter().map(|node| {
         let [before, after] = ["before", "after"].map(|side| &node[side]);
         [
-            string_of(&node["name"]),
+            to_string_or_empty(&node["name"]),
             number(&before["targets"]),
             number(&after["targets"]),
             load(&before["load"]),
@@ -65,10 +65,18 @@ fn render(data: &Value) -> String {
     let targets = if moves.len() == 1 { "target" } else { "targets" };
     text.push_str(&format!("\n{} {targets} with {percent}% of the load would move\n", moves.len()));
     if !moves.is_empty() {
-        let rows = moves.iter().take(MAX_LISTED).map(|step| {
-            let target =
-                if string_of(&step["scrapeUrl"]).is_empty() { &step["key"] } else { &step["scrapeUrl"] };
-            [string_of(target), string_of(&step["from"]), string_of(&step["to"]), load(&step["load"])]
+        let rows = moves.iter().take(MAX_LISTED).map(|target_move| {
+            let target = if to_string_or_empty(&target_move["scrapeUrl"]).is_empty() {
+                &target_move["key"]
+            } else {
+                &target_move["scrapeUrl"]
+            };
+            [
+                to_string_or_empty(target),
+                to_string_or_empty(&target_move["from"]),
+                to_string_or_empty(&target_move["to"]),
+                load(&target_move["load"]),
+            ]
         });
         text.push('\n');
         text.push_str(&table(["TARGET", "FROM", "TO", "LOAD/S"], rows.collect()));
@@ -79,7 +87,7 @@ fn render(data: &Value) -> String {
     text
 }
 
-fn string_of(value: &Value) -> String {
+fn to_string_or_empty(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 

@@ -44,22 +44,22 @@ impl Targets {
 
     async fn query_once(&self) -> Result<String> {
         self.asked.ensure_collector().await?;
-        let mut data = self.asked.data("/api/v1/targets?scope=cluster").await?;
+        let mut data = self.asked.get_data("/api/v1/targets?scope=cluster").await?;
         let mut list = |name: &str| match data[name].take() {
             Value::Array(list) => list,
             _ => Vec::new(),
         };
         let (mut targets, dropped) = (list("activeTargets"), list("droppedTargets"));
-        let all = targets.len();
+        let total = targets.len();
         let hints = self.hints(&targets);
         targets.retain(|target| self.matches_filters(target));
         if self.asked.output == Output::Json {
             hints.iter().for_each(|hint| eprintln!("Hint: {hint}"));
-            return self.asked.print(&targets, |_| String::new());
+            return self.asked.format_output(&targets, |_| String::new());
         }
         let mut text = rows(&targets);
-        if targets.len() < all {
-            text.push_str(&format!("{} of {all} targets\n", targets.len()));
+        if targets.len() < total {
+            text.push_str(&format!("{} of {total} targets\n", targets.len()));
         }
         text.extend(hints.iter().map(|hint| format!("Hint: {hint}\n")));
         text.push_str(&render_dropped(&dropped));
@@ -73,27 +73,30 @@ impl Targets {
             && self.word.as_deref().is_none_or(|word| contains(target, word))
     }
 
-    /// Explains each filter that matches none of `all` targets, or else why the result is empty.
-    fn hints(&self, all: &[Value]) -> Vec<String> {
-        if all.is_empty() {
+    /// Explains each filter that matches none of `all_targets` targets, or else why the result is empty.
+    fn hints(&self, all_targets: &[Value]) -> Vec<String> {
+        if all_targets.is_empty() {
             return vec!["there are no targets; check the discovery components in the UI".to_owned()];
         }
         let mut hints = Vec::new();
-        let owners: BTreeSet<&str> = all.iter().filter_map(|target| target["owner"].as_str()).collect();
+        let owners: BTreeSet<&str> =
+            all_targets.iter().filter_map(|target| target["owner"].as_str()).collect();
         for node in self.node.iter().filter(|node| !owners.contains(node.as_str())) {
             hints.push(format!(
                 "no node named {node:?} has targets; nodes with targets: {}",
                 format_names(&owners)
             ));
         }
-        let known: BTreeSet<&str> = all.iter().flat_map(jobs).collect();
-        for job in self.job.iter().filter(|job| !known.contains(job.as_str())) {
+        let job_names: BTreeSet<&str> = all_targets.iter().flat_map(jobs).collect();
+        for job in self.job.iter().filter(|job| !job_names.contains(job.as_str())) {
             hints.push(format!(
                 "no job is named {job:?}; --job requires a whole job label or component ID: {}",
-                format_names(&known)
+                format_names(&job_names)
             ));
         }
-        if let Some(word) = self.word.as_deref().filter(|word| !all.iter().any(|one| contains(one, word))) {
+        if let Some(word) =
+            self.word.as_deref().filter(|word| !all_targets.iter().any(|one| contains(one, word)))
+        {
             let remedy = match word.split_once('=') {
                 Some((_, value)) => format!(
                     "the filter is plain text, not a label matcher, so try {:?}",
@@ -103,8 +106,8 @@ impl Targets {
             };
             hints.push(format!("no URL, job, node, label value or error contains {word:?}; {remedy}"));
         }
-        if hints.is_empty() && !all.iter().any(|target| self.matches_filters(target)) {
-            hints.push(match self.down && !all.iter().any(is_down) {
+        if hints.is_empty() && !all_targets.iter().any(|target| self.matches_filters(target)) {
+            hints.push(match self.down && !all_targets.iter().any(is_down) {
                 true => "no target is down".to_owned(),
                 false => "each filter matches some targets, but no target matches all filters".to_owned(),
             });
@@ -128,12 +131,12 @@ fn contains(target: &Value, word: &str) -> bool {
     texts.into_iter().chain(labels).any(|value| value.as_str().is_some_and(|text| text.contains(word)))
 }
 
-fn format_names(names: &BTreeSet<&str>) -> String {
-    let names: Vec<&str> = names.iter().copied().filter(|name| !name.is_empty()).collect();
-    match names.len() {
+fn format_names(display_names: &BTreeSet<&str>) -> String {
+    let display_names: Vec<&str> = display_names.iter().copied().filter(|name| !name.is_empty()).collect();
+    match display_names.len() {
         0 => "none".to_owned(),
-        1..=MAX_NAMES => names.join(", "),
-        all => format!("{} and {} more", names[..MAX_NAMES].join(", "), all - MAX_NAMES),
+        1..=MAX_NAMES => display_names.join(", "),
+        count => format!("{} and {} more", display_names[..MAX_NAMES].join(", "), count - MAX_NAMES),
     }
 }
 
@@ -141,10 +144,10 @@ fn rows(targets: &[Value]) -> String {
     let text = |target: &Value, field: &str| target[field].as_str().unwrap_or_default().to_owned();
     let mut rows: Vec<[String; 6]> = targets
         .iter()
-        .zip(names(targets))
+        .zip(display_names(targets))
         .map(|(target, name)| {
             let owner = match text(target, "owner") {
-                nobody if nobody.is_empty() => "(unowned)".to_owned(),
+                unowned if unowned.is_empty() => "(unowned)".to_owned(),
                 owner => owner,
             };
             let [pool, health, error] =
@@ -152,7 +155,7 @@ fn rows(targets: &[Value]) -> String {
             [name, pool, owner, health, target["samples"].as_u64().unwrap_or_default().to_string(), error]
         })
         .collect();
-    rows.sort_by(|one, other| natural_cmp(&one[0], &other[0]).then_with(|| one.cmp(other)));
+    rows.sort_by(|left, right| natural_cmp(&left[0], &right[0]).then_with(|| left.cmp(right)));
     table(["TARGET", "JOB", "NODE", "HEALTH", "SAMPLES", "ERROR"], rows)
 }
 
@@ -163,11 +166,11 @@ fn render_dropped(dropped: &[Value]) -> String {
     }
     let mut text = format!("\n{} more cannot be scraped:\n", dropped.len());
     for target in dropped.iter().take(MAX_DROPPED) {
-        let word = |field: &str| target[field].as_str().unwrap_or_default();
+        let text_field = |field: &str| target[field].as_str().unwrap_or_default();
         text.push_str(&format!(
             "{}: {}: {}\n",
-            word("scrapePool"),
-            word("reason"),
+            text_field("scrapePool"),
+            text_field("reason"),
             target["discoveredLabels"]
         ));
     }
@@ -181,33 +184,36 @@ fn render_dropped(dropped: &[Value]) -> String {
 }
 
 /// Compares strings in natural order: `t/2` before `t/10`.
-fn natural_cmp(one: &str, other: &str) -> Ordering {
-    let mut one = one;
-    let mut other = other;
+fn natural_cmp(left_text: &str, right_text: &str) -> Ordering {
+    let mut left_text = left_text;
+    let mut right_text = right_text;
     loop {
         let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
-        let (left, right) = (digits(one), digits(other));
-        if left > 0 && right > 0 {
-            let ((a, rest), (b, others)) = (one.split_at(left), other.split_at(right));
+        let (left_digits, right_digits) = (digits(left_text), digits(right_text));
+        if left_digits > 0 && right_digits > 0 {
+            let ((a, left_rest), (b, right_rest)) =
+                (left_text.split_at(left_digits), right_text.split_at(right_digits));
             let a = a.trim_start_matches('0');
             let b = b.trim_start_matches('0');
             match a.len().cmp(&b.len()).then_with(|| a.cmp(b)) {
-                Ordering::Equal => (one, other) = (rest, others),
+                Ordering::Equal => (left_text, right_text) = (left_rest, right_rest),
                 order => return order,
             }
             continue;
         }
-        let mut rest = one.chars();
-        let mut others = other.chars();
-        match (rest.next(), others.next()) {
-            (Some(a), Some(b)) if a == b => (one, other) = (rest.as_str(), others.as_str()),
+        let mut left_rest = left_text.chars();
+        let mut right_rest = right_text.chars();
+        match (left_rest.next(), right_rest.next()) {
+            (Some(a), Some(b)) if a == b => {
+                (left_text, right_text) = (left_rest.as_str(), right_rest.as_str())
+            }
             (a, b) => return a.cmp(&b),
         }
     }
 }
 
 /// Names each target by its URL, and adds its labels if several targets of a job share the URL.
-fn names(targets: &[Value]) -> impl Iterator<Item = String> {
+fn display_names(targets: &[Value]) -> impl Iterator<Item = String> {
     let identity = |target: &Value| (target["scrapePool"].to_string(), target["scrapeUrl"].to_string());
     let mut counts: BTreeMap<_, usize> = BTreeMap::new();
     for target in targets {

@@ -13,7 +13,7 @@ use otelcol_components::exporter::QueuedTelemetry as OtlpPayload;
 use pyroscope_components::write::QueuedProfile as ProfilePayload;
 
 /// The subdirectory of a component that contains one queue per endpoint.
-pub const QUEUES: &str = "queue";
+pub const QUEUE_DIR: &str = "queue";
 /// The default of `collector run --storage.path`.
 const DEFAULT_STORAGE: &str = "data-alloy/";
 
@@ -93,8 +93,8 @@ impl Selection {
 fn search(root: &Path, queues: &mut Vec<DiskQueue>) -> Result<()> {
     let mut pending = vec![root.to_owned()];
     while let Some(directory) = pending.pop() {
-        if let Some(queue) = DiskQueue::at(&directory, root) {
-            if queues.iter().all(|known| known.path != queue.path) {
+        if let Some(queue) = DiskQueue::from_path(&directory, root) {
+            if queues.iter().all(|existing| existing.path != queue.path) {
                 queues.push(queue);
             }
             continue;
@@ -117,9 +117,9 @@ fn search(root: &Path, queues: &mut Vec<DiskQueue>) -> Result<()> {
 
 impl DiskQueue {
     /// Returns the queue at `path` if the path is that of a queue. Component IDs are relative to `root`.
-    fn at(path: &Path, root: &Path) -> Option<Self> {
+    fn from_path(path: &Path, root: &Path) -> Option<Self> {
         let endpoint = path.file_name()?.to_str()?;
-        let mut component = path.parent().filter(|parent| parent.ends_with(QUEUES))?.parent()?;
+        let mut component = path.parent().filter(|parent| parent.ends_with(QUEUE_DIR))?.parent()?;
         // `otelcol.exporter.loadbalancing` runs its exporter in this subdirectory.
         if component.ends_with("backends") {
             component = component.parent()?;

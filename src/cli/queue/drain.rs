@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
 use super::Output;
-use super::discover::{DiskQueue, QUEUES, Selection};
+use super::discover::{DiskQueue, QUEUE_DIR, Selection};
 use super::receiver::{ReceiverFlags, WriterConfig};
 use super::verify::{print_problems, problems_json};
 use crate::cli::cluster::table::printable;
@@ -36,7 +36,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The file in which a writer records a hash of the URL that the queue belongs to.
 const RECEIVER_FILE: &str = "receiver";
 /// The counters of items that a writer removes from its queue without having delivered them.
-const REJECTED: [&str; 9] = [
+const REJECTED_COUNTERS: [&str; 9] = [
     "prometheus_remote_storage_samples_failed_total",
     "prometheus_remote_storage_samples_dropped_total",
     "prometheus_remote_storage_histograms_failed_total",
@@ -48,7 +48,7 @@ const REJECTED: [&str; 9] = [
     "pyroscope_write_dropped_profiles_total",
 ];
 /// The counters of items in partial writes that the receiver neither confirmed nor rejected.
-const UNCONFIRMED: [&str; 2] =
+const UNCONFIRMED_COUNTERS: [&str; 2] =
     ["collector_remote_write_unconfirmed_samples_total", "collector_queue_unconfirmed_total"];
 
 #[derive(Args)]
@@ -79,7 +79,7 @@ struct Progress {
 impl Drain {
     /// Returns whether every item was delivered.
     pub fn execute(self) -> Result<bool> {
-        let queue = only_queue(self.selection.queues()?)?;
+        let queue = single_queue(self.selection.queues()?)?;
         let config = self.receiver.config(&queue)?;
         check_access(&queue.path)?;
         let before = queue.inspect();
@@ -169,7 +169,7 @@ impl Drain {
     }
 }
 
-fn only_queue(mut queues: Vec<DiskQueue>) -> Result<DiskQueue> {
+fn single_queue(mut queues: Vec<DiskQueue>) -> Result<DiskQueue> {
     if queues.len() > 1 {
         let line = |queue: &DiskQueue| {
             format!(
@@ -249,8 +249,8 @@ impl Progress {
             let metrics = counters.flat_map(MetricFamily::get_metric).filter(|metric| !is_corrupt(metric));
             metrics.map(|metric| metric.get_counter().get_value()).sum::<f64>() as u64
         };
-        self.rejected = self.rejected.max(sum(&REJECTED));
-        self.unconfirmed = self.unconfirmed.max(sum(&UNCONFIRMED));
+        self.rejected = self.rejected.max(sum(&REJECTED_COUNTERS));
+        self.unconfirmed = self.unconfirmed.max(sum(&UNCONFIRMED_COUNTERS));
     }
 }
 
@@ -267,12 +267,13 @@ struct TemporaryStorage(PathBuf);
 impl TemporaryStorage {
     fn new(queue: &DiskQueue, component_id: &str) -> Result<Self> {
         let path = std::env::temp_dir().join(format!("collector-drain-{:016x}", rand::random::<u64>()));
-        let failed = || format!("cannot create {}; set TMPDIR to a writable directory", path.display());
-        DirBuilder::new().mode(0o700).create(&path).with_context(failed)?;
+        let error_context =
+            || format!("cannot create {}; set TMPDIR to a writable directory", path.display());
+        DirBuilder::new().mode(0o700).create(&path).with_context(error_context)?;
         let storage = Self(path.clone());
-        let queues = path.join(component_id).join(QUEUES);
-        fs::create_dir_all(&queues).with_context(failed)?;
-        symlink(&queue.path, queues.join(queue.signal)).with_context(failed)?;
+        let queues = path.join(component_id).join(QUEUE_DIR);
+        fs::create_dir_all(&queues).with_context(error_context)?;
+        symlink(&queue.path, queues.join(queue.signal)).with_context(error_context)?;
         Ok(storage)
     }
 }

@@ -95,10 +95,10 @@ impl ReceiverFlags {
         );
         let (url, signal, tls) = (quoted(&self.url), queue.signal, self.tls());
         let headers = format!("headers = {}", object(&self.headers()?));
-        let endpoint = |more: &str| {
+        let endpoint = |extra_settings: &str| {
             format!(
                 "endpoint {{\nname = \"{signal}\"\nurl = {url}\n{headers}\ntls_config {{\n{tls}}}\n\
-                 {DISK_QUEUE}\n{more}\n}}"
+                 {DISK_QUEUE}\n{extra_settings}\n}}"
             )
         };
         let exporter = |url: &str| {

@@ -27,8 +27,8 @@ impl Verify {
             Output::Json => println!("{:#}", results.iter().map(to_json).collect::<Value>()),
             Output::Text if results.is_empty() => println!("No queues found."),
             Output::Text => {
-                let head = ["COMPONENT", "ENDPOINT", "FILES", "RECORDS", "ITEMS", "PROBLEMS"];
-                print!("{}", table(head, results.iter().map(cells).collect()));
+                let headings = ["COMPONENT", "ENDPOINT", "FILES", "RECORDS", "ITEMS", "PROBLEMS"];
+                print!("{}", table(headings, results.iter().map(cells).collect()));
                 for (_, inspection) in &results {
                     print_problems(inspection);
                 }
@@ -56,11 +56,11 @@ fn to_json((queue, inspection): &(&DiskQueue, Inspection)) -> Value {
 
 /// The problems of a queue as a JSON array.
 pub fn problems_json(inspection: &Inspection) -> Value {
-    let one = |Problem { file, offset, bytes, cause }: &Problem| {
+    let problem_json = |Problem { file, offset, bytes, cause }: &Problem| {
         let (file, cause) = (file.to_string_lossy(), cause.to_string());
         json!({ "file": file, "offset": offset, "bytes": bytes, "cause": cause })
     };
-    inspection.problems.iter().map(one).collect()
+    inspection.problems.iter().map(problem_json).collect()
 }
 
 /// Prints one line for each problem of a queue.

@@ -13,18 +13,18 @@ pub struct TestCase {
     pub mocks: HashMap<String, Value>,
     /// Environment variables.
     pub env: Vec<(String, String)>,
-    pub sends: Vec<Send>,
-    pub expects: Vec<Expect>,
+    pub sends: Vec<SendStep>,
+    pub expects: Vec<Expectation>,
 }
 
 /// Data, and the receiver that gets it.
-pub struct Send {
+pub struct SendStep {
     pub at: Expr,
     pub data: Vec<(String, String)>,
 }
 
 /// An assertion of a test.
-pub struct Expect {
+pub struct Expectation {
     /// Its location for messages: `file:line`.
     pub location: String,
     pub kind: ExpectKind,
@@ -48,12 +48,12 @@ const SIGNALS: [&str; 3] = ["metrics", "logs", "traces"];
 /// # Errors
 /// The file is invalid. The message has the location.
 pub fn read(name: &str, text: &str) -> Result<Vec<TestCase>, String> {
-    let (file, findings) = syntax::parse(name, text);
-    if findings.has_errors() {
-        return Err(findings.to_string());
+    let (file, diagnostics) = syntax::parse(name, text);
+    if diagnostics.has_errors() {
+        return Err(diagnostics.to_string());
     }
     let scope = stdlib_scope();
-    let reader = Reader { name, scope: &scope };
+    let reader = TestFileParser { name, scope: &scope };
     let cases: Result<Vec<TestCase>, String> = file.body.blocks().map(|block| reader.case(block)).collect();
     cases.and_then(
         |cases| if cases.is_empty() { Err(format!("{name} has no `test` block")) } else { Ok(cases) },
@@ -66,12 +66,12 @@ pub fn stdlib_scope() -> Scope {
     stdlib::root(&StdlibOptions { stability: Stability::Experimental, version })
 }
 
-struct Reader<'a> {
+struct TestFileParser<'a> {
     name: &'a str,
     scope: &'a Scope,
 }
 
-impl Reader<'_> {
+impl TestFileParser<'_> {
     fn error_at(&self, block: &Block, message: &str) -> String {
         format!("{}:{}: {message}", self.name, block.header_span().start.line)
     }
@@ -129,7 +129,9 @@ impl Reader<'_> {
     }
 
     fn values(&self, body: &Body) -> Result<Value, String> {
-        let values = body.attributes().map(|one| Ok((one.name.name.to_string(), self.eval(&one.value)?)));
+        let values = body
+            .attributes()
+            .map(|attribute| Ok((attribute.name.name.to_string(), self.eval(&attribute.value)?)));
         Ok(Value::object(values.collect::<Result<_, String>>()?))
     }
 
@@ -145,7 +147,7 @@ impl Reader<'_> {
         String::from_value(&self.eval(expression)?).map_err(|error| self.error_at(block, &error.to_string()))
     }
 
-    fn send(&self, block: &Block) -> Result<Send, String> {
+    fn send(&self, block: &Block) -> Result<SendStep, String> {
         self.check_names(block, &["at", "metrics", "logs", "traces"])?;
         let at = self
             .attribute(block, "at")
@@ -159,17 +161,17 @@ impl Reader<'_> {
         if data.is_empty() {
             return Err(self.error_at(block, "the send block has no data: set metrics, logs or traces"));
         }
-        Ok(Send { at: at.clone(), data })
+        Ok(SendStep { at: at.clone(), data })
     }
 
-    fn expect(&self, block: &Block) -> Result<Expect, String> {
+    fn expect(&self, block: &Block) -> Result<Expectation, String> {
         let location = format!("{}:{}", self.name, block.header_span().start.line);
         if let Some(value) = self.attribute(block, "value") {
             self.check_names(block, &["value", "equals"])?;
             let equals =
                 self.attribute(block, "equals").ok_or_else(|| self.error_at(block, "`equals` is missing"))?;
             let kind = ExpectKind::Equal { value: value.clone(), expected: self.eval(equals)? };
-            return Ok(Expect { location, kind, value_range: equals.span.range() });
+            return Ok(Expectation { location, kind, value_range: equals.span.range() });
         }
         let at =
             self.attribute(block, "at").ok_or_else(|| self.error_at(block, "`at` or `value` is missing"))?;
@@ -193,6 +195,6 @@ impl Reader<'_> {
         };
         let kind =
             ExpectKind::Lines { at: at.clone(), data, lines: self.text(block, expected_expr)?, partial };
-        Ok(Expect { location, kind, value_range: expected_expr.span.range() })
+        Ok(Expectation { location, kind, value_range: expected_expr.span.range() })
     }
 }

@@ -4,14 +4,14 @@ use model::{Item, Labels};
 use syntax::{quoted, string_value};
 
 /// The label that holds a metric's name.
-const NAME: &str = "__name__";
+const METRIC_NAME: &str = "__name__";
 
 /// A line with sorted labels.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Line {
     pub labels: Vec<(String, String)>,
     /// The value or the text.
-    pub rest: String,
+    pub content: String,
 }
 
 impl Line {
@@ -21,25 +21,26 @@ impl Line {
     /// The labels are malformed.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        let name_end = text.find(|one: char| one == '{' || one.is_whitespace()).unwrap_or(text.len());
-        let (name, mut rest) = text.split_at(name_end);
+        let name_end =
+            text.find(|character: char| character == '{' || character.is_whitespace()).unwrap_or(text.len());
+        let (name, mut content) = text.split_at(name_end);
         let mut labels = Vec::new();
         if !name.is_empty() {
-            labels.push((NAME.to_owned(), name.to_owned()));
+            labels.push((METRIC_NAME.to_owned(), name.to_owned()));
         }
-        if let Some(inside) = rest.strip_prefix('{') {
-            rest = read_labels(inside, &mut labels)
+        if let Some(label_text) = content.strip_prefix('{') {
+            content = read_labels(label_text, &mut labels)
                 .ok_or_else(|| format!("failed to parse the labels of {text:?}"))?;
         }
         labels.sort();
-        let is_metric = labels.iter().any(|(name, _)| name == NAME);
-        let rest = match rest.trim() {
+        let is_metric = labels.iter().any(|(name, _)| name == METRIC_NAME);
+        let content = match content.trim() {
             // Normalize numbers such as 1e3, 1.0 and +Inf to the format of received samples.
             number if is_metric => number.parse().map_or(number.to_owned(), |number: f64| number.to_string()),
             text if is_quoted(text) => String::from_utf8(string_value(text)).unwrap_or(text.to_owned()),
             text => text.to_owned(),
         };
-        Ok(Self { labels, rest })
+        Ok(Self { labels, content })
     }
 
     /// Converts a received item.
@@ -50,7 +51,7 @@ impl Line {
         let mut labels: Vec<(String, String)> = to_pairs(&item.labels);
         labels.extend(item.metadata.iter().cloned());
         labels.sort();
-        Self { labels, rest: item.text.clone() }
+        Self { labels, content: item.text.clone() }
     }
 }
 
@@ -88,16 +89,17 @@ fn closing_quote(text: &str) -> Option<usize> {
 
 impl std::fmt::Display for Line {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let name = self.labels.iter().find(|(name, _)| name == NAME).map_or("", |(_, name)| name);
-        let others = self.labels.iter().filter(|(name, _)| name != NAME);
-        let others: Vec<String> = others.map(|(name, value)| format!("{name}={}", quoted(value))).collect();
-        let has_blanks = self.rest.contains('\n') || self.rest.trim() != self.rest;
-        let needs_quotes = name.is_empty() && (has_blanks || is_quoted(&self.rest));
-        let rest = if needs_quotes { quoted(&self.rest) } else { self.rest.clone() };
-        match (name, &*others.join(", ")) {
-            ("", "") => write!(f, "{{}} {rest}"),
-            (name, "") => write!(f, "{name} {rest}"),
-            (name, labels) => write!(f, "{name}{{{labels}}} {rest}"),
+        let name = self.labels.iter().find(|(name, _)| name == METRIC_NAME).map_or("", |(_, name)| name);
+        let other_labels = self.labels.iter().filter(|(name, _)| name != METRIC_NAME);
+        let other_labels: Vec<String> =
+            other_labels.map(|(name, value)| format!("{name}={}", quoted(value))).collect();
+        let has_whitespace = self.content.contains('\n') || self.content.trim() != self.content;
+        let needs_quotes = name.is_empty() && (has_whitespace || is_quoted(&self.content));
+        let content = if needs_quotes { quoted(&self.content) } else { self.content.clone() };
+        match (name, &*other_labels.join(", ")) {
+            ("", "") => write!(f, "{{}} {content}"),
+            (name, "") => write!(f, "{name} {content}"),
+            (name, labels) => write!(f, "{name}{{{labels}}} {content}"),
         }
     }
 }

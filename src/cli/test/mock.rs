@@ -15,7 +15,7 @@ use super::line::Line;
 use crate::registry;
 
 /// The components that are not mocked, because they only process their input.
-const REAL: [&str; 13] = [
+const UNMOCKED_COMPONENTS: [&str; 13] = [
     "discovery.relabel",
     "loki.enrich",
     "loki.process",
@@ -31,15 +31,15 @@ const REAL: [&str; 13] = [
     "pyroscope.relabel",
 ];
 /// Families of such components, and their members that are mocked because they query other systems.
-const REAL_FAMILIES: [&str; 2] = ["otelcol.processor.", "otelcol.connector."];
+const UNMOCKED_FAMILIES: [&str; 2] = ["otelcol.processor.", "otelcol.connector."];
 const MOCKED_MEMBERS: [&str; 2] = ["otelcol.processor.k8sattributes", "otelcol.processor.resourcedetection"];
 
 /// Whether a component runs as it does in production.
 pub fn is_real(name: &str) -> bool {
     // Modules are loaded from their real sources.
     name.starts_with("import.")
-        || REAL.contains(&name)
-        || REAL_FAMILIES.iter().any(|family| name.starts_with(family)) && !MOCKED_MEMBERS.contains(&name)
+        || UNMOCKED_COMPONENTS.contains(&name)
+        || UNMOCKED_FAMILIES.iter().any(|family| name.starts_with(family)) && !MOCKED_MEMBERS.contains(&name)
 }
 
 /// Returns all components, with the external ones mocked. Built once per process.
@@ -56,9 +56,9 @@ pub fn families() -> runtime::Families {
 
 /// The mock receivers and their recorded data.
 #[derive(Clone, Default)]
-pub struct Records(Arc<Mutex<Vec<(Value, Record)>>>);
+pub struct MockReceivers(Arc<Mutex<Vec<(Value, RecordedLines)>>>);
 
-impl Records {
+impl MockReceivers {
     /// Returns the service that provides the exports of mocked components.
     pub fn mock_exports(&self, provided: HashMap<String, Value>) -> TestDoubles {
         let records = self.clone();
@@ -79,12 +79,12 @@ impl Records {
     }
 
     /// Returns the `metrics`, `logs` or `traces` that a receiver recorded, or `None` if it is not a mock.
-    pub fn recorded(&self, receiver: &Value, data: &str) -> Option<Vec<Line>> {
+    pub fn recorded(&self, receiver: &Value, signal: &str) -> Option<Vec<Line>> {
         let records = self.0.lock();
         let (_, record) = records.iter().find(|(candidate, _)| candidate == receiver)?;
         let lines = record.lock();
         // Cloned, because another expectation may also read them.
-        Some(lines.iter().filter(|(recorded, _)| *recorded == data).map(|(_, line)| line.clone()).collect())
+        Some(lines.iter().filter(|(recorded, _)| *recorded == signal).map(|(_, line)| line.clone()).collect())
     }
 
     fn export(&self, id: &str, field: &Field) -> Value {
@@ -110,7 +110,7 @@ impl Records {
     where
         Receiver<S>: Capsule,
     {
-        let (receiver, record) = (Receiver::<S>::new(id), Record::default());
+        let (receiver, record) = (Receiver::<S>::new(id), RecordedLines::default());
         receiver.fill(Recorder::<S> { record: record.clone(), name });
         let value = Value::capsule(receiver);
         self.0.lock().push((value.clone(), record));
@@ -119,11 +119,11 @@ impl Records {
 }
 
 /// Recorded lines, each with the name of its signal.
-type Record = Arc<Mutex<Vec<(&'static str, Line)>>>;
+type RecordedLines = Arc<Mutex<Vec<(&'static str, Line)>>>;
 
 /// Records the data it receives.
 struct Recorder<S: Signal> {
-    record: Record,
+    record: RecordedLines,
     name: fn(S::Kind) -> &'static str,
 }
 

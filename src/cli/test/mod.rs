@@ -45,12 +45,12 @@ pub struct Test {
 }
 
 /// The result of a test.
-struct Outcome {
+struct TestOutcome {
     file: String,
     name: String,
     seconds: f64,
     /// The failure message, if it failed.
-    problem: Option<String>,
+    failure: Option<String>,
 }
 
 impl Test {
@@ -65,7 +65,7 @@ impl Test {
             anyhow::ensure!(!texts.is_empty(), "the files contain no tests");
             bail!("no test name contains {}", texts.join(" or "));
         }
-        let failed = outcomes.iter().filter(|outcome| outcome.problem.is_some()).count();
+        let failed = outcomes.iter().filter(|outcome| outcome.failure.is_some()).count();
         println!("{} passed, {failed} failed", outcomes.len() - failed);
         if let Some(path) = &self.junit {
             std::fs::write(path, junit(&outcomes)).with_context(|| path.display().to_string())?;
@@ -97,47 +97,49 @@ impl Test {
         Ok(files)
     }
 
-    fn run_file(&self, path: &Path, outcomes: &mut Vec<Outcome>) -> Result<()> {
-        let (_, cases) = read(path)?;
-        let is_selected = |(number, run_case): &(usize, &TestCase)| match self.number {
+    fn run_file(&self, path: &Path, outcomes: &mut Vec<TestOutcome>) -> Result<()> {
+        let (_, cases) = read_test_file(path)?;
+        let is_selected = |(number, test_case): &(usize, &TestCase)| match self.number {
             Some(selected) => selected == *number,
-            None => self.run.is_empty() || self.run.iter().any(|text| run_case.name.contains(text)),
+            None => self.run.is_empty() || self.run.iter().any(|text| test_case.name.contains(text)),
         };
         let selected: Vec<(usize, &TestCase)> = cases.iter().enumerate().filter(is_selected).collect();
-        let (in_subprocess, in_process): (Vec<_>, Vec<_>) =
-            selected.into_iter().partition(|(_, run_case)| self.number.is_none() && !run_case.env.is_empty());
+        let (in_subprocess, in_process): (Vec<_>, Vec<_>) = selected
+            .into_iter()
+            .partition(|(_, test_case)| self.number.is_none() && !test_case.env.is_empty());
         let in_process: Vec<usize> = in_process.into_iter().map(|(number, _)| number).collect();
-        let mut run = |run_case: &TestCase, problem: &mut dyn FnMut() -> Option<String>| {
+        let mut run = |test_case: &TestCase, failure: &mut dyn FnMut() -> Option<String>| {
             let start = Instant::now();
-            let problem = problem();
-            match &problem {
-                None => println!("ok      {}", run_case.name),
-                Some(problem) => println!("FAILED  {}\n{}", run_case.name, indented(problem)),
+            let failure = failure();
+            match &failure {
+                None => println!("ok      {}", test_case.name),
+                Some(failure) => println!("FAILED  {}\n{}", test_case.name, indent(failure)),
             }
-            let (file, name) = (path.display().to_string(), run_case.name.clone());
-            outcomes.push(Outcome { file, name, seconds: start.elapsed().as_secs_f64(), problem });
+            let (file, name) = (path.display().to_string(), test_case.name.clone());
+            outcomes.push(TestOutcome { file, name, seconds: start.elapsed().as_secs_f64(), failure });
         };
-        for (number, run_case) in in_subprocess {
-            run(run_case, &mut || {
-                self.run_in_subprocess(path, number, run_case).unwrap_or_else(|error| Some(error.to_string()))
+        for (number, test_case) in in_subprocess {
+            run(test_case, &mut || {
+                self.run_in_subprocess(path, number, test_case)
+                    .unwrap_or_else(|error| Some(error.to_string()))
             });
         }
         // Read the file again: with --update, the subprocesses may have changed it.
-        let (text, cases) = read(path)?;
+        let (text, cases) = read_test_file(path)?;
         let mut edits = Vec::new();
-        for run_case in in_process.into_iter().filter_map(|number| cases.get(number)) {
-            run(run_case, &mut || self.run_case(run_case, &mut edits));
+        for test_case in in_process.into_iter().filter_map(|number| cases.get(number)) {
+            run(test_case, &mut || self.run_case(test_case, &mut edits));
         }
         if self.update && !edits.is_empty() {
-            write(path, text, edits)?;
+            write_test_file(path, text, edits)?;
         }
         Ok(())
     }
 
     /// Runs a test, and returns its failure message if it fails.
-    fn run_case(&self, run_case: &TestCase, edits: &mut Vec<run::Edit>) -> Option<String> {
-        match run::run(&self.config, self.stability, run_case) {
-            Err(problem) => Some(problem),
+    fn run_case(&self, test_case: &TestCase, edits: &mut Vec<run::Edit>) -> Option<String> {
+        match run::run(&self.config, self.stability, test_case) {
+            Err(failure) => Some(failure),
             Ok(mismatches) if self.update => {
                 edits.extend(mismatches.into_iter().map(|mismatch| mismatch.edit));
                 None
@@ -151,11 +153,11 @@ impl Test {
     }
 
     /// Runs a test in a subprocess, because environment variables are process-wide.
-    fn run_in_subprocess(&self, path: &Path, number: usize, run_case: &TestCase) -> Result<Option<String>> {
+    fn run_in_subprocess(&self, path: &Path, number: usize, test_case: &TestCase) -> Result<Option<String>> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("test").arg(&self.config).arg(path).args(["--number", &number.to_string()]);
         command.arg("--stability.level").arg(self.stability.to_string());
-        command.args(self.update.then_some("--update")).envs(run_case.env.iter().cloned());
+        command.args(self.update.then_some("--update")).envs(test_case.env.iter().cloned());
         let output = command.output()?;
         if output.status.success() {
             return Ok(None);
@@ -169,7 +171,7 @@ impl Test {
 }
 
 /// A file's text, and its tests.
-fn read(path: &Path) -> Result<(String, Vec<TestCase>)> {
+fn read_test_file(path: &Path) -> Result<(String, Vec<TestCase>)> {
     let name = path.display().to_string();
     let bytes = std::fs::read(path).with_context(|| name.clone())?;
     let text = syntax::decode_text(&bytes).with_context(|| name.clone())?.into_owned();
@@ -178,35 +180,35 @@ fn read(path: &Path) -> Result<(String, Vec<TestCase>)> {
 }
 
 /// Writes the actual results to a test file.
-fn write(path: &Path, mut text: String, mut edits: Vec<run::Edit>) -> Result<()> {
+fn write_test_file(path: &Path, mut text: String, mut edits: Vec<run::Edit>) -> Result<()> {
     let name = path.display().to_string();
     edits.sort_by_key(|edit| std::cmp::Reverse(edit.range.start));
     edits.into_iter().for_each(|edit| text.replace_range(edit.range, &edit.text));
-    let changed = syntax::format(&name, &text).unwrap_or(text);
-    std::fs::write(path, changed).with_context(|| name.clone())?;
+    let formatted = syntax::format(&name, &text).unwrap_or(text);
+    std::fs::write(path, formatted).with_context(|| name.clone())?;
     println!("updated {name}");
     Ok(())
 }
 
-fn indented(text: &str) -> String {
+fn indent(text: &str) -> String {
     text.lines().map(|line| format!("        {line}\n")).collect::<String>().trim_end().to_owned()
 }
 
 /// <https://github.com/testmoapp/junitxml>
-fn junit(outcomes: &[Outcome]) -> String {
-    let failed = outcomes.iter().filter(|outcome| outcome.problem.is_some()).count();
+fn junit(outcomes: &[TestOutcome]) -> String {
+    let failures = outcomes.iter().filter(|outcome| outcome.failure.is_some()).count();
     let mut xml = format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"collector test\" tests=\"{}\" failures=\"{failed}\">\n",
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"collector test\" tests=\"{}\" failures=\"{failures}\">\n",
         outcomes.len()
     );
-    for Outcome { file, name, seconds, problem } in outcomes {
+    for TestOutcome { file, name, seconds, failure } in outcomes {
         let (file, name) = (escape_xml(file), escape_xml(name));
         // Writing to a string never fails.
         let _ = write!(xml, "<testcase classname=\"{file}\" name=\"{name}\" time=\"{seconds:.3}\"");
-        match problem {
+        match failure {
             None => xml += "/>\n",
-            Some(problem) => {
-                let _ = writeln!(xml, ">\n<failure>{}</failure>\n</testcase>", escape_xml(problem));
+            Some(failure) => {
+                let _ = writeln!(xml, ">\n<failure>{}</failure>\n</testcase>", escape_xml(failure));
             }
         }
     }
@@ -215,7 +217,7 @@ fn junit(outcomes: &[Outcome]) -> String {
 
 /// Escapes text for XML, and removes the characters that XML cannot represent.
 fn escape_xml(text: &str) -> String {
-    let printable = text.chars().filter(|one| !one.is_control() || "\n\t".contains(*one));
+    let printable = text.chars().filter(|character| !character.is_control() || "\n\t".contains(*character));
     let text: String = printable.collect();
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

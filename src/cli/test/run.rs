@@ -14,9 +14,9 @@ use runtime::{Controller, Options, Source};
 use syntax::ast::Expr;
 use syntax::{Scope, Stability, Value, eval, quoted};
 
-use super::case::{Expect, ExpectKind, Send, TestCase, stdlib_scope};
+use super::case::{ExpectKind, Expectation, SendStep, TestCase, stdlib_scope};
 use super::line::Line;
-use super::mock::{self, Records};
+use super::mock::{self, MockReceivers};
 use crate::cli::diff::unified;
 
 /// A generous timeout for values to propagate and for components to stop.
@@ -42,7 +42,7 @@ pub fn run(config: &Path, stability: Stability, case: &TestCase) -> Result<Vec<M
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
     let dir = std::env::temp_dir().join(format!("collector-test-{}", std::process::id()));
-    let records = Records::default();
+    let records = MockReceivers::default();
     let options = Options {
         families: mock::families(),
         stability,
@@ -68,7 +68,7 @@ async fn run_case(
     controller: &Controller,
     config: &Path,
     case: &TestCase,
-    records: &Records,
+    records: &MockReceivers,
 ) -> Result<Vec<Mismatch>, String> {
     let source = Source::read(config).map_err(|error| error.to_string())?;
     controller.load(source).await.map_err(|error| error.render(false))?;
@@ -93,7 +93,7 @@ async fn run_case(
         send_data(send, &scope)?;
     }
     let receivers: Result<Vec<_>, String> =
-        case.expects.iter().filter_map(|expect| lines_at(expect, &scope)).collect();
+        case.expects.iter().filter_map(|expect| resolve_line_expectation(expect, &scope)).collect();
     let receivers = receivers?;
     // Components flush their buffers when they stop.
     controller.shutdown(TIMEOUT).await;
@@ -122,13 +122,13 @@ fn scope(controller: &Controller) -> Scope {
 }
 
 /// Converts targets to plain objects, as tests write them.
-fn plain(value: &Value) -> Value {
+fn to_plain_value(value: &Value) -> Value {
     match value {
-        Value::Array(items) => Value::Array(Arc::new(items.iter().map(plain).collect())),
+        Value::Array(items) => Value::Array(Arc::new(items.iter().map(to_plain_value).collect())),
         value => match value.to_object() {
-            Some(object) => {
-                Value::object(object.iter().map(|(name, value)| (name.to_string(), plain(value))).collect())
-            }
+            Some(object) => Value::object(
+                object.iter().map(|(name, value)| (name.to_string(), to_plain_value(value))).collect(),
+            ),
             None => value.clone(),
         },
     }
@@ -136,13 +136,13 @@ fn plain(value: &Value) -> Value {
 
 async fn check_value(
     controller: &Controller,
-    expect: &Expect,
+    expect: &Expectation,
     value: &Expr,
     expected: &Value,
 ) -> Result<Option<Mismatch>, String> {
-    let (start, expected) = (Instant::now(), plain(expected));
+    let (start, expected) = (Instant::now(), to_plain_value(expected));
     loop {
-        let actual = plain(&eval(value, &scope(controller)).map_err(|error| error.to_string())?);
+        let actual = to_plain_value(&eval(value, &scope(controller)).map_err(|error| error.to_string())?);
         if actual == expected {
             return Ok(None);
         }
@@ -155,22 +155,26 @@ async fn check_value(
     }
 }
 
-type LineExpectation<'a> = (&'a Expect, Value, &'static str, &'a str, bool);
+type LineExpectation<'a> = (&'a Expectation, Value, &'static str, &'a str, bool);
 
-fn lines_at<'a>(expect: &'a Expect, scope: &Scope) -> Option<Result<LineExpectation<'a>, String>> {
+fn resolve_line_expectation<'a>(
+    expect: &'a Expectation,
+    scope: &Scope,
+) -> Option<Result<LineExpectation<'a>, String>> {
     let ExpectKind::Lines { at, data, lines, partial } = &expect.kind else { return None };
     let receiver = eval(at, scope).map_err(|error| error.to_string());
     Some(receiver.map(|receiver| (expect, receiver, *data, &**lines, *partial)))
 }
 
 fn check_lines(
-    expect: &Expect,
+    expect: &Expectation,
     actual: &[Line],
     lines: &str,
     partial: bool,
 ) -> Result<Option<Mismatch>, String> {
     let mut actual: Vec<String> = actual.iter().map(Line::to_string).collect();
-    let mut expected_lines = read(lines).map_err(|error| format!("{}: {error}", expect.location))?;
+    let mut expected_lines =
+        normalize_lines(lines).map_err(|error| format!("{}: {error}", expect.location))?;
     expected_lines.sort();
     actual.sort();
     if partial {
@@ -192,18 +196,18 @@ fn data_lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter(move |line| !line.trim().is_empty() && !is_comment(line.trim_start()))
 }
 
-fn read(lines: &str) -> Result<Vec<String>, String> {
+fn normalize_lines(lines: &str) -> Result<Vec<String>, String> {
     data_lines(lines).map(|line| Ok(Line::parse(line)?.to_string())).collect()
 }
 
-fn difference(location: &str, old: &str, new: &str) -> String {
-    unified([&format!("expected at {location}"), "actual"], old, new)
+fn difference(location: &str, expected: &str, actual: &str) -> String {
+    unified([&format!("expected at {location}"), "actual"], expected, actual)
 }
 
-fn send_data(send: &Send, scope: &Scope) -> Result<(), String> {
-    let at = eval(&send.at, scope).map_err(|error| error.to_string())?;
+fn send_data(send: &SendStep, scope: &Scope) -> Result<(), String> {
+    let destination = eval(&send.at, scope).map_err(|error| error.to_string())?;
     for (kind, text) in &send.data {
-        if let Some(receiver) = at.downcast::<Receiver<Otlp>>() {
+        if let Some(receiver) = destination.downcast::<Receiver<Otlp>>() {
             let kind = match &**kind {
                 "metrics" => otlp::Kind::Metrics,
                 "logs" => otlp::Kind::Logs,
@@ -212,12 +216,14 @@ fn send_data(send: &Send, scope: &Scope) -> Result<(), String> {
             let bytes = otlp::from_json(kind, text.as_bytes())
                 .map_err(|error| format!("invalid OTLP JSON: {error}"))?;
             receiver.consume(Telemetry::validate(kind, bytes.into()).map_err(|error| error.to_string())?);
-        } else if let Some(receiver) = at.downcast::<Receiver<Samples>>().filter(|_| kind == "metrics") {
-            receiver.consume(batch(text)?);
-        } else if let Some(receiver) = at.downcast::<Receiver<Logs>>().filter(|_| kind == "logs") {
-            log_lines(&receiver, text)?;
+        } else if let Some(receiver) =
+            destination.downcast::<Receiver<Samples>>().filter(|_| kind == "metrics")
+        {
+            receiver.consume(parse_batch(text)?);
+        } else if let Some(receiver) = destination.downcast::<Receiver<Logs>>().filter(|_| kind == "logs") {
+            send_log_lines(&receiver, text)?;
         } else {
-            return Err(format!("{at} does not accept {kind}"));
+            return Err(format!("{destination} does not accept {kind}"));
         }
     }
     Ok(())
@@ -231,30 +237,31 @@ fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-fn batch(text: &str) -> Result<Batch, String> {
+fn parse_batch(text: &str) -> Result<Batch, String> {
     let (mut layout, mut values) = (LayoutBuilder::default(), Vec::new());
     for line in lines(text)? {
         let labels = line.labels.iter().map(|(name, value)| (&**name, &**value));
         layout
             .push(labels.filter(|(_, value)| !value.is_empty()))
             .map_err(|_| format!("{line} has too many labels"))?;
-        values
-            .push(line.rest.parse::<f64>().map_err(|_| format!("{line}: {:?} is not a number", line.rest))?);
+        values.push(
+            line.content.parse::<f64>().map_err(|_| format!("{line}: {:?} is not a number", line.content))?,
+        );
     }
     Ok(Batch::new(1, Arc::new(layout.finish()), now().as_millis() as i64, values))
 }
 
-fn log_lines(receiver: &Receiver<Logs>, text: &str) -> Result<(), String> {
+fn send_log_lines(receiver: &Receiver<Logs>, text: &str) -> Result<(), String> {
     let lines = lines(text)?;
     let labels = |line: &Line| {
         line.labels.iter().map(|(name, value)| (&**name, &**value)).collect::<LabelsBuilder>().build()
     };
     let streams: Vec<_> = lines.iter().map(labels).collect();
     let time = now().as_nanos() as i64;
-    let entries = lines.iter().enumerate().map(|(at, line)| Entry {
-        time: time + at as i64,
-        line: &line.rest,
-        stream: at as u32,
+    let entries = lines.iter().enumerate().map(|(index, line)| Entry {
+        time: time + index as i64,
+        line: &line.content,
+        stream: index as u32,
         metadata: 0,
     });
     let entries: Vec<_> = entries.collect();

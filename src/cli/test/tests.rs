@@ -104,27 +104,27 @@ fn outcomes(config: &str, tests: &str, update: bool) -> (Vec<Option<String>>, St
         test.run_file(&file, &mut outcomes).unwrap();
     }
     (
-        outcomes.into_iter().map(|outcome| outcome.problem).collect(),
+        outcomes.into_iter().map(|outcome| outcome.failure).collect(),
         std::fs::read_to_string(tests_path).unwrap(),
     )
 }
 
 #[test]
 fn passes_or_prints_the_difference() {
-    let (problems, _) = outcomes(CONFIG, TESTS, false);
-    assert_eq!(problems[0], None);
-    let problem = problems[1].as_deref().unwrap();
+    let (failures, _) = outcomes(CONFIG, TESTS, false);
+    assert_eq!(failures[0], None);
+    let failure = failures[1].as_deref().unwrap();
     assert!(
-        problem
+        failure
             .contains("-{job=\"web\", level=\"info\"} error: no\n+{job=\"web\", level=\"error\"} error: no"),
-        "{problem}"
+        "{failure}"
     );
 }
 
 #[test]
 fn update_writes_actual_results() {
-    let (problems, updated) = outcomes(CONFIG, TESTS, true);
-    assert_eq!(problems, [None, None]);
+    let (failures, updated) = outcomes(CONFIG, TESTS, true);
+    assert_eq!(failures, [None, None]);
     assert!(updated.contains("`{job=\"web\", level=\"error\"} error: no`"), "{updated}");
     assert_eq!(outcomes(CONFIG, &updated, false).0, [None, None]);
 }
@@ -156,8 +156,8 @@ fn expectation_sees_only_its_own_signal() {
 		logs = ""
 	}
 }"#;
-    let problem = outcomes(config, tests, false).0.remove(0).unwrap();
-    assert!(problem.contains("a line") && !problem.contains("a span"), "{problem}");
+    let failure = outcomes(config, tests, false).0.remove(0).unwrap();
+    assert!(failure.contains("a line") && !failure.contains("a span"), "{failure}");
 }
 
 #[test]
@@ -189,24 +189,24 @@ fn invalid_test_is_reported_with_its_location() {
     ] {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("c.test");
-        let problem = match case::read("c.test", tests) {
-            Err(problem) => problem,
+        let failure = match case::read("c.test", tests) {
+            Err(failure) => failure,
             Ok(cases) => {
                 std::fs::write(&path, CONFIG).unwrap();
                 run::run(&path, Stability::Experimental, &cases[0]).map(drop).unwrap_err()
             }
         };
-        assert!(problem.contains(expected), "{problem}");
+        assert!(failure.contains(expected), "{failure}");
     }
 }
 
 #[test]
 fn junit_output_escapes_text() {
-    let outcome = |problem: Option<&str>| Outcome {
+    let outcome = |failure: Option<&str>| TestOutcome {
         file: "a.test".to_owned(),
         name: "<b>".to_owned(),
         seconds: 0.5,
-        problem: problem.map(ToOwned::to_owned),
+        failure: failure.map(ToOwned::to_owned),
     };
     let xml = junit(&[outcome(None), outcome(Some("a < \"b\" & \u{1b}c"))]);
     assert!(

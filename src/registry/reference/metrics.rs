@@ -27,9 +27,10 @@ pub fn table(registration: &Registration, example: &str, storage: &Path) -> Resu
     let (file, _) = syntax::parse("example", &text);
     let mut metrics = BTreeMap::new();
     for block in file.body.blocks().filter(|block| block.full_name() == registration.name) {
-        let awaited = syntax::references_in_body(&block.body).into_iter().map(|name| name.dotted().into());
+        let pending_references =
+            syntax::references_in_body(&block.body).into_iter().map(|name| name.dotted().into());
         let arguments = registration
-            .decode(block, &Scope::new().with_pending(awaited), Stability::Experimental)
+            .decode(block, &Scope::new().with_pending(pending_references), Stability::Experimental)
             .map_err(|error| anyhow!("{}: {error}", registration.name))?;
         let host = Host {
             id: block.id().into(),

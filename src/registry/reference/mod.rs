@@ -105,7 +105,7 @@ fn index(registrations: &[&Registration]) -> String {
         "\n## Missing components\n\nThe collector rejects a configuration that uses one of these components of \
          Alloy 1.18. The error names the alternative.\n\n| Component | Alternative |\n|---|---|\n",
     );
-    for (name, alternative) in runtime::MISSING {
+    for (name, alternative) in runtime::UNIMPLEMENTED_COMPONENTS {
         let _ = writeln!(index, "| `{name}` | {alternative} |");
     }
     index.push_str(

@@ -34,8 +34,8 @@ impl SharedBlocks {
             usage.components.len() >= MIN_COMPONENTS && !is_trivial
         });
         usages.sort_by(|a, b| a.title.cmp(&b.title));
-        for namesakes in usages.chunk_by_mut(|a, b| a.title == b.title) {
-            for (index, usage) in namesakes.iter_mut().enumerate().skip(1) {
+        for same_title in usages.chunk_by_mut(|a, b| a.title == b.title) {
+            for (index, usage) in same_title.iter_mut().enumerate().skip(1) {
                 let _ = write!(usage.title, " ({})", index + 1);
             }
         }

@@ -14,22 +14,22 @@ use crate::repository;
 const COLLECTOR_IMAGE: &str = "registry.example/collector:0.1.0";
 const MOCK_IMAGE: &str = "localhost/e2e-mock:1";
 
-pub enum Access {
+pub enum ClusterAccess {
     Managed { directory: PathBuf },
     Existing { kubeconfig: PathBuf, load_image: String },
 }
 
 pub struct Cluster {
-    access: Access,
+    access: ClusterAccess,
     /// Distinguishes this run's namespaces and cluster-scoped objects from all others.
     pub run: String,
     pub api: Proxy,
     /// Declared last, so that it is dropped after the proxy.
-    _guard: Guard,
+    _guard: CleanupGuard,
 }
 
 /// A script that cleans up when its standard input closes, which also happens if this process is killed.
-struct Guard(Child);
+struct CleanupGuard(Child);
 
 /// Checks whether this machine can run the suite's own cluster. The error is the reason why it cannot.
 pub fn check_machine(directory: &Path) -> Result<()> {
@@ -39,16 +39,16 @@ pub fn check_machine(directory: &Path) -> Result<()> {
 }
 
 impl Cluster {
-    pub fn start(access: Access) -> Result<Self> {
+    pub fn start(access: ClusterAccess) -> Result<Self> {
         let run = format!("{:06x}", crate::records::now() & 0xff_ffff);
         let mut guard;
         match &access {
-            Access::Managed { directory } => {
+            ClusterAccess::Managed { directory } => {
                 check_machine(directory).context("cannot start a cluster here (see --kubeconfig)")?;
                 guard = script("cluster.sh");
                 guard.arg("serve").arg(directory).env_remove("NODES");
             }
-            Access::Existing { kubeconfig, .. } => {
+            ClusterAccess::Existing { kubeconfig, .. } => {
                 // Without a context, kubectl would fall back to a default server.
                 let mut probe = access.shell("kubectl config current-context; kubectl version; helm version");
                 output(&mut probe).with_context(|| format!("cannot use {}", kubeconfig.display()))?;
@@ -59,7 +59,7 @@ impl Cluster {
         // A separate process group keeps Ctrl-C from interrupting the cleanup.
         let mut guard = guard.stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0).spawn()?;
         let stdout = guard.stdout.take();
-        let guard = Guard(guard);
+        let guard = CleanupGuard(guard);
         let mut line = String::new();
         BufReader::new(stdout.context("the script has no standard output")?).read_line(&mut line)?;
         ensure!(line == "ready\n", "the cluster did not start");
@@ -73,10 +73,10 @@ impl Cluster {
             let archive = directory.join(format!("{kind}.tar"));
             output(script("image.sh").args([kind, name]).arg(binary).arg(&archive))?;
             match &self.access {
-                Access::Managed { directory } => {
+                ClusterAccess::Managed { directory } => {
                     output(script("cluster.sh").arg("load").arg(directory).arg(&archive))?
                 }
-                Access::Existing { load_image, kubeconfig } => output(
+                ClusterAccess::Existing { load_image, kubeconfig } => output(
                     Command::new("bash")
                         .args(["-c", &format!("{load_image} \"$0\"")])
                         .arg(&archive)
@@ -98,7 +98,7 @@ impl Cluster {
     }
 
     pub const fn is_managed(&self) -> bool {
-        matches!(self.access, Access::Managed { .. })
+        matches!(self.access, ClusterAccess::Managed { .. })
     }
 
     /// Runs `cluster.sh VERB DIRECTORY ARGUMENTS...` to stop or start a control plane component.
@@ -113,13 +113,13 @@ impl Cluster {
 
     fn directory(&self) -> Result<&Path> {
         match &self.access {
-            Access::Managed { directory } => Ok(directory),
-            Access::Existing { .. } => anyhow::bail!("the suite does not manage this control plane"),
+            ClusterAccess::Managed { directory } => Ok(directory),
+            ClusterAccess::Existing { .. } => anyhow::bail!("the suite does not manage this control plane"),
         }
     }
 }
 
-impl Drop for Guard {
+impl Drop for CleanupGuard {
     fn drop(&mut self) {
         // `wait` closes the guard's standard input first.
         if !self.0.wait().is_ok_and(|status| status.success()) {
@@ -128,7 +128,7 @@ impl Drop for Guard {
     }
 }
 
-impl Access {
+impl ClusterAccess {
     pub fn shell(&self, commands: &str) -> Command {
         let mut command;
         match self {
@@ -148,8 +148,8 @@ impl Access {
 
 /// Removes variables such as `HELM_KUBEAPISERVER`, which would override the kubeconfig.
 fn isolate(command: &mut Command, kubeconfig: &Path) {
-    let kept = std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME");
-    command.env_clear().envs(kept).env("KUBECONFIG", kubeconfig);
+    let preserved_vars = std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "HOME");
+    command.env_clear().envs(preserved_vars).env("KUBECONFIG", kubeconfig);
 }
 
 fn script(name: &str) -> Command {

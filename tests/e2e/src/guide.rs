@@ -8,25 +8,25 @@ const GUIDE: &str = "docs/get-started/kubernetes.md";
 
 /// A fenced code block, identified by its file and by text that occurs in no other block of that file.
 #[derive(Clone, Copy)]
-pub struct Block(&'static str, &'static str);
+pub struct CodeBlock(&'static str, &'static str);
 
-pub const VALUES: Block = Block(GUIDE, "# values.yaml");
-pub const INSTALL: Block = Block(GUIDE, "helm install collector");
-pub const VOLUME_VALUES: Block = Block(GUIDE, "volumeClaimTemplates:");
-pub const ADD_VOLUMES: Block = Block(GUIDE, "--cascade=orphan");
-pub const CREATE_KEY: Block = Block(GUIDE, "create secret generic collector-key");
-pub const KEY_VALUES: Block = Block(GUIDE, "keySecret:");
-pub const FORCE_CONFLICTS: Block = Block(GUIDE, "--force-conflicts");
-pub const EXTERNAL_METRIC_VALUES: Block = Block(GUIDE, "type: External");
-pub const ADAPTER_RULE: Block = Block(GUIDE, "externalRules:");
-pub const PLAIN_MANIFESTS: Block = Block(GUIDE, "kubectl create namespace");
-pub const REPLACEMENT_VALUES: Block = Block(GUIDE, "# collector.yaml");
-pub const PREVIEW_REPLACEMENT: Block = Block(GUIDE, "helm template alloy");
-pub const REPLACE_STATEFULSET: Block = Block(GUIDE, "delete statefulset alloy");
-pub const REPLACE_DAEMONSET: Block = Block(GUIDE, "```sh\nhelm upgrade alloy");
-pub const LOG_DAEMONSET_VALUES: Block = Block("docs/guides/logs.md", "type: daemonset");
+pub const VALUES: CodeBlock = CodeBlock(GUIDE, "# values.yaml");
+pub const INSTALL: CodeBlock = CodeBlock(GUIDE, "helm install collector");
+pub const VOLUME_VALUES: CodeBlock = CodeBlock(GUIDE, "volumeClaimTemplates:");
+pub const ADD_VOLUMES: CodeBlock = CodeBlock(GUIDE, "--cascade=orphan");
+pub const CREATE_KEY: CodeBlock = CodeBlock(GUIDE, "create secret generic collector-key");
+pub const KEY_VALUES: CodeBlock = CodeBlock(GUIDE, "keySecret:");
+pub const FORCE_CONFLICTS: CodeBlock = CodeBlock(GUIDE, "--force-conflicts");
+pub const EXTERNAL_METRIC_VALUES: CodeBlock = CodeBlock(GUIDE, "type: External");
+pub const ADAPTER_RULE: CodeBlock = CodeBlock(GUIDE, "externalRules:");
+pub const PLAIN_MANIFESTS: CodeBlock = CodeBlock(GUIDE, "kubectl create namespace");
+pub const REPLACEMENT_VALUES: CodeBlock = CodeBlock(GUIDE, "# collector.yaml");
+pub const PREVIEW_REPLACEMENT: CodeBlock = CodeBlock(GUIDE, "helm template alloy");
+pub const REPLACE_STATEFULSET: CodeBlock = CodeBlock(GUIDE, "delete statefulset alloy");
+pub const REPLACE_DAEMONSET: CodeBlock = CodeBlock(GUIDE, "```sh\nhelm upgrade alloy");
+pub const LOG_DAEMONSET_VALUES: CodeBlock = CodeBlock("docs/guides/logs.md", "type: daemonset");
 
-impl Block {
+impl CodeBlock {
     pub fn read(self) -> Result<String> {
         let Self(file, marker) = self;
         let mut blocks = blocks(file)?;
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     /// A block that no scenario uses is dead code, which the build rejects.
-    const TESTED: [Block; 15] = [
+    const TESTED_BLOCKS: [CodeBlock; 15] = [
         VALUES,
         INSTALL,
         VOLUME_VALUES,
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn every_tested_block_is_documented() {
-        for block in TESTED {
+        for block in TESTED_BLOCKS {
             assert!(!block.read().unwrap().is_empty());
         }
     }
@@ -78,7 +78,8 @@ mod tests {
     fn every_block_of_the_guide_is_tested() {
         // Building and pushing the image requires Docker and a registry.
         for block in blocks(GUIDE).unwrap().iter().filter(|block| !block.contains("docker push")) {
-            let is_tested = TESTED.iter().any(|Block(file, marker)| *file == GUIDE && block.contains(marker));
+            let is_tested =
+                TESTED_BLOCKS.iter().any(|CodeBlock(file, marker)| *file == GUIDE && block.contains(marker));
             assert!(is_tested, "no end-to-end scenario uses this block of {GUIDE}:\n{block}");
         }
     }

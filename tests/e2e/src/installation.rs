@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, output};
-use crate::guide::Block;
+use crate::guide::CodeBlock;
 use crate::records::Records;
 use crate::repository;
 use crate::verify::{Expected, verify};
@@ -31,7 +31,7 @@ pub struct Installation<'a> {
     /// The collectors' namespace. It contains no other pods.
     pub namespace: String,
     /// The namespace of the mocks.
-    pub apps: String,
+    pub apps_namespace: String,
     /// The name of the Helm release and of its workload.
     pub release: String,
     /// The working directory of all commands, with the values files and the pods' logs.
@@ -63,7 +63,7 @@ impl<'a> Installation<'a> {
         let namespace = format!("collector-e2e-{}-{number}", cluster.run);
         Ok(Self {
             cluster,
-            apps: format!("{namespace}-apps"),
+            apps_namespace: format!("{namespace}-apps"),
             release: namespace.clone(),
             namespace,
             directory,
@@ -77,7 +77,7 @@ impl<'a> Installation<'a> {
     /// Replaces the placeholders of commands and fixtures.
     fn expand(&self, text: &str) -> String {
         text.replace("$NAMESPACE", &self.namespace)
-            .replace("$APPS", &self.apps)
+            .replace("$APPS", &self.apps_namespace)
             .replace("$RELEASE", &self.release)
             .replace("$RECEIVER", &self.receiver)
             .replace("$RUN", &self.cluster.run)
@@ -90,9 +90,9 @@ impl<'a> Installation<'a> {
         let mut log = File::options().create(true).append(true).open(self.directory.join("commands.log"))?;
         writeln!(log, "{} {commands}", crate::records::now())?;
         // `timeout` starts a new process group, so Ctrl-C has to be forwarded to it.
-        let limited =
+        let with_timeout =
             r#"timeout --verbose 600 bash -euo pipefail -c "$0" & trap 'kill $!' INT TERM; wait $!"#;
-        output(self.cluster.shell(limited).arg(&commands).current_dir(&self.directory))
+        output(self.cluster.shell(with_timeout).arg(&commands).current_dir(&self.directory))
             .with_context(|| format!("`{}` failed", commands.trim()))
     }
 
@@ -108,12 +108,12 @@ impl<'a> Installation<'a> {
     }
 
     /// Reads a documented block. Only the namespace and the receiver's URL are replaced.
-    pub fn documented(&self, block: Block) -> Result<String> {
+    pub fn documented(&self, block: CodeBlock) -> Result<String> {
         let text = block.read()?.replace(" monitoring", " $NAMESPACE");
         Ok(self.expand(&text.replace("https://mimir.example", "http://$RECEIVER")))
     }
 
-    pub fn run_documented(&self, block: Block) -> Result<String> {
+    pub fn run_documented(&self, block: CodeBlock) -> Result<String> {
         self.sh(&self.documented(block)?)
     }
 
@@ -127,10 +127,10 @@ impl<'a> Installation<'a> {
     pub fn start_mocks(&mut self, pods: usize, has_scrape_annotation: bool) -> Result<()> {
         let manifests = self.read("fixtures/mocks.yaml")?.replace("$PODS", &pods.to_string());
         self.create(&manifests.replace("$ANNOTATED", &has_scrape_annotation.to_string()))?;
-        self.wait("the mocks to be ready", |this| {
-            let mocks = this.pods_in(&this.apps)?;
+        self.wait_for("the mocks to be ready", |installation| {
+            let mocks = installation.pods_in(&installation.apps_namespace)?;
             if let Some(receiver) = mocks.iter().find(|pod| pod.name == "receiver") {
-                this.receiver = format!("{}:8080", receiver.ip);
+                installation.receiver = format!("{}:8080", receiver.ip);
             }
             Ok(mocks.iter().filter(|pod| pod.is_ready).count() == pods + 1)
         })?;
@@ -166,7 +166,7 @@ impl<'a> Installation<'a> {
     }
 
     /// Polls until `condition` holds. Errors are retried, because the API server or a pod may be restarting.
-    pub fn wait(
+    pub fn wait_for(
         &mut self,
         description: &str,
         mut condition: impl FnMut(&mut Self) -> Result<bool>,
@@ -221,11 +221,13 @@ impl<'a> Installation<'a> {
     /// for one pod per node of a DaemonSet.
     pub fn wait_for_rollout(&mut self, replicas: Option<u64>) -> Result<Vec<Pod>> {
         let mut pods = Vec::new();
-        self.wait("the rollout to finish", |this| {
+        self.wait_for("the rollout to finish", |installation| {
             let resource = if replicas.is_some() { "statefulsets" } else { "daemonsets" };
-            let workload =
-                this.list("apis/apps/v1", &this.namespace, resource)?.pop().context("no workload")?;
-            pods = this.pods()?;
+            let workload = installation
+                .list("apis/apps/v1", &installation.namespace, resource)?
+                .pop()
+                .context("no workload")?;
+            pods = installation.pods()?;
             let status = &workload["status"];
             let (desired, updated) = match replicas {
                 Some(replicas) => (replicas, &status["updatedReplicas"]),
@@ -247,8 +249,12 @@ impl<'a> Installation<'a> {
     pub fn wait_for_cluster(&mut self, replicas: u64) -> Result<Vec<Pod>> {
         let pods = self.wait_for_rollout(Some(replicas))?;
         for pod in &pods {
-            self.wait("the pods to form one cluster", |this| {
-                let peers = this.get(&this.namespace, &format!("{}:12345", pod.name), "/api/v0/web/peers")?;
+            self.wait_for("the pods to form one cluster", |installation| {
+                let peers = installation.get(
+                    &installation.namespace,
+                    &format!("{}:12345", pod.name),
+                    "/api/v0/web/peers",
+                )?;
                 let peers: Vec<Value> = serde_json::from_str(&peers)?;
                 let count = peers.iter().filter(|peer| peer["state"] == "participant").count();
                 ensure!(count == pods.len(), "{} sees {count} of {replicas} participants", pod.name);
@@ -267,7 +273,7 @@ impl<'a> Installation<'a> {
     pub fn call_receiver(&self, path: &str) -> Result<String> {
         let start = Instant::now();
         loop {
-            match self.get(&self.apps, "receiver:8080", path) {
+            match self.get(&self.apps_namespace, "receiver:8080", path) {
                 Err(_) if start.elapsed() < RETRY_TIMEOUT => std::thread::sleep(POLL_INTERVAL),
                 result => return result,
             }
@@ -289,13 +295,13 @@ impl<'a> Installation<'a> {
         loop {
             std::thread::sleep(POLL_INTERVAL);
             let findings = verify(&self.records()?, &self.expected, until);
-            if findings.wrong.is_empty() && findings.missing.is_empty() {
+            if findings.invalid.is_empty() && findings.missing.is_empty() {
                 return Ok(());
             }
             // After a duplicate, delivery still gets a few intervals, so that the report is complete.
-            let timeout = if findings.wrong.is_empty() { DELIVERY_TIMEOUT } else { DELIVERY_TIMEOUT / 6 };
+            let timeout = if findings.invalid.is_empty() { DELIVERY_TIMEOUT } else { DELIVERY_TIMEOUT / 6 };
             if start.elapsed() > timeout {
-                bail!("verification failed:{}{}", excerpt(&findings.wrong), excerpt(&findings.missing));
+                bail!("verification failed:{}{}", excerpt(&findings.invalid), excerpt(&findings.missing));
             }
         }
     }

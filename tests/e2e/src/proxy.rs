@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::cluster::Access;
+use crate::cluster::ClusterAccess;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -22,7 +22,7 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    pub fn start(access: &Access, run: &str) -> Result<Self> {
+    pub fn start(access: &ClusterAccess, run: &str) -> Result<Self> {
         // The path of a socket is limited to about 100 bytes, so it cannot be in the run's directory.
         let socket = std::env::temp_dir().join(format!("collector-e2e-{run}.sock"));
         let mut command =

@@ -7,7 +7,7 @@ use std::time::Instant;
 use anyhow::{Context as _, Result, bail, ensure};
 use parking_lot::Mutex;
 
-use crate::cluster::{Access, Cluster, check_machine};
+use crate::cluster::{Cluster, ClusterAccess, check_machine};
 use crate::installation::Installation;
 use crate::scenarios::{self, LANES, Scenario};
 use crate::{Options, repository};
@@ -24,7 +24,7 @@ struct Suite<'a> {
 }
 
 /// The installation that a lane's previous scenario left behind, with the name of its setup.
-type Shared<'a> = Option<(&'static str, Installation<'a>)>;
+type SharedInstallation<'a> = Option<(&'static str, Installation<'a>)>;
 
 pub fn run(options: &Options) -> Result<()> {
     let all = || LANES.iter().copied().flatten();
@@ -41,14 +41,14 @@ pub fn run(options: &Options) -> Result<()> {
         return check_machine(&directory.join("cluster"));
     }
     let access = match (&options.kubeconfig, &options.load_image) {
-        (Some(kubeconfig), Some(load_image)) => Access::Existing {
-            kubeconfig: existing("--kubeconfig", kubeconfig)?,
+        (Some(kubeconfig), Some(load_image)) => ClusterAccess::Existing {
+            kubeconfig: canonicalize_flag_path("--kubeconfig", kubeconfig)?,
             load_image: load_image.clone(),
         },
-        _ => Access::Managed { directory: directory.join("cluster") },
+        _ => ClusterAccess::Managed { directory: directory.join("cluster") },
     };
     let collector = options.collector.clone().unwrap_or_else(|| target.join("debug/collector"));
-    let collector = existing("--collector", &collector)?;
+    let collector = canonicalize_flag_path("--collector", &collector)?;
 
     let start = Instant::now();
     let cluster = Cluster::start(access)?;
@@ -80,14 +80,14 @@ pub fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
-fn existing(flag: &str, path: &Path) -> Result<PathBuf> {
+fn canonicalize_flag_path(flag: &str, path: &Path) -> Result<PathBuf> {
     path.canonicalize().with_context(|| format!("{flag}: cannot open {}", path.display()))
 }
 
 impl<'a> Suite<'a> {
     /// Runs the lanes in parallel, and then the scenarios that disrupt the whole cluster one at a time.
     fn run_lanes(&self) -> Result<()> {
-        let remaining: Vec<Shared<'a>> = if self.options.serial {
+        let remaining: Vec<SharedInstallation<'a>> = if self.options.serial {
             LANES.iter().map(|lane| self.run_lane(lane)).collect()
         } else {
             std::thread::scope(|scope| {
@@ -115,15 +115,15 @@ impl<'a> Suite<'a> {
     }
 
     /// Runs a lane's non-disruptive scenarios, and returns the installation if a disruptive one follows.
-    fn run_lane(&self, lane: &'static [Scenario]) -> Shared<'a> {
+    fn run_lane(&self, lane: &'static [Scenario]) -> SharedInstallation<'a> {
         let mut shared = None;
         self.selected(lane, false).for_each(|scenario| self.run_scenario(scenario, &mut shared));
         shared.filter(|_| self.selected(lane, true).next().is_some())
     }
 
-    fn run_scenario(&self, scenario: &Scenario, shared: &mut Shared<'a>) {
+    fn run_scenario(&self, scenario: &Scenario, shared: &mut SharedInstallation<'a>) {
         let (name, start) = (scenario.name, Instant::now());
-        let result = match scenario.requirement.unmet(self.cluster) {
+        let result = match scenario.requirement.skip_reason(self.cluster) {
             Ok(Some(reason)) => {
                 self.skipped.fetch_add(1, Ordering::Relaxed);
                 return println!("skipped {name}: {reason}");
@@ -146,7 +146,7 @@ impl<'a> Suite<'a> {
         }
     }
 
-    fn execute(&self, scenario: &Scenario, shared: &mut Shared<'a>) -> Result<String> {
+    fn execute(&self, scenario: &Scenario, shared: &mut SharedInstallation<'a>) -> Result<String> {
         let (setup, prepare) = scenario.setup;
         shared.take_if(|(previous, _)| *previous != setup);
         let installation = if let Some((_, installation)) = shared {

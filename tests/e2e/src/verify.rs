@@ -26,43 +26,43 @@ pub struct Findings {
     /// Data that is absent so far and may still arrive.
     pub missing: Vec<String>,
     /// Duplicates, reordered samples and staleness markers, which later data cannot correct.
-    pub wrong: Vec<String>,
+    pub invalid: Vec<String>,
 }
 
 /// Verifies all records. Every series and stream must extend to the time `until`.
 pub fn verify(records: &Records, expected: &Expected, until: i64) -> Findings {
     let mut findings = Findings::default();
-    findings.count("series", records.series.keys().collect(), expected.series);
+    findings.check_count("series", records.series.keys().collect(), expected.series);
     for (name, samples) in &records.series {
-        findings.series(name, samples, expected, until);
+        findings.check_series(name, samples, expected, until);
     }
     if expected.streams > 0 {
-        findings.count("log streams", records.streams.keys().collect(), expected.streams);
+        findings.check_count("log streams", records.streams.keys().collect(), expected.streams);
         for (name, lines) in &records.streams {
-            findings.stream(name, lines, expected.since, until);
+            findings.check_stream(name, lines, expected.since, until);
         }
     }
     findings
 }
 
 impl Findings {
-    fn count(&mut self, kind: &str, names: Vec<&String>, expected: usize) {
+    fn check_count(&mut self, kind: &str, names: Vec<&String>, expected: usize) {
         let finding = format!("expected {expected} {kind}, received {}: {names:?}", names.len());
         if names.len() < expected {
             self.missing.push(finding);
         } else if names.len() > expected {
-            self.wrong.push(finding);
+            self.invalid.push(finding);
         }
     }
 
-    fn series(&mut self, name: &str, samples: &[Sample], expected: &Expected, until: i64) {
+    fn check_series(&mut self, name: &str, samples: &[Sample], expected: &Expected, until: i64) {
         let mut newest: Option<&Sample> = None;
         let mut scrapes = Vec::new();
         for sample in samples {
             let is_verified = sample.timestamp >= expected.since;
             let Some(number) = sample.number else {
                 if is_verified {
-                    self.wrong.push(format!("staleness marker: {name}: {}", describe(sample)));
+                    self.invalid.push(format!("staleness marker: {name}: {}", describe(sample)));
                 }
                 continue;
             };
@@ -71,7 +71,7 @@ impl Findings {
                 Some(newest) if sample.timestamp < newest.timestamp => {
                     if is_verified {
                         let (older, newer) = (describe(sample), describe(newest));
-                        self.wrong
+                        self.invalid
                             .push(format!("out-of-order sample: {name}: {older} arrived after {newer}"));
                     }
                 }
@@ -89,13 +89,14 @@ impl Findings {
         for pair in scrapes.windows(2).filter(|pair| pair[1].0 >= expected.since) {
             let ((start, previous, before), (end, number, after)) = (pair[0], pair[1]);
             let between = || format!("{name}: {} and {}", describe(before), describe(after));
-            let is_downtime = expected.downtimes.iter().any(|down| start < down.end && down.start < end);
+            let is_downtime =
+                expected.downtimes.iter().any(|downtime| start < downtime.end && downtime.start < end);
             // The margins tolerate a scrape that starts up to three quarters of an interval late.
             if end - start < expected.interval / 4 || number <= previous {
-                self.wrong.push(format!("duplicate sample: {}", between()));
+                self.invalid.push(format!("duplicate sample: {}", between()));
             } else if number > previous + 1 {
-                let count = number - previous - 1;
-                self.missing.push(format!("missing samples: {count} not delivered in {}", between()));
+                let check_count = number - previous - 1;
+                self.missing.push(format!("missing samples: {check_count} not delivered in {}", between()));
             } else if end - start > expected.interval * 7 / 4 && !is_downtime {
                 let gap = end - start;
                 self.missing.push(format!("missing samples: no scrape for {gap} ms in {}", between()));
@@ -106,7 +107,7 @@ impl Findings {
         }
     }
 
-    fn stream(&mut self, name: &str, lines: &[Line], since: i64, until: i64) {
+    fn check_stream(&mut self, name: &str, lines: &[Line], since: i64, until: i64) {
         let skipped = lines.iter().filter(|line| line.timestamp < since).map(|line| line.number).max();
         let mut previous = skipped.unwrap_or(0);
         let mut senders: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
@@ -121,13 +122,17 @@ impl Findings {
             }
             previous = number;
             match duplicates.last_mut() {
-                Some((_, last, same)) if *last + 1 == number && *same == senders.as_slice() => *last = number,
+                Some((_, last, range_senders))
+                    if *last + 1 == number && *range_senders == senders.as_slice() =>
+                {
+                    *last = number
+                }
                 _ if senders.len() > 1 => duplicates.push((number, number, senders.as_slice())),
                 _ => {}
             }
         }
         for (first, last, senders) in duplicates {
-            self.wrong
+            self.invalid
                 .push(format!("duplicate lines: {name}: {first} to {last} from {}", senders.join(", ")));
         }
         if lines.iter().all(|line| line.timestamp < until) {
@@ -161,7 +166,7 @@ mod tests {
         };
         let series = [("s".to_owned(), samples.iter().map(sample).collect())].into();
         let findings = verify(&Records { series, ..Records::default() }, expected, 3000);
-        [findings.wrong, findings.missing].concat()
+        [findings.invalid, findings.missing].concat()
     }
 
     fn check_lines(numbers: &[u64], since: i64) -> Vec<String> {
@@ -169,7 +174,7 @@ mod tests {
         let streams = [("p".to_owned(), numbers.iter().map(line).collect())].into();
         let expected = Expected { streams: 1, since, ..Expected::default() };
         let findings = verify(&Records { streams, ..Records::default() }, &expected, 4);
-        [findings.wrong, findings.missing].concat()
+        [findings.invalid, findings.missing].concat()
     }
 
     #[test]

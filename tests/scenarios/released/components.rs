@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 /// Adds `component NAME`, `block NAME PATH: BLOCK`, `argument NAME PATH: ARGUMENT` and `export NAME: FIELD`.
-pub async fn names(api: &str, public_names: &mut BTreeSet<String>) {
+pub async fn collect_names(api: &str, public_names: &mut BTreeSet<String>) {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let page = async |path: String| {
         let request = http::Request::get(format!("http://{api}/reference{path}"));
@@ -43,7 +43,7 @@ fn first_column<'a>(table: impl Iterator<Item = &'a str>) -> impl Iterator<Item 
 }
 
 /// The text of a file in `tests/released`: one name per line, but `X: a` and `X: b` are joined to `X: a b`.
-pub fn grouped(names: &BTreeSet<String>) -> String {
+pub fn format_grouped(names: &BTreeSet<String>) -> String {
     let mut lines: BTreeMap<&str, String> = BTreeMap::new();
     for name in names {
         let (group, member) = name.find(": ").map_or((&**name, ""), |at| name.split_at(at + 1));
@@ -52,8 +52,8 @@ pub fn grouped(names: &BTreeSet<String>) -> String {
     lines.iter().map(|(group, members)| format!("{group}{members}\n")).collect()
 }
 
-/// The names in a line of [`grouped`].
-pub fn ungrouped(line: &str) -> Vec<String> {
+/// The names in a line of [`format_grouped`].
+pub fn parse_grouped(line: &str) -> Vec<String> {
     match line.split_once(": ") {
         Some((group, members)) => members.split(' ').map(|member| format!("{group}: {member}")).collect(),
         None => vec![line.to_owned()],

@@ -9,8 +9,8 @@ use loadtest::process::Process;
 use testkit::server::{Server, build_response};
 use tokio::process::Command;
 
-use super::{components, fields, series};
-use crate::support::{TIMEOUT, free_port, get, until};
+use super::{collect_json_fields, components, series};
+use crate::support::{TIMEOUT, free_port, get, wait_until};
 
 /// `RECEIVER` and the names in [`LISTENERS`] are placeholders.
 const CONFIG: &str = r#"
@@ -156,7 +156,7 @@ const DELIVERED: [(&str, f64); 4] = [
 ];
 
 /// Runs the pipelines and adds their names, and those of all components.
-pub async fn names(binary: &Path, public_names: &mut BTreeSet<String>) {
+pub async fn collect_names(binary: &Path, public_names: &mut BTreeSet<String>) {
     let directory = tempfile::tempdir().unwrap();
     let receiver =
         Server::start(|request| build_response(if request.method() == "GET" { 503 } else { 200 }, "")).await;
@@ -171,7 +171,7 @@ pub async fn names(binary: &Path, public_names: &mut BTreeSet<String>) {
     command.args(["run", "--stability.level=experimental", "--storage.path=data", "config.alloy"]);
     command.arg(format!("--server.http.listen-addr={api}")).current_dir(directory.path());
     let process = Process::spawn("collector", command, &directory.path().join("log")).unwrap();
-    process.ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
+    process.wait_until_ready(&format!("http://{api}/-/ready"), TIMEOUT).await.unwrap();
 
     for (listener, path, body) in PUSHES {
         let status = status("POST", &format!("http://{}{path}", address(listener)), body).await;
@@ -179,13 +179,19 @@ pub async fn names(binary: &Path, public_names: &mut BTreeSet<String>) {
     }
     let body = async |path: &str| get(&format!("http://{api}{path}")).await.1;
     for (name, value) in DELIVERED {
-        until(name, TIMEOUT, || async { metric_sum(&body("/metrics").await, name) >= Some(value) }).await;
+        wait_until(name, TIMEOUT, || async { metric_sum(&body("/metrics").await, name) >= Some(value) })
+            .await;
     }
-    until("the scrape has failed", TIMEOUT, || async { body("/-/healthy").await.contains("rejected") }).await;
+    wait_until("the scrape has failed", TIMEOUT, || async { body("/-/healthy").await.contains("rejected") })
+        .await;
     public_names
         .extend(body("/metrics").await.lines().filter(|line| !line.starts_with('#')).flat_map(series));
     for path in JSON_PATHS {
-        fields(&serde_json::from_str(&body(path).await).unwrap(), &format!("field {path} "), public_names);
+        collect_json_fields(
+            &serde_json::from_str(&body(path).await).unwrap(),
+            &format!("field {path} "),
+            public_names,
+        );
     }
     for route in ROUTES {
         let [listener, method, path]: [&str; 3] = route.split(' ').collect::<Vec<_>>().try_into().unwrap();
@@ -193,7 +199,7 @@ pub async fn names(binary: &Path, public_names: &mut BTreeSet<String>) {
             public_names.insert(format!("route {route}"));
         }
     }
-    components::names(&api, public_names).await;
+    components::collect_names(&api, public_names).await;
 }
 
 /// The status of a response. The body is not read, because some routes stream.

@@ -129,7 +129,7 @@ impl Browser {
         self.evaluate("window.isLeft = true").await;
         let response = self.call("Page.navigate", json!({ "url": url })).await;
         assert!(response["errorText"].is_null(), "{url}: {response}");
-        self.until(
+        self.wait_until(
             "the page has loaded",
             "!window.isLeft && document.readyState === 'complete' && location.href !== 'about:blank'",
         )
@@ -137,7 +137,7 @@ impl Browser {
     }
 
     /// Waits until a condition holds in the page.
-    pub async fn until(&mut self, description: &str, condition: &str) {
+    pub async fn wait_until(&mut self, description: &str, condition: &str) {
         let deadline = tokio::time::Instant::now() + TIMEOUT;
         // The condition may throw during navigation.
         let condition = format!("(() => {{ try {{ return {condition}; }} catch {{ return false; }} }})()");
@@ -196,9 +196,9 @@ impl Browser {
             other => panic!("unsupported key {other}"),
         };
         for kind in ["keyDown", "keyUp"] {
-            let pressed =
+            let key_event =
                 json!({ "type": kind, "key": key, "code": key, "windowsVirtualKeyCode": code, "text": text });
-            self.call("Input.dispatchKeyEvent", pressed).await;
+            self.call("Input.dispatchKeyEvent", key_event).await;
         }
     }
 

@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 
 /// A certificate authority.
-pub struct Authority {
+pub struct CertificateAuthority {
     issuer: Issuer<'static, KeyPair>,
     pub pem: String,
 }
 
-impl Authority {
+impl CertificateAuthority {
     pub fn new() -> Self {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(Vec::new()).unwrap();
@@ -21,11 +21,11 @@ impl Authority {
 
     /// Writes a node's certificate for `name`, its key and the trusted CAs to a directory.
     pub fn write(&self, dir: &Path, name: &str, trusted: &[&Self]) {
-        self.write_until(dir, name, trusted, 4000);
+        self.write_expiring(dir, name, trusted, 4000);
     }
 
     /// Like `write`, with a certificate that expires at the start of `year`.
-    pub fn write_until(&self, dir: &Path, name: &str, trusted: &[&Self], year: i32) {
+    pub fn write_expiring(&self, dir: &Path, name: &str, trusted: &[&Self], year: i32) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(year, 1, 1);

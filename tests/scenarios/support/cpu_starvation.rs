@@ -49,15 +49,15 @@ impl CpuWaitMonitor {
         let (longest, stopped) = (monitor.longest_ms.clone(), monitor.stopped.clone());
         // Use a dedicated thread, which is subject to the same scheduling delays as the others.
         std::thread::spawn(move || {
-            let mut waited = waiting_times();
+            let mut waited = cpu_wait_times();
             let mut sampled_at = Instant::now();
             while !stopped.load(Ordering::Relaxed) {
                 std::thread::sleep(SAMPLE_INTERVAL);
-                let now = waiting_times();
-                let late = sampled_at.elapsed().saturating_sub(SAMPLE_INTERVAL);
+                let now = cpu_wait_times();
+                let oversleep = sampled_at.elapsed().saturating_sub(SAMPLE_INTERVAL);
                 let wait_delta =
                     |(pid, time): (&u32, &Duration)| Some(time.saturating_sub(*waited.get(pid)?));
-                let max_wait = now.iter().filter_map(wait_delta).max().unwrap_or_default().max(late);
+                let max_wait = now.iter().filter_map(wait_delta).max().unwrap_or_default().max(oversleep);
                 longest.fetch_max(max_wait.as_millis() as u64, Ordering::Relaxed);
                 (waited, sampled_at) = (now, Instant::now());
             }
@@ -71,7 +71,7 @@ impl CpuWaitMonitor {
 }
 
 /// How long this process and its descendants have waited for a processor.
-fn waiting_times() -> HashMap<u32, Duration> {
+fn cpu_wait_times() -> HashMap<u32, Duration> {
     let mut pids = HashSet::new();
     add_descendants(std::process::id(), &mut pids);
     let waited = |pid| Some((pid, Duration::from_secs_f64(ProcessStats::read(pid).ok()?.cpu_wait_seconds)));

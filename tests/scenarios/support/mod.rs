@@ -3,11 +3,11 @@
 pub mod browser;
 pub mod certificates;
 pub mod cpu_starvation;
-pub mod hostile;
+pub mod misbehaving_server;
 pub mod node;
-pub mod pipe;
+pub mod pipeline;
 pub mod promql;
-pub mod pushed;
+pub mod push_collector;
 pub mod scenario;
 
 use std::collections::BTreeMap;
@@ -28,8 +28,8 @@ pub fn collector() -> PathBuf {
 }
 
 /// One of Debian's programs.
-pub fn debian(program: &str) -> PathBuf {
-    debian_file(&format!("usr/bin/{program}"))
+pub fn debian_program(process: &str) -> PathBuf {
+    debian_file(&format!("usr/bin/{process}"))
 }
 
 /// Returns the path of a file from a Debian package. If it is missing, the test fails with installation
@@ -101,7 +101,7 @@ pub async fn sleep_secs(seconds: u64) {
 }
 
 /// Waits until `condition` holds; fails with `description` after `timeout`.
-pub async fn until<F: Future<Output = bool>>(
+pub async fn wait_until<F: Future<Output = bool>>(
     description: &str,
     timeout: Duration,
     mut condition: impl FnMut() -> F,
@@ -119,11 +119,11 @@ pub async fn until<F: Future<Output = bool>>(
 /// Debian's node_exporter on a free port.
 pub async fn node_exporter(dir: &Path) -> (Process, String) {
     let address = format!("127.0.0.1:{}", free_port());
-    let mut command = Command::new(debian("prometheus-node-exporter"));
+    let mut command = Command::new(debian_program("prometheus-node-exporter"));
     command.arg(format!("--web.listen-address={address}"));
     let log = dir.join(format!("node-exporter-{address}.log"));
     let process = Process::spawn("node_exporter", command, &log).unwrap();
-    process.ready(&format!("http://{address}/metrics"), Duration::from_secs(20)).await.unwrap();
+    process.wait_until_ready(&format!("http://{address}/metrics"), Duration::from_secs(20)).await.unwrap();
     (process, address)
 }
 
@@ -138,12 +138,15 @@ impl Prometheus {
         let config = dir.join("prometheus.yml");
         std::fs::write(&config, "global: {}\n").unwrap();
         let address = format!("127.0.0.1:{}", free_port());
-        let mut command = Command::new(debian("prometheus"));
+        let mut command = Command::new(debian_program("prometheus"));
         command.arg("--web.enable-remote-write-receiver").arg(format!("--web.listen-address={address}"));
         command.arg(format!("--config.file={}", config.display()));
         command.arg(format!("--storage.tsdb.path={}", dir.join("tsdb").display()));
         let process = Process::spawn("prometheus", command, &dir.join("prometheus.log")).unwrap();
-        process.ready(&format!("http://{address}/-/ready"), Duration::from_secs(30)).await.unwrap();
+        process
+            .wait_until_ready(&format!("http://{address}/-/ready"), Duration::from_secs(30))
+            .await
+            .unwrap();
         Self { process, address }
     }
 

@@ -8,7 +8,7 @@ use loadtest::local_cluster::metric_sum;
 use loadtest::process::Process;
 use tokio::process::Command;
 
-use super::{collector, free_port, get, until};
+use super::{collector, free_port, get, wait_until};
 
 /// A clustered scrape of targets that refuse connections.
 pub const CONFIG: &str = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__address__\" = \"127.0.0.1:1\"}, {\"__address__\" = \"127.0.0.1:2\"}, \
@@ -20,12 +20,12 @@ pub const CONFIG: &str = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__addres
 pub const SHARED_URL: &str = "http://127.0.0.1:3/metrics";
 
 /// Starts a node with additional flags.
-pub fn node(dir: &Path, name: &str, peer: Option<&str>, flags: &[String]) -> (Process, String) {
-    node_with(dir, name, peer, flags, &[])
+pub fn start_node(dir: &Path, name: &str, peer: Option<&str>, flags: &[String]) -> (Process, String) {
+    start_node_with_env(dir, name, peer, flags, &[])
 }
 
 /// Starts a node with additional flags and environment variables.
-pub fn node_with(
+pub fn start_node_with_env(
     dir: &Path,
     name: &str,
     peer: Option<&str>,
@@ -33,11 +33,11 @@ pub fn node_with(
     environment: &[(&str, String)],
 ) -> (Process, String) {
     std::fs::write(dir.join("config.alloy"), CONFIG).unwrap();
-    node_in_dir(dir, name, peer, flags, environment)
+    start_node_in_dir(dir, name, peer, flags, environment)
 }
 
 /// Starts a node with the `config.alloy` in `dir`.
-pub fn node_in_dir(
+pub fn start_node_in_dir(
     dir: &Path,
     name: &str,
     peer: Option<&str>,
@@ -73,10 +73,10 @@ pub async fn counter(address: &str, series: &str) -> f64 {
 /// running.
 pub async fn assert_join_rejected(first_flags: Vec<String>, second_flags: Vec<String>, step: &str) {
     let dir = tempfile::tempdir().unwrap();
-    let (_first, address) = node(dir.path(), "first", None, &first_flags);
-    _first.ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
-    let (second, other) = node(dir.path(), "second", Some(&address), &second_flags);
-    until("the second node reports why it is not ready", Duration::from_secs(20), || async {
+    let (first, address) = start_node(dir.path(), "first", None, &first_flags);
+    first.wait_until_ready(&format!("http://{address}/-/ready"), Duration::from_secs(20)).await.unwrap();
+    let (second, other) = start_node(dir.path(), "second", Some(&address), &second_flags);
+    wait_until("the second node reports why it is not ready", Duration::from_secs(20), || async {
         let (status, text) = ready(&other).await;
         status == 503 && text.contains(&format!("step {step}"))
     })

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 /// Words that are neither metrics nor functions.
 const KEYWORDS: [&str; 8] = ["and", "or", "unless", "bool", "offset", "inf", "nan", "atan2"];
 /// Keywords that are followed by a label list.
-const BEFORE_LABELS: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
+const LABEL_LIST_KEYWORDS: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
 
 /// The metrics that `expression` reads.
 pub fn metrics(expression: &str) -> BTreeSet<String> {
-    let bare = without_labels(&without_quoted(expression));
-    let mut found = BTreeSet::new();
-    let mut rest = bare.as_str();
+    let stripped = without_labels(&without_quoted(expression));
+    let mut names = BTreeSet::new();
+    let mut rest = stripped.as_str();
     while let Some(start) = rest.find(is_word) {
         let word_and_rest = &rest[start..];
         let end = word_and_rest.find(|character| !is_word(character)).unwrap_or(word_and_rest.len());
@@ -21,10 +21,10 @@ pub fn metrics(expression: &str) -> BTreeSet<String> {
         let is_function = after.trim_start().starts_with('(');
         let is_name = word.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_');
         if is_name && !is_function && !KEYWORDS.contains(&word.to_ascii_lowercase().as_str()) {
-            found.insert(word.to_owned());
+            names.insert(word.to_owned());
         }
     }
-    found
+    names
 }
 
 fn is_word(character: char) -> bool {
@@ -33,7 +33,7 @@ fn is_word(character: char) -> bool {
 
 /// Removes strings, label matchers and ranges.
 fn without_quoted(expression: &str) -> String {
-    let mut bare = String::new();
+    let mut stripped = String::new();
     let (mut quote, mut depth, mut escaped) = (None, 0_u32, false);
     for character in expression.chars() {
         match quote {
@@ -47,26 +47,26 @@ fn without_quoted(expression: &str) -> String {
                 '"' | '\'' | '`' => quote = Some(character),
                 '{' | '[' => depth += 1,
                 '}' | ']' => depth -= 1,
-                character if depth == 0 => bare.push(character),
+                character if depth == 0 => stripped.push(character),
                 _ => {}
             },
         }
     }
-    bare
+    stripped
 }
 
 /// Removes `by (…)` and similar clauses.
 fn without_labels(expression: &str) -> String {
-    let mut bare = String::new();
+    let mut stripped = String::new();
     let mut rest = expression;
     while let Some(start) = rest.find(is_word) {
         let (before, from_word) = rest.split_at(start);
-        bare.push_str(before);
+        stripped.push_str(before);
         let end = from_word.find(|character| !is_word(character)).unwrap_or(from_word.len());
         let (word, after) = from_word.split_at(end);
         rest = after;
-        if !BEFORE_LABELS.contains(&word) {
-            bare.push_str(word);
+        if !LABEL_LIST_KEYWORDS.contains(&word) {
+            stripped.push_str(word);
             continue;
         }
         if let Some(labels) = after.trim_start().strip_prefix('(') {
@@ -74,8 +74,8 @@ fn without_labels(expression: &str) -> String {
             rest = labels.split_once(')').map_or("", |(_, rest)| rest);
         }
     }
-    bare.push_str(rest);
-    bare
+    stripped.push_str(rest);
+    stripped
 }
 
 #[test]

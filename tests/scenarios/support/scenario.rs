@@ -54,11 +54,11 @@ pub fn log_lines_with(dir: &Path, text: &str) -> Vec<String> {
 
 /// Returns the guarantees of a step and whether each held.
 pub fn guarantee_results<'a>(report: &'a Value, step: &str) -> Vec<(&'a str, bool)> {
-    let step = report["steps"].as_array().unwrap().iter().find(|s| s["step"] == step).unwrap();
+    let step = report["steps"].as_array().unwrap().iter().find(|entry| entry["step"] == step).unwrap();
     step["promises"]
         .as_array()
         .unwrap()
         .iter()
-        .map(|p| (p["of"].as_str().unwrap(), p["kept"].as_bool().unwrap()))
+        .map(|guarantee| (guarantee["of"].as_str().unwrap(), guarantee["kept"].as_bool().unwrap()))
         .collect()
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use super::action::{GAP_BOUNDS, LATENCY_BOUNDS_MS, Start, StartReason};
 use super::context::Context;
 use super::domain::Domain;
-use super::entry::{ConsentRequest, Entry, Lease, PendingClaim, RequestState};
+use super::entry::{ConsentRequest, Entry, PendingClaim, RequestState, TokenState};
 use super::message::WantResponse;
 use super::mutant::Mutant;
 use super::peers::PeerId;
@@ -58,14 +58,14 @@ impl Entry {
         if want.pending.is_empty() || cx.mutant(Mutant::NoResponseAwaited) {
             self.start_free(cx, domain, key, &want);
         } else {
-            self.lease = Lease::Wanting(Box::new(want));
+            self.token = TokenState::Wanting(Box::new(want));
         }
     }
 
     /// Advances a claim: drops departed peers, sends requests to new peers, retries due requests, and starts
     /// the key once all peers have consented.
     pub(super) fn advance_claim(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
-        let Lease::Wanting(want) = &mut self.lease else { return };
+        let TokenState::Wanting(want) = &mut self.token else { return };
         let before = want.pending.len();
         want.pending.retain(|request| cx.peers.is_alive(request.peer));
         if want.pending.len() < before {
@@ -78,9 +78,9 @@ impl Entry {
     }
 
     fn start_if_free(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
-        match std::mem::take(&mut self.lease) {
-            Lease::Wanting(want) if want.pending.is_empty() => self.start_free(cx, domain, key, &want),
-            lease => self.lease = lease,
+        match std::mem::take(&mut self.token) {
+            TokenState::Wanting(want) if want.pending.is_empty() => self.start_free(cx, domain, key, &want),
+            lease => self.token = lease,
         }
     }
 
@@ -106,7 +106,7 @@ impl Entry {
     /// Cancels a claim. Requests may already be in flight: a running node accepts a late grant, while a
     /// terminating node must wait for it.
     pub(super) fn cancel_claim(&mut self, cx: &Context<'_>) {
-        let Lease::Wanting(want) = &mut self.lease else { return };
+        let TokenState::Wanting(want) = &mut self.token else { return };
         if cx.terminating() {
             let now = cx.now.mono_ms;
             want.pending.retain(|request| cx.peers.is_alive(request.peer) && request.may_receive_grant(now));
@@ -114,12 +114,12 @@ impl Entry {
                 return;
             }
         }
-        self.lease = Lease::Idle;
+        self.token = TokenState::Idle;
     }
 
     /// Makes rejected requests due immediately and resets their backoff after a cluster change.
     pub(super) fn reset_backoff(&mut self, mono_ms: u64) {
-        if let Lease::Wanting(want) = &mut self.lease {
+        if let TokenState::Wanting(want) = &mut self.token {
             want.due_ms = mono_ms;
             want.attempts = 0;
         }
@@ -138,8 +138,8 @@ impl PendingClaim {
 
     /// Sends the request to peers that joined since the last call.
     fn request_from_new_peers(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
-        let horizon = std::mem::replace(&mut self.next_peer_id, cx.peers.next_id());
-        for peer in cx.peers.ids().filter(|peer| *peer >= horizon) {
+        let first_new_peer = std::mem::replace(&mut self.next_peer_id, cx.peers.next_id());
+        for peer in cx.peers.ids().filter(|peer| *peer >= first_new_peer) {
             self.request(cx, domain, key, peer);
         }
     }
@@ -173,8 +173,8 @@ impl PendingClaim {
         if self.pending.is_empty() && before > 0 {
             cx.counters.claims_forced += 1;
         }
-        let rejected_due = self.due_ms <= now;
-        for request in self.pending.iter_mut().filter(|request| request.is_due(now, rejected_due)) {
+        let is_retry_due = self.due_ms <= now;
+        for request in self.pending.iter_mut().filter(|request| request.is_due(now, is_retry_due)) {
             if !request.is_silent() {
                 request.silent_since = now;
             }
@@ -205,10 +205,10 @@ impl ConsentRequest {
         }
     }
 
-    fn is_due(&self, now: u64, rejected_due: bool) -> bool {
+    fn is_due(&self, now: u64, is_retry_due: bool) -> bool {
         match self.state {
             RequestState::Sent { at } => now.saturating_sub(at) >= RESEND_MS,
-            RequestState::Rejected => rejected_due,
+            RequestState::Rejected => is_retry_due,
             RequestState::Granting { at } => now.saturating_sub(at) >= GRANT_TIMEOUT_MS,
         }
     }
@@ -260,7 +260,7 @@ impl Domain {
         last_ms: Option<u64>,
         pointers: &Pointers,
     ) {
-        let Some(Lease::Wanting(want)) = self.keys.get_mut(&key).map(|entry| &mut entry.lease) else {
+        let Some(TokenState::Wanting(want)) = self.keys.get_mut(&key).map(|entry| &mut entry.token) else {
             return;
         };
         let Some(position) = want.pending_from(from, claim) else { return };
@@ -294,11 +294,11 @@ impl Domain {
         state: RequestState,
     ) {
         let Some(entry) = self.keys.get_mut(&key) else { return };
-        if entry.unknown_at.contains(&from) {
+        if entry.undiscovered_by.contains(&from) {
             // The peer now holds or wants a key that it previously had not discovered.
             cx.out.to(from, &self.name).queries.push(key);
         }
-        let Lease::Wanting(want) = &mut entry.lease else { return };
+        let TokenState::Wanting(want) = &mut entry.token else { return };
         let Some(position) = want.pending_from(from, claim) else { return };
         want.pending[position].state = state;
         want.pending[position].disputed_since = None;
@@ -325,8 +325,8 @@ impl Entry {
     fn mark_for_resend(&mut self, peer: PeerId) -> bool {
         let queried = self.queried.take_if(|(queried, _)| *queried == peer).is_some();
         let confirmed = self.confirmed.take_if(|confirmed| *confirmed == peer).is_some();
-        let requested = match &mut self.lease {
-            Lease::Wanting(want) => {
+        let requested = match &mut self.token {
+            TokenState::Wanting(want) => {
                 let sent = want
                     .pending
                     .iter_mut()
@@ -338,7 +338,7 @@ impl Entry {
                 }
                 any_sent
             }
-            Lease::Granted(granted) if granted.to == peer => {
+            TokenState::Granted(granted) if granted.to == peer => {
                 granted.due_ms = 0;
                 true
             }

@@ -34,9 +34,9 @@ pub(super) struct Placement {
 impl Placement {
     /// Returns the index of the first node in a key's order of preference that is not known to lack the key.
     pub(super) fn first_candidate(&self, key: u64, entry: &Entry) -> Option<usize> {
-        self.proposal.first_accepted(key, &entry.seat, |index| match self.ids[index] {
+        self.proposal.first_accepted(key, &entry.key_placement, |index| match self.ids[index] {
             None => entry.discovered(),
-            Some(peer) => !entry.unknown_at.contains(&peer),
+            Some(peer) => !entry.undiscovered_by.contains(&peer),
         })
     }
 }
@@ -96,10 +96,10 @@ impl Context<'_> {
         self.status.leaving_since.is_some_and(|since| self.now.mono_ms.saturating_sub(since) >= ms)
     }
 
-    /// Returns a key's placement, for [`Entry::seat`].
-    pub(super) fn seat(&self, domain: &str, key: u64) -> KeyPlacement {
+    /// Returns a key's placement, for [`Entry::key_placement`].
+    pub(super) fn key_placement(&self, domain: &str, key: u64) -> KeyPlacement {
         let domain = if self.mutant(Mutant::ReplicasColocated) { Rank::parse(domain).base() } else { domain };
-        self.placement.proposal.seat(domain, key)
+        self.placement.proposal.key_placement(domain, key)
     }
 
     /// Returns the first node in the key's order of preference that is not known to lack the key.

@@ -83,13 +83,13 @@ mod tests {
         assert_eq!(machine.keys_digest(), KeysDigest::default());
         set(&mut machine, "prometheus.scrape.a", &[1]);
         // Computed with an independent xxh3 implementation. All versions and architectures must agree.
-        assert_eq!(machine.keys_digest(), KeysDigest { count: 1, sum: ONE });
+        assert_eq!(machine.keys_digest(), KeysDigest { count: 1, sum: ONE_KEY_SUM });
         set(&mut machine, "prometheus.scrape.a", &[u64::MAX, 1, 1]);
-        assert_eq!(machine.keys_digest(), KeysDigest { count: 2, sum: TWO });
+        assert_eq!(machine.keys_digest(), KeysDigest { count: 2, sum: TWO_KEY_SUM });
     }
 
-    const ONE: u64 = 6_732_370_012_066_546_525;
-    const TWO: u64 = 16_565_456_204_773_565_401;
+    const ONE_KEY_SUM: u64 = 6_732_370_012_066_546_525;
+    const TWO_KEY_SUM: u64 = 16_565_456_204_773_565_401;
 
     #[test]
     fn digest_depends_on_domain() {

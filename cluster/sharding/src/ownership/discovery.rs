@@ -9,7 +9,7 @@
 use super::action::{Action, StopReason};
 use super::context::{Candidate, Context};
 use super::domain::Domain;
-use super::entry::{Entry, Lease};
+use super::entry::{Entry, TokenState};
 use super::message::Message;
 use super::mutant::Mutant;
 use super::peers::PeerId;
@@ -22,9 +22,9 @@ impl Domain {
             let list = match self.keys.get_mut(key) {
                 Some(entry) if entry.discovered() && cx.may_own() => {
                     entry.announced = true;
-                    entry.unknown_at.retain(|peer| *peer != from);
-                    let is_final_owner =
-                        matches!(entry.lease, Lease::Held(_)) && cx.candidate(*key, entry) == Candidate::Me;
+                    entry.undiscovered_by.retain(|peer| *peer != from);
+                    let is_final_owner = matches!(entry.token, TokenState::Held(_))
+                        && cx.candidate(*key, entry) == Candidate::Me;
                     if is_final_owner { &mut held } else { &mut known }
                 }
                 _ => &mut unknown,
@@ -54,7 +54,7 @@ impl Domain {
 
     fn on_known(&mut self, cx: &mut Context<'_>, from: PeerId, key: u64) {
         let Some(entry) = self.keys.get_mut(&key).filter(|entry| entry.discovered()) else { return };
-        entry.unknown_at.retain(|peer| *peer != from);
+        entry.undiscovered_by.retain(|peer| *peer != from);
         if cx.candidate(key, entry) == Candidate::Peer(from) {
             entry.confirmed = Some(from);
         }
@@ -65,7 +65,7 @@ impl Domain {
     /// duplicate.
     fn on_held(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, key: u64) {
         let Some(entry) = self.keys.get_mut(&key) else { return };
-        let duplicate = matches!(entry.lease, Lease::Held(_)) && round >= entry.query_floor;
+        let duplicate = matches!(entry.token, TokenState::Held(_)) && round >= entry.min_query_round;
         if !duplicate || cx.candidate(key, entry) != Candidate::Peer(from) || cx.mutant(Mutant::DuplicateKept)
         {
             return;
@@ -87,8 +87,8 @@ impl Domain {
     pub(super) fn on_unknown(&mut self, cx: &mut Context<'_>, from: PeerId, keys: &[u64]) {
         for key in keys {
             let Some(entry) = self.keys.get_mut(key).filter(|entry| entry.discovered()) else { continue };
-            if !entry.unknown_at.contains(&from) {
-                entry.unknown_at.push(from);
+            if !entry.undiscovered_by.contains(&from) {
+                entry.undiscovered_by.push(from);
             }
             entry.confirmed.take_if(|peer| *peer == from);
             self.process_key(cx, *key);
@@ -109,7 +109,7 @@ impl Domain {
 impl Entry {
     /// Returns the peers whose discovery state determines this key's owner.
     fn peers_to_audit(&self) -> impl Iterator<Item = PeerId> {
-        let confirmed = self.confirmed.filter(|_| matches!(self.lease, Lease::Idle));
-        self.unknown_at.iter().copied().chain(confirmed).filter(|_| self.discovered())
+        let confirmed = self.confirmed.filter(|_| matches!(self.token, TokenState::Idle));
+        self.undiscovered_by.iter().copied().chain(confirmed).filter(|_| self.discovered())
     }
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::action::{Action, Move, Start, StartReason, StopReason};
 use super::context::{Candidate, Context};
 use super::digest::DomainDigest;
-use super::entry::{Entry, HeldKey, Lease, RETENTION_MS, Retained, TRAIL_MS};
+use super::entry::{Entry, HeldKey, RETENTION_MS, Retained, TRAIL_MS, TokenState};
 use super::mutant::Mutant;
 use super::peers::PeerId;
 use super::view::{KeySpec, Name};
@@ -62,13 +62,13 @@ impl Domain {
         for spec in specs {
             wanted.entry(spec.key).or_insert(spec.interval_ms);
         }
-        let lost: Vec<u64> = self
+        let removed: Vec<u64> = self
             .keys
             .iter()
             .filter(|(key, entry)| entry.discovered() && !wanted.contains_key(key))
             .map(|(key, _)| *key)
             .collect();
-        self.undiscover(cx, &lost, ReleaseMode::AllowHandover);
+        self.undiscover(cx, &removed, ReleaseMode::AllowHandover);
         for (key, interval_ms) in wanted {
             self.discover(cx, key, interval_ms);
         }
@@ -82,7 +82,7 @@ impl Domain {
         let entry = self
             .keys
             .entry(key)
-            .or_insert_with(|| Entry::undiscovered(cx.seat(&self.name, key), cx.now.mono_ms));
+            .or_insert_with(|| Entry::undiscovered(cx.key_placement(&self.name, key), cx.now.mono_ms));
         if entry.clock == Some(clock) {
             return;
         }
@@ -108,20 +108,23 @@ impl Domain {
         for key in keys {
             let Some(entry) = self.keys.get_mut(key) else { continue };
             entry.record_last_slot(cx.now.wall_ms);
-            match (&entry.lease, entry.clock, mode) {
-                (Lease::Held(held), Some(clock), ReleaseMode::AllowHandover)
+            match (&entry.token, entry.clock, mode) {
+                (TokenState::Held(held), Some(clock), ReleaseMode::AllowHandover)
                     if cx.peers.ids().next().is_some() && !cx.mutant(Mutant::NoRetention) =>
                 {
                     let until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
-                    entry.lease =
-                        Lease::Left(Box::new(Retained { first_slot: held.first_slot, clock, until_ms }));
+                    entry.token = TokenState::Retained(Box::new(Retained {
+                        first_slot: held.first_slot,
+                        clock,
+                        until_ms,
+                    }));
                     self.pending_keys.insert(*key);
                 }
-                (Lease::Held(_) | Lease::Left(_), ..) => entry.end_series(cx, &self.name, *key),
+                (TokenState::Held(_) | TokenState::Retained(_), ..) => entry.end_series(cx, &self.name, *key),
                 _ => {}
             }
-            if matches!(entry.lease, Lease::Wanting(_)) {
-                entry.lease = Lease::Idle;
+            if matches!(entry.token, TokenState::Wanting(_)) {
+                entry.token = TokenState::Idle;
             }
             if std::mem::take(&mut entry.announced) {
                 announced.push(*key);
@@ -131,7 +134,7 @@ impl Domain {
                 self.undiscovered_count += 1;
             }
             entry.confirmed = None;
-            entry.unknown_at.clear();
+            entry.undiscovered_by.clear();
             entry.retain_until_ms = entry.retain_until_ms.max(cx.now.mono_ms.saturating_add(TRAIL_MS));
         }
         if announced.is_empty() {
@@ -148,7 +151,7 @@ impl Domain {
         if !self.keys.contains_key(&key) {
             cx.undiscovered_capacity = cx.undiscovered_capacity.checked_sub(1)?;
             self.undiscovered_count += 1;
-            self.keys.insert(key, Entry::undiscovered(cx.seat(&self.name, key), cx.now.mono_ms));
+            self.keys.insert(key, Entry::undiscovered(cx.key_placement(&self.name, key), cx.now.mono_ms));
         }
         self.keys.get_mut(&key)
     }
@@ -156,7 +159,7 @@ impl Domain {
     /// Re-evaluates every key after a change of the peers, the proposal or this node's status.
     pub(super) fn refresh(&mut self, cx: &mut Context<'_>) {
         for (key, entry) in &mut self.keys {
-            entry.seat = cx.seat(&self.name, *key);
+            entry.key_placement = cx.key_placement(&self.name, *key);
             entry.forget_departed_peers(cx.peers);
             entry.reset_backoff(cx.now.mono_ms);
             if entry.advance(cx, &self.name, *key) {
@@ -198,8 +201,11 @@ impl Domain {
     pub(super) fn fence(&mut self, cx: &mut Context<'_>) {
         for (key, entry) in &mut self.keys {
             if matches!(
-                entry.lease,
-                Lease::Held(_) | Lease::Left(_) | Lease::Wanting(_) | Lease::Releasing(_)
+                entry.token,
+                TokenState::Held(_)
+                    | TokenState::Retained(_)
+                    | TokenState::Wanting(_)
+                    | TokenState::Releasing(_)
             ) {
                 entry.record_last_slot(cx.now.wall_ms);
                 entry.release(cx.now.wall_ms, None);
@@ -212,7 +218,7 @@ impl Domain {
     /// owners.
     pub(super) fn drop_tokens(&mut self, cx: &mut Context<'_>) {
         for entry in self.keys.values_mut() {
-            let Lease::Granted(granted) = &entry.lease else { continue };
+            let TokenState::Granted(granted) = &entry.token else { continue };
             let (to, last_ms) = (granted.to, granted.last_ms);
             entry.release(cx.now.wall_ms, Some(cx.name(to)));
             entry.last_ms = Some(last_ms);
@@ -225,9 +231,9 @@ impl Domain {
     pub(super) fn is_drained(&self, cx: &Context<'_>) -> bool {
         let lingering = cx.peers.any_not_terminating() && !cx.is_leaving_for(LINGER_MS);
         let pending_keys = self.pending_keys.iter().filter_map(|key| Some((*key, self.keys.get(key)?)));
-        pending_keys.into_iter().all(|(key, entry)| match entry.lease {
-            Lease::Idle => true,
-            Lease::Held(_) => !lingering && cx.candidate(key, entry) == Candidate::Unassigned,
+        pending_keys.into_iter().all(|(key, entry)| match entry.token {
+            TokenState::Idle => true,
+            TokenState::Held(_) => !lingering && cx.candidate(key, entry) == Candidate::Unassigned,
             _ => false,
         })
     }
@@ -236,24 +242,24 @@ impl Domain {
 impl Entry {
     /// Performs the due work for this key. Returns whether more is pending.
     pub(super) fn advance(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
-        match (&self.lease, cx.candidate(key, self)) {
-            (Lease::Granted(_), _) => {
+        match (&self.token, cx.candidate(key, self)) {
+            (TokenState::Granted(_), _) => {
                 self.resend_grant(cx, domain, key);
                 true
             }
-            (Lease::Releasing(_), _) => true,
-            (Lease::Left(left), _) => {
-                let ends = left.until_ms <= cx.now.mono_ms || cx.peers.ids().next().is_none();
-                if ends {
+            (TokenState::Releasing(_), _) => true,
+            (TokenState::Retained(retained), _) => {
+                let has_ended = retained.until_ms <= cx.now.mono_ms || cx.peers.ids().next().is_none();
+                if has_ended {
                     self.end_series(cx, domain, key);
                 }
-                !ends
+                !has_ended
             }
-            (Lease::Wanting(_), Candidate::Me) if cx.may_own() => {
+            (TokenState::Wanting(_), Candidate::Me) if cx.may_own() => {
                 self.advance_claim(cx, domain, key);
-                matches!(self.lease, Lease::Wanting(_))
+                matches!(self.token, TokenState::Wanting(_))
             }
-            (Lease::Wanting(_), _) => {
+            (TokenState::Wanting(_), _) => {
                 self.cancel_claim(cx);
                 self.advance_unclaimed(cx, domain, key)
             }
@@ -264,23 +270,23 @@ impl Entry {
     /// Like `advance`, for a key that is held, idle or has a cancelled claim.
     fn advance_unclaimed(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
         if !self.discovered() || !cx.status.synced {
-            return !matches!(self.lease, Lease::Idle);
+            return !matches!(self.token, TokenState::Idle);
         }
-        match (&self.lease, cx.candidate(key, self)) {
-            (Lease::Idle, Candidate::Me) if cx.may_own() => {
+        match (&self.token, cx.candidate(key, self)) {
+            (TokenState::Idle, Candidate::Me) if cx.may_own() => {
                 self.begin_claim(cx, domain, key);
-                matches!(self.lease, Lease::Wanting(_))
+                matches!(self.token, TokenState::Wanting(_))
             }
-            (Lease::Idle, Candidate::Peer(peer)) if self.confirmed != Some(peer) => {
+            (TokenState::Idle, Candidate::Peer(peer)) if self.confirmed != Some(peer) => {
                 self.query(cx, domain, key, peer);
                 true
             }
-            (Lease::Held(_), Candidate::Peer(peer)) => {
+            (TokenState::Held(_), Candidate::Peer(peer)) => {
                 self.query(cx, domain, key, peer);
                 true
             }
-            (Lease::Held(_), _) => cx.terminating(),
-            (Lease::Idle, _) => false,
+            (TokenState::Held(_), _) => cx.terminating(),
+            (TokenState::Idle, _) => false,
             _ => true,
         }
     }
@@ -302,12 +308,12 @@ impl Entry {
     /// another node took it over.
     fn reschedule(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, clock: SlotClock) {
         let first_slot = clock.next_after(cx.now.wall_ms);
-        match &mut self.lease {
-            Lease::Held(held) => held.first_slot = first_slot,
-            Lease::Left(_) => {
+        match &mut self.token {
+            TokenState::Held(held) => held.first_slot = first_slot,
+            TokenState::Retained(_) => {
                 let since_ms = cx.now.wall_ms;
                 let reason = StartReason::Rescheduled;
-                self.lease = Lease::Held(Box::new(HeldKey { first_slot, since_ms, reason }));
+                self.token = TokenState::Held(Box::new(HeldKey { first_slot, since_ms, reason }));
             }
             _ => return,
         }
@@ -329,13 +335,13 @@ impl Entry {
 
     /// Acquires the key and emits the start action.
     pub(super) fn acquire(&mut self, cx: &mut Context<'_>, start: Start, peer: Option<Name>) {
-        self.lease = Lease::Held(Box::new(HeldKey {
+        self.token = TokenState::Held(Box::new(HeldKey {
             first_slot: start.first_slot,
             since_ms: cx.now.wall_ms,
             reason: start.reason.clone(),
         }));
         self.clear_trail();
-        self.query_floor = cx.sequence;
+        self.min_query_round = cx.sequence;
         self.queried = None;
         self.last_move = Some(Move { at_ms: cx.now.wall_ms, arrived: true, peer });
         cx.out.push_action(Action::Start(start));
@@ -343,17 +349,17 @@ impl Entry {
 
     /// Records that this node may have scraped all slots up to the current one.
     pub(super) fn record_last_slot(&mut self, wall_ms: u64) {
-        if let (Lease::Held(_) | Lease::Releasing(_), Some(clock)) = (&self.lease, self.clock) {
+        if let (TokenState::Held(_) | TokenState::Releasing(_), Some(clock)) = (&self.token, self.clock) {
             self.last_ms = Some(clock.instant(clock.slot_at(wall_ms)));
         }
     }
 
     /// Returns the key to the idle state.
     pub(super) fn release(&mut self, wall_ms: u64, peer: Option<Name>) {
-        if !matches!(self.lease, Lease::Wanting(_)) {
+        if !matches!(self.token, TokenState::Wanting(_)) {
             self.last_move = Some(Move { at_ms: wall_ms, arrived: false, peer });
         }
-        self.lease = Lease::Idle;
+        self.token = TokenState::Idle;
         self.queried = None;
     }
 }

@@ -24,17 +24,17 @@ const MAX_TRAIL: usize = 4;
 pub(super) struct Entry {
     /// The key's slots, while it is discovered.
     pub(super) clock: Option<SlotClock>,
-    pub(super) seat: KeyPlacement,
-    pub(super) lease: Lease,
+    pub(super) key_placement: KeyPlacement,
+    pub(super) token: TokenState,
     /// The proposed owner, if it has confirmed that it has discovered the key.
     pub(super) confirmed: Option<PeerId>,
     /// Peers that reported that they have not discovered the key.
-    pub(super) unknown_at: Vec<PeerId>,
+    pub(super) undiscovered_by: Vec<PeerId>,
     /// The recipient of the last query, and when to retry it (monotonic ms).
     pub(super) queried: Option<(PeerId, u64)>,
     /// Responses to queries with lower numbers cannot prove a duplicate, because the key was not held here
     /// yet.
-    pub(super) query_floor: u64,
+    pub(super) min_query_round: u64,
     trail: Vec<Trail>,
     /// The start of the last slot that may have been scraped here (ms since the epoch).
     pub(super) last_ms: Option<u64>,
@@ -54,12 +54,12 @@ pub(super) struct Entry {
 
 /// The state of a key's token on this node. Unrelated to the lease that a scrape loop checks.
 #[derive(Debug, Default)]
-pub(super) enum Lease {
+pub(super) enum TokenState {
     #[default]
     Idle,
     Wanting(Box<PendingClaim>),
     Held(Box<HeldKey>),
-    Left(Box<Retained>),
+    Retained(Box<Retained>),
     Releasing(Box<PendingRelease>),
     Granted(Box<PendingGrant>),
 }
@@ -163,8 +163,8 @@ pub(super) struct Trail {
 
 impl Entry {
     /// An entry for a key that this node has not discovered.
-    pub(super) fn undiscovered(seat: KeyPlacement, mono_ms: u64) -> Self {
-        Self { seat, retain_until_ms: mono_ms.saturating_add(TRAIL_MS), ..Self::default() }
+    pub(super) fn undiscovered(key_placement: KeyPlacement, mono_ms: u64) -> Self {
+        Self { key_placement, retain_until_ms: mono_ms.saturating_add(TRAIL_MS), ..Self::default() }
     }
 
     /// Whether this node has discovered the key.
@@ -173,13 +173,13 @@ impl Entry {
     }
 
     pub(super) fn phase(&self) -> Phase {
-        match self.lease {
-            Lease::Idle => Phase::Idle,
-            Lease::Wanting(_) => Phase::Wanting,
-            Lease::Held(_) => Phase::Held,
-            Lease::Left(_) => Phase::Left,
-            Lease::Releasing(_) => Phase::Releasing,
-            Lease::Granted(_) => Phase::Granted,
+        match self.token {
+            TokenState::Idle => Phase::Idle,
+            TokenState::Wanting(_) => Phase::Wanting,
+            TokenState::Held(_) => Phase::Held,
+            TokenState::Retained(_) => Phase::Left,
+            TokenState::Releasing(_) => Phase::Releasing,
+            TokenState::Granted(_) => Phase::Granted,
         }
     }
 
@@ -189,13 +189,13 @@ impl Entry {
             self.confirmed = None;
             self.departed_owner = peers.retired_name(peer);
         }
-        self.unknown_at.retain(|peer| peers.is_alive(*peer));
+        self.undiscovered_by.retain(|peer| peers.is_alive(*peer));
         self.trail.retain(|trail| peers.is_alive(trail.peer));
-        if let Lease::Granted(granted) = &self.lease
+        if let TokenState::Granted(granted) = &self.token
             && !peers.is_alive(granted.to)
         {
             self.last_ms = Some(granted.last_ms);
-            self.lease = Lease::Idle;
+            self.token = TokenState::Idle;
         }
     }
 
@@ -223,7 +223,7 @@ impl Entry {
 
     /// Returns whether the entry can be removed.
     pub(super) fn is_expired(&self, mono_ms: u64) -> bool {
-        !self.discovered() && matches!(self.lease, Lease::Idle) && self.retain_until_ms <= mono_ms
+        !self.discovered() && matches!(self.token, TokenState::Idle) && self.retain_until_ms <= mono_ms
     }
 }
 

@@ -8,7 +8,7 @@ use super::action::{Action, Start, StartReason, StopReason, Stopped};
 use super::claim::{record_gap, record_latency};
 use super::context::{Candidate, Context};
 use super::domain::Domain;
-use super::entry::{Entry, Lease, PendingGrant, PendingRelease, RETENTION_MS, Retained, Trail};
+use super::entry::{Entry, PendingGrant, PendingRelease, RETENTION_MS, Retained, TokenState, Trail};
 use super::message::{Grant, MAX_STATE_BYTES, WantResponse};
 use super::mutant::Mutant;
 use super::peers::PeerId;
@@ -59,10 +59,10 @@ impl Domain {
 
     /// Returns how many more keys may be in flight.
     fn release_capacity(&self) -> usize {
-        let leases = self.pending_keys.iter().filter_map(|key| self.keys.get(key)).map(|entry| &entry.lease);
-        let (keys, bytes) = leases.fold((0, 0), |(keys, bytes), lease| match lease {
-            Lease::Releasing(_) => (keys + 1, bytes),
-            Lease::Granted(granted) => {
+        let tokens = self.pending_keys.iter().filter_map(|key| self.keys.get(key)).map(|entry| &entry.token);
+        let (keys, bytes) = tokens.fold((0, 0), |(keys, bytes), lease| match lease {
+            TokenState::Releasing(_) => (keys + 1, bytes),
+            TokenState::Granted(granted) => {
                 (keys + 1, bytes + granted.state.as_ref().map_or(0, bytes::Bytes::len))
             }
             _ => (keys, bytes),
@@ -83,32 +83,37 @@ impl Domain {
             return WantDecision::Free { last_ms: None, trail: Vec::new() };
         };
         // A peer that requests a key has discovered it.
-        entry.unknown_at.retain(|peer| *peer != from);
+        entry.undiscovered_by.retain(|peer| *peer != from);
         let candidate = cx.candidate(key, entry);
-        if let Lease::Left(retained) = &mut entry.lease {
+        if let TokenState::Retained(retained) = &mut entry.token {
             // Extend the retention: a peer has discovered the key but may have to wait for other handovers.
             retained.until_ms = cx.now.mono_ms.saturating_add(RETENTION_MS);
         }
-        match &entry.lease {
-            Lease::Held(_) if has_capacity && (cx.terminating() || candidate == Candidate::Peer(from)) => {
+        match &entry.token {
+            TokenState::Held(_)
+                if has_capacity && (cx.terminating() || candidate == Candidate::Peer(from)) =>
+            {
                 entry.begin_release(cx, &domain, key, from, claim);
                 WantDecision::Granting
             }
-            Lease::Left(_) if has_capacity => {
+            TokenState::Retained(_) if has_capacity => {
                 entry.begin_release(cx, &domain, key, from, claim);
                 WantDecision::Granting
             }
-            Lease::Wanting(_) if cx.mutant(Mutant::WrongTieBreak) => entry.report_free(cx, from),
+            TokenState::Wanting(_) if cx.mutant(Mutant::WrongTieBreak) => entry.report_free(cx, from),
             // If two nodes want a key, the proposed owner keeps its claim. While views differ, both may.
-            Lease::Wanting(_) if candidate == Candidate::Me || cx.terminating() => WantDecision::Busy,
-            Lease::Wanting(_) => {
-                entry.lease = Lease::Idle;
+            TokenState::Wanting(_) if candidate == Candidate::Me || cx.terminating() => WantDecision::Busy,
+            TokenState::Wanting(_) => {
+                entry.token = TokenState::Idle;
                 entry.report_free(cx, from)
             }
-            Lease::Idle => entry.report_free(cx, from),
-            Lease::Releasing(release) if release.to == from => WantDecision::Granting,
-            Lease::Granted(granted) if granted.to == from => WantDecision::Granting,
-            Lease::Held(_) | Lease::Left(_) | Lease::Releasing(_) | Lease::Granted(_) => WantDecision::Busy,
+            TokenState::Idle => entry.report_free(cx, from),
+            TokenState::Releasing(release) if release.to == from => WantDecision::Granting,
+            TokenState::Granted(granted) if granted.to == from => WantDecision::Granting,
+            TokenState::Held(_)
+            | TokenState::Retained(_)
+            | TokenState::Releasing(_)
+            | TokenState::Granted(_) => WantDecision::Busy,
         }
     }
 
@@ -116,20 +121,20 @@ impl Domain {
     pub(super) fn on_stopped(&mut self, cx: &mut Context<'_>, stopped: Vec<Stopped>) {
         for Stopped { key, last_slot, state } in stopped {
             let Some(entry) = self.keys.get_mut(&key) else { continue };
-            let Lease::Releasing(release) = &entry.lease else { continue };
+            let TokenState::Releasing(release) = &entry.token else { continue };
             let last_slot = last_slot.unwrap_or_else(|| release.first_slot.saturating_sub(1));
-            let fits = state.as_ref().is_none_or(|state| state.len() <= MAX_STATE_BYTES);
-            cx.counters.states_dropped += u64::from(!fits);
+            let is_within_limit = state.as_ref().is_none_or(|state| state.len() <= MAX_STATE_BYTES);
+            cx.counters.states_dropped += u64::from(!is_within_limit);
             let granted = PendingGrant {
                 to: release.to,
                 claim: release.claim,
                 last_ms: release.clock.instant(last_slot),
                 clock: release.clock,
-                state: state.filter(|_| fits),
+                state: state.filter(|_| is_within_limit),
                 due_ms: 0,
                 attempts: 0,
             };
-            entry.lease = Lease::Granted(Box::new(granted));
+            entry.token = TokenState::Granted(Box::new(granted));
             // If the new owner has left in the meantime, the token becomes unowned.
             entry.forget_departed_peers(cx.peers);
             self.process_key(cx, key);
@@ -191,19 +196,19 @@ impl Entry {
     }
 
     fn begin_release(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, to: PeerId, claim: u64) {
-        let (first_slot, clock) = match (&self.lease, self.clock) {
-            (Lease::Held(held), Some(clock)) => (held.first_slot, clock),
-            (Lease::Left(retained), _) => (retained.first_slot, retained.clock),
+        let (first_slot, clock) = match (&self.token, self.clock) {
+            (TokenState::Held(held), Some(clock)) => (held.first_slot, clock),
+            (TokenState::Retained(retained), _) => (retained.first_slot, retained.clock),
             _ => return,
         };
-        self.lease = Lease::Releasing(Box::new(PendingRelease { to, claim, first_slot, clock }));
+        self.token = TokenState::Releasing(Box::new(PendingRelease { to, claim, first_slot, clock }));
         let reason = StopReason::Handover { to: cx.name(to) };
         cx.out.push_action(Action::Stop { domain: domain.clone(), key, reason });
     }
 
     /// Sends or resends the grant if it is due.
     pub(super) fn resend_grant(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
-        let Lease::Granted(granted) = &mut self.lease else { return };
+        let TokenState::Granted(granted) = &mut self.token else { return };
         let is_retry = granted.attempts > 0;
         if granted.due_ms > cx.now.mono_ms || (is_retry && cx.mutant(Mutant::NoGrantResend)) {
             return;
@@ -220,13 +225,13 @@ impl Entry {
     }
 
     fn is_granted_to(&self, peer: PeerId, claim: u64) -> bool {
-        matches!(&self.lease, Lease::Granted(granted) if granted.to == peer && granted.claim == claim)
+        matches!(&self.token, TokenState::Granted(granted) if granted.to == peer && granted.claim == claim)
     }
 
     /// Resumes scraping after the new owner declined, unless this node is fenced. If the key is no longer
     /// discovered here either, its series are retained for a while for another node.
     fn resume_after_decline(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, from: PeerId) {
-        let Lease::Granted(granted) = std::mem::take(&mut self.lease) else { return };
+        let TokenState::Granted(granted) = std::mem::take(&mut self.token) else { return };
         self.last_ms = Some(granted.last_ms);
         if !cx.status.synced {
             return;
@@ -241,7 +246,7 @@ impl Entry {
         if self.discovered() {
             self.acquire(cx, start, Some(by));
         } else {
-            self.lease = Lease::Left(Box::new(Retained {
+            self.token = TokenState::Retained(Box::new(Retained {
                 first_slot,
                 clock,
                 until_ms: cx.now.mono_ms.saturating_add(RETENTION_MS),
@@ -265,13 +270,16 @@ impl Entry {
             return GrantOutcome::Declined;
         };
         self.accepted_claim = self.accepted_claim.max(grant.claim);
-        let started_ms = match &self.lease {
+        let started_ms = match &self.token {
             // After a partition heals there may be two tokens. Discard the incoming one.
-            Lease::Held(_) | Lease::Left(_) | Lease::Releasing(_) | Lease::Granted(_) => {
+            TokenState::Held(_)
+            | TokenState::Retained(_)
+            | TokenState::Releasing(_)
+            | TokenState::Granted(_) => {
                 return GrantOutcome::Accepted;
             }
-            Lease::Wanting(want) => Some(want.started_ms),
-            Lease::Idle => None,
+            TokenState::Wanting(want) => Some(want.started_ms),
+            TokenState::Idle => None,
         };
         if let Some(started_ms) = started_ms {
             record_latency(cx, cx.now.mono_ms.saturating_sub(started_ms));

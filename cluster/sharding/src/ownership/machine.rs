@@ -35,7 +35,7 @@ pub struct Ownership {
     table: Arc<Table>,
     pub(super) status: NodeStatus,
     /// Latest readings of the clocks.
-    last: Now,
+    last_input: Now,
     view: View,
     sequence: u64,
     next_audit_ms: u64,
@@ -65,7 +65,7 @@ impl Ownership {
             },
             table: Arc::default(),
             status: NodeStatus::default(),
-            last: now,
+            last_input: now,
             view: View::default(),
             sequence: 0,
             mutant: None,
@@ -86,7 +86,7 @@ impl Ownership {
         self.status.state = own.map(|node| node.state);
         let leaving = self.status.state == Some(NodeState::Terminating);
         if leaving {
-            self.status.leaving_since.get_or_insert(self.last.mono_ms);
+            self.status.leaving_since.get_or_insert(self.last_input.mono_ms);
         } else {
             self.status.leaving_since = None;
         }
@@ -245,16 +245,16 @@ impl Ownership {
         if self.mutant == Some(Mutant::NoFence) {
             return u64::MAX;
         }
-        self.last.mono_ms.saturating_add(self.settings.fence_after_ms)
+        self.last_input.mono_ms.saturating_add(self.settings.fence_after_ms)
     }
 
     /// Begins processing an input: records the time and fences the node if it stalled.
     fn begin_input(&mut self, now: Now) -> Outbox {
         let mut out = Outbox::default();
-        let late_ms = now.mono_ms.saturating_sub(self.last.mono_ms);
+        let late_ms = now.mono_ms.saturating_sub(self.last_input.mono_ms);
         self.sequence += 1;
         // The wall clock may jump back, and slots must follow it.
-        self.last = Now { mono_ms: now.mono_ms.max(self.last.mono_ms), wall_ms: now.wall_ms };
+        self.last_input = Now { mono_ms: now.mono_ms.max(self.last_input.mono_ms), wall_ms: now.wall_ms };
         if late_ms >= self.settings.fence_after_ms && self.status.synced {
             self.fence(late_ms, &mut out);
         }
@@ -292,7 +292,7 @@ impl Ownership {
     fn split<'a>(&'a mut self, out: &'a mut Outbox) -> (&'a mut BTreeMap<Name, Domain>, Context<'a>) {
         let undiscovered: usize = self.domains.values().map(Domain::undiscovered_count).sum();
         let context = Context {
-            now: self.last,
+            now: self.last_input,
             settings: &self.settings,
             status: self.status,
             peers: &self.peers,
@@ -315,7 +315,7 @@ impl Ownership {
                 nodes.insert(node.name.clone(), node.clone());
             }
         }
-        let mut changed = self.peers.apply(&nodes, self.last.mono_ms);
+        let mut changed = self.peers.apply(&nodes, self.last_input.mono_ms);
         let mut names: BTreeMap<Name, Option<PeerId>> =
             self.peers.participants().map(|(id, name)| (name.clone(), Some(id))).collect();
         if self.status.state == Some(NodeState::Participant) {
@@ -351,11 +351,12 @@ impl Ownership {
         if self.mutant == Some(Mutant::AnyIncarnation) {
             return self.peers.id(from);
         }
-        let for_me = envelope.to_incarnation == self.settings.incarnation && *from != *self.settings.me;
-        if !for_me {
+        let is_for_this_node =
+            envelope.to_incarnation == self.settings.incarnation && *from != *self.settings.me;
+        if !is_for_this_node {
             return None;
         }
-        self.peers.record_message(from, envelope.from_incarnation, self.last.mono_ms)
+        self.peers.record_message(from, envelope.from_incarnation, self.last_input.mono_ms)
     }
 
     /// Resolves the pointers of a response. Unknown nodes become provisional peers and get the request.
@@ -364,7 +365,8 @@ impl Ownership {
         let Message::WantResponse(WantResponse { pointers: received, .. }) = message else { return pointers };
         for pointer in received.iter().filter(|pointer| pointer.name != self.settings.me) {
             let action =
-                match self.peers.resolve_pointer(&pointer.name, pointer.incarnation, self.last.mono_ms) {
+                match self.peers.resolve_pointer(&pointer.name, pointer.incarnation, self.last_input.mono_ms)
+                {
                     PointerTarget::Ended => continue,
                     PointerTarget::Disputed => PointerAction::Disputed,
                     // A node that was only promised the key received the request like all others, so its response

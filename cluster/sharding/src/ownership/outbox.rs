@@ -119,10 +119,10 @@ impl WantResponse {
     }
 
     fn add_pointer(&mut self, key: u64, name: &Name, incarnation: u64, taken: bool) {
-        let same = |pointer: &&mut Pointer| {
+        let is_same_node = |pointer: &&mut Pointer| {
             pointer.name == *name && pointer.incarnation == incarnation && pointer.taken == taken
         };
-        match self.pointers.iter_mut().find(same) {
+        match self.pointers.iter_mut().find(is_same_node) {
             Some(pointer) => pointer.keys.push(key),
             None => self.pointers.push(Pointer { name: name.clone(), incarnation, taken, keys: vec![key] }),
         }

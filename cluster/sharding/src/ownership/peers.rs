@@ -8,12 +8,12 @@ use super::view::{Name, Node, NodeState};
 
 /// The retention of a silent provisional peer that is not in the view. Longer than gossip's propagation time,
 /// but short because claims wait for the peer.
-const ACQUAINTANCE_MS: u64 = 4_000;
+const PROVISIONAL_RETENTION_MS: u64 = 4_000;
 /// How long an ended incarnation is remembered.
-const DEPARTED_MS: u64 = 300_000;
+const DEPARTED_RETENTION_MS: u64 = 300_000;
 /// The maximum number of provisional peers, and of remembered ended incarnations. Equal to the number of names
 /// that a node remembers.
-const MAX_ACQUAINTANCES: usize = 4_096;
+const MAX_PROVISIONAL_PEERS: usize = 4_096;
 /// The number of names of ended incarnations that are kept to report a claimed key's previous owner.
 const MAX_RETIRED_NAMES: usize = 256;
 
@@ -33,7 +33,7 @@ pub(super) struct Peer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PeerStatus {
     Node(NodeState),
-    Acquaintance { until_ms: u64 },
+    Provisional { until_ms: u64 },
 }
 
 /// The status of a peer that another peer pointed to.
@@ -55,7 +55,7 @@ pub(super) struct Peers {
     /// Ended incarnations by name: the incarnation and its expiry time.
     departed: BTreeMap<Name, (u64, u64)>,
     /// Incarnations that the driver reported as dead although they are still in the view.
-    gone: BTreeMap<Name, u64>,
+    marked_dead: BTreeMap<Name, u64>,
     retired_names: VecDeque<(PeerId, Name)>,
     next: u32,
     retirements: u64,
@@ -65,7 +65,7 @@ impl Peers {
     /// Applies the nodes of a view (excluding this node, one entry per name). Returns whether anything
     /// changed.
     pub(super) fn apply(&mut self, nodes: &BTreeMap<Name, Node>, mono_ms: u64) -> bool {
-        self.gone
+        self.marked_dead
             .retain(|name, incarnation| nodes.get(name).is_some_and(|node| node.incarnation == *incarnation));
         let lost: Vec<PeerId> = self
             .by_id
@@ -84,7 +84,7 @@ impl Peers {
     /// Returns whether a known peer must be removed, given its entry in the view.
     fn is_lost(&self, peer: &Peer, node: Option<&Node>) -> bool {
         match node {
-            Some(node) if node.incarnation == peer.incarnation => self.gone.contains_key(&peer.name),
+            Some(node) if node.incarnation == peer.incarnation => self.marked_dead.contains_key(&peer.name),
             Some(node) => node.incarnation > peer.incarnation,
             None => matches!(peer.status, PeerStatus::Node(_)),
         }
@@ -92,7 +92,7 @@ impl Peers {
 
     /// Adds or updates a node. Returns whether that changed anything.
     fn upsert(&mut self, node: &Node) -> bool {
-        if self.gone.contains_key(&node.name) {
+        if self.marked_dead.contains_key(&node.name) {
             return false;
         }
         let status = PeerStatus::Node(node.state);
@@ -112,8 +112,8 @@ impl Peers {
     /// Records a message from a peer and returns its ID. Returns `None` if that incarnation has ended or the
     /// peer limit is reached.
     pub(super) fn record_message(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> Option<PeerId> {
-        if self.gone.get(name) == Some(&incarnation) {
-            self.gone.remove(name);
+        if self.marked_dead.get(name) == Some(&incarnation) {
+            self.marked_dead.remove(name);
         }
         self.get_or_add(name, incarnation, mono_ms, |ended| ended > incarnation)
     }
@@ -138,7 +138,7 @@ impl Peers {
         mono_ms: u64,
         has_ended: impl Fn(u64) -> bool,
     ) -> Option<PeerId> {
-        let until_ms = mono_ms.saturating_add(ACQUAINTANCE_MS);
+        let until_ms = mono_ms.saturating_add(PROVISIONAL_RETENTION_MS);
         if let Some(id) = self.by_name.get(name).copied() {
             let peer = self.by_id.get_mut(&id)?;
             if peer.incarnation >= incarnation {
@@ -146,18 +146,18 @@ impl Peers {
             }
             self.retire(id, mono_ms);
         } else if self.departed.get(name).is_some_and(|(ended, _)| has_ended(*ended))
-            || self.by_id.len() >= MAX_ACQUAINTANCES
+            || self.by_id.len() >= MAX_PROVISIONAL_PEERS
         {
             return None;
         }
         self.departed.remove(name);
-        Some(self.add(Name::from(name), incarnation, PeerStatus::Acquaintance { until_ms }))
+        Some(self.add(Name::from(name), incarnation, PeerStatus::Provisional { until_ms }))
     }
 
     /// Extends the retention of a provisional peer that sent a message.
     pub(super) fn extend_retention(&mut self, id: PeerId, mono_ms: u64) {
-        if let Some(Peer { status: PeerStatus::Acquaintance { until_ms }, .. }) = self.by_id.get_mut(&id) {
-            *until_ms = mono_ms.saturating_add(ACQUAINTANCE_MS);
+        if let Some(Peer { status: PeerStatus::Provisional { until_ms }, .. }) = self.by_id.get_mut(&id) {
+            *until_ms = mono_ms.saturating_add(PROVISIONAL_RETENTION_MS);
         }
     }
 
@@ -167,7 +167,7 @@ impl Peers {
             return false;
         };
         if let Some(peer) = self.by_id.get(&id) {
-            self.gone.insert(peer.name.clone(), peer.incarnation);
+            self.marked_dead.insert(peer.name.clone(), peer.incarnation);
         }
         self.retire(id, mono_ms);
         true
@@ -179,7 +179,7 @@ impl Peers {
         let silent: Vec<PeerId> = self
             .by_id
             .iter()
-            .filter(|(_, peer)| matches!(peer.status, PeerStatus::Acquaintance { until_ms } if until_ms <= mono_ms))
+            .filter(|(_, peer)| matches!(peer.status, PeerStatus::Provisional { until_ms } if until_ms <= mono_ms))
             .map(|(id, _)| *id)
             .collect();
         let changed = !silent.is_empty();
@@ -253,8 +253,9 @@ impl Peers {
             self.retired_names.pop_front();
         }
         self.retired_names.push_back((id, peer.name.clone()));
-        if self.departed.len() < MAX_ACQUAINTANCES {
-            self.departed.insert(peer.name, (peer.incarnation, mono_ms.saturating_add(DEPARTED_MS)));
+        if self.departed.len() < MAX_PROVISIONAL_PEERS {
+            self.departed
+                .insert(peer.name, (peer.incarnation, mono_ms.saturating_add(DEPARTED_RETENTION_MS)));
         }
     }
 }
@@ -342,9 +343,9 @@ mod tests {
     #[test]
     fn provisional_peer_count_is_bounded() {
         let mut peers = Peers::default();
-        let added = (0..2 * MAX_ACQUAINTANCES)
+        let added = (0..2 * MAX_PROVISIONAL_PEERS)
             .filter(|index| peers.record_message(&format!("n{index}"), 1, 0).is_some())
             .count();
-        assert_eq!(added, MAX_ACQUAINTANCES);
+        assert_eq!(added, MAX_PROVISIONAL_PEERS);
     }
 }

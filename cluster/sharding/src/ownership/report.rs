@@ -1,7 +1,7 @@
 //! Introspection of a machine: the status of each key, and counters.
 
 use super::action::{CandidateInfo, Counters, MAX_CANDIDATES, Owner};
-use super::entry::{Entry, Lease};
+use super::entry::{Entry, TokenState};
 use super::machine::Ownership;
 use super::view::Name;
 use crate::placement::{Basis, WeightedKey};
@@ -14,7 +14,7 @@ impl Ownership {
             .values()
             .flat_map(|domain| domain.keys.iter().map(move |(key, entry)| (domain, *key, entry)));
         let visible =
-            entries.filter(|(_, _, entry)| entry.discovered() || !matches!(entry.lease, Lease::Idle));
+            entries.filter(|(_, _, entry)| entry.discovered() || !matches!(entry.token, TokenState::Idle));
         visible.map(|(domain, key, entry)| self.owner(&domain.name, key, entry))
     }
 
@@ -29,7 +29,8 @@ impl Ownership {
     pub fn held(&self) -> Vec<WeightedKey> {
         let mut held = Vec::new();
         for (name, domain) in &self.domains {
-            for (key, entry) in domain.keys.iter().filter(|(_, entry)| matches!(entry.lease, Lease::Held(_)))
+            for (key, entry) in
+                domain.keys.iter().filter(|(_, entry)| matches!(entry.token, TokenState::Held(_)))
             {
                 let first = self.placement.first_candidate(*key, entry);
                 let is_proposed_owner = first.is_some_and(|index| self.placement.ids[index].is_none());
@@ -49,20 +50,25 @@ impl Ownership {
     pub fn candidates(&self, domain: &str, key: u64) -> Vec<CandidateInfo> {
         let proposal = &self.placement.proposal;
         let entry = self.domains.get(domain).and_then(|domain| domain.keys.get(&key));
-        let seat = proposal.seat(domain, key);
+        let key_placement = proposal.key_placement(domain, key);
         let candidate_info = |index: usize| CandidateInfo {
             name: proposal.ring().nodes()[index].clone(),
-            basis: if Some(index) == seat.owner.map(|owner| owner as usize) {
+            basis: if Some(index) == key_placement.owner.map(|owner| owner as usize) {
                 proposal.basis(domain, key)
             } else {
                 Basis::Fallback
             },
             discovered: match self.placement.ids[index] {
                 None => entry.is_some_and(Entry::discovered),
-                Some(peer) => entry.is_none_or(|entry| !entry.unknown_at.contains(&peer)),
+                Some(peer) => entry.is_none_or(|entry| !entry.undiscovered_by.contains(&peer)),
             },
         };
-        proposal.preference_order(key, &seat).into_iter().take(MAX_CANDIDATES).map(candidate_info).collect()
+        proposal
+            .preference_order(key, &key_placement)
+            .into_iter()
+            .take(MAX_CANDIDATES)
+            .map(candidate_info)
+            .collect()
     }
 
     /// Totals since the start.
@@ -72,19 +78,20 @@ impl Ownership {
     }
 
     fn owner(&self, domain: &Name, key: u64, entry: &Entry) -> Owner {
-        let held = match &entry.lease {
-            Lease::Held(held) => Some(held),
+        let held = match &entry.token {
+            TokenState::Held(held) => Some(held),
             _ => None,
         };
         let proposal = &self.placement.proposal;
         let first = self.placement.first_candidate(key, entry);
-        let by_rule = first.is_some() && first == entry.seat.owner.map(|owner| owner as usize);
+        let is_primary_choice =
+            first.is_some() && first == entry.key_placement.owner.map(|owner| owner as usize);
         Owner {
             domain: domain.clone(),
             key,
             phase: entry.phase(),
             proposed: first.map(|index| proposal.ring().nodes()[index].clone()),
-            basis: if by_rule { proposal.basis(domain, key) } else { Basis::Fallback },
+            basis: if is_primary_choice { proposal.basis(domain, key) } else { Basis::Fallback },
             since_ms: held.map(|held| held.since_ms),
             reason: held.map(|held| held.reason.clone()),
             last_move: entry.last_move.clone(),

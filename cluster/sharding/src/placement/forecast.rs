@@ -51,15 +51,15 @@ pub fn forecast(
     let nodes = immediate.ring().nodes().to_vec();
     let keys: Vec<(&Name, &WeightedKey)> =
         reports.iter().flat_map(|(owner, report)| report.keys.iter().map(move |key| (owner, key))).collect();
-    let first = |(owner, key): &(&Name, &WeightedKey)| new_owner(current, &immediate, owner, key);
-    let initial_owners: Vec<Option<usize>> = keys.iter().map(first).collect();
-    let last = rebalanced_owners(immediate, table, &keys, &initial_owners);
+    let initial_owner = |(owner, key): &(&Name, &WeightedKey)| new_owner(current, &immediate, owner, key);
+    let initial_owners: Vec<Option<usize>> = keys.iter().map(initial_owner).collect();
+    let final_owners = rebalanced_owners(immediate, table, &keys, &initial_owners);
     let mut forecast = Forecast::default();
     forecast.after.extend(nodes.iter().map(|name| (name.clone(), (0, 0))));
     forecast.before.extend(reports.iter().map(|(name, _)| (name.clone(), (0, 0))));
-    for ((owner, key), to) in keys.iter().zip(last) {
+    for ((owner, key), to) in keys.iter().zip(final_owners) {
         if let Some(to) = to {
-            forecast.count(owner, nodes[to].clone(), key);
+            forecast.add_key(owner, nodes[to].clone(), key);
         }
     }
     forecast.moves.sort_unstable();
@@ -67,10 +67,10 @@ pub fn forecast(
 }
 
 impl Forecast {
-    fn count(&mut self, owner: &Name, to: Name, key: &WeightedKey) {
+    fn add_key(&mut self, owner: &Name, to: Name, key: &WeightedKey) {
         let weight = key.weight.unwrap_or(0);
-        for (cluster, node) in [(&mut self.before, owner), (&mut self.after, &to)] {
-            let (keys, load) = cluster.entry(node.clone()).or_default();
+        for (totals, node) in [(&mut self.before, owner), (&mut self.after, &to)] {
+            let (keys, load) = totals.entry(node.clone()).or_default();
             *keys += 1;
             *load += weight;
         }

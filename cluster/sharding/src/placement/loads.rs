@@ -32,7 +32,7 @@ const MAX_MOVES_PER_NODE: usize = 1024;
 const MAX_ATTEMPTS_PER_ZONE: usize = 4;
 
 /// A key, with the node that should hold it.
-pub(super) struct Item<'a> {
+pub(super) struct PlacedKey<'a> {
     pub(super) domain: &'a Name,
     /// The domain without its replica number.
     base: &'a str,
@@ -46,7 +46,7 @@ pub(super) struct Item<'a> {
     original_node: usize,
 }
 
-impl Item<'_> {
+impl PlacedKey<'_> {
     pub(super) fn has_moved(&self) -> bool {
         self.node != self.original_node
     }
@@ -61,11 +61,11 @@ impl Item<'_> {
 /// The modelled load of each node.
 pub(super) struct Loads<'a> {
     proposal: &'a Proposal,
-    pub(super) items: Vec<Item<'a>>,
+    pub(super) items: Vec<PlacedKey<'a>>,
     /// Items grouped by replicated key. Empty if there are no replicas.
     replicas: HashMap<(&'a str, u64), Vec<usize>>,
     /// Items of each node by weight.
-    pub(super) sorted: Vec<BTreeSet<(u64, usize)>>,
+    pub(super) items_by_weight: Vec<BTreeSet<(u64, usize)>>,
     pub(super) loads: Vec<u64>,
     /// Nodes excluded from rebalancing because too little is known about the keys that they hold or could
     /// hold.
@@ -92,7 +92,7 @@ impl<'a> Loads<'a> {
         reports: &'a [Report],
         planner_state: &mut PlannerState,
     ) -> Self {
-        let typical = typical_weights(reports);
+        let median_weights = typical_weights(reports);
         let keys = reports
             .iter()
             .enumerate()
@@ -105,10 +105,10 @@ impl<'a> Loads<'a> {
         let item = |(reporter, key): (usize, &'a WeightedKey)| {
             let listed = || previous.assignment(&key.domain, key.key).map(|assignment| assignment.weight);
             let known = key.weight.or_else(|| planner_state.weight(&key.domain, key.key)).or_else(listed);
-            let weight = known.unwrap_or_else(|| typical.get(&key.domain).copied().unwrap_or(1));
+            let weight = known.unwrap_or_else(|| median_weights.get(&key.domain).copied().unwrap_or(1));
             let node = attributed_node(proposal, reporter, key, planner_state);
             let base = Rank::parse(&key.domain).base();
-            Item {
+            PlacedKey {
                 domain: &key.domain,
                 base,
                 key: key.key,
@@ -119,17 +119,17 @@ impl<'a> Loads<'a> {
                 original_node: node,
             }
         };
-        let items: Vec<Item<'_>> = keys.into_iter().map(item).collect();
+        let items: Vec<PlacedKey<'_>> = keys.into_iter().map(item).collect();
         let mut loads: Vec<u64> = reports.iter().map(|report| report.rest).collect();
         let mut sorted = vec![BTreeSet::new(); loads.len()];
         for (index, item) in items.iter().enumerate() {
             loads[item.node] += item.weight;
             sorted[item.node].insert((item.weight, index));
         }
-        let rejections = planner_state.missing();
+        let missing_counts = planner_state.missing();
         let lacks_keys = |node: usize, name: &Name| {
             planner_state.has_no_keys(name)
-                || rejections.get(name).is_some_and(|count| *count > sorted[node].len())
+                || missing_counts.get(name).is_some_and(|count| *count > sorted[node].len())
         };
         let nodes = proposal.ring().nodes().iter().zip(reports).enumerate();
         let excluded = nodes
@@ -150,7 +150,7 @@ impl<'a> Loads<'a> {
             exhausted: vec![false; loads.len()],
             moved_out: vec![0; loads.len()],
             rebalancing: vec![false; loads.len()],
-            sorted,
+            items_by_weight: sorted,
             loads,
             giant_threshold: giant_threshold.max(1),
             giants,
@@ -186,7 +186,7 @@ impl<'a> Loads<'a> {
     }
 
     /// Recomputes the share across all nodes and returns the range of loads that are close to it.
-    pub(super) fn goal(&mut self) -> RangeInclusive<u64> {
+    pub(super) fn target_range(&mut self) -> RangeInclusive<u64> {
         self.exhausted.fill(false);
         self.update_level();
         self.level - self.percent(GOAL_PERCENT)..=self.level + self.percent(GOAL_PERCENT)
@@ -253,13 +253,14 @@ impl<'a> Loads<'a> {
             let by_excess = |node: &usize| (self.excess(*node), Reverse(*node));
             // An overloaded node gives to any other node. If there is none, underloaded nodes receive from
             // the most loaded node.
-            let over = unbalanced.iter().copied().filter(|node| self.excess(*node) > 0).max_by_key(by_excess);
+            let overloaded =
+                unbalanced.iter().copied().filter(|node| self.excess(*node) > 0).max_by_key(by_excess);
             if unbalanced.is_empty() {
                 return None;
             }
-            let from = over.or_else(|| self.eligible().max_by_key(by_excess))?;
+            let from = overloaded.or_else(|| self.eligible().max_by_key(by_excess))?;
             let others = self.eligible().filter(|to| {
-                self.loads[*to] < self.loads[from] && (over.is_some() || unbalanced.contains(to))
+                self.loads[*to] < self.loads[from] && (overloaded.is_some() || unbalanced.contains(to))
             });
             let found = self.find_new_owner(others.map(|to| (self.loads[to], 0, to)), |to| {
                 // Starting a rebalance requires a larger gain than continuing one.
@@ -268,13 +269,13 @@ impl<'a> Loads<'a> {
                 let max_weight = max_movable_weight(self.loads[from] - self.loads[to], slack)
                     .min(self.giant_threshold - 1);
                 let capacity = (self.level + self.percent(GOAL_PERCENT)).saturating_sub(self.loads[to]);
-                let fitting = self.excess(from).min(capacity).min(max_weight);
+                let max_fitting_weight = self.excess(from).min(capacity).min(max_weight);
                 // If no item fits, use the lightest one that improves the balance.
-                self.heaviest(from, to, 1..=fitting, planner_state)
-                    .or_else(|| self.lightest(from, to, fitting + 1..=max_weight, planner_state))
+                self.heaviest(from, to, 1..=max_fitting_weight, planner_state)
+                    .or_else(|| self.lightest(from, to, max_fitting_weight + 1..=max_weight, planner_state))
             });
             if let Some((_, to)) = found {
-                self.rebalancing[over.unwrap_or(to)] = true;
+                self.rebalancing[overloaded.unwrap_or(to)] = true;
                 return found;
             }
             self.exhausted[from] = true;
@@ -333,30 +334,32 @@ impl<'a> Loads<'a> {
         weights: RangeInclusive<u64>,
     ) -> impl DoubleEndedIterator<Item = usize> + '_ {
         let end = weights.end() + 1;
-        self.sorted[node].range((end.min(*weights.start()), 0)..(end, 0)).map(|(_, item)| *item)
+        self.items_by_weight[node].range((end.min(*weights.start()), 0)..(end, 0)).map(|(_, item)| *item)
     }
 
     /// Returns whether a node may receive an item: it is not known to lack the key, and the replicas stay as
     /// far apart as before.
-    pub(super) fn accepts(&self, to: usize, item: &Item<'_>, planner_state: &PlannerState) -> bool {
-        let near = |node: usize| {
+    pub(super) fn accepts(&self, to: usize, item: &PlacedKey<'_>, planner_state: &PlannerState) -> bool {
+        let replicas_in_zone = |node: usize| {
             self.siblings(item).filter(|other| self.proposal.in_same_zone(*other, node)).count()
         };
-        let apart = self.replicas.is_empty()
-            || (self.siblings(item).all(|other| other != to) && near(to) <= near(item.node));
-        apart && !planner_state.lacks_key(item.domain, item.key, &self.proposal.ring().nodes()[to])
+        let keeps_replicas_apart = self.replicas.is_empty()
+            || (self.siblings(item).all(|other| other != to)
+                && replicas_in_zone(to) <= replicas_in_zone(item.node));
+        keeps_replicas_apart
+            && !planner_state.lacks_key(item.domain, item.key, &self.proposal.ring().nodes()[to])
     }
 
     /// Returns the nodes that hold the other replicas of a key.
-    pub(super) fn siblings<'b>(&'b self, item: &'b Item<'_>) -> impl Iterator<Item = usize> + 'b {
+    pub(super) fn siblings<'b>(&'b self, item: &'b PlacedKey<'_>) -> impl Iterator<Item = usize> + 'b {
         self.other_replicas(item).map(|replica| replica.node)
     }
 
     /// Returns the other replicas of a key.
     pub(super) fn other_replicas<'b>(
         &'b self,
-        item: &'b Item<'_>,
-    ) -> impl Iterator<Item = &'b Item<'a>> + 'b {
+        item: &'b PlacedKey<'_>,
+    ) -> impl Iterator<Item = &'b PlacedKey<'a>> + 'b {
         let replicas = self.replicas.get(&(item.base, item.key)).map_or(&[][..], Vec::as_slice);
         replicas.iter().map(|replica| &self.items[*replica]).filter(|replica| replica.domain != item.domain)
     }
@@ -365,8 +368,8 @@ impl<'a> Loads<'a> {
         let item = &mut self.items[index];
         let weight = item.weight;
         let from = std::mem::replace(&mut item.node, to);
-        self.sorted[from].remove(&(weight, index));
-        self.sorted[to].insert((weight, index));
+        self.items_by_weight[from].remove(&(weight, index));
+        self.items_by_weight[to].insert((weight, index));
         self.loads[from] -= weight;
         self.loads[to] += weight;
         self.moved_out[from] += 1;
@@ -389,7 +392,7 @@ fn max_movable_weight(gap: u64, slack: u64) -> u64 {
 }
 
 /// Groups items by base domain and key. Returns an empty map if no domain is replicated.
-fn replicas<'a>(items: &[Item<'a>]) -> HashMap<(&'a str, u64), Vec<usize>> {
+fn replicas<'a>(items: &[PlacedKey<'a>]) -> HashMap<(&'a str, u64), Vec<usize>> {
     if items.iter().all(|item| item.base.len() == item.domain.len()) {
         return HashMap::new();
     }

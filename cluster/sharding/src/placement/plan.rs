@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::loads::{Item, Loads};
+use super::loads::{Loads, PlacedKey};
 use super::table::{Assignment, HEAVY_DIVISOR, MAX_ASSIGNMENTS};
 use super::{PlannerState, Proposal, Report, Table, zones};
 use crate::Name;
@@ -71,23 +71,24 @@ fn assignments(
     proposal: &Proposal,
     previous: &Table,
 ) -> BTreeMap<Name, HashMap<u64, Assignment>> {
-    let heavy = (loads.level / HEAVY_DIVISOR).max(1);
+    let heavy_threshold = (loads.level / HEAVY_DIVISOR).max(1);
     let mut assignments: BTreeMap<Name, HashMap<u64, Assignment>> = BTreeMap::new();
     let capacity = MAX_ASSIGNMENTS / loads.loads.len();
-    for (node, sorted) in loads.sorted.iter().enumerate() {
-        let mut extra = vec![0; loads.loads.len()];
+    for (node, sorted) in loads.items_by_weight.iter().enumerate() {
+        let mut backup_loads = vec![0; loads.loads.len()];
         let is_listed = |(weight, index): &&(u64, usize)| {
             let item = &loads.items[*index];
-            let is_assigned =
-                |item: &Item<'_>| item.has_moved() || previous.assignment(item.domain, item.key).is_some();
+            let is_assigned = |item: &PlacedKey<'_>| {
+                item.has_moved() || previous.assignment(item.domain, item.key).is_some()
+            };
             // A replica's ring position depends on the other replicas, so pin it if one of them moves.
             let is_pinned = || is_assigned(item) || loads.other_replicas(item).any(is_assigned);
-            *weight >= heavy || (is_pinned() && !item.is_on_ring_owner(proposal.ring()))
+            *weight >= heavy_threshold || (is_pinned() && !item.is_on_ring_owner(proposal.ring()))
         };
         for (weight, index) in sorted.iter().rev().filter(is_listed).take(capacity) {
             let item = &loads.items[*index];
-            let backup = backup(loads, item, &extra);
-            extra[backup] += weight;
+            let backup = backup(loads, item, &backup_loads);
+            backup_loads[backup] += weight;
             let assignment = Assignment { node: index_of(node), backup: index_of(backup), weight: *weight };
             match assignments.get_mut(item.domain) {
                 Some(assignments) => assignments.insert(item.key, assignment),
@@ -99,12 +100,12 @@ fn assignments(
 }
 
 /// Selects the least loaded node as backup, counting the keys for which it already is the backup.
-fn backup(loads: &Loads<'_>, item: &Item<'_>, extra: &[u64]) -> usize {
-    let is_free =
+fn backup(loads: &Loads<'_>, item: &PlacedKey<'_>, backup_loads: &[u64]) -> usize {
+    let is_candidate =
         |other: &usize| *other != item.node && !loads.siblings(item).any(|sibling| sibling == *other);
-    (0..extra.len())
-        .filter(is_free)
-        .min_by_key(|other| loads.loads[*other] + extra[*other])
+    (0..backup_loads.len())
+        .filter(is_candidate)
+        .min_by_key(|other| loads.loads[*other] + backup_loads[*other])
         .unwrap_or(item.node)
 }
 

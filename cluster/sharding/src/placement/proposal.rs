@@ -36,7 +36,7 @@ pub(crate) struct KeyPlacement {
     /// The index of the proposed owner, if any.
     pub(crate) owner: Option<u32>,
     /// The proposed owners of the lower-ranked replicas. They never hold this replica.
-    pub(crate) others: Box<[u32]>,
+    pub(crate) lower_rank_owners: Box<[u32]>,
     /// The replica number.
     rank: u32,
 }
@@ -96,7 +96,7 @@ impl Proposal {
     }
 
     /// Returns the placement of a key.
-    pub(crate) fn seat(&self, domain: &str, key: u64) -> KeyPlacement {
+    pub(crate) fn key_placement(&self, domain: &str, key: u64) -> KeyPlacement {
         let rank = Rank::parse(domain);
         if rank.number == 0 {
             return KeyPlacement {
@@ -109,12 +109,12 @@ impl Proposal {
             others.extend(self.choose(&rank.sibling(lower), key, lower, &others).map(|choice| choice.node));
         }
         let owner = self.choose(domain, key, rank.number, &others).map(|choice| choice.node);
-        KeyPlacement { owner, others: others.into(), rank: rank.number }
+        KeyPlacement { owner, lower_rank_owners: others.into(), rank: rank.number }
     }
 
     /// Returns the index of a key's proposed owner, if any.
     pub(crate) fn owner(&self, domain: &str, key: u64) -> Option<u32> {
-        self.seat(domain, key).owner
+        self.key_placement(domain, key).owner
     }
 
     /// Returns the name of a key's proposed owner, if any.
@@ -124,26 +124,33 @@ impl Proposal {
 
     /// Returns the basis of a key's proposal.
     pub(crate) fn basis(&self, domain: &str, key: u64) -> Basis {
-        let seat = self.seat(domain, key);
-        self.choose(domain, key, seat.rank, &seat.others).map_or(Basis::Ring, |choice| choice.basis)
+        let key_placement = self.key_placement(domain, key);
+        self.choose(domain, key, key_placement.rank, &key_placement.lower_rank_owners)
+            .map_or(Basis::Ring, |choice| choice.basis)
     }
 
     /// Returns the first node that satisfies `accepts`, starting with the key's proposed owner.
     pub(crate) fn first_accepted(
         &self,
         key: u64,
-        seat: &KeyPlacement,
+        key_placement: &KeyPlacement,
         accepts: impl Fn(usize) -> bool,
     ) -> Option<usize> {
-        let free = |index: usize| !seat.others.iter().any(|other| *other as usize == index) && accepts(index);
-        self.ring.first_accepted_after(seat.owner? as usize, salted(key, seat.rank), free)
+        let is_available = |index: usize| {
+            !key_placement.lower_rank_owners.iter().any(|other| *other as usize == index) && accepts(index)
+        };
+        self.ring.first_accepted_after(
+            key_placement.owner? as usize,
+            replica_key(key, key_placement.rank),
+            is_available,
+        )
     }
 
     /// Returns all nodes that may hold a key, in order of preference.
-    pub(crate) fn preference_order(&self, key: u64, seat: &KeyPlacement) -> Vec<usize> {
-        let Some(owner) = seat.owner else { return Vec::new() };
-        let mut order = self.ring.preference(owner as usize, salted(key, seat.rank));
-        order.retain(|index| !seat.others.iter().any(|other| *other as usize == *index));
+    pub(crate) fn preference_order(&self, key: u64, key_placement: &KeyPlacement) -> Vec<usize> {
+        let Some(owner) = key_placement.owner else { return Vec::new() };
+        let mut order = self.ring.preference(owner as usize, replica_key(key, key_placement.rank));
+        order.retain(|index| !key_placement.lower_rank_owners.iter().any(|other| *other as usize == *index));
         order
     }
 
@@ -160,19 +167,19 @@ impl Proposal {
     /// Selects the owner of a replica, excluding `others`, which hold the earlier replicas. Prefers a zone
     /// that has no replica yet.
     fn choose(&self, domain: &str, key: u64, rank: u32, others: &[u32]) -> Option<NodeChoice> {
-        let free = |index: usize| !others.iter().any(|other| *other as usize == index);
-        if let Some(choice) = self.choice(domain, key).filter(|choice| free(choice.node as usize)) {
+        let is_available = |index: usize| !others.iter().any(|other| *other as usize == index);
+        if let Some(choice) = self.choice(domain, key).filter(|choice| is_available(choice.node as usize)) {
             return Some(choice);
         }
-        let key = salted(key, rank);
+        let key = replica_key(key, rank);
         let owner = self.ring.owner_index(key)?;
         let in_other_zone = |index: usize| {
-            free(index) && !others.iter().any(|other| self.in_same_zone(*other as usize, index))
+            is_available(index) && !others.iter().any(|other| self.in_same_zone(*other as usize, index))
         };
         let chosen = self
             .ring
             .first_accepted_after(owner, key, in_other_zone)
-            .or_else(|| self.ring.first_accepted_after(owner, key, free))?;
+            .or_else(|| self.ring.first_accepted_after(owner, key, is_available))?;
         Some(NodeChoice { node: u32::try_from(chosen).ok()?, basis: Basis::Ring })
     }
 
@@ -187,7 +194,7 @@ impl Proposal {
 
 /// Returns the key that places a replica. Each replica has its own ring position, so moving one does not
 /// affect the others.
-fn salted(key: u64, rank: u32) -> u64 {
+fn replica_key(key: u64, rank: u32) -> u64 {
     if rank == 0 {
         return key;
     }

@@ -48,7 +48,7 @@ impl Report {
     /// that the next table omits returns to its ring position. Of the other keys, it lists the `limit`
     /// heaviest and up to `limit` that belong in another zone.
     pub fn new(table: &Table, nodes: u64, zone: Option<&str>, keys: Vec<WeightedKey>, limit: usize) -> Self {
-        let mut rest = 0;
+        let mut unlisted_weight = 0;
         let (mut listed, mut others): (Vec<_>, Vec<_>) = match keys.len() > limit {
             true => keys.into_iter().partition(|key| table.assignment(&key.domain, key.key).is_some()),
             false => (keys, Vec::new()),
@@ -62,10 +62,10 @@ impl Report {
                 key.weight.is_some() && key.zone.is_some() && key.zone.as_deref() != zone
             };
             listed.extend(others.extract_if(limit.., is_misplaced).take(limit));
-            rest = others.drain(limit..).filter_map(|key| key.weight).sum();
+            unlisted_weight = others.drain(limit..).filter_map(|key| key.weight).sum();
         }
         listed.append(&mut others);
-        Self { version: table.version(), nodes, keys: listed, rest, includes_zones: true }
+        Self { version: table.version(), nodes, keys: listed, rest: unlisted_weight, includes_zones: true }
     }
 
     /// Returns whether the report appears to omit unmeasured keys, so that the node's load is unknown. This
@@ -124,12 +124,14 @@ impl Report {
             }
             let name = Name::from(domain.name);
             let mut zones = domain.zones.iter().map(|zone| names.get(zone.checked_sub(1)? as usize).cloned());
-            for ((key, weight), settled) in domain.keys.into_iter().zip(domain.weights).zip(domain.settled) {
+            for ((key, weight), is_proposed_owner) in
+                domain.keys.into_iter().zip(domain.weights).zip(domain.settled)
+            {
                 keys.push(WeightedKey {
                     domain: name.clone(),
                     key,
                     weight: (weight > 0).then_some(weight),
-                    is_proposed_owner: settled,
+                    is_proposed_owner,
                     zone: zones.next().flatten(),
                 });
             }

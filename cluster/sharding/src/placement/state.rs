@@ -29,17 +29,17 @@ impl PlannerState {
     /// Records how many keys each node has discovered. Returns whether a node has discovered its first keys
     /// and can now share the load.
     pub fn set_discovered(&mut self, counts: impl Iterator<Item = (Name, u64)>) -> bool {
-        let before = std::mem::take(&mut self.discovered);
+        let previous = std::mem::take(&mut self.discovered);
         let mut has_first_keys = false;
         for (name, count) in counts {
             // A new node, or one with 10% more keys, may now have discovered keys that it lacked.
-            let known = before
+            let known = previous
                 .get(&name)
                 .copied()
                 .filter(|known| count.saturating_mul(10) <= known.saturating_mul(11));
             if known.is_none() {
                 self.missing.values_mut().for_each(|nodes| nodes.retain(|node| *node != name));
-                has_first_keys |= before.get(&name) == Some(&0);
+                has_first_keys |= previous.get(&name) == Some(&0);
             }
             self.discovered.insert(name, known.map_or(count, |known| known.min(count)));
         }

@@ -109,7 +109,7 @@ impl Table {
 
     /// Returns whether two tables have the same assignments, ignoring author, version and weights.
     pub fn has_same_assignments(&self, other: &Self) -> bool {
-        let named = |table: &Self| -> BTreeMap<(Name, u64), (Name, Name)> {
+        let by_node_name = |table: &Self| -> BTreeMap<(Name, u64), (Name, Name)> {
             let node_name = |index: u32| table.nodes[index as usize].clone();
             let assignments = table.assignments.iter().flat_map(|(domain, assignments)| {
                 assignments.iter().map(move |(key, assignment)| (domain, *key, assignment))
@@ -120,7 +120,7 @@ impl Table {
                 })
                 .collect()
         };
-        named(self) == named(other)
+        by_node_name(self) == by_node_name(other)
     }
 
     /// Returns the encoded table, without the version.
@@ -207,10 +207,10 @@ mod wire {
     impl Domain {
         pub(super) fn assignments(&self, nodes: usize) -> Result<HashMap<u64, Assignment>, TableError> {
             let count = self.keys.len();
-            let listed = |indices: &[u32]| {
+            let is_valid = |indices: &[u32]| {
                 indices.len() == count && indices.iter().all(|index| (*index as usize) < nodes)
             };
-            if !listed(&self.nodes) || !listed(&self.backups) || self.weights.len() != count {
+            if !is_valid(&self.nodes) || !is_valid(&self.backups) || self.weights.len() != count {
                 return Err(TableError::Inconsistent);
             }
             let assignment = |index: usize| Assignment {

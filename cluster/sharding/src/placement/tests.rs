@@ -43,7 +43,7 @@ fn name(index: usize) -> Name {
 
 /// Returns the mix for which balance is guaranteed: 90% of targets have 500 samples, 9% have 5,000 and 1%
 /// have 100,000.
-fn mix(count: u64, seed: u64) -> BTreeMap<u64, u64> {
+fn weight_mix(count: u64, seed: u64) -> BTreeMap<u64, u64> {
     let weight = |index: u64| match hash(&[seed, index, 1]) % 100 {
         0 => 100_000,
         1..10 => 5_000,
@@ -183,7 +183,7 @@ const CLUSTERS: [(usize, u64); 4] = [(10, 5_000), (50, 2_000), (150, 3_000), (15
 fn busiest_node_stays_within_balance_guarantee() {
     for (nodes, targets) in CLUSTERS {
         for seed in 0..3 {
-            let mut cluster = Cluster::new(nodes, mix(targets, seed), 0);
+            let mut cluster = Cluster::new(nodes, weight_mix(targets, seed), 0);
             let by_ring = cluster.worst_load_ratio();
             let rounds = cluster.converge();
             assert!(
@@ -204,7 +204,7 @@ fn busiest_node_stays_within_balance_guarantee() {
 #[test]
 fn balances_when_discovered_sets_differ_by_one_percent() {
     for (nodes, targets) in CLUSTERS {
-        let mut cluster = Cluster::new(nodes, mix(targets, 7), 100);
+        let mut cluster = Cluster::new(nodes, weight_mix(targets, 7), 100);
         cluster.converge();
         assert!(
             cluster.worst_load_ratio() <= 1.0,
@@ -216,10 +216,10 @@ fn balances_when_discovered_sets_differ_by_one_percent() {
 
 #[test]
 fn new_author_moves_nothing_after_convergence() {
-    let mut cluster = Cluster::new(10, mix(5_000, 1), 0);
+    let mut cluster = Cluster::new(10, weight_mix(5_000, 1), 0);
     cluster.converge();
     let before = cluster.owners();
-    let again = plan(
+    let second_plan = plan(
         &cluster.proposal(),
         &cluster.table,
         &cluster.reports(MAX_REPORTED_KEYS),
@@ -227,15 +227,15 @@ fn new_author_moves_nothing_after_convergence() {
         &mut PlannerState::default(),
     )
     .unwrap();
-    assert_eq!(again.moved, 0);
-    assert!(again.table.has_same_assignments(&cluster.table));
-    cluster.table = again.table;
+    assert_eq!(second_plan.moved, 0);
+    assert!(second_plan.table.has_same_assignments(&cluster.table));
+    cluster.table = second_plan.table;
     assert_eq!(cluster.owners(), before);
 }
 
 #[test]
 fn small_weight_fluctuations_move_nothing() {
-    let mut cluster = Cluster::new(10, mix(5_000, 2), 0);
+    let mut cluster = Cluster::new(10, weight_mix(5_000, 2), 0);
     cluster.converge();
     let before = cluster.owners();
     for round in 0..20 {
@@ -256,7 +256,7 @@ fn small_weight_fluctuations_move_nothing() {
 #[test]
 fn adding_a_node_moves_little_and_stays_balanced() {
     for (nodes, targets) in CLUSTERS {
-        let mut cluster = Cluster::new(nodes, mix(targets, 3), 0);
+        let mut cluster = Cluster::new(nodes, weight_mix(targets, 3), 0);
         cluster.converge();
         let before = cluster.owners();
         cluster.nodes = sorted((0..=nodes).map(name));
@@ -274,13 +274,13 @@ fn adding_a_node_moves_little_and_stays_balanced() {
 #[test]
 fn removing_a_node_moves_little_and_stays_balanced() {
     for (nodes, targets) in CLUSTERS {
-        for gone in [0, nodes / 2] {
-            let mut cluster = Cluster::new(nodes, mix(targets, 4), 0);
+        for removed_node in [0, nodes / 2] {
+            let mut cluster = Cluster::new(nodes, weight_mix(targets, 4), 0);
             cluster.converge();
             let before = cluster.owners();
-            let share = cluster.loads()[&name(gone)] as f64 * nodes as f64
+            let share = cluster.loads()[&name(removed_node)] as f64 * nodes as f64
                 / cluster.keys.values().sum::<u64>() as f64;
-            cluster.nodes.retain(|node| *node != name(gone));
+            cluster.nodes.retain(|node| *node != name(removed_node));
             cluster.converge();
             let moved = cluster.moved_since(&before, nodes);
             // If one key exceeds a share, its new owner has to give up a share of its own.
@@ -289,7 +289,7 @@ fn removing_a_node_moves_little_and_stays_balanced() {
             let bound = 1.5 * share.max(1.0) + displaced;
             assert!(
                 moved <= bound,
-                "{nodes} nodes, {targets} targets without {gone}: {moved} shares moved, the node held \
+                "{nodes} nodes, {targets} targets without {removed_node}: {moved} shares moved, the node held \
                  {share}"
             );
             assert!(
@@ -304,7 +304,7 @@ fn removing_a_node_moves_little_and_stays_balanced() {
 #[test]
 fn forecast_matches_actual_moves() {
     for (add, remove) in [(2, None), (0, Some(3)), (1, Some(0))] {
-        let mut cluster = Cluster::new(10, mix(5_000, 5), 0);
+        let mut cluster = Cluster::new(10, weight_mix(5_000, 5), 0);
         cluster.converge();
         let reports: Vec<_> = cluster.nodes.iter().cloned().zip(cluster.reports(usize::MAX)).collect();
         let (added, removed): (Vec<_>, Vec<_>) =
@@ -327,7 +327,7 @@ fn forecast_matches_actual_moves() {
 
 #[test]
 fn proposal_prefers_table_then_backup_then_ring() {
-    let mut cluster = Cluster::new(10, mix(5_000, 6), 0);
+    let mut cluster = Cluster::new(10, weight_mix(5_000, 6), 0);
     cluster.converge();
     let (_, assignments) = cluster.table.domains().next().unwrap();
     let (key, assignment) = assignments.iter().next().unwrap();
@@ -350,7 +350,7 @@ fn proposal_prefers_table_then_backup_then_ring() {
 
 #[test]
 fn no_plan_without_weights_or_second_node() {
-    let mut cluster = Cluster::new(1, mix(100, 1), 0);
+    let mut cluster = Cluster::new(1, weight_mix(100, 1), 0);
     let planned = |cluster: &Cluster, reports: &[Report]| {
         plan(&cluster.proposal(), &cluster.table, reports, "", &mut PlannerState::default())
     };
@@ -387,9 +387,9 @@ fn replicas_are_on_different_nodes_and_zones() {
     assert!(loads.values().all(|load| (mean * 7 / 10..=mean * 13 / 10).contains(load)), "{loads:?}");
     // With fewer zones than replicas, the nodes still differ. With fewer nodes, the last replicas have no
     // owner.
-    let crowded = Proposal::new(Ring::new(nodes[..2].to_vec()), &zones, &Table::default());
+    let undersized = Proposal::new(Ring::new(nodes[..2].to_vec()), &zones, &Table::default());
     assert!(
-        replicas(&crowded, &keys(), 3)
+        replicas(&undersized, &keys(), 3)
             .iter()
             .all(|replicas| replicas[0] != replicas[1] && replicas[1].is_some() && replicas[2].is_none())
     );
@@ -402,12 +402,13 @@ fn removing_a_node_moves_few_other_replicas() {
         replicas(&Proposal::new(Ring::new(nodes.to_vec()), &BTreeMap::new(), &Table::default()), &keys(), 2)
     };
     let (before, after) = (proposal_for(&nodes), proposal_for(&nodes[1..]));
-    let gone = &nodes[0];
+    let removed_node = &nodes[0];
     let changed = |one: &[Option<Name>], other: &[Option<Name>]| {
         one.iter().zip(other).filter(|(one, other)| one != other).count()
     };
     let moved: usize = before.iter().zip(&after).map(|(one, other)| changed(one, other)).sum();
-    let own_replicas: usize = before.iter().flatten().filter(|owner| owner.as_ref() == Some(gone)).count();
+    let own_replicas: usize =
+        before.iter().flatten().filter(|owner| owner.as_ref() == Some(removed_node)).count();
     assert!(moved < own_replicas * 13 / 10, "{moved} replicas moved, the node held {own_replicas}");
 }
 
@@ -415,7 +416,7 @@ fn removing_a_node_moves_few_other_replicas() {
 fn planner_keeps_replicas_on_different_nodes() {
     let ranked = domain_of_rank(&domain(), 1);
     let nodes = sorted((0..6).map(name));
-    let weights = mix(600, 3);
+    let weights = weight_mix(600, 3);
     let mut table = Table::default();
     let mut planner_state = PlannerState::default();
     for _ in 0..ROUNDS {

@@ -50,7 +50,7 @@ impl<'a, 'b> Exchange<'a, 'b> {
     fn new(loads: &'a mut Loads<'b>, proposal: &'a Proposal, planner_state: &'a PlannerState) -> Self {
         let nodes = loads.loads.len();
         let mut this = Self {
-            goal: loads.goal(),
+            goal: loads.target_range(),
             loads,
             proposal,
             planner_state,
@@ -107,15 +107,15 @@ impl<'a, 'b> Exchange<'a, 'b> {
         }
         let mut returned = Vec::new();
         let mut returned_weight = 0;
-        let mut below = (limit + 1, 0);
+        let mut upper_bound = (limit + 1, 0);
         while returned_weight < min_returned {
             let fits = |(_, foreign_item): &&(u64, usize)| {
                 loads.accepts(item.node, &loads.items[*foreign_item], self.planner_state)
             };
-            let &(weight, foreign_item) = self.out_of_zone[to].range(..below).rev().find(fits)?;
+            let &(weight, foreign_item) = self.out_of_zone[to].range(..upper_bound).rev().find(fits)?;
             returned.push(foreign_item);
             returned_weight += weight;
-            below = (weight, foreign_item).min((limit - returned_weight + 1, 0));
+            upper_bound = (weight, foreign_item).min((limit - returned_weight + 1, 0));
         }
         // Keys that do not fit in the table would return to their ring positions.
         let capacity = MAX_ASSIGNMENTS / self.table_entries.len();

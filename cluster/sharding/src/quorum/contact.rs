@@ -46,10 +46,11 @@ impl Contact {
 
     /// Returns whether a report is due: all peers are due, or this peer has never been sent one, is waiting
     /// for a response or lacks the current version.
-    pub(super) fn is_due(&self, all: bool, version: u64, now_ms: u64) -> bool {
+    pub(super) fn is_due(&self, all_due: bool, version: u64, now_ms: u64) -> bool {
         let Some(sent_ms) = self.sent_ms else { return true };
         let changed = self.sent_version != version;
-        all || self.needs_response(now_ms)
+        all_due
+            || self.needs_response(now_ms)
             || (changed && now_ms.saturating_sub(sent_ms) >= MIN_REPORT_INTERVAL_MS)
     }
 

@@ -19,7 +19,7 @@ pub(crate) use mutant::Mutant;
 pub use policy::PartitionPolicy;
 pub use state::{Ballot, Lineage, Name, Nodes, QuorumReport, State};
 pub use timing::SILENCE_MS;
-use timing::{FRESH_MS, KEEP_MS, LEASE_MS, REPORT_MS};
+use timing::{AGREED_LOSS_TTL_MS, LEASE_MS, MAX_MESSAGE_AGE_MS, REPORT_INTERVAL_MS};
 pub use voters::Census;
 use voters::Electorate;
 
@@ -45,7 +45,7 @@ pub struct Quorum {
     /// Losses that a majority has agreed on.
     agreed: BTreeSet<(Name, u64)>,
     /// The send times of this node's report numbers, oldest first.
-    sent: VecDeque<(u64, u64)>,
+    send_times: VecDeque<(u64, u64)>,
     number: u64,
     next_report_ms: u64,
     reported_lost: Vec<(Name, u64)>,
@@ -61,7 +61,7 @@ impl Quorum {
             electorate: Electorate::new(me, generation),
             contacts: BTreeMap::new(),
             agreed: BTreeSet::new(),
-            sent: VecDeque::new(),
+            send_times: VecDeque::new(),
             number: 0,
             next_report_ms: 0,
             reported_lost: Vec::new(),
@@ -85,16 +85,16 @@ impl Quorum {
     pub fn report(&mut self, now_ms: u64, peers: &[Peer], lost: &[(Name, u64)]) -> Vec<(Name, QuorumReport)> {
         let lost: Vec<_> = lost.iter().cloned().chain(self.unknown_losses(now_ms, peers)).collect();
         let changed = self.reported_lost != lost;
-        let all = changed || now_ms >= self.next_report_ms;
-        if all {
-            self.next_report_ms = now_ms.saturating_add(REPORT_MS);
+        let all_due = changed || now_ms >= self.next_report_ms;
+        if all_due {
+            self.next_report_ms = now_ms.saturating_add(REPORT_INTERVAL_MS);
             self.reported_lost = lost;
             self.sync_contacts(peers);
         }
         let due: Vec<Name> = self
             .contacts
             .iter()
-            .filter(|(_, contact)| contact.is_due(all, self.electorate.version(), now_ms))
+            .filter(|(_, contact)| contact.is_due(all_due, self.electorate.version(), now_ms))
             .map(|(name, _)| name.clone())
             .collect();
         if due.is_empty() {
@@ -115,16 +115,17 @@ impl Quorum {
 
     fn advance_number(&mut self, now_ms: u64) {
         self.number += 1;
-        self.sent.push_back((self.number, now_ms));
-        if self.sent.len() > MAX_SEND_TIMES {
-            self.sent.pop_front();
+        self.send_times.push_back((self.number, now_ms));
+        if self.send_times.len() > MAX_SEND_TIMES {
+            self.send_times.pop_front();
         }
     }
 
     fn sync_contacts(&mut self, peers: &[Peer]) {
         let known: BTreeSet<&Name> = peers.iter().map(|peer| &peer.name).collect();
-        let gone: Vec<Name> = self.contacts.keys().filter(|name| !known.contains(name)).cloned().collect();
-        for name in gone {
+        let departed: Vec<Name> =
+            self.contacts.keys().filter(|name| !known.contains(name)).cloned().collect();
+        for name in departed {
             self.contacts.remove(&name);
             self.electorate.forget(&name);
         }
@@ -204,13 +205,13 @@ impl Quorum {
 
     /// Returns whether a message that echoes this report number is recent enough to accept.
     pub fn is_fresh(&self, now_ms: u64, number: u64) -> bool {
-        self.sent_ms(number).is_some_and(|at| now_ms.saturating_sub(at) <= FRESH_MS)
+        self.sent_ms(number).is_some_and(|at| now_ms.saturating_sub(at) <= MAX_MESSAGE_AGE_MS)
     }
 
     fn sent_ms(&self, number: u64) -> Option<u64> {
-        let first = self.sent.front()?.0;
+        let first = self.send_times.front()?.0;
         let index = usize::try_from(number.checked_sub(first)?).ok()?;
-        self.sent.get(index).map(|(_, at)| *at)
+        self.send_times.get(index).map(|(_, at)| *at)
     }
 
     /// Returns the time until which this node may start slots, or 0 if it may not.
@@ -250,7 +251,7 @@ impl Quorum {
     }
 
     fn heard_by(&self, name: &Name, now_ms: u64) -> Option<u64> {
-        if !self.electorate.counts(name) {
+        if !self.electorate.vote_counts(name) {
             None
         } else if self.electorate.is_me(name) {
             Some(now_ms)
@@ -266,7 +267,7 @@ impl Quorum {
         }
         let may_work = self.lease_ms(now_ms) > now_ms;
         let agreed = lost.iter().filter(|process| {
-            let bound = if self.agreed.contains(*process) { KEEP_MS } else { FRESH_MS };
+            let bound = if self.agreed.contains(*process) { AGREED_LOSS_TTL_MS } else { MAX_MESSAGE_AGE_MS };
             may_work && self.is_agreed(now_ms, process, bound)
         });
         let agreed = agreed.cloned().collect();
@@ -285,7 +286,7 @@ impl Quorum {
         let sets = self.electorate.sets_for_losses(now_ms);
         !sets.is_empty()
             && sets.iter().all(|set| {
-                set.keys().filter(|name| self.electorate.counts(name) && agrees(name)).count()
+                set.keys().filter(|name| self.electorate.vote_counts(name) && agrees(name)).count()
                     > self.size(set) / 2
             })
     }

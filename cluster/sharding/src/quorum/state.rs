@@ -15,7 +15,7 @@ pub struct Lineage {
     /// Milliseconds since the epoch by the founder's clock.
     pub founded_ms: u64,
     /// The founder.
-    pub by: Name,
+    pub founder: Name,
 }
 
 /// An attempt to decide the next electorate.
@@ -24,7 +24,7 @@ pub struct Ballot {
     /// Increases with each attempt.
     pub round: u64,
     /// The proposer.
-    pub by: Name,
+    pub proposer: Name,
 }
 
 /// A node's view of the electorate, and its promise and accepted value for the next one.

@@ -31,7 +31,7 @@ fn name(text: &str) -> Name {
 
 impl Cluster {
     /// Nodes that have founded an electorate together.
-    fn of(names: &[&str]) -> Self {
+    fn with_nodes(names: &[&str]) -> Self {
         let mut cluster =
             Self { now_ms: 10_000, nodes: BTreeMap::new(), cut: BTreeSet::new(), forgotten: BTreeSet::new() };
         names.iter().for_each(|name| cluster.start(name));
@@ -121,9 +121,11 @@ impl Cluster {
     }
 
     fn census(&self, node_name: &Name, lost: &[(Name, u64)]) -> Census {
-        let gone = |name: &Name| lost.iter().any(|(lost, _)| lost == name);
-        let met = |name: &Name| name == node_name || self.nodes[node_name].heard_ms.contains_key(name);
-        let live = self.nodes.iter().filter(|(name, node)| !gone(name) && met(name) && !node.leaving);
+        let is_lost = |name: &Name| lost.iter().any(|(lost, _)| lost == name);
+        let has_contact =
+            |name: &Name| name == node_name || self.nodes[node_name].heard_ms.contains_key(name);
+        let live =
+            self.nodes.iter().filter(|(name, node)| !is_lost(name) && has_contact(name) && !node.leaving);
         Census {
             present: live.map(|(name, node)| (name.clone(), node.generation)).collect(),
             leaving: self
@@ -161,15 +163,15 @@ impl Cluster {
 
 #[test]
 fn founders_and_single_node_have_quorum() {
-    assert_eq!(Cluster::of(&["a"]).working(), ["a"]);
-    let cluster = Cluster::of(&["a", "b", "c"]);
+    assert_eq!(Cluster::with_nodes(&["a"]).working(), ["a"]);
+    let cluster = Cluster::with_nodes(&["a", "b", "c"]);
     assert_eq!(cluster.working(), ["a", "b", "c"]);
     assert_eq!(cluster.voters("c"), ["a", "b", "c"]);
 }
 
 #[test]
 fn minority_stops_before_majority_agrees_on_loss() {
-    let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c", "d", "e"]);
     cluster.cut(&[&["a", "b"], &["c", "d", "e"]]);
     let mut stopped = None;
     while !cluster.has_agreed_loss("c", "a") {
@@ -194,7 +196,7 @@ fn minority_stops_before_majority_agrees_on_loss() {
 
 #[test]
 fn even_split_stops_both_sides() {
-    let mut cluster = Cluster::of(&["a", "b", "c", "d"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c", "d"]);
     cluster.cut(&[&["a", "b"], &["c", "d"]]);
     cluster.advance(LEASE_MS + 1_000);
     assert!(cluster.working().is_empty());
@@ -202,7 +204,7 @@ fn even_split_stops_both_sides() {
 
 #[test]
 fn node_with_only_inbound_links_stops() {
-    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
     cluster.cut.extend([(name("a"), name("b")), (name("a"), name("c"))]);
     cluster.advance(LEASE_MS + 1_000);
     assert_eq!(cluster.working(), ["b", "c"]);
@@ -210,7 +212,7 @@ fn node_with_only_inbound_links_stops() {
 
 #[test]
 fn single_link_failure_causes_no_loss() {
-    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
     cluster.cut(&[&["a"], &["b"]]);
     cluster.advance(30_000);
     assert_eq!(cluster.working(), ["a", "b", "c"]);
@@ -219,7 +221,7 @@ fn single_link_failure_causes_no_loss() {
 
 #[test]
 fn crashed_voters_count_until_forgotten() {
-    let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c", "d", "e"]);
     cluster.crash("e");
     cluster.advance(60_000);
     cluster.crash("d");
@@ -236,7 +238,7 @@ fn crashed_voters_count_until_forgotten() {
 
 #[test]
 fn graceful_leaves_shrink_electorate_to_one() {
-    let mut cluster = Cluster::of(&["a", "b", "c", "d"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c", "d"]);
     for leaver in ["a", "c"] {
         cluster.node(leaver).leaving = true;
     }
@@ -255,7 +257,7 @@ fn graceful_leaves_shrink_electorate_to_one() {
 
 #[test]
 fn new_nodes_work_immediately_and_become_voters() {
-    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
     for newcomer in ["d", "e", "f", "g", "h", "i"] {
         cluster.start(newcomer);
     }
@@ -270,7 +272,7 @@ fn new_nodes_work_immediately_and_become_voters() {
 
 #[test]
 fn new_nodes_do_not_give_minority_a_quorum() {
-    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
     cluster.cut(&[&["a", "d", "e", "f"], &["b", "c"]]);
     for newcomer in ["d", "e", "f"] {
         cluster.start(newcomer);
@@ -284,7 +286,7 @@ fn new_nodes_do_not_give_minority_a_quorum() {
 
 #[test]
 fn new_nodes_do_not_revive_lost_node() {
-    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
     cluster.cut(&[&["c"], &["a", "b", "d", "e", "f"]]);
     cluster.advance(8_000);
     assert!(cluster.has_agreed_loss("a", "c"));
@@ -300,7 +302,7 @@ fn new_nodes_do_not_revive_lost_node() {
 
 #[test]
 fn voter_that_missed_a_change_adopts_new_electorate() {
-    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
     cluster.cut(&[&["a"], &["b", "c", "d", "e", "f"]]);
     for newcomer in ["d", "e", "f"] {
         cluster.start(newcomer);
@@ -324,7 +326,7 @@ fn voter_that_missed_a_change_adopts_new_electorate() {
 
 #[test]
 fn restarted_voter_counts_after_contacting_enough_voters() {
-    let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c", "d", "e"]);
     cluster.crash("c");
     cluster.cut(&[&["a", "b"], &["c", "d", "e"]]);
     cluster.start("c");
@@ -343,7 +345,7 @@ fn restarted_voter_counts_after_contacting_enough_voters() {
 
 #[test]
 fn two_nodes_recover_from_one_crash() {
-    let mut cluster = Cluster::of(&["a", "b"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b"]);
     cluster.crash("b");
     cluster.advance(LEASE_MS + 1_000);
     assert!(cluster.working().is_empty());
@@ -354,7 +356,7 @@ fn two_nodes_recover_from_one_crash() {
 
 #[test]
 fn restarted_majority_counts_once_all_voters_are_present() {
-    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
     for crashed in ["b", "c"] {
         cluster.crash(crashed);
     }
@@ -368,7 +370,7 @@ fn restarted_majority_counts_once_all_voters_are_present() {
 
 #[test]
 fn older_lineage_wins() {
-    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c"]);
     cluster.cut(&[&["a", "b", "c"], &["x", "y"]]);
     for outsider in ["x", "y"] {
         cluster.start(outsider);
@@ -390,7 +392,7 @@ fn older_lineage_wins() {
 
 #[test]
 fn ballot_of_crashed_proposer_is_completed() {
-    let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b", "c", "d", "e"]);
     cluster.start("f");
     // Run until others have accepted the proposal of `a`, then crash `a` before it is decided.
     while cluster.nodes["b"].quorum.state().unwrap().accepted.is_none() && cluster.voters("b").len() == 5 {
@@ -404,7 +406,7 @@ fn ballot_of_crashed_proposer_is_completed() {
 
 #[test]
 fn old_messages_are_not_fresh() {
-    let mut cluster = Cluster::of(&["a", "b"]);
+    let mut cluster = Cluster::with_nodes(&["a", "b"]);
     let number = cluster.nodes["b"].quorum.last_received("a");
     assert!(cluster.nodes["a"].quorum.is_fresh(cluster.now_ms, number));
     cluster.advance(2_100);

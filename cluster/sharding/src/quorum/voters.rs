@@ -88,22 +88,22 @@ impl Electorate {
     }
 
     /// Returns whether a node's vote counts: it has the same lineage and has not lost its voting state.
-    pub(super) fn counts(&self, name: &str) -> bool {
-        let Some(mine) = &self.state else { return false };
+    pub(super) fn vote_counts(&self, name: &str) -> bool {
+        let Some(own_state) = &self.state else { return false };
         match self.is_me(name) {
-            true => !mine.amnesic,
+            true => !own_state.amnesic,
             false => self
                 .peer_states
                 .get(name)
-                .is_some_and(|theirs| theirs.lineage == mine.lineage && !theirs.amnesic),
+                .is_some_and(|peer_state| peer_state.lineage == own_state.lineage && !peer_state.amnesic),
         }
     }
 
     /// Returns the sets whose majorities this node's lease needs: the electorate, and every accepted
     /// successor, which may already be in force elsewhere.
     pub(super) fn sets_in_force(&self) -> Vec<&Nodes> {
-        let Some(mine) = &self.state else { return Vec::new() };
-        let mut sets = vec![&mine.nodes];
+        let Some(own_state) = &self.state else { return Vec::new() };
+        let mut sets = vec![&own_state.nodes];
         let accepted = self.current_epoch_states().filter_map(|(_, state)| state.accepted.as_ref());
         for (_, nodes) in accepted {
             if !sets.contains(&nodes) {
@@ -117,25 +117,26 @@ impl Electorate {
     /// electorate, which other nodes may still use.
     pub(super) fn sets_for_losses(&self, now_ms: u64) -> Vec<&Nodes> {
         let mut sets = self.sets_in_force();
-        let previous = self.state.as_ref().map(|mine| &mine.previous);
+        let previous = self.state.as_ref().map(|own_state| &own_state.previous);
         sets.extend(previous.filter(|previous| !previous.is_empty() && now_ms < self.hold_until_ms));
         sets
     }
 
     /// Returns the states of the current epoch, including this node's.
     fn current_epoch_states(&self) -> impl Iterator<Item = (&Name, &State)> {
-        let mine = self.state.iter().map(|state| (&self.me, state));
-        let same = |state: &State| {
-            self.state
-                .as_ref()
-                .is_some_and(|mine| (&mine.lineage, mine.epoch) == (&state.lineage, state.epoch))
+        let own_state = self.state.iter().map(|state| (&self.me, state));
+        let is_same_epoch = |state: &State| {
+            self.state.as_ref().is_some_and(|own_state| {
+                (&own_state.lineage, own_state.epoch) == (&state.lineage, state.epoch)
+            })
         };
-        mine.chain(self.peer_states.iter().filter(move |(_, state)| same(state)))
+        own_state.chain(self.peer_states.iter().filter(move |(_, state)| is_same_epoch(state)))
     }
 
     /// Returns the states of the voters whose votes count.
     fn voters(&self) -> impl Iterator<Item = &State> {
-        let is_voter = |name: &Name| self.state.as_ref().is_some_and(|mine| mine.nodes.contains_key(name));
+        let is_voter =
+            |name: &Name| self.state.as_ref().is_some_and(|own_state| own_state.nodes.contains_key(name));
         self.current_epoch_states()
             .filter(move |(name, state)| is_voter(name) && !state.amnesic)
             .map(|(_, state)| state)
@@ -143,24 +144,24 @@ impl Electorate {
 
     /// Returns whether an earlier process with this node's name was admitted to the electorate.
     pub(super) fn has_earlier_incarnation(&self) -> bool {
-        let admitted_generation = self.state.as_ref().and_then(|mine| mine.nodes.get(&self.me));
+        let admitted_generation = self.state.as_ref().and_then(|own_state| own_state.nodes.get(&self.me));
         admitted_generation.is_some_and(|generation| *generation != self.generation)
     }
 
     /// Returns whether this node is not a voter and a majority of the voters know that.
     pub(super) fn is_released(&self) -> bool {
-        let Some(mine) = &self.state else { return true };
+        let Some(own_state) = &self.state else { return true };
         let informed_voters = self.voters().count();
-        !mine.nodes.contains_key(&self.me) && informed_voters > mine.nodes.len() / 2
+        !own_state.nodes.contains_key(&self.me) && informed_voters > own_state.nodes.len() / 2
     }
 
     fn has_majority(&self, predicate: impl Fn(&State) -> bool) -> bool {
-        let nodes = self.state.as_ref().map_or(0, |mine| mine.nodes.len());
+        let nodes = self.state.as_ref().map_or(0, |own_state| own_state.nodes.len());
         nodes > 0 && self.voters().filter(|state| predicate(state)).count() > nodes / 2
     }
 
     pub(super) fn bootstrap(&mut self, wall_ms: u64, nodes: Nodes) {
-        let lineage = Lineage { founded_ms: wall_ms, by: self.me.clone() };
+        let lineage = Lineage { founded_ms: wall_ms, founder: self.me.clone() };
         let state = State {
             lineage,
             epoch: 1,
@@ -175,61 +176,63 @@ impl Electorate {
     }
 
     /// Handles a peer's state.
-    pub(super) fn receive(&mut self, now_ms: u64, from: &Name, theirs: State) {
-        self.consider(now_ms, &theirs);
-        self.peer_states.insert(from.clone(), theirs);
+    pub(super) fn receive(&mut self, now_ms: u64, from: &Name, peer_state: State) {
+        self.merge_peer_state(now_ms, &peer_state);
+        self.peer_states.insert(from.clone(), peer_state);
         self.needs_reevaluation = true;
     }
 
-    fn consider(&mut self, now_ms: u64, theirs: &State) {
-        let known = self.state.as_ref().map(|mine| (mine.lineage.clone(), mine.epoch));
+    fn merge_peer_state(&mut self, now_ms: u64, peer_state: &State) {
+        let known = self.state.as_ref().map(|own_state| (own_state.lineage.clone(), own_state.epoch));
         let newer = known.as_ref().is_none_or(|(lineage, epoch)| {
-            theirs.lineage < *lineage || (theirs.lineage == *lineage && theirs.epoch > *epoch)
+            peer_state.lineage < *lineage || (peer_state.lineage == *lineage && peer_state.epoch > *epoch)
         });
         if newer {
-            self.adopt(now_ms, theirs);
+            self.adopt(now_ms, peer_state);
         }
-        let same = self
-            .state
-            .as_ref()
-            .is_some_and(|mine| (&mine.lineage, mine.epoch) == (&theirs.lineage, theirs.epoch));
-        if same {
-            self.follow(theirs);
+        let is_same_epoch = self.state.as_ref().is_some_and(|own_state| {
+            (&own_state.lineage, own_state.epoch) == (&peer_state.lineage, peer_state.epoch)
+        });
+        if is_same_epoch {
+            self.merge_ballot(peer_state);
         }
     }
 
     /// Switches to a later electorate.
-    fn adopt(&mut self, now_ms: u64, theirs: &State) {
-        let old = self.state.take().filter(|old| old.lineage == theirs.lineage);
+    fn adopt(&mut self, now_ms: u64, peer_state: &State) {
+        let old = self.state.take().filter(|old| old.lineage == peer_state.lineage);
         let was_voter = old.as_ref().is_some_and(|old| !old.amnesic && old.nodes.contains_key(&self.me));
-        let remembers = |admitted_generation: &u64| was_voter || *admitted_generation == self.generation;
-        let amnesic =
-            theirs.nodes.get(&self.me).is_some_and(|admitted_generation| !remembers(admitted_generation));
+        let has_voting_state =
+            |admitted_generation: &u64| was_voter || *admitted_generation == self.generation;
+        let amnesic = peer_state
+            .nodes
+            .get(&self.me)
+            .is_some_and(|admitted_generation| !has_voting_state(admitted_generation));
         let previous = match old {
-            Some(old) if old.epoch.saturating_add(1) == theirs.epoch => old.nodes,
-            _ => theirs.previous.clone(),
+            Some(old) if old.epoch.saturating_add(1) == peer_state.epoch => old.nodes,
+            _ => peer_state.previous.clone(),
         };
         self.hold_until_ms = now_ms.saturating_add(HOLD_MS);
-        self.state = Some(State { previous, amnesic, promised: None, accepted: None, ..theirs.clone() });
+        self.state = Some(State { previous, amnesic, promised: None, accepted: None, ..peer_state.clone() });
         (self.proposal, self.desired, self.open_since) = (None, None, None);
         self.version += 1;
     }
 
     /// Adopts a peer's promise and accepted value in the same epoch. Nothing is accepted until the previous
     /// change has completed.
-    fn follow(&mut self, theirs: &State) {
-        let Some(mine) = &mut self.state else { return };
-        let before = (mine.promised.clone(), mine.accepted.clone());
-        mine.promised = mine.promised.take().max(theirs.promised.clone());
-        if let Some((ballot, nodes)) = &theirs.accepted
-            && mine.previous.is_empty()
-            && mine.promised.as_ref().is_none_or(|promised| ballot >= promised)
-            && mine.accepted.as_ref().is_none_or(|(accepted, _)| ballot > accepted)
+    fn merge_ballot(&mut self, peer_state: &State) {
+        let Some(own_state) = &mut self.state else { return };
+        let before = (own_state.promised.clone(), own_state.accepted.clone());
+        own_state.promised = own_state.promised.take().max(peer_state.promised.clone());
+        if let Some((ballot, nodes)) = &peer_state.accepted
+            && own_state.previous.is_empty()
+            && own_state.promised.as_ref().is_none_or(|promised| ballot >= promised)
+            && own_state.accepted.as_ref().is_none_or(|(accepted, _)| ballot > accepted)
         {
-            mine.promised = Some(ballot.clone());
-            mine.accepted = Some((ballot.clone(), nodes.clone()));
+            own_state.promised = Some(ballot.clone());
+            own_state.accepted = Some((ballot.clone(), nodes.clone()));
         }
-        if before != (mine.promised.clone(), mine.accepted.clone()) {
+        if before != (own_state.promised.clone(), own_state.accepted.clone()) {
             self.version += 1;
         }
     }
@@ -238,8 +241,8 @@ impl Electorate {
     pub(super) fn maintain(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         self.end_hold(now_ms);
         if std::mem::take(&mut self.needs_reevaluation) {
-            for theirs in self.peer_states.values().cloned().collect::<Vec<_>>() {
-                self.consider(now_ms, &theirs);
+            for peer_state in self.peer_states.values().cloned().collect::<Vec<_>>() {
+                self.merge_peer_state(now_ms, &peer_state);
             }
         }
         self.restore_vote(reachable);
@@ -249,9 +252,9 @@ impl Electorate {
     }
 
     fn end_hold(&mut self, now_ms: u64) {
-        let Some(mine) = &mut self.state else { return };
-        if !mine.previous.is_empty() && now_ms >= self.hold_until_ms {
-            mine.previous.clear();
+        let Some(own_state) = &mut self.state else { return };
+        if !own_state.previous.is_empty() && now_ms >= self.hold_until_ms {
+            own_state.previous.clear();
             self.version += 1;
             self.needs_reevaluation = true;
         }
@@ -260,17 +263,17 @@ impl Electorate {
     /// Restores the vote of a voter that lost its state. This requires enough other voters that one of them
     /// knows every ballot of its previous incarnation, or all voters, so that no other side exists.
     fn restore_vote(&mut self, reachable: &BTreeSet<Name>) {
-        let Some(mine) = self.state.as_ref().filter(|mine| mine.amnesic) else { return };
-        let enough = mine.nodes.len() - mine.nodes.len() / 2;
+        let Some(own_state) = self.state.as_ref().filter(|own_state| own_state.amnesic) else { return };
+        let required_voters = own_state.nodes.len() - own_state.nodes.len() / 2;
         let informed_voters = self.voters().count();
-        let all_present = mine.nodes.keys().all(|name| {
+        let all_present = own_state.nodes.keys().all(|name| {
             self.is_me(name) || (reachable.contains(name) && self.peer_states.contains_key(name))
         });
-        if informed_voters < enough && !all_present {
+        if informed_voters < required_voters && !all_present {
             return;
         }
-        if let Some(mine) = &mut self.state {
-            mine.amnesic = false;
+        if let Some(own_state) = &mut self.state {
+            own_state.amnesic = false;
             self.version += 1;
         }
     }
@@ -284,17 +287,21 @@ impl Electorate {
                 state.accepted.as_ref().is_some_and(|(accepted_ballot, _)| accepted_ballot == ballot)
             })
         });
-        if let (Some((_, nodes)), Some(mine)) = (decided, self.state.clone()) {
-            let next =
-                State { epoch: mine.epoch.saturating_add(1), nodes, previous: mine.nodes.clone(), ..mine };
+        if let (Some((_, nodes)), Some(own_state)) = (decided, self.state.clone()) {
+            let next = State {
+                epoch: own_state.epoch.saturating_add(1),
+                nodes,
+                previous: own_state.nodes.clone(),
+                ..own_state
+            };
             self.adopt(now_ms, &next);
         }
     }
 
     fn propose(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         self.update_desired(now_ms, census, reachable);
-        let open = self.current_epoch_states().any(|(_, state)| state.accepted.is_some());
-        if open {
+        let has_open_ballot = self.current_epoch_states().any(|(_, state)| state.accepted.is_some());
+        if has_open_ballot {
             self.open_since.get_or_insert(now_ms);
         } else {
             self.open_since = None;
@@ -305,16 +312,16 @@ impl Electorate {
 
     /// Computes the desired electorate: without leaving nodes, and with new nodes that are in contact.
     fn update_desired(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
-        let Some(mine) = &self.state else { return };
-        let stays = |name: &Name| !census.leaving.contains(name) && !census.forgotten.contains(name);
-        let mut desired: Nodes = mine
+        let Some(own_state) = &self.state else { return };
+        let is_staying = |name: &Name| !census.leaving.contains(name) && !census.forgotten.contains(name);
+        let mut desired: Nodes = own_state
             .nodes
             .iter()
-            .filter(|(name, _)| stays(name))
+            .filter(|(name, _)| is_staying(name))
             .map(|(name, admitted)| (name.clone(), *admitted))
             .collect();
         for (name, generation) in &census.present {
-            if stays(name) && self.counts(name) && (self.is_me(name) || reachable.contains(name)) {
+            if is_staying(name) && self.vote_counts(name) && (self.is_me(name) || reachable.contains(name)) {
                 desired.entry(name.clone()).or_insert(*generation);
             }
         }
@@ -327,7 +334,7 @@ impl Electorate {
     /// majority.
     fn pending_change(&self, now_ms: u64, reachable: &BTreeSet<Name>) -> Option<&Nodes> {
         let (desired, since) = self.desired.as_ref()?;
-        let is_change = self.state.as_ref().is_some_and(|mine| mine.nodes != *desired);
+        let is_change = self.state.as_ref().is_some_and(|own_state| own_state.nodes != *desired);
         let reached = desired.keys().filter(|name| self.is_me(name) || reachable.contains(*name)).count();
         let has_reachable_majority = reached > desired.len() / 2;
         let is_stable = now_ms.saturating_sub(*since) >= STABILIZATION_MS;
@@ -335,29 +342,36 @@ impl Electorate {
     }
 
     fn begin_ballot(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
-        let Some(mine) = self.state.as_ref().filter(|mine| mine.previous.is_empty() && !mine.amnesic) else {
+        let Some(own_state) =
+            self.state.as_ref().filter(|own_state| own_state.previous.is_empty() && !own_state.amnesic)
+        else {
             return;
         };
-        let reached = |name: &&Name| self.is_me(name) || (reachable.contains(*name) && self.counts(name));
-        let stays = |name: &&Name| !census.leaving.contains(*name);
-        let proposer =
-            mine.nodes.keys().filter(reached).find(stays).or_else(|| mine.nodes.keys().find(reached));
+        let reached =
+            |name: &&Name| self.is_me(name) || (reachable.contains(*name) && self.vote_counts(name));
+        let is_staying = |name: &&Name| !census.leaving.contains(*name);
+        let proposer = own_state
+            .nodes
+            .keys()
+            .filter(reached)
+            .find(is_staying)
+            .or_else(|| own_state.nodes.keys().find(reached));
         let due = self.pending_change(now_ms, reachable).is_some()
             || self.open_since.is_some_and(|since| now_ms.saturating_sub(since) >= RETRY_MS);
-        let waits = self
+        let is_backing_off = self
             .proposal
             .as_ref()
             .is_some_and(|proposal| now_ms.saturating_sub(proposal.since_ms) < RETRY_MS);
-        if proposer != Some(&self.me) || !due || waits {
+        if proposer != Some(&self.me) || !due || is_backing_off {
             return;
         }
         let ballot = Ballot {
-            round: mine.promised.as_ref().map_or(1, |promised| promised.round.saturating_add(1)),
-            by: self.me.clone(),
+            round: own_state.promised.as_ref().map_or(1, |promised| promised.round.saturating_add(1)),
+            proposer: self.me.clone(),
         };
         self.proposal = Some(Proposal { ballot: ballot.clone(), since_ms: now_ms });
-        if let Some(mine) = &mut self.state {
-            mine.promised = Some(ballot);
+        if let Some(own_state) = &mut self.state {
+            own_state.promised = Some(ballot);
             self.version += 1;
         }
     }
@@ -370,7 +384,7 @@ impl Electorate {
         let already_accepted = self
             .state
             .as_ref()
-            .and_then(|mine| mine.accepted.as_ref())
+            .and_then(|own_state| own_state.accepted.as_ref())
             .is_some_and(|(accepted, _)| *accepted == ballot);
         if already_accepted || !self.state.as_ref().is_some_and(promised) || !self.has_majority(promised) {
             return;
@@ -379,8 +393,8 @@ impl Electorate {
             self.voters().filter(|state| promised(state)).filter_map(|state| state.accepted.clone()).max();
         let desired = || self.pending_change(since_ms.saturating_add(STABILIZATION_MS), reachable).cloned();
         let value = earlier.map(|(_, nodes)| nodes).or_else(desired).filter(|nodes| !nodes.is_empty());
-        if let (Some(nodes), Some(mine)) = (value, &mut self.state) {
-            mine.accepted = Some((ballot, nodes));
+        if let (Some(nodes), Some(own_state)) = (value, &mut self.state) {
+            own_state.accepted = Some((ballot, nodes));
             self.version += 1;
         }
     }
@@ -389,8 +403,8 @@ impl Electorate {
     pub(super) fn force_change(&mut self, now_ms: u64, census: &Census, reachable: &BTreeSet<Name>) {
         self.update_desired(now_ms, census, reachable);
         let pending_change = self.pending_change(now_ms, reachable).cloned();
-        if let (Some(nodes), Some(mine)) = (pending_change, self.state.clone()) {
-            let next = State { epoch: mine.epoch + 1, nodes, previous: Nodes::new(), ..mine };
+        if let (Some(nodes), Some(own_state)) = (pending_change, self.state.clone()) {
+            let next = State { epoch: own_state.epoch + 1, nodes, previous: Nodes::new(), ..own_state };
             self.adopt(now_ms, &next);
         }
     }

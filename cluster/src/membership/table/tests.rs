@@ -327,10 +327,10 @@ proptest::proptest! {
 fn heartbeats_buffered_during_own_stall_are_not_direct() {
     let mut fixture = Fixture::with(&["a"]);
     fixture.now += Duration::from_secs(5);
-    for counts in [false, true] {
+    for is_direct in [false, true] {
         fixture.heartbeat_from(&["a"]);
         fixture.advance(Duration::from_secs(2));
-        assert_eq!(fixture.table.heard_directly(&identity("a", 1)).is_some(), counts);
+        assert_eq!(fixture.table.heard_directly(&identity("a", 1)).is_some(), is_direct);
     }
 }
 

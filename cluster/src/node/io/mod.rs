@@ -70,8 +70,8 @@ impl Io {
     /// Starts the task that runs gossip while it is enabled.
     pub(super) fn start_gossip(&mut self, setup: gossip::GossipSetup) {
         let commands = self.commands.clone();
-        let report = move |seen| {
-            commands.send(Input::Gossip(seen));
+        let report = move |nodes| {
+            commands.send(Input::Gossip(nodes));
         };
         self.tasks.spawn(gossip::run(
             setup,
@@ -113,7 +113,7 @@ impl Io {
                 });
             }
             Action::DialJoinAddress(addr) => {
-                self.request_nodes(addr, move |result| JoinInput::Dialled { addr, result })
+                self.request_nodes(addr, move |result| JoinInput::Dialed { addr, result })
             }
             Action::Resync(addr) => self.request_nodes(addr, JoinInput::Resynced),
             Action::Check { check_id, newcomer, same_name_peer } => {

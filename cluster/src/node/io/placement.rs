@@ -56,12 +56,12 @@ pub(super) async fn run(requests: Requests, job: PlacementJob) -> PlacementResul
             let responses = request_reports(&requests, &nodes, HEAVIEST_ONLY).await;
             PlacementResult::Reports(nodes.into_iter().zip(responses).collect())
         }
-        PlacementJob::Plan { proposal, table, reports, mut memory } => {
+        PlacementJob::Plan { proposal, table, reports, mut planner_state } => {
             let planning = spawn_blocking(move || {
-                (plan(&proposal, &table, &reports, &requests.me, &mut memory), memory)
+                (plan(&proposal, &table, &reports, &requests.me, &mut planner_state), planner_state)
             });
-            let (plan, memory) = planning.await.unwrap_or_default();
-            PlacementResult::Planned(plan, memory)
+            let (plan, planner_state) = planning.await.unwrap_or_default();
+            PlacementResult::Planned(plan, planner_state)
         }
     }
 }

@@ -104,7 +104,7 @@ pub(super) struct Bootstrap {
     /// Whether a minority must keep waiting for silent addresses.
     require_majority: bool,
     /// This node's address, if a DNS response without it is stale.
-    expected: Option<SocketAddr>,
+    own_addr: Option<SocketAddr>,
     /// When the search began.
     started: Instant,
     /// Since when the node has been waiting only for silent addresses.
@@ -121,7 +121,7 @@ impl Bootstrap {
             accounted: None,
             max_peers: if max_peers == 0 { usize::MAX } else { max_peers },
             require_majority: false,
-            expected: None,
+            own_addr: None,
             started: now,
             silent_since: now,
             accounted_since: None,
@@ -138,13 +138,13 @@ impl Bootstrap {
 
     /// Treats DNS responses as stale until a join address resolves to `own`.
     pub(super) fn expect_own_address(mut self, own: Option<SocketAddr>) -> Self {
-        self.expected = own.filter(|_| self.addresses().any(PeerSource::is_dns_name));
+        self.own_addr = own.filter(|_| self.addresses().any(PeerSource::is_dns_name));
         self
     }
 
     /// Whether the join addresses should list this node and do not.
     pub(super) fn is_unlisted(&self) -> bool {
-        self.expected.is_some_and(|own| {
+        self.own_addr.is_some_and(|own| {
             !self.is_target(own) && !self.outcomes.values().any(|(outcome, _)| *outcome == DialOutcome::Own)
         })
     }
@@ -152,7 +152,7 @@ impl Bootstrap {
     /// Whether every lookup failed, so that nothing is known about the peers.
     pub(super) fn have_all_lookups_failed(&self) -> bool {
         !self.addresses.is_empty()
-            && self.addresses.iter().all(|(_, record_resolved)| *record_resolved == Resolution::Failed)
+            && self.addresses.iter().all(|(_, resolution)| *resolution == Resolution::Failed)
     }
 
     fn is_stale(&self, now: Instant) -> bool {
@@ -162,12 +162,11 @@ impl Bootstrap {
     /// The DNS names whose stale responses the node is waiting out. `None` also if there is a more specific
     /// cause to report: a failed lookup, or a peer that rejects this node.
     pub(super) fn stale_names(&self, now: Instant) -> Option<String> {
-        let has_failure =
-            self.addresses.iter().any(|(_, record_resolved)| *record_resolved == Resolution::Failed)
-                || self
-                    .outcomes
-                    .values()
-                    .any(|(outcome, _)| matches!(outcome, DialOutcome::Rejected | DialOutcome::Foreign));
+        let has_failure = self.addresses.iter().any(|(_, resolution)| *resolution == Resolution::Failed)
+            || self
+                .outcomes
+                .values()
+                .any(|(outcome, _)| matches!(outcome, DialOutcome::Rejected | DialOutcome::Foreign));
         if !self.is_stale(now) || has_failure {
             return None;
         }
@@ -193,9 +192,9 @@ impl Bootstrap {
         if *current == resolution {
             return;
         }
-        let before = std::mem::replace(current, resolution);
+        let previous = std::mem::replace(current, resolution);
         self.accounted = None;
-        if matches!(before, Resolution::Addrs(_)) {
+        if matches!(previous, Resolution::Addrs(_)) {
             let wanted = self.targets();
             self.outcomes.retain(|addr, _| wanted.contains(addr));
         }
@@ -210,7 +209,7 @@ impl Bootstrap {
     }
 
     fn targets(&self) -> BTreeSet<SocketAddr> {
-        let addrs = self.addresses.iter().filter_map(|(_, record_resolved)| match record_resolved {
+        let addrs = self.addresses.iter().filter_map(|(_, resolution)| match resolution {
             Resolution::Addrs(addrs) => Some(addrs),
             _ => None,
         });
@@ -220,7 +219,7 @@ impl Bootstrap {
     fn is_target(&self, addr: SocketAddr) -> bool {
         self.addresses
             .iter()
-            .any(|(_, record_resolved)| matches!(record_resolved, Resolution::Addrs(addrs) if addrs.contains(&addr)))
+            .any(|(_, resolution)| matches!(resolution, Resolution::Addrs(addrs) if addrs.contains(&addr)))
     }
 
     /// Returns the addresses to dial in this round, excluding `known` ones. The least recently dialled come
@@ -251,9 +250,10 @@ impl Bootstrap {
     /// Marks join addresses that already have a stream as reached. Those peers found this node first, or the
     /// search was restarted.
     pub(super) fn record_connected(&mut self, is_connected: impl Fn(SocketAddr) -> bool, now: Instant) {
-        let missed = |addr: &SocketAddr| !matches!(self.outcomes.get(addr), Some((DialOutcome::Reached, _)));
+        let is_unreached =
+            |addr: &SocketAddr| !matches!(self.outcomes.get(addr), Some((DialOutcome::Reached, _)));
         let connected: Vec<SocketAddr> =
-            self.targets().into_iter().filter(|addr| missed(addr) && is_connected(*addr)).collect();
+            self.targets().into_iter().filter(|addr| is_unreached(addr) && is_connected(*addr)).collect();
         for addr in connected {
             self.record_reached(addr, now);
         }
@@ -274,25 +274,26 @@ impl Bootstrap {
     /// Returns whether undiscovered peers may exist, at a silent address or behind a name without records.
     /// The records of a new headless Service appear late, so each of its pods may have started alone.
     pub(super) fn may_lack_peers(&self) -> bool {
-        self.addresses.iter().any(|(_, record_resolved)| *record_resolved == Resolution::NoRecords)
+        self.addresses.iter().any(|(_, resolution)| *resolution == Resolution::NoRecords)
             || !self.unaccounted().is_empty()
             || self.is_unlisted()
     }
 
     /// Returns the unresolved sources, and the addresses whose outcome is missing or matches the predicate.
-    fn unresponsive(&self, counts: impl Fn(DialOutcome) -> bool) -> Vec<String> {
-        let missing = |addr: &SocketAddr| self.outcomes.get(addr).is_none_or(|(outcome, _)| counts(*outcome));
-        let mut texts = Vec::new();
-        for (address, record_resolved) in &self.addresses {
-            match record_resolved {
-                Resolution::Unknown | Resolution::Failed => texts.push(address.to_string()),
+    fn unresponsive(&self, is_unresponsive: impl Fn(DialOutcome) -> bool) -> Vec<String> {
+        let missing =
+            |addr: &SocketAddr| self.outcomes.get(addr).is_none_or(|(outcome, _)| is_unresponsive(*outcome));
+        let mut descriptions = Vec::new();
+        for (address, resolution) in &self.addresses {
+            match resolution {
+                Resolution::Unknown | Resolution::Failed => descriptions.push(address.to_string()),
                 Resolution::NoRecords => {}
                 Resolution::Addrs(addrs) => {
-                    texts.extend(addrs.iter().filter(|addr| missing(addr)).map(SocketAddr::to_string))
+                    descriptions.extend(addrs.iter().filter(|addr| missing(addr)).map(SocketAddr::to_string))
                 }
             }
         }
-        texts
+        descriptions
     }
 
     /// Returns the phase according to the rules in the module documentation.
@@ -320,13 +321,12 @@ impl Bootstrap {
             return self.may_proceed_without_unaccounted(peers, now);
         }
         let since = *self.accounted_since.get_or_insert(now);
-        let reached_all =
-            !self.addresses.iter().any(|(_, record_resolved)| *record_resolved == Resolution::NoRecords)
-                && self
-                    .outcomes
-                    .values()
-                    .all(|(outcome, _)| matches!(outcome, DialOutcome::Reached | DialOutcome::Own))
-                && self.outcomes.values().any(|(outcome, _)| *outcome == DialOutcome::Reached);
+        let reached_all = !self.addresses.iter().any(|(_, resolution)| *resolution == Resolution::NoRecords)
+            && self
+                .outcomes
+                .values()
+                .all(|(outcome, _)| matches!(outcome, DialOutcome::Reached | DialOutcome::Own))
+            && self.outcomes.values().any(|(outcome, _)| *outcome == DialOutcome::Reached);
         reached_all || now.duration_since(since) >= BOOTSTRAP_GRACE
     }
 
@@ -343,9 +343,9 @@ impl Bootstrap {
         let missing = || {
             self.unresponsive(|outcome| matches!(outcome, DialOutcome::Silent | DialOutcome::Rejected)).len()
         };
-        let enough = !self.require_majority || peers.alive + 1 > missing();
+        let has_majority = !self.require_majority || peers.alive + 1 > missing();
         let grace = if self.has_tried_all() { SILENT_GRACE } else { UNTRIED_GRACE };
-        enough && self.rounds > 0 && now.duration_since(self.silent_since) >= grace
+        has_majority && self.rounds > 0 && now.duration_since(self.silent_since) >= grace
     }
 }
 

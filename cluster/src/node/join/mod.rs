@@ -93,7 +93,7 @@ impl Join {
                 self.lookup.record_result();
                 self.continue_round(cx, is_connected);
             }
-            JoinInput::Dialled { addr, result } => {
+            JoinInput::Dialed { addr, result } => {
                 let outcome = self.outcome(cx, addr, result, is_connected);
                 self.bootstrap.record_dialed(addr, outcome, cx.now);
                 self.lookup.record_result();
@@ -114,15 +114,15 @@ impl Join {
 
     pub(super) fn dial_failed(&mut self, cx: &mut Context, addr: SocketAddr, error: &DialError) {
         self.progress.failed(cx, &addr.to_string(), error.step(), error.to_string(), error.remedy());
-        let consequence = name_conflict::on_rejected(cx, error);
-        self.apply_consequence(cx, consequence);
+        let change = name_conflict::on_rejected(cx, error);
+        self.apply_identity_change(cx, change);
     }
 
     /// Handles a newer process with this node's name in the cluster.
     pub(super) fn superseded(&mut self, cx: &mut Context, by: &Identity) {
-        let consequence =
+        let change =
             name_conflict::lose_name(cx, &format!("the process at {} has a higher generation", by.addr));
-        self.apply_consequence(cx, consequence);
+        self.apply_identity_change(cx, change);
     }
 
     pub(super) fn fenced(&mut self, cx: &Context) {
@@ -140,10 +140,10 @@ impl Join {
         self.resync.require(cx);
     }
 
-    fn apply_consequence(&mut self, cx: &mut Context, consequence: Option<IdentityChange>) {
-        let Some(consequence) = consequence else { return };
+    fn apply_identity_change(&mut self, cx: &mut Context, change: Option<IdentityChange>) {
+        let Some(change) = change else { return };
         self.lookup.schedule_now(cx);
-        if let IdentityChange::NameLost { cause } = consequence {
+        if let IdentityChange::NameLost { cause } = change {
             self.progress.superseded(cx, cause);
             self.resync.set_has_member_list(false);
             self.bootstrap.restart(cx.now);

@@ -115,7 +115,7 @@ impl JoinProgress {
             (true, false) => tracing::info!(nodes, "started a new cluster"),
             (true, true) => tracing::warn!(
                 nodes,
-                without = self.causes(unaccounted),
+                without = self.format_with_causes(unaccounted),
                 "started a new cluster without reaching all join addresses; a collector at those \
                  addresses scrapes the same targets until it is reached or stopped"
             ),
@@ -124,15 +124,15 @@ impl JoinProgress {
     }
 
     /// Formats join addresses with their last failures.
-    fn causes(&self, addresses: &[String]) -> String {
+    fn format_with_causes(&self, addresses: &[String]) -> String {
         let with_cause = |address: &String| match self.failures.cause(address) {
             Some(cause) => format!("{address} ({cause})"),
             None => address.clone(),
         };
-        let named: Vec<String> = addresses.iter().take(MAX_LOGGED_ADDRESSES).map(with_cause).collect();
-        let more = addresses.len().saturating_sub(MAX_LOGGED_ADDRESSES);
-        let list = named.join(", ");
-        if more > 0 { format!("{list} and {more} more") } else { list }
+        let listed: Vec<String> = addresses.iter().take(MAX_LOGGED_ADDRESSES).map(with_cause).collect();
+        let omitted = addresses.len().saturating_sub(MAX_LOGGED_ADDRESSES);
+        let list = listed.join(", ");
+        if omitted > 0 { format!("{list} and {omitted} more") } else { list }
     }
 
     /// Emits the ring event once the nodes with this node's configuration can be counted. A peer that found

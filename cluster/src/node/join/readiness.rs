@@ -14,12 +14,17 @@ pub(super) struct Readiness {
     wants_to_participate: bool,
     /// The components do not know all their keys yet.
     is_discovering: bool,
-    warned_of_size: bool,
+    has_logged_size_wait: bool,
 }
 
 impl Readiness {
     pub(super) fn new(cx: &Context) -> Self {
-        Self { started: cx.now, wants_to_participate: false, is_discovering: false, warned_of_size: false }
+        Self {
+            started: cx.now,
+            wants_to_participate: false,
+            is_discovering: false,
+            has_logged_size_wait: false,
+        }
     }
 
     /// Records that the configuration is running. Returns `true` on the first call.
@@ -73,18 +78,19 @@ impl Readiness {
         let wanted = cx.config.wait_for_size;
         let participants =
             cx.members.alive().chain([cx.me()]).filter(|record| record.state != State::Viewer).count();
-        let enough = wanted <= 1 || participants >= wanted || cx.members.alive().any(|record| record.ready);
+        let is_large_enough =
+            wanted <= 1 || participants >= wanted || cx.members.alive().any(|record| record.ready);
         let timed_out = !cx.config.wait_timeout.is_zero() && cx.now - self.started >= cx.config.wait_timeout;
-        if !enough && timed_out {
+        if !is_large_enough && timed_out {
             tracing::warn!(
                 participants,
                 wanted,
                 "timed out waiting for the minimum cluster size; starting work anyway"
             );
         }
-        if enough || timed_out {
+        if is_large_enough || timed_out {
             cx.change_record(|record| record.ready = true);
-        } else if !std::mem::replace(&mut self.warned_of_size, true) {
+        } else if !std::mem::replace(&mut self.has_logged_size_wait, true) {
             tracing::info!(participants, wanted, "waiting for the minimum cluster size");
             return Some(JoinEvent::BelowSize { participants, wanted });
         }

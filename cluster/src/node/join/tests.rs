@@ -47,7 +47,7 @@ impl Fixture {
         assert!(matches!(self.send_input(JoinInput::Participate)[..], [Action::Resolve { .. }]));
         let dialed = self.send_input(JoinInput::Resolved { index: 0, result: Ok(vec![seed()]) });
         assert!(matches!(dialed[..], [Action::DialJoinAddress(addr)] if addr == seed()));
-        self.send_input(JoinInput::Dialled { addr: seed(), result });
+        self.send_input(JoinInput::Dialed { addr: seed(), result });
     }
 }
 
@@ -184,7 +184,7 @@ fn resolve(node: &mut Fixture, result: Result<Vec<SocketAddr>, ResolveError>) {
                 true => Ok((node.cx.me().clone(), Nodes::default())),
                 false => Err(ConnectError::ConnectionRefused.into()),
             };
-            node.send_input(JoinInput::Dialled { addr, result });
+            node.send_input(JoinInput::Dialed { addr, result });
         }
     }
 }

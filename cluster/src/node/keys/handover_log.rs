@@ -96,7 +96,7 @@ impl PendingMoves {
     pub(super) fn record_start(&mut self, start: &Start) {
         let direction = match &start.reason {
             StartReason::Handover { from } => MoveDirection::From(from.clone()),
-            StartReason::Free { left: record_stop } => MoveDirection::Free(record_stop.clone()),
+            StartReason::Free { left: departed } => MoveDirection::Free(departed.clone()),
             StartReason::Returned { by } => MoveDirection::Returned(by.clone()),
             StartReason::Rescheduled => return,
         };

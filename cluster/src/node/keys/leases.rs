@@ -26,21 +26,21 @@ use crate::{
 
 /// A component's domain.
 struct Domain {
-    number: u64,
+    claim_id: u64,
     channel: Arc<DomainChannel>,
     keys: Option<Vec<KeySpec>>,
     leases: LeaseSet,
 }
 
 /// A key that was stopped for a handover and whose component has not responded yet.
-struct Releasing {
-    number: u64,
+struct PendingHandover {
+    handover_id: u64,
     last_slot: Option<u64>,
     started_ms: u64,
     progress: Arc<Mutex<HandoverProgress>>,
 }
 
-impl Releasing {
+impl PendingHandover {
     fn has_timed_out(&self, now_ms: u64) -> bool {
         let timeout = HANDOVER_TIMEOUT.saturating_add(self.progress.lock().extension);
         Duration::from_millis(now_ms.saturating_sub(self.started_ms)) >= timeout
@@ -59,12 +59,12 @@ pub(in crate::node) struct KeyLeases {
     node_lease: NodeLease,
     responses_required: bool,
     /// The time until which the quorum permits slots to start.
-    lease_ms: u64,
+    quorum_deadline_ms: u64,
     node: NodeSender,
     domains: HashMap<Name, Domain>,
-    releasing: HashMap<(Name, u64), Releasing>,
+    releasing: HashMap<(Name, u64), PendingHandover>,
     stopped_keys: HashMap<Name, Vec<Stopped>>,
-    next_release: u64,
+    last_handover_id: u64,
     /// The counters of replaced machines.
     past_counters: Counters,
     moves: PendingMoves,
@@ -76,12 +76,12 @@ impl KeyLeases {
             machine: machine(cx),
             node_lease: NodeLease::new(clock, cx.metrics.slots_rejected.clone()),
             responses_required: false,
-            lease_ms: u64::MAX,
+            quorum_deadline_ms: u64::MAX,
             node,
             domains: HashMap::new(),
             releasing: HashMap::new(),
             stopped_keys: HashMap::new(),
-            next_release: 0,
+            last_handover_id: 0,
             past_counters: Counters::default(),
             moves: PendingMoves::default(),
         }
@@ -135,14 +135,14 @@ impl KeyLeases {
     pub(super) fn request(&mut self, cx: &mut Context, request: Request) {
         match request {
             // Evict the domain's previous component.
-            Request::Register { domain, claim_id: number, channel } => {
+            Request::Register { domain, claim_id, channel } => {
                 self.remove(cx, &domain);
                 self.domains
-                    .insert(domain, Domain { number, channel, keys: None, leases: LeaseSet::default() });
+                    .insert(domain, Domain { claim_id, channel, keys: None, leases: LeaseSet::default() });
             }
-            Request::SetKeys { domain, claim_id: number } => self.keys_changed(cx, &domain, number),
-            Request::Release { domain, claim_id: number } => {
-                if self.domains.get(&domain).is_some_and(|known| known.number == number) {
+            Request::SetKeys { domain, claim_id } => self.keys_changed(cx, &domain, claim_id),
+            Request::Release { domain, claim_id } => {
+                if self.domains.get(&domain).is_some_and(|known| known.claim_id == claim_id) {
                     self.remove(cx, &domain);
                 }
             }
@@ -164,8 +164,8 @@ impl KeyLeases {
     }
 
     /// Applies the keys that a component has set.
-    fn keys_changed(&mut self, cx: &mut Context, name: &Name, number: u64) {
-        let Some(domain) = self.domains.get_mut(name).filter(|domain| domain.number == number) else {
+    fn keys_changed(&mut self, cx: &mut Context, name: &Name, claim_id: u64) {
+        let Some(domain) = self.domains.get_mut(name).filter(|domain| domain.claim_id == claim_id) else {
             return;
         };
         let Some(keys) = domain.channel.take_keys() else {
@@ -177,9 +177,9 @@ impl KeyLeases {
     }
 
     /// Records a component's handover state. [`Self::flush`] passes it to the machine.
-    fn stopped(&mut self, domain: Name, key: u64, number: u64, state: Option<Bytes>) {
+    fn stopped(&mut self, domain: Name, key: u64, handover_id: u64, state: Option<Bytes>) {
         let id = (domain, key);
-        if self.releasing.get(&id).is_some_and(|releasing| releasing.number == number) {
+        if self.releasing.get(&id).is_some_and(|releasing| releasing.handover_id == handover_id) {
             self.complete_handover(&id, state);
         }
     }
@@ -213,12 +213,12 @@ impl KeyLeases {
 
     /// Sets the monotonic time from which the quorum permits no more slots.
     pub(in crate::node) fn set_node_lease(&mut self, until_ms: u64) {
-        self.lease_ms = until_ms;
+        self.quorum_deadline_ms = until_ms;
         self.extend_node_lease();
     }
 
     fn extend_node_lease(&self) {
-        self.node_lease.set_deadline(self.machine.scrape_until_ms().min(self.lease_ms));
+        self.node_lease.set_deadline(self.machine.scrape_until_ms().min(self.quorum_deadline_ms));
     }
 
     /// Releases all keys after this node lost quorum.
@@ -335,14 +335,14 @@ impl KeyLeases {
     }
 
     fn handover(&mut self, cx: &Context, domain: Name, key: u64, last_slot: Option<u64>) -> Handover {
-        self.next_release += 1;
-        let number = self.next_release;
+        self.last_handover_id += 1;
+        let handover_id = self.last_handover_id;
         let (node, id) = (self.node.clone(), (domain.clone(), key));
         let handover = Handover::new(move |state| {
-            node(Request::Stopped { domain: domain.clone(), key, handover: number, state });
+            node(Request::Stopped { domain: domain.clone(), key, handover: handover_id, state });
         });
         let (started_ms, progress) = (cx.clock.mono_ms, handover.progress());
-        self.releasing.insert(id, Releasing { number, last_slot, started_ms, progress });
+        self.releasing.insert(id, PendingHandover { handover_id, last_slot, started_ms, progress });
         handover
     }
 
@@ -371,30 +371,30 @@ fn machine(cx: &Context) -> Ownership {
     Ownership::new(Settings::new(cx.config.cluster_name.clone(), me.name.clone(), me.generation), cx.clock)
 }
 
-fn sum(one: &Counters, other: &Counters) -> Counters {
+fn sum(left: &Counters, right: &Counters) -> Counters {
     Counters {
-        moves_in: one.moves_in + other.moves_in,
-        moves_out: one.moves_out + other.moves_out,
-        claims: one.claims + other.claims,
-        claims_forced: one.claims_forced + other.claims_forced,
-        wants_sent: one.wants_sent + other.wants_sent,
-        busy_received: one.busy_received + other.busy_received,
-        grants_resent: one.grants_resent + other.grants_resent,
-        grants_declined: one.grants_declined + other.grants_declined,
-        states_dropped: one.states_dropped + other.states_dropped,
-        duplicates_stopped: one.duplicates_stopped + other.duplicates_stopped,
-        fences: one.fences + other.fences,
-        stale_messages: one.stale_messages + other.stale_messages,
-        handover_latency: add_buckets(one.handover_latency, other.handover_latency),
-        handover_latency_sum_ms: one.handover_latency_sum_ms + other.handover_latency_sum_ms,
-        handover_gap: add_buckets(one.handover_gap, other.handover_gap),
-        handover_gap_sum: one.handover_gap_sum.saturating_add(other.handover_gap_sum),
+        moves_in: left.moves_in + right.moves_in,
+        moves_out: left.moves_out + right.moves_out,
+        claims: left.claims + right.claims,
+        claims_forced: left.claims_forced + right.claims_forced,
+        wants_sent: left.wants_sent + right.wants_sent,
+        busy_received: left.busy_received + right.busy_received,
+        grants_resent: left.grants_resent + right.grants_resent,
+        grants_declined: left.grants_declined + right.grants_declined,
+        states_dropped: left.states_dropped + right.states_dropped,
+        duplicates_stopped: left.duplicates_stopped + right.duplicates_stopped,
+        fences: left.fences + right.fences,
+        stale_messages: left.stale_messages + right.stale_messages,
+        handover_latency: add_buckets(left.handover_latency, right.handover_latency),
+        handover_latency_sum_ms: left.handover_latency_sum_ms + right.handover_latency_sum_ms,
+        handover_gap: add_buckets(left.handover_gap, right.handover_gap),
+        handover_gap_sum: left.handover_gap_sum.saturating_add(right.handover_gap_sum),
     }
 }
 
-fn add_buckets<const BUCKETS: usize>(mut one: [u64; BUCKETS], other: [u64; BUCKETS]) -> [u64; BUCKETS] {
-    one.iter_mut().zip(other).for_each(|(sum, more)| *sum += more);
-    one
+fn add_buckets<const BUCKETS: usize>(mut left: [u64; BUCKETS], right: [u64; BUCKETS]) -> [u64; BUCKETS] {
+    left.iter_mut().zip(right).for_each(|(sum, count)| *sum += count);
+    left
 }
 
 #[cfg(test)]

@@ -43,8 +43,8 @@ impl Keys {
         // The requester may have dropped its receiver.
         match input {
             KeysInput::Claims(request) => self.leases.request(cx, request),
-            KeysInput::Placement(done) => {
-                if let Some(table) = self.placement.receive(cx, done, &self.leases) {
+            KeysInput::Placement(result) => {
+                if let Some(table) = self.placement.receive(cx, result, &self.leases) {
                     self.leases.apply_table(cx, table);
                 }
             }

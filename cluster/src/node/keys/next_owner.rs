@@ -47,10 +47,11 @@ mod tests {
             last_move,
         };
         let moved = |arrived, at_ms, peer: &str| Some(Move { at_ms, arrived, peer: Some(peer.into()) });
-        let gone = [owner(3, moved(false, 2, "a")), owner(3, moved(false, 1, "c"))];
-        let found =
-            next_owners([owner(1, None), owner(2, moved(true, 9, "a"))].into_iter().chain(gone).collect());
+        let released = [owner(3, moved(false, 2, "a")), owner(3, moved(false, 1, "c"))];
+        let actual = next_owners(
+            [owner(1, None), owner(2, moved(true, 9, "a"))].into_iter().chain(released).collect(),
+        );
         let expected = NextOwner { new_owner: Some("a".into()), proposed: Some("b".into()) };
-        assert_eq!(found, HashMap::from([(3, expected)]));
+        assert_eq!(actual, HashMap::from([(3, expected)]));
     }
 }

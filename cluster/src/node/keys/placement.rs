@@ -56,7 +56,7 @@ pub(super) struct PlacementCoordinator {
     planning: bool,
     /// The participants, and since when they are the same.
     participants: Vec<Name>,
-    since: Instant,
+    stable_since: Instant,
     /// The participants at the time of the last plan.
     planned_for: Vec<Name>,
     next_plan: Instant,
@@ -64,7 +64,7 @@ pub(super) struct PlacementCoordinator {
     /// None while the keys are being weighed.
     next_weighing: Option<Instant>,
     /// Since when most keys have not been measured.
-    unmeasured: Option<Instant>,
+    unmeasured_since: Option<Instant>,
     planner_state: PlannerState,
 }
 
@@ -75,12 +75,12 @@ impl PlacementCoordinator {
             fetching: false,
             planning: false,
             participants: Vec::new(),
-            since: cx.now,
+            stable_since: cx.now,
             planned_for: Vec::new(),
             next_plan: cx.now,
             last_written: None,
             next_weighing: Some(cx.now + WEIGH_INTERVAL),
-            unmeasured: None,
+            unmeasured_since: None,
             planner_state: PlannerState::default(),
         }
     }
@@ -102,7 +102,7 @@ impl PlacementCoordinator {
         }
         if !self.planning
             && self.track_participants(cx)
-            && cx.now >= self.next_plan.max(self.since + STABILIZATION_DELAY)
+            && cx.now >= self.next_plan.max(self.stable_since + STABILIZATION_DELAY)
         {
             self.planning = true;
             cx.push_action(Action::Placement(PlacementJob::RequestReports(
@@ -115,11 +115,11 @@ impl PlacementCoordinator {
     pub(super) fn receive(
         &mut self,
         cx: &mut Context,
-        done: PlacementResult,
+        result: PlacementResult,
         leases: &KeyLeases,
     ) -> Option<Arc<Table>> {
         let machine = leases.machine();
-        match done {
+        match result {
             PlacementResult::Fetched(table) => {
                 self.fetching = false;
                 return adopt(cx, table?);
@@ -136,7 +136,7 @@ impl PlacementCoordinator {
                         proposal,
                         table,
                         reports,
-                        memory: planner_state,
+                        planner_state,
                     }));
                 }
                 Err(delay) => self.schedule_next_plan(cx, delay),
@@ -151,7 +151,7 @@ impl PlacementCoordinator {
                         PLAN_INTERVAL
                     },
                 );
-                return self.write(cx, plan?, machine.table());
+                return self.commit_plan(cx, plan?, machine.table());
             }
         }
         None
@@ -161,7 +161,8 @@ impl PlacementCoordinator {
     fn track_participants(&mut self, cx: &Context) -> bool {
         let names = || participants(cx).map(|record| &record.identity.name);
         if !names().eq(&self.participants) {
-            (self.participants, self.since, self.next_plan) = (names().cloned().collect(), cx.now, cx.now);
+            (self.participants, self.stable_since, self.next_plan) =
+                (names().cloned().collect(), cx.now, cx.now);
         }
         if self.participants.iter().min() != Some(&cx.me().identity.name) || !cx.me().ready {
             return false;
@@ -197,11 +198,11 @@ impl PlacementCoordinator {
         };
         let reports = responses.into_iter().map(report).collect::<Result<Vec<_>, _>>()?;
         if mostly_unmeasured(&reports)
-            && cx.now - *self.unmeasured.get_or_insert(cx.now) < MEASUREMENT_TIMEOUT
+            && cx.now - *self.unmeasured_since.get_or_insert(cx.now) < MEASUREMENT_TIMEOUT
         {
             return Err(RETRY_DELAY * 5);
         }
-        self.unmeasured = None;
+        self.unmeasured_since = None;
         Ok(reports)
     }
 
@@ -211,7 +212,7 @@ impl PlacementCoordinator {
     }
 
     /// Adopts a planned table if it moves keys or is due for renewal.
-    fn write(&mut self, cx: &mut Context, plan: Plan, current: &Table) -> Option<Arc<Table>> {
+    fn commit_plan(&mut self, cx: &mut Context, plan: Plan, current: &Table) -> Option<Arc<Table>> {
         let participants_changed = self.planned_for != self.participants;
         self.planned_for.clone_from(&self.participants);
         let renewal_due = self.last_written.is_none_or(|at| cx.now - at >= RENEWAL_INTERVAL);

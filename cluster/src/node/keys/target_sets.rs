@@ -49,7 +49,7 @@ struct PeerComparison {
     generation: u64,
     history: DigestHistory,
     /// When both nodes last had the same keys, not necessarily simultaneously, since one may lag.
-    agreed: Instant,
+    last_matched: Instant,
     differs: bool,
 }
 
@@ -87,8 +87,8 @@ impl TargetSets {
     pub(super) fn compare(&mut self, cx: &Context) {
         let findings = self.find_changes(cx.me(), cx.members.alive(), cx.now);
         cx.metrics.target_set_mismatch.set(self.count() as i64);
-        for finding in findings {
-            match finding {
+        for change in findings {
+            match change {
                 MismatchChange::Differs { name, ours, theirs } => tracing::warn!(
                     peer = %name,
                     ours,
@@ -124,9 +124,9 @@ impl TargetSets {
         now: Instant,
     ) -> Vec<MismatchChange> {
         let comparable = |record: &Record| {
-            let same = !me.config_hash.is_empty() && record.config_hash == me.config_hash;
+            let same_config = !me.config_hash.is_empty() && record.config_hash == me.config_hash;
             let both_participate = me.state == State::Participant && record.state == State::Participant;
-            if same && both_participate { record.targets } else { None }
+            if same_config && both_participate { record.targets } else { None }
         };
         let Some(ours) = comparable(me) else {
             self.peers.clear();
@@ -134,18 +134,18 @@ impl TargetSets {
         };
         self.own.record(ours, now);
         let mut findings = Vec::new();
-        let mut before = std::mem::take(&mut self.peers);
+        let mut previous_peers = std::mem::take(&mut self.peers);
         for (record, theirs) in others.filter_map(|record| Some((record, comparable(record)?))) {
             let (name, generation) = (record.identity.name.clone(), record.identity.generation);
-            let known = before.remove(&name).filter(|known| known.generation == generation);
+            let known = previous_peers.remove(&name).filter(|known| known.generation == generation);
             let mut peer = known.unwrap_or_else(|| PeerComparison {
                 generation,
                 history: DigestHistory::default(),
-                agreed: now,
+                last_matched: now,
                 differs: false,
             });
             peer.compare(&self.own, (ours, theirs), now);
-            let differs = now.duration_since(peer.agreed) >= DIFFERS_AFTER;
+            let differs = now.duration_since(peer.last_matched) >= DIFFERS_AFTER;
             match (std::mem::replace(&mut peer.differs, differs), differs) {
                 (false, true) => findings.push(MismatchChange::Differs {
                     name: name.clone(),
@@ -164,8 +164,8 @@ impl TargetSets {
 impl PeerComparison {
     fn compare(&mut self, own: &DigestHistory, (ours, theirs): (KeysDigest, KeysDigest), now: Instant) {
         self.history.record(theirs, now);
-        for agreed in [own.last(theirs), self.history.last(ours)].into_iter().flatten() {
-            self.agreed = self.agreed.max(agreed);
+        for last_matched in [own.last(theirs), self.history.last(ours)].into_iter().flatten() {
+            self.last_matched = self.last_matched.max(last_matched);
         }
     }
 }
@@ -199,7 +199,7 @@ mod tests {
                 [&theirs(second)].into_iter(),
                 start + SECOND * second as u32,
             );
-            found.into_iter().map(move |finding| (second, finding)).collect::<Vec<_>>()
+            found.into_iter().map(move |change| (second, change)).collect::<Vec<_>>()
         };
         (0..seconds).flat_map(find_changes).collect()
     }

@@ -54,7 +54,9 @@ impl Admission {
                 }
                 Some(Liveness::Alive | Liveness::Lost) => Ok(admit(cx, hello, quorum)),
                 // A process that has left must return with a higher generation.
-                Some(Liveness::Left) => Err(too_old(peer, "this process has already left the cluster")),
+                Some(Liveness::Left) => {
+                    Err(outdated_generation(peer, "this process has already left the cluster"))
+                }
                 None if has_capacity => return self.check(cx, hello, decision_tx),
                 None if cx.members.is_full() => Err(RejectReason::Full.reject("the member table is full")),
                 None => Err(RejectReason::Full
@@ -64,11 +66,11 @@ impl Admission {
         drop(decision_tx.send(decision));
     }
 
-    fn check(&mut self, cx: &mut Context, on_hello: PeerHello, decision_tx: AdmissionSender) {
-        let newcomer = on_hello.peer.identity.addr;
-        let known = cx.members.get(&on_hello.peer.identity.name);
+    fn check(&mut self, cx: &mut Context, hello: PeerHello, decision_tx: AdmissionSender) {
+        let newcomer = hello.peer.identity.addr;
+        let known = cx.members.get(&hello.peer.identity.name);
         let same_name_peer =
-            known.filter(|(known, presence)| *presence != Liveness::Left && known.identity.addr != newcomer);
+            known.filter(|(known, liveness)| *liveness != Liveness::Left && known.identity.addr != newcomer);
         let same_name_peer = same_name_peer.map(|(known, _)| known.identity.clone());
         self.last_check_id += 1;
         cx.push_action(Action::Check {
@@ -76,24 +78,23 @@ impl Admission {
             newcomer,
             same_name_peer: same_name_peer.as_ref().map(|old| old.addr),
         });
-        self.waiting.insert(self.last_check_id, PendingPeer { hello: on_hello, decision_tx, same_name_peer });
+        self.waiting.insert(self.last_check_id, PendingPeer { hello, decision_tx, same_name_peer });
     }
 
     pub(super) fn on_check_result(&mut self, cx: &mut Context, result: CheckResult, quorum: &QuorumGuard) {
-        let Some(PendingPeer { hello: on_hello, decision_tx, same_name_peer }) =
-            self.waiting.remove(&result.check_id)
+        let Some(PendingPeer { hello, decision_tx, same_name_peer }) = self.waiting.remove(&result.check_id)
         else {
             return;
         };
-        let peer = &on_hello.peer.identity;
+        let peer = &hello.peer.identity;
         let name_check = match (same_name_peer, result.same_name_peer) {
-            (Some(old), Some(found)) => check_gone(cx, &old, found, quorum),
+            (Some(old), Some(responder)) => check_gone(cx, &old, responder, quorum),
             _ => Ok(()),
         };
-        let passed = name_check
+        let validation = name_check
             .and_then(|()| check_reachable(peer, result.newcomer))
             .and_then(|()| check_generation(cx, peer));
-        drop(decision_tx.send(passed.map(|()| admit(cx, on_hello, quorum))));
+        drop(decision_tx.send(validation.map(|()| admit(cx, hello, quorum))));
     }
 }
 
@@ -102,11 +103,11 @@ impl Admission {
 fn check_gone(
     cx: &Context,
     old: &Identity,
-    found: Result<Identity, DialError>,
+    responder: Result<Identity, DialError>,
     quorum: &QuorumGuard,
 ) -> Result<(), Reject> {
-    match found {
-        Ok(found) if found == *old => Err(conflict(cx, old, "live process")),
+    match responder {
+        Ok(responder) if responder == *old => Err(conflict(cx, old, "live process")),
         Err(error) if !error.is_connection_refused() && !quorum.is_confirmed_lost(old) => {
             Err(conflict(cx, old, "process whose loss no majority has confirmed"))
         }
@@ -115,18 +116,18 @@ fn check_gone(
 }
 
 /// Checks that the new peer itself responds at its advertised address.
-fn check_reachable(peer: &Identity, found: Result<Identity, DialError>) -> Result<(), Reject> {
+fn check_reachable(peer: &Identity, responder: Result<Identity, DialError>) -> Result<(), Reject> {
     let unreachable = format!("this peer cannot reach the advertised address {}", peer.addr);
-    Err(match found {
-        Ok(found) if found == *peer => return Ok(()),
+    Err(match responder {
+        Ok(responder) if responder == *peer => return Ok(()),
         // The peer has restarted in the meantime, or responded under the generation that it is about to
         // replace.
-        Ok(found) if found.name == peer.name && found.addr == peer.addr => {
+        Ok(responder) if responder.name == peer.name && responder.addr == peer.addr => {
             RejectReason::Unavailable.reject("the process restarted during the check; retry")
         }
-        Ok(found) => RejectReason::Advertise.reject(format!(
+        Ok(responder) => RejectReason::Advertise.reject(format!(
             "the advertised address {} leads to the node \"{}\" at {}",
-            peer.addr, found.name, found.addr
+            peer.addr, responder.name, responder.addr
         )),
         Err(error) if error.step() == Step::Tls => {
             RejectReason::Tls.reject(format!("{unreachable}: {error}; {}", error.remedy()))
@@ -139,7 +140,7 @@ fn check_reachable(peer: &Identity, found: Result<Identity, DialError>) -> Resul
 fn check_generation(cx: &Context, peer: &Identity) -> Result<(), Reject> {
     let known = cx.members.get(&peer.name).map(|(known, _)| &known.identity);
     let later = known.filter(|known| *known != peer && known.generation >= peer.generation);
-    later.map_or(Ok(()), |later| Err(too_old(later, "a later process with this name is known")))
+    later.map_or(Ok(()), |later| Err(outdated_generation(later, "a later process with this name is known")))
 }
 
 fn conflict(cx: &Context, holder: &Identity, description: &str) -> Reject {
@@ -148,7 +149,7 @@ fn conflict(cx: &Context, holder: &Identity, description: &str) -> Reject {
     Reject { generation: holder.generation, ..RejectReason::Conflict.reject(detail) }
 }
 
-fn too_old(known: &Identity, detail: &str) -> Reject {
+fn outdated_generation(known: &Identity, detail: &str) -> Reject {
     Reject { generation: known.generation, ..RejectReason::Generation.reject(detail) }
 }
 
@@ -210,7 +211,7 @@ mod tests {
             .map_err(|reject| RejectReason::from_wire(reject.reason))
     }
 
-    fn elsewhere(name: &str, generation: u64) -> Identity {
+    fn at_other_address(name: &str, generation: u64) -> Identity {
         Identity { name: name.into(), generation, ..Record::named("elsewhere").identity }
     }
 
@@ -221,9 +222,12 @@ mod tests {
     #[test]
     fn new_peer_must_be_reachable_and_is_checked_once() {
         let cx = &mut Context::with_peers(&["a", "b"]);
-        let new = elsewhere("new", 1);
+        let new = at_other_address("new", 1);
         assert_eq!(decision_tx(cx, &new, connection_refused(), None), Err(RejectReason::Advertise));
-        assert_eq!(decision_tx(cx, &new, Ok(elsewhere("other", 1)), None), Err(RejectReason::Advertise));
+        assert_eq!(
+            decision_tx(cx, &new, Ok(at_other_address("other", 1)), None),
+            Err(RejectReason::Advertise)
+        );
         assert_eq!(decision_tx(cx, &new, Ok(new.clone()), None), Ok(2));
         assert!(matches!(cx.actions()[..], [Action::Broadcast(_)]));
         assert_eq!(
@@ -235,7 +239,7 @@ mod tests {
 
     #[test]
     fn name_is_free_once_policy_confirms_old_process_is_gone() {
-        let new = elsewhere("a", 2);
+        let new = at_other_address("a", 2);
         for (policy, old, expected) in [
             (PartitionPolicy::Both, Ok(Record::named("a").identity), Err(RejectReason::Conflict)),
             (PartitionPolicy::Both, Err(DialError::HandshakeTimeout), Ok(0)),
@@ -247,14 +251,19 @@ mod tests {
             assert_eq!(decision_tx(cx, &new, Ok(new.clone()), Some(old)), expected, "{policy}");
         }
         assert_eq!(
-            decision_tx(&mut Context::with_peers(&[]), &elsewhere("me", 2), connection_refused(), None),
+            decision_tx(
+                &mut Context::with_peers(&[]),
+                &at_other_address("me", 2),
+                connection_refused(),
+                None
+            ),
             Err(RejectReason::Conflict)
         );
     }
 
     #[test]
     fn outdated_generation_is_rejected() {
-        for new in [elsewhere("a", 0), elsewhere("a", 1)] {
+        for new in [at_other_address("a", 0), at_other_address("a", 1)] {
             let cx = &mut Context::with_peers(&["a"]);
             assert_eq!(
                 decision_tx(cx, &new, Ok(new.clone()), Some(connection_refused())),

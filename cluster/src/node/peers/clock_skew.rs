@@ -24,7 +24,7 @@ pub(super) struct ClockSkew {
 }
 
 impl ClockSkew {
-    pub(super) fn watch_peers(&mut self, cx: &Context, measured: &Skews) {
+    pub(super) fn update_peers(&mut self, cx: &Context, measured: &Skews) {
         let alive = cx.members.alive().map(|record| &record.identity.name);
         let skews: BTreeMap<Name, Skew> =
             alive.filter_map(|name| Some((name.clone(), measured.get(name)?))).collect();
@@ -39,7 +39,7 @@ impl ClockSkew {
     }
 
     /// Only sets the gauge, because [`crate::ClockMonitor`] logs steps.
-    pub(super) fn watch_own(cx: &Context, reading: Reading) {
+    pub(super) fn update_own_offset(cx: &Context, reading: Reading) {
         cx.metrics.clock_offset.set(reading.offset_ms as f64 / 1000.0);
     }
 
@@ -71,10 +71,10 @@ mod tests {
     fn skew_warning_has_hysteresis() {
         let mut clocks = ClockSkew::default();
         let limit = REPORTED_OFFSET_MS as i64;
-        for (ahead_ms, within_ms, warned) in
+        for (ahead_ms, error_ms, warned) in
             [(limit + 5, 10, 0), (-limit - 5, 1, 1), (limit - 5, 1, 1), (5, 1, 0)]
         {
-            clocks.check_skew(&"a".into(), Skew { ahead_ms, error_ms: within_ms });
+            clocks.check_skew(&"a".into(), Skew { ahead_ms, error_ms });
             assert_eq!(clocks.warned.len(), warned, "{ahead_ms} ms");
         }
     }

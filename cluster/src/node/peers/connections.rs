@@ -112,7 +112,7 @@ pub(super) struct Connections {
     /// The queues for live and for lost members.
     queues: [Queue; 2],
     /// The roster version that the connections reflect.
-    roster: Option<u64>,
+    roster_version: Option<u64>,
     last_stream: StreamId,
     open: usize,
     opening: usize,
@@ -126,8 +126,8 @@ impl Connections {
         if cx.me().left {
             return;
         }
-        let roster = cx.members.roster_version();
-        if self.roster.replace(roster) != Some(roster) {
+        let roster_version = cx.members.roster_version();
+        if self.roster_version.replace(roster_version) != Some(roster_version) {
             self.sync_with_members(cx);
         }
         while self.opening < CONCURRENT_DIALS.start() + self.extra_dials && self.dial_next(cx, false) {}
@@ -152,22 +152,22 @@ impl Connections {
             return false;
         };
         self.extra_dials = (self.extra_dials + 1).min(CONCURRENT_DIALS.end() - CONCURRENT_DIALS.start());
-        let found = &peer.identity;
+        let identity = &peer.identity;
         let has_duplicate_name = cx.has_duplicate_name(peer);
-        if has_duplicate_name || connection.identity.name != found.name {
+        if has_duplicate_name || connection.identity.name != identity.name {
             // The expected peer is gone, because another node responds at its address.
             cx.members.record_disconnected(&connection.identity, true, cx.now);
         }
         if !has_duplicate_name {
             cx.merge_nodes(nodes);
         }
-        let delay = if found.addr != addr || cx.members.liveness(found) != Some(Liveness::Alive) {
+        let delay = if identity.addr != addr || cx.members.liveness(identity) != Some(Liveness::Alive) {
             connection.fail()
         } else if mode == Mode::CallBack {
-            cx.members.record_connected(found);
+            cx.members.record_connected(identity);
             dial_grace(cx).max(MAX_BACKOFF)
         } else {
-            self.route(cx, found, stream, mode);
+            self.route(cx, identity, stream, mode);
             return true;
         };
         cx.push_action(Action::Close(stream));
@@ -177,31 +177,33 @@ impl Connections {
 
     /// Handles a stream that a peer opened. Returns whether this node also sends on it.
     pub(super) fn accepted(&mut self, cx: &mut Context, peer: &Record, duplex: Option<StreamId>) -> bool {
-        let found = &peer.identity;
+        let identity = &peer.identity;
         cx.members.merge_direct(peer.clone(), cx.now);
-        if cx.members.liveness(found) != Some(Liveness::Alive) {
+        if cx.members.liveness(identity) != Some(Liveness::Alive) {
             if let Some(stream) = duplex {
                 cx.push_action(Action::Close(stream));
             }
             return false;
         }
-        let connection =
-            self.connections.entry(found.addr).or_insert_with(|| PeerConnection::new(found.clone(), cx.now));
+        let connection = self
+            .connections
+            .entry(identity.addr)
+            .or_insert_with(|| PeerConnection::new(identity.clone(), cx.now));
         let Some(stream) = duplex else {
             // A simplex peer waits for this node's stream, regardless of which is older.
             if connection.stream().is_none() {
-                self.set_state(found.addr, State::Waiting(cx.now));
+                self.set_state(identity.addr, State::Waiting(cx.now));
             }
             return false;
         };
-        if connection.identity.name != found.name {
+        if connection.identity.name != identity.name {
             cx.members.record_disconnected(&connection.identity, true, cx.now);
         }
         // Let a dial in progress finish. The peer would count an aborted one as a protocol violation.
         if let State::Open { stream: replaced, .. } = connection.state {
             cx.push_action(Action::Close(replaced));
         }
-        self.route(cx, found, stream, Mode::Duplex);
+        self.route(cx, identity, stream, Mode::Duplex);
         true
     }
 
@@ -238,7 +240,7 @@ impl Connections {
         self.set_state(addr, State::Waiting(next));
         if cx.members.liveness(&peer) == Some(Liveness::Left) {
             // The connection was kept only to receive the peer's final messages.
-            self.roster = None;
+            self.roster_version = None;
         } else if !report_if_gone(cx, &peer, &error) && !was_open {
             cx.signal(Signal::DialFailed { addr, error });
         }
@@ -284,7 +286,7 @@ impl Connections {
         for (record, lost) in alive.chain(cx.members.lost().map(|record| (record, true))) {
             wanted.entry(record.identity.addr).or_insert_with(|| (record.identity.clone(), lost));
         }
-        let stays = |connection: &PeerConnection| {
+        let should_keep = |connection: &PeerConnection| {
             let wanted = wanted.get(&connection.identity.addr);
             wanted.is_some_and(|(identity, _)| *identity == connection.identity)
                 || match cx.members.liveness(&connection.identity) {
@@ -294,8 +296,9 @@ impl Connections {
                     Some(Liveness::Lost) | None => false,
                 }
         };
-        let gone = self.connections.iter().filter(|(_, connection)| !stays(connection));
-        for (addr, stream) in gone.map(|(addr, connection)| (*addr, connection.stream())).collect::<Vec<_>>()
+        let obsolete = self.connections.iter().filter(|(_, connection)| !should_keep(connection));
+        for (addr, stream) in
+            obsolete.map(|(addr, connection)| (*addr, connection.stream())).collect::<Vec<_>>()
         {
             if let Some(stream) = stream {
                 cx.push_action(Action::Close(stream));

@@ -77,16 +77,16 @@ impl IndirectProber {
         gossip::has_capacity(self.digest_bytes.max(gossip::digest_bytes(cx.members.remembered_names())), name)
     }
 
-    pub(super) fn on_gossip(&mut self, cx: &mut Context, seen: Vec<GossipedNode>) {
-        self.digest_bytes = gossip::digest_bytes(seen.iter().map(|seen| &*seen.identity.name));
-        for seen in seen {
+    pub(super) fn on_gossip(&mut self, cx: &mut Context, gossiped: Vec<GossipedNode>) {
+        self.digest_bytes = gossip::digest_bytes(gossiped.iter().map(|gossiped| &*gossiped.identity.name));
+        for gossiped in gossiped {
             // Gossip repeats the records of dead processes, so accept only live ones.
-            if seen.live
-                && let Some(record) = seen.record
+            if gossiped.live
+                && let Some(record) = gossiped.record
             {
                 cx.merge_relayed(record);
             }
-            cx.members.record_gossip(&seen.identity, seen.heartbeat, seen.live, cx.now);
+            cx.members.record_gossip(&gossiped.identity, gossiped.heartbeat, gossiped.live, cx.now);
         }
     }
 

@@ -99,8 +99,8 @@ impl Peers {
     /// Runs the periodic checks. `own` is the reading of this node's clock.
     pub(super) fn each_second(&mut self, cx: &mut Context, skews: &Skews, own: Reading) {
         self.prober.each_second(cx, &self.connections);
-        self.clocks.watch_peers(cx, skews);
-        ClockSkew::watch_own(cx, own);
+        self.clocks.update_peers(cx, skews);
+        ClockSkew::update_own_offset(cx, own);
     }
 
     /// Reopens all streams after this node's generation changed.
@@ -123,10 +123,10 @@ impl Peers {
 
 /// Sends the first message on a stream: this node's record, which may have changed since the handshake, and
 /// the members missing from the peer's list.
-fn send_initial_nodes(cx: &mut Context, peer: Identity, theirs: &Nodes) {
+fn send_initial_nodes(cx: &mut Context, peer: Identity, peer_nodes: &Nodes) {
     let mut update = cx.record.to_message();
-    if theirs.complete {
-        let listed = theirs.others.iter().chain(&theirs.sender);
+    if peer_nodes.complete {
+        let listed = peer_nodes.others.iter().chain(&peer_nodes.sender);
         let listed: HashSet<_> = listed.map(|node| (&*node.name, node.generation)).collect();
         let missing = cx
             .members

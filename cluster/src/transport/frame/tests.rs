@@ -105,8 +105,8 @@ async fn garbage_is_a_violation_but_truncation_is_not() {
     assert_eq!(short.next().await, Err(FrameError::Undersize(1)));
     let mut fragments = reader_of(vec![0, 0, 0, 2, 5, 1], 6);
     assert_eq!(fragments.next().await, Err(FrameError::UnexpectedFragment));
-    let mut cut = reader_of(vec![0, 0, 0, 9, 5], 5);
-    let error = cut.next().await.unwrap_err();
+    let mut truncated = reader_of(vec![0, 0, 0, 9, 5], 5);
+    let error = truncated.next().await.unwrap_err();
     assert_eq!(error, FrameError::Truncated);
     assert!(!error.is_violation());
 }
@@ -199,10 +199,10 @@ async fn unnegotiated_or_oversized_compression_is_a_violation() {
     let compressed = |kind: u8, payload: &[u8]| {
         [&(payload.len() as u32 + 2).to_be_bytes()[..], &[kind, COMPRESSED], payload].concat()
     };
-    let good = zstd::bulk::compress(&[7; 500], 1).unwrap();
-    let mut not_negotiated = reader_of(compressed(FrameKind::Gossip as u8, &good), 4096);
+    let valid = zstd::bulk::compress(&[7; 500], 1).unwrap();
+    let mut not_negotiated = reader_of(compressed(FrameKind::Gossip as u8, &valid), 4096);
     assert_eq!(not_negotiated.next().await, Err(FrameError::BadCompression));
-    let mut other_kind = reader_of(compressed(FrameKind::Ownership as u8, &good), 4096);
+    let mut other_kind = reader_of(compressed(FrameKind::Ownership as u8, &valid), 4096);
     other_kind.enable_compression();
     assert_eq!(other_kind.next().await, Err(FrameError::BadCompression));
     let mut bomb = reader_of(

@@ -76,26 +76,27 @@ async fn handshake_exchanges_identities_and_frames_flow() {
 
 #[tokio::test(start_paused = true)]
 async fn different_cluster_name_is_rejected_with_both_names() {
-    let (reason, detail, counted) = rejection(&local("a", "blue", None), &local("b", "green", None)).await;
-    assert_eq!((reason, counted), (RejectReason::Name, Some(RejectReason::Name)));
+    let (reason, detail, accepter_reason) =
+        rejection(&local("a", "blue", None), &local("b", "green", None)).await;
+    assert_eq!((reason, accepter_reason), (RejectReason::Name, Some(RejectReason::Name)));
     assert!(detail.contains("\"green\"") && detail.contains("\"blue\""), "{detail}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn different_key_is_rejected_by_accepter() {
     let other = local("b", "blue", Some("fedcba9876543210"));
-    let (reason, detail, counted) = rejection(&local("a", "blue", Some(KEY)), &other).await;
-    assert_eq!((reason, counted), (RejectReason::Key, Some(RejectReason::Key)));
+    let (reason, detail, accepter_reason) = rejection(&local("a", "blue", Some(KEY)), &other).await;
+    assert_eq!((reason, accepter_reason), (RejectReason::Key, Some(RejectReason::Key)));
     assert!(detail.contains("differs"), "{detail}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn key_on_only_one_side_is_rejected() {
-    let (keyed, bare) = (local("a", "blue", Some(KEY)), local("b", "blue", None));
-    let (reason, detail, _) = rejection(&keyed, &bare).await;
+    let (keyed, keyless) = (local("a", "blue", Some(KEY)), local("b", "blue", None));
+    let (reason, detail, _) = rejection(&keyed, &keyless).await;
     assert_eq!(reason, RejectReason::Key);
     assert!(detail.contains("peer that it dialed has none"), "{detail}");
-    let (reason, detail, _) = rejection(&bare, &keyed).await;
+    let (reason, detail, _) = rejection(&keyless, &keyed).await;
     assert_eq!(reason, RejectReason::Key);
     assert!(detail.contains("requires a cluster key"), "{detail}");
 }
@@ -161,11 +162,11 @@ async fn accept_as_legacy_release(pipe: Pipe, key: &Key) -> Result<(), Reject> {
 
 #[tokio::test(start_paused = true)]
 async fn key_file_with_bom_connects_to_earlier_releases() {
-    let marked = format!("\u{feff}{KEY}");
-    for theirs in [&marked, KEY] {
+    let with_bom = format!("\u{feff}{KEY}");
+    for theirs in [&with_bom, KEY] {
         // An earlier release has only the raw-bytes form of the key.
         let theirs = Key::new(theirs.as_bytes()).unwrap().legacy_key().0.clone();
-        let ours = local("a", "blue", Some(&marked));
+        let ours = local("a", "blue", Some(&with_bom));
         let mut opened = Vec::new();
         for _ in 0..3 {
             let (dialed, accepted) = pipes();

@@ -286,8 +286,13 @@ pub async fn identify(addr: SocketAddr, cluster: &str, secret: Option<&str>) -> 
 }
 
 /// Opens a stream as `node`, which must already be a member.
-pub async fn connect_as(node: NodeRecord, at: SocketAddr, cluster: &str, secret: Option<&str>) -> RawClient {
-    let mut client = RawClient::dial(at).await;
+pub async fn connect_as(
+    node: NodeRecord,
+    addr: SocketAddr,
+    cluster: &str,
+    secret: Option<&str>,
+) -> RawClient {
+    let mut client = RawClient::dial(addr).await;
     client.handshake(&hello(cluster, node, Intent::Link, secret.is_some()), secret).await.unwrap();
     client
 }

@@ -60,12 +60,14 @@ impl Relay {
             while let Ok((from, _)) = listener.accept().await {
                 let (recorded, repeat) = shared.clone();
                 let Ok(to) = TcpStream::connect(to).await else { continue };
-                let number = recorded.lock().len();
+                let connection_index = recorded.lock().len();
                 recorded.lock().push(Recording::default());
-                let ((from, mut back), (mut responses, to)) = (from.into_split(), to.into_split());
+                let ((from, mut client_writer), (mut responses, to)) = (from.into_split(), to.into_split());
                 // Either side may close at any time.
-                tokio::spawn(async move { drop(copy(&mut responses, &mut back).await) });
-                tokio::spawn(async move { drop(forward(from, to, recorded, number, repeat).await) });
+                tokio::spawn(async move { drop(copy(&mut responses, &mut client_writer).await) });
+                tokio::spawn(
+                    async move { drop(forward(from, to, recorded, connection_index, repeat).await) },
+                );
             }
         });
         Self { addr, recorded, repeat, task: task.abort_handle() }
@@ -87,12 +89,12 @@ async fn forward(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     recorded: Recorded,
-    number: usize,
+    connection_index: usize,
     repeat: Arc<AtomicBool>,
 ) -> std::io::Result<()> {
     let mut preface = vec![0; PREFACE];
     from.read_exact(&mut preface).await?;
-    recorded.lock()[number].bytes.extend(&preface);
+    recorded.lock()[connection_index].bytes.extend(&preface);
     to.write_all(&preface).await?;
     loop {
         let mut frame = vec![0; HEADER];
@@ -100,7 +102,7 @@ async fn forward(
         let length = u32::from_be_bytes([0, frame[0], frame[1], frame[2]]) as usize;
         frame.resize(HEADER + length, 0);
         from.read_exact(&mut frame[HEADER..]).await?;
-        record(&mut recorded.lock()[number], &frame);
+        record(&mut recorded.lock()[connection_index], &frame);
         to.write_all(&frame).await?;
         if frame[3] == DATA && length > 0 && repeat.swap(false, Ordering::Relaxed) {
             to.write_all(&frame).await?;

@@ -115,40 +115,40 @@ impl Document {
     }
 
     /// Encodes the document.
-    pub fn bytes(&self) -> Vec<u8> {
-        let mut bytes = vec![0; 4];
+    pub fn encode(&self) -> Vec<u8> {
+        let mut encode = vec![0; 4];
         for (name, value) in &self.0 {
-            let (kind, content) = value.encoded();
-            bytes.push(kind);
-            bytes.extend(name.as_bytes());
-            bytes.push(0);
-            bytes.extend(content);
+            let (kind, content) = value.encode_value();
+            encode.push(kind);
+            encode.extend(name.as_bytes());
+            encode.push(0);
+            encode.extend(content);
         }
-        bytes.push(0);
-        let length = bytes.len() as u32;
-        bytes[..4].copy_from_slice(&length.to_le_bytes());
-        bytes
+        encode.push(0);
+        let length = encode.len() as u32;
+        encode[..4].copy_from_slice(&length.to_le_bytes());
+        encode
     }
 
     /// Decodes a length-prefixed document.
-    pub fn read(bytes: &[u8]) -> Result<Self, &'static str> {
-        Reader(bytes).document(0)
+    pub fn decode(encode: &[u8]) -> Result<Self, &'static str> {
+        Reader(encode).document(0)
     }
 }
 
 impl Bson {
-    fn encoded(&self) -> (u8, Vec<u8>) {
+    fn encode_value(&self) -> (u8, Vec<u8>) {
         match self {
             Self::Double(number) => (1, number.to_le_bytes().to_vec()),
             Self::Text(text) => {
                 let length = (text.len() as u32 + 1).to_le_bytes();
                 (2, [&length[..], text.as_bytes(), &[0]].concat())
             }
-            Self::Document(document) => (3, document.bytes()),
+            Self::Document(document) => (3, document.encode()),
             Self::Array(items) => {
                 let items =
                     items.iter().zip(0..).map(|(item, index): (_, usize)| (index.to_string(), item.clone()));
-                (4, Document(items.collect()).bytes())
+                (4, Document(items.collect()).encode())
             }
             Self::Binary(bytes) => (5, [&(bytes.len() as u32).to_le_bytes()[..], &[0], bytes].concat()),
             Self::Id(id) => (7, id.to_vec()),
@@ -173,18 +173,18 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    fn fixed<const N: usize>(&mut self) -> Result<[u8; N], &'static str> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], &'static str> {
         let (bytes, rest) = self.0.split_first_chunk().ok_or(TRUNCATED)?;
         self.0 = rest;
         Ok(*bytes)
     }
 
     fn length(&mut self) -> Result<usize, &'static str> {
-        self.fixed().map(|bytes| u32::from_le_bytes(bytes) as usize)
+        self.read_array().map(|bytes| u32::from_le_bytes(bytes) as usize)
     }
 
     /// Reads a NUL-terminated string.
-    fn name(&mut self) -> Result<String, &'static str> {
+    fn read_cstring(&mut self) -> Result<String, &'static str> {
         let end = self.0.iter().position(|byte| *byte == 0).ok_or(TRUNCATED)?;
         let name = String::from_utf8_lossy(self.take(end)?).into_owned();
         self.take(1)?;
@@ -209,14 +209,14 @@ impl<'a> Reader<'a> {
             if kind == 0 {
                 return Ok(document);
             }
-            let name = inner.name()?;
+            let name = inner.read_cstring()?;
             document.0.push((name, inner.value(kind, depth)?));
         }
     }
 
     fn value(&mut self, kind: u8, depth: usize) -> Result<Bson, &'static str> {
         Ok(match kind {
-            1 => Bson::Double(f64::from_le_bytes(self.fixed()?)),
+            1 => Bson::Double(f64::from_le_bytes(self.read_array()?)),
             2 | 13 | 14 => Bson::Text(self.text()?),
             3 => Bson::Document(self.document(depth + 1)?),
             4 => Bson::Array(self.document(depth + 1)?.0.into_iter().map(|(_, value)| value).collect()),
@@ -225,19 +225,19 @@ impl<'a> Reader<'a> {
                 self.take(1)?;
                 Bson::Binary(self.take(length)?.to_vec())
             }
-            7 => Bson::Id(self.fixed()?),
+            7 => Bson::Id(self.read_array()?),
             8 => Bson::Bool(self.take(1)?[0] != 0),
-            9 => Bson::Time(i64::from_le_bytes(self.fixed()?)),
+            9 => Bson::Time(i64::from_le_bytes(self.read_array()?)),
             6 | 10 => Bson::Null,
-            16 => Bson::Int(i32::from_le_bytes(self.fixed()?)),
+            16 => Bson::Int(i32::from_le_bytes(self.read_array()?)),
             17 => {
-                let (number, seconds) = (self.fixed()?, self.fixed()?);
+                let (number, seconds) = (self.read_array()?, self.read_array()?);
                 Bson::Timestamp(u32::from_le_bytes(seconds), u32::from_le_bytes(number))
             }
-            18 => Bson::Long(i64::from_le_bytes(self.fixed()?)),
+            18 => Bson::Long(i64::from_le_bytes(self.read_array()?)),
             other => {
                 match other {
-                    11 => drop((self.name()?, self.name()?)),
+                    11 => drop((self.read_cstring()?, self.read_cstring()?)),
                     12 => drop((self.text()?, self.take(12)?)),
                     15 => {
                         let length = self.length()?;
@@ -267,14 +267,14 @@ mod tests {
             ("g", Bson::Binary(vec![1, 2])),
             ("h", Bson::Id([255; 12])),
         ]);
-        let bytes = document.bytes();
-        assert_eq!(Document::read(&bytes), Ok(document.clone()));
+        let bytes = document.encode();
+        assert_eq!(Document::decode(&bytes), Ok(document.clone()));
         assert_eq!((document.number(&["c", "d"]), document.text(&["b"])), (Some(-1.0), "text"));
         for end in 0..bytes.len() {
-            assert!(Document::read(&bytes[..end]).is_err(), "{end}");
+            assert!(Document::decode(&bytes[..end]).is_err(), "{end}");
         }
         // The example from the specification.
         let hello = b"\x16\x00\x00\x00\x02hello\x00\x06\x00\x00\x00world\x00\x00";
-        assert_eq!(doc([("hello", "world".into())]).bytes(), hello);
+        assert_eq!(doc([("hello", "world".into())]).encode(), hello);
     }
 }

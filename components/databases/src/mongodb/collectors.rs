@@ -8,13 +8,13 @@ use super::connection::{CommandError, Connection};
 use super::names::{Labels, Metrics};
 
 /// Error codes of a server without an initialized replica set (`NoReplicationEnabled`, `NotYetInitialized`).
-const NO_REPLICATION: [i32; 2] = [76, 94];
+const NO_REPLICATION_CODES: [i32; 2] = [76, 94];
 /// The error code for a command that the user is not authorized to run.
 const UNAUTHORIZED: i32 = 13;
 /// The system databases.
-const SYSTEM: [&str; 3] = ["admin", "config", "local"];
+const SYSTEM_DATABASES: [&str; 3] = ["admin", "config", "local"];
 /// The window for counting sharding changelog events, in milliseconds.
-const TEN_MINUTES: i64 = 600_000;
+const CHANGELOG_WINDOW_MS: i64 = 600_000;
 
 /// The role of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum NodeRole {
 /// A connected server.
 pub struct Server {
     pub connection: Connection,
-    pub node: NodeRole,
+    pub role: NodeRole,
     /// The topology labels added to the server's metrics.
     pub labels: Labels,
 }
@@ -39,29 +39,30 @@ type CollectResult = Result<(), CommandError>;
 impl Server {
     pub async fn identify(mut connection: Connection) -> Result<Self, CommandError> {
         let hello = connection.run("admin", doc([("isMaster", 1.into())])).await?;
-        let node = match hello.get("arbiterOnly") {
+        let role = match hello.get("arbiterOnly") {
             Some(Bson::Bool(true)) => NodeRole::Arbiter,
             _ if hello.text(&["msg"]) == "isdbgrid" => NodeRole::Mongos,
             _ => NodeRole::Mongod,
         };
-        let mut server = Self { connection, node, labels: Labels::new() };
-        server.labels = server.topology().await;
+        let mut server = Self { connection, role, labels: Labels::new() };
+        server.labels = server.topology_labels().await;
         Ok(server)
     }
 
-    async fn admin(&mut self, command: &str) -> Result<Document, CommandError> {
+    async fn admin_command(&mut self, command: &str) -> Result<Document, CommandError> {
         self.connection.run("admin", doc([(command, 1.into())])).await
     }
 
     /// Returns the labels for the server's cluster and replica set. Values that cannot be queried are empty.
-    async fn topology(&mut self) -> Labels {
-        let options = self.admin("getCmdLineOpts").await.unwrap_or_default();
+    async fn topology_labels(&mut self) -> Labels {
+        let options = self.admin_command("getCmdLineOpts").await.unwrap_or_default();
         let role = match options.get_path(&["parsed", "sharding", "configDB"]) {
             Some(_) => "mongos",
             None => options.text(&["parsed", "sharding", "clusterRole"]),
         };
-        let config = self.admin("replSetGetConfig").await.unwrap_or_default();
-        let state = self.admin("replSetGetStatus").await.ok().and_then(|status| status.number(&["myState"]));
+        let config = self.admin_command("replSetGetConfig").await.unwrap_or_default();
+        let state =
+            self.admin_command("replSetGetStatus").await.ok().and_then(|status| status.number(&["myState"]));
         let mut id = String::new();
         for (database, collection, filter) in [
             ("config", "version", doc([])),
@@ -109,15 +110,17 @@ impl Server {
     async fn collections(&mut self) -> Result<Vec<(String, String)>, CommandError> {
         let kinds = Bson::Array(vec!["collection".into(), "timeseries".into()]);
         let mut collections = Vec::new();
-        for database in self.databases().await?.into_iter().filter(|name| !SYSTEM.contains(&&**name)) {
+        for database in
+            self.databases().await?.into_iter().filter(|name| !SYSTEM_DATABASES.contains(&&**name))
+        {
             let command = doc([
                 ("listCollections", 1.into()),
                 ("filter", doc([("type", doc([("$in", kinds.clone())]).into())]).into()),
                 ("nameOnly", Bson::Bool(true)),
                 ("authorizedCollections", Bson::Bool(true)),
             ]);
-            let all = self.connection.fetch_all(&database, command).await?;
-            let names = all.iter().map(|collection| collection.text(&["name"]));
+            let items = self.connection.fetch_all(&database, command).await?;
+            let names = items.iter().map(|collection| collection.text(&["name"]));
             let names = names.filter(|name| !name.starts_with("system."));
             collections.extend(names.map(|name| (database.clone(), name.to_owned())));
         }
@@ -158,13 +161,13 @@ impl Server {
     /// Counts the documents that match `filter` in a collection of the `config` database.
     async fn count(&mut self, name: &str, filter: Document) -> Result<f64, CommandError> {
         let pipeline = vec![doc([("$match", filter.into())]), doc([("$count", "n".into())])];
-        let counted = self.aggregate("config", name, pipeline).await?;
-        Ok(counted.first().and_then(|counted| counted.number(&["n"])).unwrap_or_default())
+        let results = self.aggregate("config", name, pipeline).await?;
+        Ok(results.first().and_then(|results| results.number(&["n"])).unwrap_or_default())
     }
 
     /// Collects `getDiagnosticData`, which is the source of most metrics.
-    pub async fn diagnostics(&mut self, out: &mut Metrics) -> CollectResult {
-        let response = self.admin("getDiagnosticData").await;
+    pub async fn collect_diagnostic_data(&mut self, out: &mut Metrics) -> CollectResult {
+        let response = self.admin_command("getDiagnosticData").await;
         let data = response.as_ref().ok().and_then(|response| response.get("data")?.document()).cloned();
         let mut data = data.unwrap_or_default();
         // Since MongoDB 8, the data is grouped into sections.
@@ -173,20 +176,20 @@ impl Server {
             data = Document(blocks.flat_map(|block| block.0).collect());
         }
         out.add_document("", &data, &self.labels);
-        locks(&data, out);
-        self.encryption(out).await;
+        add_lock_metrics(&data, out);
+        self.collect_encryption(out).await;
         if out.compatible {
             self.version(out).await?;
-            self.legacy_metrics(&data, out).await;
+            self.collect_legacy_metrics(&data, out).await;
         }
         match response {
-            Err(error) if self.node != NodeRole::Arbiter => Err(error),
+            Err(error) if self.role != NodeRole::Arbiter => Err(error),
             _ => Ok(()),
         }
     }
 
-    async fn encryption(&mut self, out: &mut Metrics) {
-        let Ok(options) = self.admin("getCmdLineOpts").await else { return };
+    async fn collect_encryption(&mut self, out: &mut Metrics) {
+        let Ok(options) = self.admin_command("getCmdLineOpts").await else { return };
         if options.get_path(&["parsed", "security", "enableEncryption"]).is_some() {
             let methods = [("encryptionKeyFile", "localKeyFile"), ("vault", "vault"), ("kmip", "kmip")];
             let method =
@@ -197,8 +200,8 @@ impl Server {
     }
 
     async fn version(&mut self, out: &mut Metrics) -> CollectResult {
-        let info = self.admin("buildInfo").await?;
-        let is_enterprise = matches!(info.get("modules"), Some(Bson::Array(all)) if all.first() == Some(&"enterprise".into()));
+        let info = self.admin_command("buildInfo").await?;
+        let is_enterprise = matches!(info.get("modules"), Some(Bson::Array(items)) if items.first() == Some(&"enterprise".into()));
         let vendor = if info.text(&["psmdbVersion"]).is_empty() { "MongoDB" } else { "Percona" };
         let labels = Labels::from([
             ("mongodb", info.text(&["version"]).to_owned()),
@@ -210,7 +213,7 @@ impl Server {
     }
 
     /// Collects the metrics that exist only in compatible mode.
-    async fn legacy_metrics(&mut self, data: &Document, out: &mut Metrics) {
+    async fn collect_legacy_metrics(&mut self, data: &Document, out: &mut Metrics) {
         let sum = |paths: [&[&str]; 2]| paths.iter().filter_map(|path| data.number(path)).sum();
         let acquiring = ["serverStatus", "locks", "Global", "timeAcquiringMicros"];
         let time = sum([&[&acquiring[..], &["r"]].concat(), &[&acquiring[..], &["w"]].concat()]);
@@ -227,19 +230,19 @@ impl Server {
         ]);
         out.add("mongodb_mongod_wiredtiger_cache_evicted_total", Kind::Gauge, Labels::new(), evicted);
         let engine = data.text(&["serverStatus", "storageEngine", "name"]);
-        if self.node != NodeRole::Mongos && !engine.is_empty() {
+        if self.role != NodeRole::Mongos && !engine.is_empty() {
             let labels = Labels::from([("engine", engine.to_owned())]);
             out.add("mongodb_mongod_storage_engine", Kind::Gauge, labels, 1.0);
         }
-        match self.node {
-            NodeRole::Mongod => self.replication(data, out).await,
-            NodeRole::Arbiter => self.arbiter(out).await,
+        match self.role {
+            NodeRole::Mongod => self.collect_replication(data, out).await,
+            NodeRole::Arbiter => self.collect_arbiter(out).await,
             NodeRole::Mongos => {}
         }
     }
 
-    async fn replication(&mut self, data: &Document, out: &mut Metrics) {
-        let status = self.admin("replSetGetStatus").await.unwrap_or_default();
+    async fn collect_replication(&mut self, data: &Document, out: &mut Metrics) {
+        let status = self.admin_command("replSetGetStatus").await.unwrap_or_default();
         let set = Labels::from([("set", status.text(&["set"]).to_owned())]);
         let state = status.number(&["myState"]).unwrap_or(6.0); // 6 is the state UNKNOWN.
         out.add("mongodb_mongod_replset_my_state", Kind::Gauge, set, state);
@@ -261,17 +264,17 @@ impl Server {
         }
     }
 
-    async fn arbiter(&mut self, out: &mut Metrics) {
-        let Ok(hello) = self.admin("isMaster").await else { return };
+    async fn collect_arbiter(&mut self, out: &mut Metrics) {
+        let Ok(hello) = self.admin_command("isMaster").await else { return };
         let set = Labels::from([("set", hello.text(&["setName"]).to_owned())]);
-        let count = |name| if let Some(Bson::Array(all)) = hello.get(name) { all.len() } else { 0 };
+        let count = |name| if let Some(Bson::Array(items)) = hello.get(name) { items.len() } else { 0 };
         let members = (count("hosts") + count("arbiters")) as f64;
         out.add("mongodb_mongod_replset_my_state", Kind::Gauge, set.clone(), 7.0);
         out.add("mongodb_mongod_replset_number_of_members", Kind::Gauge, set, members);
     }
 
     /// Collects the size of each database.
-    pub async fn database_sizes(&mut self, include_free_storage: bool, out: &mut Metrics) -> CollectResult {
+    pub async fn collect_db_stats(&mut self, include_free_storage: bool, out: &mut Metrics) -> CollectResult {
         for database in self.databases().await? {
             let mut command = doc([("dbStats", 1.into()), ("scale", 1.into())]);
             if include_free_storage {
@@ -285,7 +288,7 @@ impl Server {
                 stats => stats?,
             };
             out.add_document("dbstats", &stats, &self.collection_labels(&database, ""));
-            if self.node == NodeRole::Mongos && out.compatible {
+            if self.role == NodeRole::Mongos && out.compatible {
                 add_shard_stats(&stats, out);
             }
         }
@@ -293,7 +296,7 @@ impl Server {
     }
 
     /// Collects the size and latency statistics of each collection.
-    pub async fn collection_sizes(&mut self, out: &mut Metrics) -> CollectResult {
+    pub async fn collect_coll_stats(&mut self, out: &mut Metrics) -> CollectResult {
         for (database, collection) in self.collections().await? {
             let latency = doc([("histograms", Bson::Bool(false))]);
             let stats =
@@ -311,14 +314,14 @@ impl Server {
     }
 
     /// Collects the usage count of each index.
-    pub async fn indexes(&mut self, out: &mut Metrics) -> CollectResult {
+    pub async fn collect_index_stats(&mut self, out: &mut Metrics) -> CollectResult {
         for (database, collection) in self.collections().await? {
             let pipeline = vec![doc([("$indexStats", doc([]).into())])];
             for index in self.aggregate_collection(&database, &collection, pipeline, out).await? {
                 let mut labels = self.collection_labels(&database, &collection);
                 labels.insert("key_name", index.text(&["name"]).to_owned());
-                let uses = index.number(&["accesses", "ops"]).unwrap_or_default();
-                out.add("mongodb_indexstats_accesses_ops", Kind::Untyped, labels.clone(), uses);
+                let accesses = index.number(&["accesses", "ops"]).unwrap_or_default();
+                out.add("mongodb_indexstats_accesses_ops", Kind::Untyped, labels.clone(), accesses);
                 if let Some(building) = index.number(&["building"]) {
                     out.add("mongodb_indexstats_building", Kind::Untyped, labels, building);
                 }
@@ -328,10 +331,10 @@ impl Server {
     }
 
     /// Collects the time spent on operations per collection.
-    pub async fn top(&mut self, out: &mut Metrics) -> CollectResult {
-        let response = self.admin("top").await?;
+    pub async fn collect_top(&mut self, out: &mut Metrics) -> CollectResult {
+        let response = self.admin_command("top").await?;
         for (name, totals) in
-            response.get("totals").and_then(Bson::document).into_iter().flat_map(|all| &all.0)
+            response.get("totals").and_then(Bson::document).into_iter().flat_map(|items| &items.0)
         {
             if let Some(totals) = totals.document() {
                 let (database, collection) = name.split_once('.').unwrap_or((name, ""));
@@ -342,7 +345,11 @@ impl Server {
     }
 
     /// Collects the operations that have been running for at least `slow`.
-    pub async fn operations(&mut self, slow: std::time::Duration, out: &mut Metrics) -> CollectResult {
+    pub async fn collect_current_ops(
+        &mut self,
+        slow: std::time::Duration,
+        out: &mut Metrics,
+    ) -> CollectResult {
         let running = doc([("$exists", Bson::Bool(true)), ("$gte", Bson::Long(slow.as_micros() as i64))]);
         let system_namespaces = doc([("$regex", "^admin.*|^local.*".into())]);
         let command = doc([
@@ -368,8 +375,8 @@ impl Server {
     }
 
     /// Collects `replSetGetStatus`, or `replSetGetConfig` under the prefix `rs_cfg`.
-    pub async fn replica_set(&mut self, command: &str, out: &mut Metrics) -> CollectResult {
-        match self.admin(command).await {
+    pub async fn collect_replica_set(&mut self, command: &str, out: &mut Metrics) -> CollectResult {
+        match self.admin_command(command).await {
             Ok(response) => {
                 match response.get("config").and_then(Bson::document) {
                     Some(config) => out.add_document("rs_cfg", config, &self.labels),
@@ -377,13 +384,13 @@ impl Server {
                 }
                 Ok(())
             }
-            Err(CommandError::Rejected { code, .. }) if NO_REPLICATION.contains(&code) => Ok(()),
+            Err(CommandError::Rejected { code, .. }) if NO_REPLICATION_CODES.contains(&code) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
     /// Collects the feature compatibility version.
-    pub async fn compatibility(&mut self, out: &mut Metrics) -> CollectResult {
+    pub async fn collect_fcv(&mut self, out: &mut Metrics) -> CollectResult {
         let command = doc([("getParameter", 1.into()), ("featureCompatibilityVersion", 1.into())]);
         let response = self.connection.run("admin", command).await?;
         let version = response.text(&["featureCompatibilityVersion", "version"]);
@@ -395,7 +402,7 @@ impl Server {
     }
 
     /// Collects the data distribution of a sharded cluster.
-    pub async fn shards(&mut self, out: &mut Metrics) -> CollectResult {
+    pub async fn collect_shards(&mut self, out: &mut Metrics) -> CollectResult {
         let gauge = |out: &mut Metrics, name: &str, labels: Labels, value| {
             out.add(&format!("mongodb_mongos_sharding_{name}"), Kind::Gauge, labels, value);
         };
@@ -418,13 +425,13 @@ impl Server {
         gauge(out, "shards_total", Labels::new(), self.count("shards", doc([])).await?);
         let count = self.count("shards", doc([("draining", Bson::Bool(true))])).await?;
         gauge(out, "shards_draining_total", Labels::new(), count);
-        let balancer = self.admin("balancerStatus").await?;
+        let balancer = self.admin_command("balancerStatus").await?;
         let number = |is_true| f64::from(u8::from(is_true));
         gauge(out, "balancer_enabled", Labels::new(), number(balancer.text(&["mode"]) == "full"));
         // The value is 1 between balancer rounds, as in the reference exporter.
         let is_running = balancer.get("inBalancerRound") != Some(&Bson::Bool(true));
         gauge(out, "chunks_is_balancer_running", Labels::new(), number(is_running));
-        self.changes(out).await
+        self.collect_changelog(out).await
     }
 
     /// Collects the chunk count of each collection. Chunks reference their collection by name, or by UUID
@@ -451,8 +458,8 @@ impl Server {
     }
 
     /// Counts the sharding changelog events of the last ten minutes.
-    async fn changes(&mut self, out: &mut Metrics) -> CollectResult {
-        let since = Bson::Time(Timestamp::now().as_millisecond() - TEN_MINUTES);
+    async fn collect_changelog(&mut self, out: &mut Metrics) -> CollectResult {
+        let since = Bson::Time(Timestamp::now().as_millisecond() - CHANGELOG_WINDOW_MS);
         let event = doc([("event", "$what".into()), ("note", "$details.note".into())]);
         let group = doc([("_id", event.into()), ("count", doc([("$sum", 1.into())]).into())]);
         let recent = doc([("time", doc([("$gt", since)]).into())]);
@@ -513,7 +520,7 @@ const LOCKS: &[(&str, [&str; 3], &str, &str)] = &[
     ("acquireCount", ["Global", "acquireCount", "W"], "W", "Global"),
 ];
 
-fn locks(data: &Document, out: &mut Metrics) {
+fn add_lock_metrics(data: &Document, out: &mut Metrics) {
     for (name, path, mode, resource) in LOCKS {
         if let Some(value) = data.number(&[&["serverStatus", "locks"][..], path].concat()) {
             let labels =

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use md5::{Digest as _, Md5};
 use net::scram::{ClientFirst, Hash};
-use net::{Dialer, Wire};
+use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
 
@@ -35,7 +35,7 @@ pub enum CommandError {
 
 /// An authenticated connection.
 pub struct Connection {
-    stream: Wire,
+    stream: BoxedStream,
     request_id: u32,
 }
 
@@ -84,8 +84,8 @@ impl Connection {
     ) -> Result<Self, String> {
         let mut stream = dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
         if uri.tls.is_some() {
-            let secured = dialer.start_tls(stream, host, &[], deadline).await;
-            stream = secured.map_err(|error| error.to_string())?.0;
+            let tls_result = dialer.start_tls(stream, host, &[], deadline).await;
+            stream = tls_result.map_err(|error| error.to_string())?.0;
         }
         Ok(Self { stream, request_id: 0 })
     }
@@ -97,7 +97,7 @@ impl Connection {
         let preference = doc([("mode", "primaryPreferred".into())]);
         command.0.push(("$readPreference".to_owned(), preference.into()));
         let connection_lost = |error: std::io::Error| CommandError::ConnectionLost(error.to_string());
-        let body = command.bytes();
+        let body = command.encode();
         self.request_id += 1;
         let mut message = Vec::with_capacity(body.len() + 21);
         // The header and the flags, followed by one section with a document.
@@ -116,7 +116,7 @@ impl Connection {
         let mut response = vec![0; length - 4];
         self.stream.read_exact(&mut response).await.map_err(connection_lost)?;
         // Skip the three remaining header fields, the flags and the section kind.
-        let response = Document::read(&response[17..])
+        let response = Document::decode(&response[17..])
             .map_err(|error| CommandError::ConnectionLost(error.to_owned()))?;
         if response.number(&["ok"]) == Some(1.0) {
             return Ok(response);
@@ -142,8 +142,8 @@ impl Connection {
             }
             let name = response.text(&["cursor", "ns"]);
             let collection = name.split_once('.').map_or(name, |(_, collection)| collection);
-            let more = doc([("getMore", cursor), ("collection", collection.into())]);
-            response = self.run(database, more).await?;
+            let get_more = doc([("getMore", cursor), ("collection", collection.into())]);
+            response = self.run(database, get_more).await?;
         }
         Ok(documents)
     }
@@ -180,28 +180,30 @@ impl Connection {
             _ => uri.password.expose().to_owned(),
         };
         let client_first = ClientFirst::new(hash, &uri.user);
-        let first = doc([
+        let sasl_start = doc([
             ("saslStart", 1.into()),
             ("mechanism", hash.mechanism().into()),
             ("payload", Bson::Binary(client_first.message().into_bytes())),
             ("options", doc([("skipEmptyExchange", Bson::Bool(true))]).into()),
         ]);
-        let response = self.run(uri.auth_source(), first).await.map_err(auth_error)?;
+        let response = self.run(uri.auth_source(), sasl_start).await.map_err(auth_error)?;
         let client_final = client_first
             .prove(&password, &payload(&response))
             .map_err(|error| format!("authentication failed: {error}"))?;
-        let next = |payload: String| {
+        let sasl_continue = |payload: String| {
             let conversation = response.get("conversationId").cloned().unwrap_or(Bson::Int(1));
             let payload = Bson::Binary(payload.into_bytes());
             doc([("saslContinue", 1.into()), ("conversationId", conversation), ("payload", payload)])
         };
-        let mut last = self.run(uri.auth_source(), next(client_final.message)).await.map_err(auth_error)?;
-        if payload(&last) != client_final.expected {
+        let mut last_response =
+            self.run(uri.auth_source(), sasl_continue(client_final.message)).await.map_err(auth_error)?;
+        if payload(&last_response) != client_final.expected {
             return Err("authentication failed: the server signature is invalid".to_owned());
         }
         // Servers before 4.4 require a final empty message.
-        while last.get("done") == Some(&Bson::Bool(false)) {
-            last = self.run(uri.auth_source(), next(String::new())).await.map_err(auth_error)?;
+        while last_response.get("done") == Some(&Bson::Bool(false)) {
+            last_response =
+                self.run(uri.auth_source(), sasl_continue(String::new())).await.map_err(auth_error)?;
         }
         Ok(())
     }

@@ -69,7 +69,7 @@ pub struct Arguments {
     pub enable_replicaset_status: bool,
     /// Collect the chunk distribution of a sharded cluster. Applies only to `mongos`.
     pub enable_shards: bool,
-    /// Collect the time spent on operations per collection (`top`).
+    /// Collect the time spent on operations per collection (`collect_top`).
     pub enable_top_metrics: bool,
 }
 
@@ -111,7 +111,7 @@ impl Exporter for MongoDb {
         let connected = tokio::time::timeout_at(deadline, connect).await;
         let role = match connected.unwrap_or_else(|_| Err("timed out".to_owned())) {
             Ok(mut server) => {
-                let role = match server.node {
+                let role = match server.role {
                     NodeRole::Mongod => "mongod",
                     NodeRole::Mongos => "mongos",
                     NodeRole::Arbiter => "arbiter",
@@ -161,40 +161,40 @@ macro_rules! collect {
 impl MongoDb {
     async fn run_collectors(&self, server: &mut Server, out: &mut Metrics) {
         let arguments = &self.arguments;
-        let all = arguments.collect_all;
-        let (has_data, is_mongod) = (server.node != NodeRole::Arbiter, server.node == NodeRole::Mongod);
-        let finds_collections = has_data && (all || arguments.discovering_mode);
-        if all || arguments.enable_diagnostic_data {
-            collect!(out, "diagnostic_data", server.diagnostics(out));
+        let collect_all = arguments.collect_all;
+        let (has_data, is_mongod) = (server.role != NodeRole::Arbiter, server.role == NodeRole::Mongod);
+        let discovers_collections = has_data && (collect_all || arguments.discovering_mode);
+        if collect_all || arguments.enable_diagnostic_data {
+            collect!(out, "diagnostic_data", server.collect_diagnostic_data(out));
         }
-        if has_data && (all || arguments.enable_db_stats) {
-            let free = all || arguments.enable_db_stats_free_storage;
-            collect!(out, "dbstats", server.database_sizes(free, out));
+        if has_data && (collect_all || arguments.enable_db_stats) {
+            let include_free_storage = collect_all || arguments.enable_db_stats_free_storage;
+            collect!(out, "dbstats", server.collect_db_stats(include_free_storage, out));
         }
-        if is_mongod && (all || arguments.enable_currentop_metrics) {
-            collect!(out, "currentop", server.operations(arguments.currentop_slow_time, out));
+        if is_mongod && (collect_all || arguments.enable_currentop_metrics) {
+            collect!(out, "currentop", server.collect_current_ops(arguments.currentop_slow_time, out));
         }
-        if is_mongod && (all || arguments.enable_top_metrics) {
-            collect!(out, "top", server.top(out));
+        if is_mongod && (collect_all || arguments.enable_top_metrics) {
+            collect!(out, "top", server.collect_top(out));
         }
-        if is_mongod && (all || arguments.enable_replicaset_status) {
-            collect!(out, "replset_status", server.replica_set("replSetGetStatus", out));
+        if is_mongod && (collect_all || arguments.enable_replicaset_status) {
+            collect!(out, "replset_status", server.collect_replica_set("replSetGetStatus", out));
         }
-        if server.node != NodeRole::Mongos && (all || arguments.enable_replicaset_config) {
-            collect!(out, "replset_config", server.replica_set("replSetGetConfig", out));
+        if server.role != NodeRole::Mongos && (collect_all || arguments.enable_replicaset_config) {
+            collect!(out, "replset_config", server.collect_replica_set("replSetGetConfig", out));
         }
-        if server.node == NodeRole::Mongos && (all || arguments.enable_shards) {
-            collect!(out, "shards", server.shards(out));
+        if server.role == NodeRole::Mongos && (collect_all || arguments.enable_shards) {
+            collect!(out, "shards", server.collect_shards(out));
         }
-        if is_mongod && (all || arguments.enable_fcv) {
-            collect!(out, "fcv", server.compatibility(out));
+        if is_mongod && (collect_all || arguments.enable_fcv) {
+            collect!(out, "fcv", server.collect_fcv(out));
         }
         // These run last because they are slow on servers with many collections.
-        if finds_collections && (all || arguments.enable_coll_stats) {
-            collect!(out, "collstats", server.collection_sizes(out));
+        if discovers_collections && (collect_all || arguments.enable_coll_stats) {
+            collect!(out, "collstats", server.collect_coll_stats(out));
         }
-        if finds_collections && (all || arguments.enable_index_stats) {
-            collect!(out, "indexstats", server.indexes(out));
+        if discovers_collections && (collect_all || arguments.enable_index_stats) {
+            collect!(out, "indexstats", server.collect_index_stats(out));
         }
     }
 }

@@ -26,7 +26,7 @@ const ABBREVIATIONS: &[(&str, &str)] = &[
 ];
 
 /// Documents whose field names become label values instead of parts of the metric name.
-const LABELS: &[(&str, &str)] = &[
+const FIELD_NAME_LABELS: &[(&str, &str)] = &[
     ("collStats.storageStats.indexDetails.", "index_name"),
     ("globalLock.activeQueue.", "count_type"),
     ("globalLock.locks.", "lock_type"),
@@ -51,7 +51,7 @@ const LABELS: &[(&str, &str)] = &[
 ];
 
 /// Documents whose subdocument names become values of the `index_name` label.
-const INNER_LABELS: &[&str] = &[
+const INDEX_NAME_PREFIXES: &[&str] = &[
     "storageStats.indexDetails.",
     "config.image_collection.stats.storageStats.indexDetails.",
     "config.transactions.stats.storageStats.indexDetails.",
@@ -350,7 +350,7 @@ const LEGACY_ALIASES: &[(&str, &str, &str)] = &[
 ];
 
 /// Label values that are spelled differently in a legacy metric.
-const SINGULAR: &[(&str, &str, &str)] = &[
+const LEGACY_LABEL_VALUES: &[(&str, &str, &str)] = &[
     ("mongodb_mongod_global_lock_current_queue", "readers", "reader"),
     ("mongodb_mongod_global_lock_current_queue", "writers", "writer"),
     ("mongodb_mongod_op_latencies_ops_total", "commands", "command"),
@@ -411,17 +411,17 @@ impl Metrics {
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}.") };
         for (name, value) in document.0.iter().filter(|(name, _)| name != "histograms") {
             let mut labels = labels.clone();
-            let mut next = format!("{prefix}{name}");
-            if INNER_LABELS.contains(&&*prefix) {
+            let mut path = format!("{prefix}{name}");
+            if INDEX_NAME_PREFIXES.contains(&&*prefix) {
                 labels.insert("index_name", name.clone());
-                next = format!("{prefix}index_name");
+                path = format!("{prefix}index_name");
             }
             match value {
-                Bson::Document(inner) => self.add_document(&next, inner, &labels),
+                Bson::Document(inner) => self.add_document(&path, inner, &labels),
                 Bson::Array(_) => {
-                    value.documents().for_each(|member| self.add_member(&next, member, &labels))
+                    value.documents().for_each(|member| self.add_member(&path, member, &labels))
                 }
-                other => self.number(&prefix, name, other, labels),
+                other => self.add_number(&prefix, name, other, labels),
             }
         }
     }
@@ -437,10 +437,10 @@ impl Metrics {
         self.add_document(prefix, member, &labels);
     }
 
-    fn number(&mut self, prefix: &str, name: &str, value: &Bson, mut labels: Labels) {
+    fn add_number(&mut self, prefix: &str, name: &str, value: &Bson, mut labels: Labels) {
         let Some(value) = value.number() else { return };
         let kind = if name.to_lowercase().ends_with("count") { Kind::Counter } else { Kind::Untyped };
-        let metric = match LABELS.iter().find(|(path, _)| *path == prefix) {
+        let metric = match FIELD_NAME_LABELS.iter().find(|(path, _)| *path == prefix) {
             Some((_, label)) => {
                 labels.insert(label, name.to_owned());
                 metric_name(prefix)
@@ -476,8 +476,9 @@ fn legacy_labels(legacy_name: &str, label: &'static str, labels: &Labels) -> Lab
         if !is_discriminator(name) || label.is_empty() {
             return (*name, value.clone());
         }
-        let spelled = SINGULAR.iter().find(|(metric, plural, _)| *metric == legacy_name && plural == value);
-        (label, spelled.map_or_else(|| value.clone(), |(_, _, singular)| (*singular).to_owned()))
+        let legacy_value =
+            LEGACY_LABEL_VALUES.iter().find(|(metric, plural, _)| *metric == legacy_name && plural == value);
+        (label, legacy_value.map_or_else(|| value.clone(), |(_, _, singular)| (*singular).to_owned()))
     });
     legacy_labels.collect()
 }

@@ -9,8 +9,9 @@ use super::uri::Uri;
 /// Returns the URI with its hosts and options resolved from SRV and TXT records.
 pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, String> {
     let (name, _) = uri.hosts.first().ok_or("mongodb_uri has no host name")?;
-    let built = TokioResolver::builder_tokio().and_then(|builder| builder.build());
-    let resolver = built.map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
+    let resolver_result = TokioResolver::builder_tokio().and_then(|builder| builder.build());
+    let resolver =
+        resolver_result.map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
     let service = format!("_mongodb._tcp.{name}.");
     let lookup = resolver.srv_lookup(service).await.map_err(|error| format!("{name}: {error}"))?;
     let servers = lookup.answers().iter().filter_map(|record| match &record.data {
@@ -19,9 +20,9 @@ pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, String> {
     });
     let mut uri = uri.clone();
     uri.hosts = servers.collect();
-    if let Some((other, _)) = uri.hosts.iter().find(|(server, _)| !is_in_parent_domain(name, server)) {
+    if let Some((foreign_host, _)) = uri.hosts.iter().find(|(server, _)| !is_in_parent_domain(name, server)) {
         // A spoofed DNS response could otherwise send the credentials to another domain.
-        return Err(format!("{name}: SRV target {other} is in a different domain"));
+        return Err(format!("{name}: SRV target {foreign_host} is in a different domain"));
     }
     let options = resolver.txt_lookup(format!("{name}.")).await; // TXT records are optional.
     for record in options.iter().flat_map(|lookup| lookup.answers()) {

@@ -53,15 +53,15 @@ impl Uri {
         if let Some(other) = mechanism.as_ref().filter(|name| !name.starts_with("SCRAM-SHA-")) {
             return Err(format!("mongodb_uri: authMechanism {other} is not supported; use SCRAM-SHA-256"));
         }
-        let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let percent_decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let servers = hosts.split(',').map(host).collect::<Option<Vec<_>>>();
         Ok(Self {
             hosts: servers
                 .ok_or_else(|| format!("mongodb_uri has a missing host or an invalid port; {FORMAT_HINT}"))?,
-            user: decoded(user),
-            password: decoded(password).as_str().into(),
+            user: percent_decode(user),
+            password: percent_decode(password).as_str().into(),
             is_srv: srv.is_some(),
-            database: decoded(database),
+            database: percent_decode(database),
             auth_source: option("authsource").unwrap_or_default().to_owned(),
             mechanism,
             tls: tls(&option, srv.is_some())?,

@@ -164,9 +164,9 @@ impl Arguments {
 
     /// Returns whether a collector runs. As in Alloy, `enable_collectors` overrides `disable_collectors`.
     pub(super) fn is_enabled(&self, collector: &Collector) -> bool {
-        let has = |names: &[String]| names.iter().any(|name| name == collector.name);
+        let is_listed_in = |names: &[String]| names.iter().any(|name| name == collector.name);
         let set = &self.set_collectors;
-        let runs = if set.is_empty() { collector.is_default } else { has(set) };
-        has(&self.enable_collectors) || runs && !has(&self.disable_collectors)
+        let is_selected = if set.is_empty() { collector.is_default } else { is_listed_in(set) };
+        is_listed_in(&self.enable_collectors) || is_selected && !is_listed_in(&self.disable_collectors)
     }
 }

@@ -7,7 +7,7 @@ use super::status;
 use crate::table::{MetricColumn, Rows, Table, counter, gauge};
 
 /// Picoseconds per second. The Performance Schema reports times in picoseconds.
-const PICO: f64 = 1e12;
+const PICOS_PER_SECOND: f64 = 1e12;
 
 /// The definition of a collector.
 pub struct Collector {
@@ -23,7 +23,7 @@ pub struct Collector {
 /// A query and the conversion of its result.
 pub struct CollectorQuery {
     /// Alternative queries. The first one that succeeds is used.
-    pub queries: fn(&Arguments, &Server) -> Vec<String>,
+    pub queries: fn(&Arguments, &ServerVersion) -> Vec<String>,
     pub convert: Converter,
 }
 
@@ -33,13 +33,13 @@ pub enum Converter {
 }
 
 /// The server's version and flavor.
-pub struct Server {
+pub struct ServerVersion {
     pub version: f64,
     patch: f64,
     is_mariadb: bool,
 }
 
-impl Server {
+impl ServerVersion {
     /// Parses a version string such as `10.11.19-MariaDB-0+deb12u1`.
     pub fn new(text: &str) -> Self {
         let mut numbers =
@@ -85,7 +85,7 @@ const fn optional_collector(
 }
 
 const fn custom_query(
-    query: fn(&Arguments, &Server) -> Vec<String>,
+    query: fn(&Arguments, &ServerVersion) -> Vec<String>,
     convert: fn(&Arguments, &Rows, &mut Families),
 ) -> CollectorQuery {
     CollectorQuery { queries: query, convert: Converter::Custom(convert) }
@@ -176,7 +176,7 @@ pub const COLLECTORS: &[Collector] = &[
         precondition: USERSTAT,
         parts: &[custom_query(
             |_, _| vec!["SELECT * FROM information_schema.client_statistics".to_owned()],
-            |_, rows, out| status::usage("client", rows, out),
+            |_, rows, out| status::usage_statistics("client", rows, out),
         )],
     },
     Collector {
@@ -186,7 +186,7 @@ pub const COLLECTORS: &[Collector] = &[
         precondition: USERSTAT,
         parts: &[custom_query(
             |_, _| vec!["SELECT * FROM information_schema.user_statistics".to_owned()],
-            |_, rows, out| status::usage("user", rows, out),
+            |_, rows, out| status::usage_statistics("user", rows, out),
         )],
     },
     Collector {
@@ -297,7 +297,7 @@ pub const COLLECTORS: &[Collector] = &[
                     vec![format!(
                         "SELECT table_schema, table_name, table_type, IFNULL(engine, 'NONE'), IFNULL(row_format, 'NONE'), \
                      IFNULL(create_options, 'NONE'), IFNULL(version, 0) FROM information_schema.tables WHERE {}",
-                        status::databases(arguments)
+                        status::database_condition(arguments)
                     )]
                 },
                 convert: Converter::Table(Table {
@@ -310,7 +310,7 @@ pub const COLLECTORS: &[Collector] = &[
                     vec![format!(
                         "SELECT table_schema, table_name, IFNULL(table_rows, 0), IFNULL(data_length, 0), \
                      IFNULL(index_length, 0), IFNULL(data_free, 0) FROM information_schema.tables WHERE {}",
-                        status::databases(arguments)
+                        status::database_condition(arguments)
                     )]
                 },
                 convert: Converter::Table(Table {
@@ -385,10 +385,10 @@ pub const COLLECTORS: &[Collector] = &[
             ["user"],
             [
                 counter("sys_statements_total"),
-                counter("sys_statement_latency").divided_by(PICO),
+                counter("sys_statement_latency").divided_by(PICOS_PER_SECOND),
                 counter("sys_table_scans_total"),
                 counter("sys_file_ios_total"),
-                counter("sys_file_io_seconds_total").divided_by(PICO),
+                counter("sys_file_io_seconds_total").divided_by(PICOS_PER_SECOND),
                 gauge("sys_current_connections"),
                 counter("sys_connections_total"),
                 counter("sys_unique_hosts_total"),
@@ -416,7 +416,7 @@ pub const COLLECTORS: &[Collector] = &[
             ["event_name"],
             [
                 counter("perf_schema_events_waits_total"),
-                counter("perf_schema_events_waits_seconds_total").divided_by(PICO)
+                counter("perf_schema_events_waits_seconds_total").divided_by(PICOS_PER_SECOND)
             ]
         )],
     ),
@@ -431,9 +431,15 @@ pub const COLLECTORS: &[Collector] = &[
                 counter("perf_schema_file_events_total").with_label("mode", "read"),
                 counter("perf_schema_file_events_total").with_label("mode", "write"),
                 counter("perf_schema_file_events_total").with_label("mode", "misc"),
-                counter("perf_schema_file_events_seconds_total").with_label("mode", "read").divided_by(PICO),
-                counter("perf_schema_file_events_seconds_total").with_label("mode", "write").divided_by(PICO),
-                counter("perf_schema_file_events_seconds_total").with_label("mode", "misc").divided_by(PICO),
+                counter("perf_schema_file_events_seconds_total")
+                    .with_label("mode", "read")
+                    .divided_by(PICOS_PER_SECOND),
+                counter("perf_schema_file_events_seconds_total")
+                    .with_label("mode", "write")
+                    .divided_by(PICOS_PER_SECOND),
+                counter("perf_schema_file_events_seconds_total")
+                    .with_label("mode", "misc")
+                    .divided_by(PICOS_PER_SECOND),
                 counter("perf_schema_file_events_bytes_total").with_label("mode", "read"),
                 counter("perf_schema_file_events_bytes_total").with_label("mode", "write"),
             ]
@@ -508,16 +514,16 @@ pub const COLLECTORS: &[Collector] = &[
                     counter("perf_schema_table_io_waits_total").with_label("operation", "delete"),
                     counter("perf_schema_table_io_waits_seconds_total")
                         .with_label("operation", "fetch")
-                        .divided_by(PICO),
+                        .divided_by(PICOS_PER_SECOND),
                     counter("perf_schema_table_io_waits_seconds_total")
                         .with_label("operation", "insert")
-                        .divided_by(PICO),
+                        .divided_by(PICOS_PER_SECOND),
                     counter("perf_schema_table_io_waits_seconds_total")
                         .with_label("operation", "update")
-                        .divided_by(PICO),
+                        .divided_by(PICOS_PER_SECOND),
                     counter("perf_schema_table_io_waits_seconds_total")
                         .with_label("operation", "delete")
-                        .divided_by(PICO),
+                        .divided_by(PICOS_PER_SECOND),
                 ],
             }),
         }],
@@ -547,16 +553,16 @@ pub const COLLECTORS: &[Collector] = &[
                     counter("perf_schema_index_io_waits_total").with_label("operation", "delete"),
                     counter("perf_schema_index_io_waits_seconds_total")
                         .with_label("operation", "fetch")
-                        .divided_by(PICO),
+                        .divided_by(PICOS_PER_SECOND),
                     counter("perf_schema_index_io_waits_seconds_total")
                         .with_label("operation", "insert")
-                        .divided_by(PICO),
+                        .divided_by(PICOS_PER_SECOND),
                     counter("perf_schema_index_io_waits_seconds_total")
                         .with_label("operation", "update")
-                        .divided_by(PICO),
+                        .divided_by(PICOS_PER_SECOND),
                     counter("perf_schema_index_io_waits_seconds_total")
                         .with_label("operation", "delete")
-                        .divided_by(PICO),
+                        .divided_by(PICOS_PER_SECOND),
                 ],
             }),
         }],
@@ -598,7 +604,7 @@ pub const COLLECTORS: &[Collector] = &[
     ),
 ];
 
-impl Server {
+impl ServerVersion {
     /// Returns whether the server reports statement latency quantiles (MySQL 8.0.28 and later).
     pub fn has_quantiles(&self) -> bool {
         !self.is_mariadb && (self.version, self.patch) >= (V80, 28.0)

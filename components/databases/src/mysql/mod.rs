@@ -11,7 +11,7 @@ mod status;
 use std::time::Instant;
 
 pub use arguments::Arguments;
-use collectors::{COLLECTORS, Collector, Converter, Server};
+use collectors::{COLLECTORS, Collector, Converter, ServerVersion};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
 use component::{BuildError, Setup};
 use mysql_async::prelude::Queryable as _;
@@ -25,7 +25,7 @@ pub struct Mysql {
     arguments: Arguments,
     source: DataSource,
     collectors: Vec<&'static Collector>,
-    unknown: Vec<String>,
+    unknown_collectors: Vec<String>,
 }
 
 impl Exporter for Mysql {
@@ -37,9 +37,9 @@ impl Exporter for Mysql {
         let configured =
             [&arguments.enable_collectors, &arguments.disable_collectors, &arguments.set_collectors];
         let is_unknown = |name: &&String| !COLLECTORS.iter().any(|collector| collector.name == **name);
-        let unknown = configured.into_iter().flatten().filter(is_unknown).cloned().collect();
+        let unknown_collectors = configured.into_iter().flatten().filter(is_unknown).cloned().collect();
         let collectors = COLLECTORS.iter().filter(|collector| arguments.is_enabled(collector)).collect();
-        Ok(Self { arguments: arguments.clone(), source, collectors, unknown })
+        Ok(Self { arguments: arguments.clone(), source, collectors, unknown_collectors })
     }
 
     fn instance(&self, _: &Setup) -> String {
@@ -47,8 +47,8 @@ impl Exporter for Mysql {
     }
 
     fn degradation(&self) -> Option<String> {
-        (!self.unknown.is_empty())
-            .then(|| format!("ignoring unknown collectors: {}", self.unknown.join(", ")))
+        (!self.unknown_collectors.is_empty())
+            .then(|| format!("ignoring unknown collectors: {}", self.unknown_collectors.join(", ")))
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
@@ -71,9 +71,9 @@ impl Exporter for Mysql {
 }
 
 /// The name and help text of the per-collector status metrics.
-const SECONDS: (&str, &str) =
+const DURATION_METRIC: (&str, &str) =
     ("mysql_exporter_collector_duration_seconds", "Duration of a collector run in seconds.");
-const SUCCESS: (&str, &str) = ("mysql_exporter_collector_success", "Whether a collector succeeded.");
+const SUCCESS_METRIC: (&str, &str) = ("mysql_exporter_collector_success", "Whether a collector succeeded.");
 
 impl Mysql {
     async fn connect(&self) -> Result<Conn, String> {
@@ -88,7 +88,7 @@ impl Mysql {
 
     /// Marks the collectors that did not finish before the deadline as failed.
     fn mark_unfinished_as_failed(&self, version: f64, out: &mut Families) {
-        let family = out.get_or_create(SUCCESS.0, SUCCESS.1, Kind::Gauge);
+        let family = out.get_or_create(SUCCESS_METRIC.0, SUCCESS_METRIC.1, Kind::Gauge);
         for collector in self.collectors.iter().filter(|collector| collector.min_version <= version) {
             let label = format!("collect.{}", collector.name);
             if !family.metrics.iter().any(|metric| metric.labels.iter().any(|(_, value)| *value == label)) {
@@ -105,34 +105,36 @@ impl Mysql {
         let start = Instant::now();
         let mut connection = self.connect().await?;
         let version = query_rows(&mut connection, "SELECT @@version").await?;
-        let server = Server::new(version.first().unwrap_or_default());
+        let server = ServerVersion::new(version.first().unwrap_or_default());
         *connected_version = Some(server.version);
         let record_duration = |collector: &str, start: Instant, out: &mut Families| {
             let seconds = start.elapsed().as_secs_f64();
-            out.get_or_create(SECONDS.0, SECONDS.1, Kind::Gauge).add(&[("collector", collector)], seconds);
+            out.get_or_create(DURATION_METRIC.0, DURATION_METRIC.1, Kind::Gauge)
+                .add(&[("collector", collector)], seconds);
         };
         record_duration("connection", start, out);
         for collector in self.collectors.iter().filter(|collector| collector.min_version <= server.version) {
-            let (start, before) = (Instant::now(), out.0.len());
-            let result = self.run(collector, &server, &mut connection, out).await;
+            let (start, family_count) = (Instant::now(), out.0.len());
+            let result = self.run_collector(collector, &server, &mut connection, out).await;
             if let Err(error) = &result {
-                out.0.truncate(before);
+                out.0.truncate(family_count);
                 out.report_error(format!("collector {} failed: {error}", collector.name));
             }
             let label = format!("collect.{}", collector.name);
             record_duration(&label, start, out);
             let success = f64::from(u8::from(result.is_ok()));
-            out.get_or_create(SUCCESS.0, SUCCESS.1, Kind::Gauge).add(&[("collector", &label)], success);
+            out.get_or_create(SUCCESS_METRIC.0, SUCCESS_METRIC.1, Kind::Gauge)
+                .add(&[("collector", &label)], success);
         }
         // Disconnect cleanly, so that the server does not count an aborted connection.
         let _ = connection.disconnect().await;
         Ok(())
     }
 
-    async fn run(
+    async fn run_collector(
         &self,
         collector: &Collector,
-        server: &Server,
+        server: &ServerVersion,
         connection: &mut Conn,
         out: &mut Families,
     ) -> Result<(), String> {

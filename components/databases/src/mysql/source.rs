@@ -46,14 +46,14 @@ pub struct DataSource {
     network: String,
     address: String,
     database: String,
-    tls: Tls,
+    tls: TlsMode,
     allows_cleartext: bool,
     /// Statements to run at the start of each session.
-    setup: Vec<String>,
+    init_statements: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Tls {
+enum TlsMode {
     None,
     Verified,
     Unverified,
@@ -93,25 +93,25 @@ impl DataSource {
             password: password.to_owned(),
             network: network.to_owned(),
             address,
-            database: decoded(database),
-            tls: Tls::None,
+            database: percent_decode(database),
+            tls: TlsMode::None,
             allows_cleartext: false,
-            setup: Vec::new(),
+            init_statements: Vec::new(),
         };
         for (name, value) in parameters.split('&').filter_map(|parameter| parameter.split_once('=')) {
-            source.add(name, &decoded(value))?;
+            source.apply_parameter(name, &percent_decode(value))?;
         }
         Ok(source)
     }
 
-    fn add(&mut self, name: &str, value: &str) -> Result<(), String> {
+    fn apply_parameter(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {
             "tls" => {
                 self.tls = match value {
-                    "true" | "TRUE" | "1" => Tls::Verified,
-                    "skip-verify" => Tls::Unverified,
-                    "preferred" => Tls::Preferred,
-                    "false" | "FALSE" | "0" => Tls::None,
+                    "true" | "TRUE" | "1" => TlsMode::Verified,
+                    "skip-verify" => TlsMode::Unverified,
+                    "preferred" => TlsMode::Preferred,
+                    "false" | "FALSE" | "0" => TlsMode::None,
                     _ => {
                         return Err(
                             "data_source_name: tls must be true, false, skip-verify or preferred".to_owned()
@@ -122,7 +122,7 @@ impl DataSource {
             "allowCleartextPasswords" => self.allows_cleartext = value == "true",
             name if GO_DRIVER_PARAMETERS.contains(&name) => {}
             name if name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_') => {
-                self.setup.push(format!("SET {name}={value}"));
+                self.init_statements.push(format!("SET {name}={value}"));
             }
             _ => return Err(format!("data_source_name: {name:?} is not a valid variable name")),
         }
@@ -131,7 +131,7 @@ impl DataSource {
 
     /// Returns this source without TLS, if it allows falling back to plaintext.
     pub fn plaintext_fallback(&self) -> Option<Self> {
-        (self.tls == Tls::Preferred).then(|| Self { tls: Tls::None, ..self.clone() })
+        (self.tls == TlsMode::Preferred).then(|| Self { tls: TlsMode::None, ..self.clone() })
     }
 
     /// Returns the `instance` label, in the format that existing dashboards expect.
@@ -140,12 +140,12 @@ impl DataSource {
     }
 
     pub fn options(&self, arguments: &Arguments) -> Opts {
-        let mut setup = self.setup.clone();
+        let mut init_statements = self.init_statements.clone();
         if arguments.enable_lock_wait_timeout {
-            setup.push(format!("SET lock_wait_timeout={}", arguments.lock_wait_timeout));
+            init_statements.push(format!("SET lock_wait_timeout={}", arguments.lock_wait_timeout));
         }
         if arguments.log_slow_filter {
-            setup.push("SET log_slow_filter='tmp_table_on_disk,filesort_on_disk'".to_owned());
+            init_statements.push("SET log_slow_filter='tmp_table_on_disk,filesort_on_disk'".to_owned());
         }
         let mut options = OptsBuilder::default()
             .user(Some(&self.user).filter(|user| !user.is_empty()))
@@ -153,15 +153,15 @@ impl DataSource {
             .db_name(Some(&self.database).filter(|database| !database.is_empty()))
             .enable_cleartext_plugin(self.allows_cleartext)
             .prefer_socket(false)
-            .setup(setup);
+            .setup(init_statements);
         if self.network == "unix" {
             return options.socket(Some(&self.address)).into();
         }
         let (host, port) = self.address.rsplit_once(':').unwrap_or((&self.address, "3306"));
         options =
             options.ip_or_hostname(host.trim_matches(['[', ']'])).tcp_port(port.parse().unwrap_or(3306));
-        if self.tls != Tls::None {
-            let skip_verify = self.tls != Tls::Verified;
+        if self.tls != TlsMode::None {
+            let skip_verify = self.tls != TlsMode::Verified;
             let roots = SYSTEM_ROOTS.iter().find(|path| std::path::Path::new(path).exists());
             let tls = SslOpts::default()
                 .with_root_certs(roots.map(|path| std::path::Path::new(*path).into()).into_iter().collect())
@@ -179,6 +179,6 @@ fn has_port(address: &str) -> bool {
     })
 }
 
-fn decoded(text: &str) -> String {
+fn percent_decode(text: &str) -> String {
     percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
 }

@@ -7,13 +7,13 @@ use component::exporter::{Families, Kind, Metric, Points};
 use regex::Regex;
 
 use super::Arguments;
-use super::collectors::Server;
+use super::collectors::ServerVersion;
 use crate::table::Rows;
 
-const PICO: f64 = 1e12;
+const PICOS_PER_SECOND: f64 = 1e12;
 
 /// Adds a metric with the prefix `mysql_`.
-fn add(out: &mut Families, name: &str, kind: Kind, labels: &[(&'static str, &str)], value: f64) {
+fn add_metric(out: &mut Families, name: &str, kind: Kind, labels: &[(&'static str, &str)], value: f64) {
     let help = format!("{} of the server.", name.replace('_', " "));
     out.get_or_create(format!("mysql_{name}"), help, kind).add(labels, value);
 }
@@ -28,12 +28,12 @@ fn value(text: &str) -> Option<f64> {
     match &*text.to_lowercase() {
         "yes" | "on" | "primary" => Some(1.0),
         "no" | "off" | "disabled" | "connecting" | "non-primary" | "disconnected" => Some(0.0),
-        _ => text.parse().ok().or_else(|| time(text)),
+        _ => text.parse().ok().or_else(|| parse_timestamp(text)),
     }
 }
 
 /// Parses a UTC timestamp such as `2024-03-01 12:00:00` or, for certificates, `Mar 1 12:00:00 2024 GMT`.
-fn time(text: &str) -> Option<f64> {
+fn parse_timestamp(text: &str) -> Option<f64> {
     let formats = ["%Y-%m-%d %H:%M:%S%.f", "%b %e %H:%M:%S %Y GMT"];
     let parsed = formats.iter().find_map(|format| jiff::civil::DateTime::strptime(format, text).ok())?;
     let timestamp = parsed.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp();
@@ -49,7 +49,7 @@ fn sanitized(name: &str) -> String {
 }
 
 /// Groups of status variables that form one metric each: the prefix, the metric, its label and its type.
-const GROUPS: [(&str, &str, &str, Kind); 6] = [
+const STATUS_GROUPS: [(&str, &str, &str, Kind); 6] = [
     ("com_", "global_status_commands_total", "command", Kind::Counter),
     ("handler_", "global_status_handlers_total", "handler", Kind::Counter),
     ("connection_errors_", "global_status_connection_errors_total", "error", Kind::Counter),
@@ -62,42 +62,48 @@ pub fn global_status(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         let name = sanitized(row.cell(0));
         let Some(value) = value(row.cell(1)) else { continue };
-        let group = GROUPS.iter().find_map(|group| Some((group, name.strip_prefix(group.0)?)));
-        let Some(((start, metric, label, kind), rest)) = group else {
-            add(out, &format!("global_status_{name}"), Kind::Untyped, &[], value);
+        let group = STATUS_GROUPS.iter().find_map(|group| Some((group, name.strip_prefix(group.0)?)));
+        let Some(((prefix, metric, label, kind), rest)) = group else {
+            add_metric(out, &format!("global_status_{name}"), Kind::Untyped, &[], value);
             continue;
         };
-        match (*start, rest) {
+        match (*prefix, rest) {
             ("innodb_buffer_pool_pages_", "total") => {}
             ("innodb_buffer_pool_pages_", "dirty") => {
-                add(out, "global_status_buffer_pool_dirty_pages", Kind::Gauge, &[], value);
+                add_metric(out, "global_status_buffer_pool_dirty_pages", Kind::Gauge, &[], value);
             }
             ("innodb_buffer_pool_pages_", "data" | "free" | "misc" | "old") => {
-                add(out, metric, *kind, &[(label, rest)], value);
+                add_metric(out, metric, *kind, &[(label, rest)], value);
             }
             ("innodb_buffer_pool_pages_", _) => {
                 let labels = [("operation", rest)];
-                add(out, "global_status_buffer_pool_page_changes_total", Kind::Counter, &labels, value);
+                add_metric(
+                    out,
+                    "global_status_buffer_pool_page_changes_total",
+                    Kind::Counter,
+                    &labels,
+                    value,
+                );
             }
-            _ => add(out, metric, *kind, &[(label, rest)], value),
+            _ => add_metric(out, metric, *kind, &[(label, rest)], value),
         }
     }
-    galera(rows, out);
+    add_galera_status(rows, out);
 }
 
 /// Adds the status metrics of a Galera node.
-fn galera(rows: &Rows, out: &mut Families) {
+fn add_galera_status(rows: &Rows, out: &mut Families) {
     let text = |name: &str| rows.iter().find(|row| row.cell(0) == name).map_or("", |row| row.cell(1));
     let names = ["wsrep_local_state_uuid", "wsrep_cluster_state_uuid", "wsrep_provider_version"];
     if !text(names[0]).is_empty() {
-        add(out, "galera_status_info", Kind::Gauge, &names.map(|name| (name, text(name))), 1.0);
+        add_metric(out, "galera_status_info", Kind::Gauge, &names.map(|name| (name, text(name))), 1.0);
     }
     let latencies: Vec<f64> =
         text("wsrep_evs_repl_latency").split('/').filter_map(|part| part.parse().ok()).collect();
     let names = ["min_seconds", "avg_seconds", "max_seconds", "stdev", "sample_size"];
     if latencies.len() == names.len() {
         for (name, value) in names.iter().zip(latencies) {
-            add(out, &format!("galera_evs_repl_latency_{name}"), Kind::Gauge, &[], value);
+            add_metric(out, &format!("galera_evs_repl_latency_{name}"), Kind::Gauge, &[], value);
         }
     }
 }
@@ -106,28 +112,28 @@ pub fn variables(_: &Arguments, rows: &Rows, out: &mut Families) {
     let text = |name: &str| rows.iter().find(|row| row.cell(0) == name).map_or("", |row| row.cell(1));
     for row in rows.iter() {
         if let Some(value) = value(row.cell(1)) {
-            add(out, &format!("global_variables_{}", sanitized(row.cell(0))), Kind::Gauge, &[], value);
+            add_metric(out, &format!("global_variables_{}", sanitized(row.cell(0))), Kind::Gauge, &[], value);
         }
     }
     let names = ["innodb_version", "version", "version_comment"];
-    add(out, "version_info", Kind::Gauge, &names.map(|name| (name, text(name))), 1.0);
+    add_metric(out, "version_info", Kind::Gauge, &names.map(|name| (name, text(name))), 1.0);
     let cluster = text("wsrep_cluster_name");
     if !cluster.is_empty() {
-        add(out, "galera_variables_info", Kind::Gauge, &[("wsrep_cluster_name", cluster)], 1.0);
+        add_metric(out, "galera_variables_info", Kind::Gauge, &[("wsrep_cluster_name", cluster)], 1.0);
     }
     let options = text("wsrep_provider_options");
     if !options.is_empty() {
-        add(out, "galera_gcache_size_bytes", Kind::Gauge, &[], cache_size(options).unwrap_or(0.0));
+        add_metric(out, "galera_gcache_size_bytes", Kind::Gauge, &[], gcache_size(options).unwrap_or(0.0));
     }
     let level =
         ["transaction_isolation", "tx_isolation"].map(text).into_iter().find(|level| !level.is_empty());
     if let Some(level) = level {
-        add(out, "transaction_isolation", Kind::Gauge, &[("level", level)], 1.0);
+        add_metric(out, "transaction_isolation", Kind::Gauge, &[("level", level)], 1.0);
     }
 }
 
 /// Extracts the cache size in bytes from provider options such as `…; gcache.size = 128M; …`.
-fn cache_size(options: &str) -> Option<f64> {
+fn gcache_size(options: &str) -> Option<f64> {
     let (_, size) = options.split_once("gcache.size = ")?;
     let size = size.split(';').next()?;
     let digits = size.trim_end_matches(['M', 'G']);
@@ -140,23 +146,29 @@ fn cache_size(options: &str) -> Option<f64> {
 }
 
 /// Returns the variants of the replica status query for different servers.
-pub fn replica_queries(_: &Arguments, _: &Server) -> Vec<String> {
+pub fn replica_queries(_: &Arguments, _: &ServerVersion) -> Vec<String> {
     ["SHOW ALL SLAVES STATUS", "SHOW SLAVE STATUS", "SHOW REPLICA STATUS"].map(str::to_owned).to_vec()
 }
 
 pub fn replica(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
-        let either =
+        let first_non_empty =
             |names: [&str; 2]| names.map(|name| row.get(name)).into_iter().find(|text| !text.is_empty());
         let labels = [
-            ("master_host", either(["Master_Host", "Source_Host"]).unwrap_or_default()),
-            ("master_uuid", either(["Master_UUID", "Source_UUID"]).unwrap_or_default()),
+            ("master_host", first_non_empty(["Master_Host", "Source_Host"]).unwrap_or_default()),
+            ("master_uuid", first_non_empty(["Master_UUID", "Source_UUID"]).unwrap_or_default()),
             ("channel_name", row.get("Channel_Name")),
             ("connection_name", row.get("Connection_name")),
         ];
         for (name, text) in row.cells() {
             if let Some(value) = value(text) {
-                add(out, &format!("slave_status_{}", name.to_lowercase()), Kind::Untyped, &labels, value);
+                add_metric(
+                    out,
+                    &format!("slave_status_{}", name.to_lowercase()),
+                    Kind::Untyped,
+                    &labels,
+                    value,
+                );
             }
         }
         // The format is a list of domain, server and sequence number, as in `0-1-100,1-2-7`.
@@ -168,7 +180,13 @@ pub fn replica(_: &Arguments, rows: &Rows, out: &mut Families) {
                 {
                     let mut labels = labels.to_vec();
                     labels.extend([("domain_id", domain), ("server_id", server)]);
-                    add(out, &format!("slave_status_{}", name.to_lowercase()), Kind::Gauge, &labels, number);
+                    add_metric(
+                        out,
+                        &format!("slave_status_{}", name.to_lowercase()),
+                        Kind::Gauge,
+                        &labels,
+                        number,
+                    );
                 }
             }
         }
@@ -194,14 +212,14 @@ pub fn response_times(_: &Arguments, rows: &Rows, out: &mut Families) {
 
 pub fn binary_logs(_: &Arguments, rows: &Rows, out: &mut Families) {
     let size: f64 = rows.iter().filter_map(|row| row.cell(1).parse::<f64>().ok()).sum();
-    add(out, "binlog_size_bytes", Kind::Gauge, &[], size);
-    add(out, "binlog_files", Kind::Gauge, &[], rows.rows.len() as f64);
+    add_metric(out, "binlog_size_bytes", Kind::Gauge, &[], size);
+    add_metric(out, "binlog_files", Kind::Gauge, &[], rows.rows.len() as f64);
     let last = rows.iter().last().and_then(|row| row.cell(0).rsplit('.').next()?.parse().ok());
-    add(out, "binlog_file_number", Kind::Gauge, &[], last.unwrap_or_default());
+    add_metric(out, "binlog_file_number", Kind::Gauge, &[], last.unwrap_or_default());
 }
 
 /// Converts client or user statistics. The first column is the name, and the others are totals.
-pub fn usage(subject: &'static str, rows: &Rows, out: &mut Families) {
+pub fn usage_statistics(subject: &'static str, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         for (name, text) in row.cells().skip(1) {
             let name = name.to_lowercase();
@@ -215,7 +233,7 @@ pub fn usage(subject: &'static str, rows: &Rows, out: &mut Families) {
                 _ => (format!("{name}_total"), Kind::Counter),
             };
             if let Ok(value) = text.parse() {
-                add(
+                add_metric(
                     out,
                     &format!("info_schema_{subject}_statistics_{name}"),
                     kind,
@@ -241,7 +259,7 @@ pub fn innodb(_: &Arguments, rows: &Rows, out: &mut Families) {
         for (index, name) in names.iter().enumerate() {
             let value =
                 captures.get(index + 1).and_then(|number| number.as_str().parse().ok()).unwrap_or_default();
-            add(out, &format!("engine_innodb_{name}"), Kind::Gauge, &[], value);
+            add_metric(out, &format!("engine_innodb_{name}"), Kind::Gauge, &[], value);
         }
     }
 }
@@ -251,7 +269,7 @@ pub fn tokudb(_: &Arguments, rows: &Rows, out: &mut Families) {
         if let Some(value) = value(row.cell(2)) {
             let name = row.cell(1).to_lowercase().replace(['>', ',', ':', '(', ')'], "");
             let name = name.replace([' ', '-'], "_").replace(['+', '/'], "and");
-            add(out, &format!("engine_tokudb_{name}"), Kind::Untyped, &[], value);
+            add_metric(out, &format!("engine_tokudb_{name}"), Kind::Untyped, &[], value);
         }
     }
 }
@@ -267,17 +285,21 @@ pub fn innodb_metrics(_: &Arguments, rows: &Rows, out: &mut Families) {
                     name.strip_prefix("buffer_page_").and_then(|rest| rest.strip_prefix(direction))
                 {
                     let metric = format!("info_schema_innodb_metrics_buffer_page_{direction}_total");
-                    add(out, &metric, Kind::Counter, &[("type", page.trim_start_matches('_'))], value);
+                    add_metric(out, &metric, Kind::Counter, &[("type", page.trim_start_matches('_'))], value);
                 }
             }
         } else if let Some(state) = name.strip_prefix("buffer_pool_pages_").filter(|_| subsystem == "buffer")
         {
             match state {
                 "total" => {}
-                "dirty" => {
-                    add(out, "info_schema_innodb_metrics_buffer_pool_dirty_pages", Kind::Gauge, &[], value)
-                }
-                _ => add(
+                "dirty" => add_metric(
+                    out,
+                    "info_schema_innodb_metrics_buffer_pool_dirty_pages",
+                    Kind::Gauge,
+                    &[],
+                    value,
+                ),
+                _ => add_metric(
                     out,
                     "info_schema_innodb_metrics_buffer_pool_pages",
                     Kind::Gauge,
@@ -289,14 +311,14 @@ pub fn innodb_metrics(_: &Arguments, rows: &Rows, out: &mut Families) {
             let metric = format!("info_schema_innodb_metrics_{subsystem}_{name}");
             let is_counter = matches!(kind, "counter" | "status_counter") && value >= 0.0;
             match is_counter {
-                true => add(out, &format!("{metric}_total"), Kind::Counter, &[], value),
-                false => add(out, &metric, Kind::Gauge, &[], value),
+                true => add_metric(out, &format!("{metric}_total"), Kind::Counter, &[], value),
+                false => add_metric(out, &metric, Kind::Gauge, &[], value),
             }
         }
     }
 }
 
-pub fn connection_queries(arguments: &Arguments, _: &Server) -> Vec<String> {
+pub fn connection_queries(arguments: &Arguments, _: &ServerVersion) -> Vec<String> {
     vec![format!(
         "SELECT user, SUBSTRING_INDEX(host, ':', 1), IFNULL(command, ''), IFNULL(state, ''), COUNT(*), SUM(time) \
          FROM information_schema.processlist WHERE id != CONNECTION_ID() AND time >= {} GROUP BY 1, 2, 3, 4",
@@ -321,12 +343,12 @@ pub fn connections(arguments: &Arguments, rows: &Rows, out: &mut Families) {
     }
     for ((command, state), (count, seconds)) in &by_state {
         let labels = [("command", &**command), ("state", &**state)];
-        add(out, "info_schema_processlist_threads", Kind::Gauge, &labels, *count);
-        add(out, "info_schema_processlist_seconds", Kind::Gauge, &labels, *seconds);
+        add_metric(out, "info_schema_processlist_threads", Kind::Gauge, &labels, *count);
+        add_metric(out, "info_schema_processlist_seconds", Kind::Gauge, &labels, *seconds);
     }
     if arguments.processlist.processes_by_host {
         for (host, count) in by_host {
-            add(
+            add_metric(
                 out,
                 "info_schema_processlist_processes_by_host",
                 Kind::Gauge,
@@ -337,7 +359,7 @@ pub fn connections(arguments: &Arguments, rows: &Rows, out: &mut Families) {
     }
     if arguments.processlist.processes_by_user {
         for (user, count) in by_user {
-            add(
+            add_metric(
                 out,
                 "info_schema_processlist_processes_by_user",
                 Kind::Gauge,
@@ -349,7 +371,7 @@ pub fn connections(arguments: &Arguments, rows: &Rows, out: &mut Families) {
 }
 
 /// Returns the SQL condition that selects the configured databases.
-pub fn databases(arguments: &Arguments) -> String {
+pub fn database_condition(arguments: &Arguments) -> String {
     match &*arguments.tables.databases {
         "*" => "table_schema NOT IN ('mysql', 'performance_schema', 'information_schema', 'sys')".to_owned(),
         names => {
@@ -360,19 +382,19 @@ pub fn databases(arguments: &Arguments) -> String {
 }
 
 pub fn users(arguments: &Arguments, rows: &Rows, out: &mut Families) {
-    let has_privileges = arguments.user.privileges;
+    let reports_privileges = arguments.user.privileges;
     for row in rows.iter() {
         let labels = [("mysql_user", row.get("user")), ("hostmask", row.get("host"))];
         for (name, text) in row.cells() {
             let name = name.to_lowercase();
             let value = match text {
-                "Y" if has_privileges && name.ends_with("_priv") => Some(1.0),
-                "N" if has_privileges && name.ends_with("_priv") => Some(0.0),
+                "Y" if reports_privileges && name.ends_with("_priv") => Some(1.0),
+                "N" if reports_privileges && name.ends_with("_priv") => Some(0.0),
                 _ if name.starts_with("max_") && name != "max_statement_time" => text.parse().ok(),
                 _ => None,
             };
             if let Some(value) = value {
-                add(out, &format!("mysql_{name}"), Kind::Gauge, &labels, value);
+                add_metric(out, &format!("mysql_{name}"), Kind::Gauge, &labels, value);
             }
         }
     }
@@ -397,16 +419,16 @@ pub fn replica_hosts(_: &Arguments, rows: &Rows, out: &mut Families) {
             ("slave_uuid", uuid),
         ];
         // The `heartbeat_` prefix matches the reference exporter.
-        add(out, "heartbeat_mysql_slave_hosts_info", Kind::Gauge, &labels, 1.0);
+        add_metric(out, "heartbeat_mysql_slave_hosts_info", Kind::Gauge, &labels, 1.0);
     }
 }
 
 /// Columns of the statement digest summary, with their metric suffix and divisor.
-const STATEMENTS: [(&str, &str, f64); 14] = [
+const STATEMENT_COLUMNS: [(&str, &str, f64); 14] = [
     ("COUNT_STAR", "total", 1.0),
-    ("SUM_TIMER_WAIT", "seconds_total", PICO),
-    ("SUM_LOCK_TIME", "lock_time_seconds_total", PICO),
-    ("SUM_CPU_TIME", "cpu_time_seconds_total", PICO),
+    ("SUM_TIMER_WAIT", "seconds_total", PICOS_PER_SECOND),
+    ("SUM_LOCK_TIME", "lock_time_seconds_total", PICOS_PER_SECOND),
+    ("SUM_CPU_TIME", "cpu_time_seconds_total", PICOS_PER_SECOND),
     ("SUM_ERRORS", "errors_total", 1.0),
     ("SUM_WARNINGS", "warnings_total", 1.0),
     ("SUM_ROWS_AFFECTED", "rows_affected_total", 1.0),
@@ -419,12 +441,12 @@ const STATEMENTS: [(&str, &str, f64); 14] = [
     ("SUM_NO_INDEX_USED", "no_index_used_total", 1.0),
 ];
 
-pub fn statement_queries(arguments: &Arguments, server: &Server) -> Vec<String> {
+pub fn statement_queries(arguments: &Arguments, server: &ServerVersion) -> Vec<String> {
     let arguments = &arguments.statements;
     let excluded = ["mysql", "performance_schema", "information_schema"].into_iter();
     let excluded = excluded.chain(arguments.exclude_schemas.iter().map(String::as_str)).map(quoted);
     let quantiles = if server.has_quantiles() { ", QUANTILE_95, QUANTILE_99, QUANTILE_999" } else { "" };
-    let columns = STATEMENTS.iter().map(|(column, ..)| *column);
+    let columns = STATEMENT_COLUMNS.iter().map(|(column, ..)| *column);
     // Older servers have no CPU time column, and their lock time is not queried either.
     let columns: Vec<&str> = columns
         .filter(|column| server.has_quantiles() || !matches!(*column, "SUM_CPU_TIME" | "SUM_LOCK_TIME"))
@@ -449,15 +471,15 @@ pub fn statements(_: &Arguments, rows: &Rows, out: &mut Families) {
             ("digest", row.get("DIGEST")),
             ("digest_text", row.get("DIGEST_TEXT")),
         ];
-        for (column, name, divisor) in STATEMENTS {
+        for (column, name, divisor) in STATEMENT_COLUMNS {
             let value = row.number(column).unwrap_or_default() / divisor;
-            add(out, &format!("perf_schema_events_statements_{name}"), Kind::Counter, &labels, value);
+            add_metric(out, &format!("perf_schema_events_statements_{name}"), Kind::Counter, &labels, value);
         }
-        let quantile = |column| row.number(column).unwrap_or_default() / PICO;
+        let quantile = |column| row.number(column).unwrap_or_default() / PICOS_PER_SECOND;
         let parts = [(95.0, "QUANTILE_95"), (99.0, "QUANTILE_99"), (999.0, "QUANTILE_999")];
         let points = Points::Distribution {
             parts: parts.map(|(name, column)| (name, quantile(column))).to_vec(),
-            sum: row.number("SUM_TIMER_WAIT").unwrap_or_default() / PICO,
+            sum: row.number("SUM_TIMER_WAIT").unwrap_or_default() / PICOS_PER_SECOND,
             count: row.number("COUNT_STAR").unwrap_or_default(),
         };
         let labels = labels.iter().map(|(name, text)| ((*name).into(), (*text).to_owned())).collect();
@@ -491,7 +513,7 @@ const STATEMENT_SUMS: [&str; 20] = [
     "WARNINGS",
 ];
 
-pub fn statement_sum_queries(_: &Arguments, _: &Server) -> Vec<String> {
+pub fn statement_sum_queries(_: &Arguments, _: &ServerVersion) -> Vec<String> {
     let sums: Vec<String> = STATEMENT_SUMS.iter().map(|name| format!("SUM(SUM_{name}) AS {name}")).collect();
     let table = "performance_schema.events_statements_summary_by_digest";
     vec![format!("SELECT SUM(COUNT_STAR) AS TOTAL, {} FROM {table}", sums.join(", "))]
@@ -499,9 +521,9 @@ pub fn statement_sum_queries(_: &Arguments, _: &Server) -> Vec<String> {
 
 pub fn statement_sums(_: &Arguments, rows: &Rows, out: &mut Families) {
     for (name, text) in rows.iter().flat_map(|row| row.cells()) {
-        let divisor = if name == "TIMER_WAIT" { PICO } else { 1.0 };
+        let divisor = if name == "TIMER_WAIT" { PICOS_PER_SECOND } else { 1.0 };
         let name = format!("perf_schema_events_statements_sum_{}", name.to_lowercase());
-        add(out, &name, Kind::Counter, &[], text.parse().unwrap_or(0.0) / divisor);
+        add_metric(out, &name, Kind::Counter, &[], text.parse().unwrap_or(0.0) / divisor);
     }
 }
 
@@ -519,7 +541,7 @@ const LOCKS: [(&str, &str, &str); 10] = [
     ("WRITE_EXTERNAL", "external", "write"),
 ];
 
-pub fn lock_queries(_: &Arguments, _: &Server) -> Vec<String> {
+pub fn lock_queries(_: &Arguments, _: &ServerVersion) -> Vec<String> {
     vec![
         "SELECT * FROM performance_schema.table_lock_waits_summary_by_table \
          WHERE OBJECT_SCHEMA NOT IN ('mysql', 'performance_schema', 'information_schema')"
@@ -536,10 +558,16 @@ pub fn locks(_: &Arguments, rows: &Rows, out: &mut Families) {
                 ("operation", operation),
             ];
             // Some servers lack some of these columns.
-            let number = |start| row.number(&format!("{start}{column}")).unwrap_or_default();
+            let number = |prefix| row.number(&format!("{prefix}{column}")).unwrap_or_default();
             let name = format!("perf_schema_{level}_lock_waits");
-            add(out, &format!("{name}_total"), Kind::Counter, &labels, number("COUNT_"));
-            add(out, &format!("{name}_seconds_total"), Kind::Counter, &labels, number("SUM_TIMER_") / PICO);
+            add_metric(out, &format!("{name}_total"), Kind::Counter, &labels, number("COUNT_"));
+            add_metric(
+                out,
+                &format!("{name}_seconds_total"),
+                Kind::Counter,
+                &labels,
+                number("SUM_TIMER_") / PICOS_PER_SECOND,
+            );
         }
     }
 }
@@ -554,7 +582,7 @@ pub fn group_members(_: &Arguments, rows: &Rows, out: &mut Families) {
 }
 
 /// The transaction timestamps of a replication worker. Columns and metrics have the same names.
-const TRANSACTIONS: [&str; 7] = [
+const TRANSACTION_TIMESTAMPS: [&str; 7] = [
     "last_applied_transaction_original_commit_timestamp",
     "last_applied_transaction_immediate_commit_timestamp",
     "last_applied_transaction_start_apply_timestamp",
@@ -564,8 +592,8 @@ const TRANSACTIONS: [&str; 7] = [
     "applying_transaction_start_apply_timestamp",
 ];
 
-pub fn worker_queries(_: &Arguments, _: &Server) -> Vec<String> {
-    let columns = TRANSACTIONS.join(", ");
+pub fn worker_queries(_: &Arguments, _: &ServerVersion) -> Vec<String> {
+    let columns = TRANSACTION_TIMESTAMPS.join(", ");
     vec![format!(
         "SELECT channel_name, worker_id, {columns} FROM performance_schema.replication_applier_status_by_worker"
     )]
@@ -574,9 +602,9 @@ pub fn worker_queries(_: &Arguments, _: &Server) -> Vec<String> {
 pub fn workers(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         let labels = [("channel_name", row.cell(0)), ("member_id", row.cell(1))];
-        for (index, name) in TRANSACTIONS.iter().enumerate() {
-            let seconds = time(row.cell(index + 2)).unwrap_or_default();
-            add(out, &format!("perf_schema_{name}_seconds"), Kind::Gauge, &labels, seconds);
+        for (index, name) in TRANSACTION_TIMESTAMPS.iter().enumerate() {
+            let seconds = parse_timestamp(row.cell(index + 2)).unwrap_or_default();
+            add_metric(out, &format!("perf_schema_{name}_seconds"), Kind::Gauge, &labels, seconds);
         }
     }
 }
@@ -587,12 +615,12 @@ mod tests {
 
     #[test]
     fn parses_keywords_and_timestamps_as_numbers() {
-        let read = ["ON", "Disabled", "12.5", "2024-03-01 12:00:00", "Mar  1 12:00:00 2024 GMT", "InnoDB"]
+        let parsed = ["ON", "Disabled", "12.5", "2024-03-01 12:00:00", "Mar  1 12:00:00 2024 GMT", "InnoDB"]
             .map(value);
         assert_eq!(
-            read,
+            parsed,
             [Some(1.0), Some(0.0), Some(12.5), Some(1_709_294_400.0), Some(1_709_294_400.0), None]
         );
-        assert_eq!(cache_size("a = 1; gcache.size = 128M; b = 2"), Some(134_217_728.0));
+        assert_eq!(gcache_size("a = 1; gcache.size = 128M; b = 2"), Some(134_217_728.0));
     }
 }

@@ -106,7 +106,7 @@ pub const COLLECTORS: &[Collector] = &[
                  FROM pg_replication_slots"
             )
         },
-        convert: Converter::Custom(slots),
+        convert: Converter::Custom(add_replication_slots),
     },
     table!(
         "roles",
@@ -122,11 +122,12 @@ pub const COLLECTORS: &[Collector] = &[
         min_version: 0,
         // PostgreSQL 17 removed the first seven columns; the checkpoint data is now in pg_stat_checkpointer.
         query: |_, version| {
-            let rest = "buffers_clean, maxwritten_clean, buffers_alloc, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0)";
-            let moved = "checkpoints_timed, checkpoints_req, checkpoint_write_time, checkpoint_sync_time, \
+            let remaining_columns = "buffers_clean, maxwritten_clean, buffers_alloc, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0)";
+            let removed_columns = "checkpoints_timed, checkpoints_req, checkpoint_write_time, checkpoint_sync_time, \
                          buffers_checkpoint, buffers_backend, buffers_backend_fsync";
-            let moved = if version >= 170_000 { "NULL, NULL, NULL, NULL, NULL, NULL, NULL" } else { moved };
-            format!("SELECT {moved}, {rest} FROM pg_stat_bgwriter")
+            let removed_columns =
+                if version >= 170_000 { "NULL, NULL, NULL, NULL, NULL, NULL, NULL" } else { removed_columns };
+            format!("SELECT {removed_columns}, {remaining_columns} FROM pg_stat_bgwriter")
         },
         convert: Converter::Table(Table {
             labels: &[],
@@ -187,17 +188,17 @@ pub const COLLECTORS: &[Collector] = &[
         is_default: true,
         min_version: 0,
         query: |_, version| {
-            let dead = if version >= 170_000 {
+            let dead_tuple_columns = if version >= 170_000 {
                 "max_dead_tuple_bytes, num_dead_item_ids"
             } else {
                 "max_dead_tuples, num_dead_tuples"
             };
             format!(
                 "SELECT datname, relid::regclass, phase, heap_blks_total, heap_blks_scanned, heap_blks_vacuumed, \
-                 index_vacuum_count, {dead} FROM pg_stat_progress_vacuum"
+                 index_vacuum_count, {dead_tuple_columns} FROM pg_stat_progress_vacuum"
             )
         },
-        convert: Converter::Custom(vacuums),
+        convert: Converter::Custom(add_vacuum_progress),
     },
     table!(
         "stat_user_tables",
@@ -325,7 +326,7 @@ pub const COLLECTORS: &[Collector] = &[
              CROSS JOIN UNNEST(ARRAY[1, 2, 5, 15, 30, 60, 90, 120, 300]) AS le GROUP BY 1, 2, 3) b GROUP BY 1, 2"
                 .to_owned()
         },
-        convert: Converter::Custom(idle),
+        convert: Converter::Custom(add_idle_histogram),
     },
     table!(
         "stat_activity_autovacuum",
@@ -360,7 +361,7 @@ pub const COLLECTORS: &[Collector] = &[
         is_default: false,
         min_version: 0,
         query: statements_query,
-        convert: Converter::Custom(statements),
+        convert: Converter::Custom(add_statements),
     },
     table!(
         "stat_wal_receiver",
@@ -401,7 +402,7 @@ fn sql_list(names: &[String]) -> String {
     std::iter::once("''".to_owned()).chain(quoted).collect::<Vec<_>>().join(", ")
 }
 
-fn slots(rows: &Rows, out: &mut Families) {
+fn add_replication_slots(rows: &Rows, out: &mut Families) {
     const TABLE: Table = Table {
         labels: &["slot_name", "slot_type"],
         values: &[
@@ -419,7 +420,7 @@ fn slots(rows: &Rows, out: &mut Families) {
     }
 }
 
-fn vacuums(rows: &Rows, out: &mut Families) {
+fn add_vacuum_progress(rows: &Rows, out: &mut Families) {
     const PHASES: [&str; 7] = [
         "initializing",
         "scanning heap",
@@ -456,7 +457,7 @@ fn vacuums(rows: &Rows, out: &mut Families) {
     }
 }
 
-fn idle(rows: &Rows, out: &mut Families) {
+fn add_idle_histogram(rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         let Some(points) = histogram("seconds", row) else { continue };
         let labels =
@@ -492,7 +493,7 @@ fn statements_query(arguments: &Arguments, version: u32) -> String {
     )
 }
 
-fn statements(rows: &Rows, out: &mut Families) {
+fn add_statements(rows: &Rows, out: &mut Families) {
     const TABLE: Table = Table {
         labels: &["user", "datname", "queryid"],
         values: &[

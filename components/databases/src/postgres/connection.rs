@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use net::{Dialer, Wire};
+use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -26,7 +26,7 @@ pub struct Connection {
     pub version: u32,
     driver: JoinHandle<()>,
     /// The source and dialer, for opening the separate connection that cancels a query.
-    cancel_route: (DataSource, Arc<Dialer>),
+    cancel_target: (DataSource, Arc<Dialer>),
     /// The deadline for all queries of this session.
     query_deadline: Instant,
 }
@@ -44,14 +44,16 @@ impl Connection {
         query_deadline: Instant,
     ) -> Result<Self, String> {
         let source = &source.with_env_defaults();
-        let limit = source.get("connect_timeout").and_then(|seconds| seconds.parse().ok());
-        let limit = limit.filter(|seconds| *seconds > 0).map_or(DEFAULT_CONNECT_TIMEOUT, Duration::from_secs);
-        let deadline = Instant::now() + limit;
-        let wire = open_stream(source, dialer, deadline).await?;
-        let (client, connection) = tokio::time::timeout_at(deadline, config(source).connect_raw(wire, NoTls))
-            .await
-            .map_err(|_| format!("{}: failed to open a session within {limit:?}", source.address()))?
-            .map_err(|error| format_error(&error))?;
+        let timeout = source.get("connect_timeout").and_then(|seconds| seconds.parse().ok());
+        let timeout =
+            timeout.filter(|seconds| *seconds > 0).map_or(DEFAULT_CONNECT_TIMEOUT, Duration::from_secs);
+        let deadline = Instant::now() + timeout;
+        let stream = open_stream(source, dialer, deadline).await?;
+        let (client, connection) =
+            tokio::time::timeout_at(deadline, config(source).connect_raw(stream, NoTls))
+                .await
+                .map_err(|_| format!("{}: failed to open a session within {timeout:?}", source.address()))?
+                .map_err(|error| format_error(&error))?;
         let driver = tokio::spawn(async move {
             // A connection error surfaces in the pending query.
             let _ = connection.await;
@@ -60,7 +62,7 @@ impl Connection {
             client,
             version: 0,
             driver,
-            cancel_route: (source.clone(), dialer.clone()),
+            cancel_target: (source.clone(), dialer.clone()),
             query_deadline,
         };
         let version = session.query("SHOW server_version_num").await?;
@@ -70,9 +72,9 @@ impl Connection {
 
     /// Runs a query. It may use three quarters of the remaining time, so that later queries can still run.
     pub async fn query(&mut self, query: &str) -> Result<Rows, String> {
-        let limit = self.query_deadline.saturating_duration_since(Instant::now()) * 3 / 4;
+        let timeout = self.query_deadline.saturating_duration_since(Instant::now()) * 3 / 4;
         let mut response = pin!(self.client.simple_query(query));
-        let response = match tokio::time::timeout(limit, &mut response).await {
+        let response = match tokio::time::timeout(timeout, &mut response).await {
             Ok(response) => response.map_err(|error| format_error(&error))?,
             Err(_) => {
                 self.cancel();
@@ -102,11 +104,12 @@ impl Connection {
     /// Cancels the running query. A backend that waits for a lock does not notice a closed connection, so
     /// each scrape would otherwise leak one until the server reaches its connection limit.
     fn cancel(&self) {
-        let (token, (source, dialer)) = (self.client.cancel_token(), self.cancel_route.clone());
+        let (token, (source, dialer)) = (self.client.cancel_token(), self.cancel_target.clone());
         tokio::spawn(async move {
             // Errors are ignored: if the cancellation fails too, the scrape reports a timeout.
-            if let Ok(wire) = open_stream(&source, &dialer, Instant::now() + DEFAULT_CONNECT_TIMEOUT).await {
-                let _ = token.cancel_query_raw(wire, NoTls).await;
+            if let Ok(stream) = open_stream(&source, &dialer, Instant::now() + DEFAULT_CONNECT_TIMEOUT).await
+            {
+                let _ = token.cancel_query_raw(stream, NoTls).await;
             }
         });
     }
@@ -140,29 +143,29 @@ fn config(source: &DataSource) -> Config {
     config
 }
 
-async fn open_stream(source: &DataSource, dialer: &Dialer, deadline: Instant) -> Result<Wire, String> {
+async fn open_stream(source: &DataSource, dialer: &Dialer, deadline: Instant) -> Result<BoxedStream, String> {
     let (host, port) = (source.host(), source.port());
     if host.starts_with('/') {
         let socket = PathBuf::from(host).join(format!(".s.PGSQL.{port}"));
         return Dialer::connect_unix(&socket).await.map_err(|error| error.to_string());
     }
-    let mut wire = dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
+    let mut stream = dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
     let mode = source.ssl_mode()?;
     if mode == SslMode::Never {
-        return Ok(wire);
+        return Ok(stream);
     }
     let ssl_response = async {
-        wire.write_all(&TLS_REQUEST).await?;
-        wire.read_u8().await
+        stream.write_all(&TLS_REQUEST).await?;
+        stream.read_u8().await
     };
     let ssl_response =
         tokio::time::timeout_at(deadline, ssl_response).await.map_err(|_| "timed out".to_owned())?;
     match ssl_response.map_err(|error| error.to_string())? {
         b'S' => {
-            let secured = dialer.start_tls(wire, host, &[], deadline).await;
-            secured.map(|(wire, _)| wire).map_err(|error| error.to_string())
+            let tls_result = dialer.start_tls(stream, host, &[], deadline).await;
+            tls_result.map(|(stream, _)| stream).map_err(|error| error.to_string())
         }
-        _ if mode == SslMode::Preferred => Ok(wire),
+        _ if mode == SslMode::Preferred => Ok(stream),
         _ => Err(format!(
             "{host}:{port} does not support TLS; add sslmode=disable to the data source to connect \
              without it"

@@ -55,7 +55,7 @@ pub struct LoadedQueries(BTreeMap<String, Query>);
 impl LoadedQueries {
     /// Returns whether a custom query has this name. It then replaces the built-in query, to avoid
     /// duplicates.
-    pub fn has(&self, name: &str) -> bool {
+    pub fn contains(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 }
@@ -157,8 +157,9 @@ impl Query {
                 let points = match kind {
                     Kind::Histogram => histogram(name, row),
                     _ if is_duration => {
-                        let time = || Some(syntax::parse_duration(text).ok()?.as_secs_f64() * 1000.0);
-                        number(text).or_else(time).map(Points::Single)
+                        let duration_millis =
+                            || Some(syntax::parse_duration(text).ok()?.as_secs_f64() * 1000.0);
+                        number(text).or_else(duration_millis).map(Points::Single)
                     }
                     // NULL is exposed as NaN.
                     _ if text.is_empty() => Some(Points::Single(f64::NAN)),
@@ -177,7 +178,7 @@ impl Query {
 fn is_histogram_column<'a>(name: &str, usage: &impl Fn(&str) -> &'a str) -> bool {
     ["_bucket", "_sum", "_count"]
         .iter()
-        .any(|end| name.strip_suffix(end).is_some_and(|name| usage(name) == "HISTOGRAM"))
+        .any(|suffix| name.strip_suffix(suffix).is_some_and(|name| usage(name) == "HISTOGRAM"))
 }
 
 /// Builds a histogram from the column `name`, which holds bounds such as `{1,2,5}`, and the `_bucket`, `_sum`
@@ -197,19 +198,19 @@ pub fn histogram(name: &str, row: Row<'_>) -> Option<Points> {
 /// Removes series that several databases returned with identical labels, because duplicates are invalid in a
 /// scrape.
 pub fn remove_duplicates(out: &mut Families) {
-    let mut repeated = Vec::new();
+    let mut duplicated = Vec::new();
     for family in &mut out.0 {
-        let (mut seen, before) = (HashSet::new(), family.metrics.len());
+        let (mut seen, original_len) = (HashSet::new(), family.metrics.len());
         family.metrics.retain(|metric| seen.insert(metric.labels.clone()));
-        if family.metrics.len() < before {
-            repeated.push(family.name.to_string());
+        if family.metrics.len() < original_len {
+            duplicated.push(family.name.to_string());
         }
     }
-    if !repeated.is_empty() {
+    if !duplicated.is_empty() {
         out.report_error(format!(
             "{}: several databases returned the same series, and only the first is exposed; add master: \
              true to the query, or add current_database() as a label",
-            repeated.join(", ")
+            duplicated.join(", ")
         ));
     }
 }

@@ -29,7 +29,7 @@ pub struct Postgres {
     sources: Vec<Connector>,
     collectors: Vec<&'static Collector>,
     custom: Option<CustomQueries>,
-    scrapes: Mutex<f64>,
+    scrape_count: Mutex<f64>,
 }
 
 /// A data source and the dialer with its TLS settings.
@@ -67,7 +67,7 @@ impl Exporter for Postgres {
                 .filter(|path| !path.is_empty())
                 .map(CustomQueries::new),
             arguments: arguments.clone(),
-            scrapes: Mutex::default(),
+            scrape_count: Mutex::default(),
         })
     }
 
@@ -80,7 +80,7 @@ impl Exporter for Postgres {
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let start = Instant::now();
-        let (mut reached, mut has_failed) = (Vec::new(), false);
+        let (mut connected_servers, mut has_failed) = (Vec::new(), false);
         for (index, connector) in self.sources.iter().enumerate() {
             // Each source gets a share of the remaining time, so that a hanging server does not starve the
             // others. The first gets at least half because it runs the most queries.
@@ -90,7 +90,7 @@ impl Exporter for Postgres {
             let address = connector.source.address();
             let context = SourceContext {
                 is_first: index == 0,
-                is_new_server: !reached.contains(&address),
+                is_new_server: !connected_servers.contains(&address),
                 deadline: deadline.into(),
             };
             let mut is_up = false;
@@ -109,7 +109,7 @@ impl Exporter for Postgres {
             }
             // A server that accepted the connection counts as up, even if a later query times out.
             if is_up {
-                reached.push(address);
+                connected_servers.push(address);
             }
         }
         if self.custom.is_some() {
@@ -117,16 +117,16 @@ impl Exporter for Postgres {
         }
         let number = |is_true: bool| f64::from(u8::from(is_true));
         out.gauge("pg_up", "Whether at least one PostgreSQL server is up.")
-            .add_unlabeled(number(!reached.is_empty()));
+            .add_unlabeled(number(!connected_servers.is_empty()));
         let help = "Whether the last scrape had an error.";
         out.gauge("pg_exporter_last_scrape_error", help).add_unlabeled(number(has_failed));
         let help = "Duration of the last scrape in seconds.";
         out.gauge("pg_exporter_last_scrape_duration_seconds", help)
             .add_unlabeled(start.elapsed().as_secs_f64());
         let count = {
-            let mut scrapes = self.scrapes.lock();
-            *scrapes += 1.0;
-            *scrapes
+            let mut scrape_count = self.scrape_count.lock();
+            *scrape_count += 1.0;
+            *scrape_count
         };
         out.counter("pg_exporter_scrapes_total", "Total number of scrapes.").add_unlabeled(count);
         build_info("postgres_exporter", out);
@@ -152,7 +152,7 @@ impl Postgres {
         };
         let mut is_complete = queries.is_some() || self.custom.is_none();
         if !self.arguments.disable_default_metrics && context.is_new_server {
-            let is_custom = |name: &str| queries.as_ref().is_some_and(|queries| queries.has(name));
+            let is_custom = |name: &str| queries.as_ref().is_some_and(|queries| queries.contains(name));
             is_complete &=
                 server::collect(&self.arguments, &source.address(), is_custom, &mut connection, out).await;
             if context.is_first {
@@ -197,10 +197,10 @@ impl Postgres {
     async fn run_collectors(&self, connection: &mut Connection, out: &mut Families) {
         let mut runs = Vec::new();
         for collector in &self.collectors {
-            let (start, before) = (Instant::now(), out.0.len());
+            let (start, family_count) = (Instant::now(), out.0.len());
             let result = collector.run(&self.arguments, connection, out).await;
             if let Err(error) = &result {
-                out.0.truncate(before);
+                out.0.truncate(family_count);
                 out.report_error(format!("collector {} failed: {error}", collector.name));
             }
             runs.push((collector.name, start.elapsed().as_secs_f64(), result.is_ok()));

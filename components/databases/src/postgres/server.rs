@@ -7,7 +7,7 @@ use super::connection::Connection;
 use crate::table::{Rows, Table, counter, gauge};
 
 /// The WAL position that a primary has written or a standby has received.
-const POSITION: &str =
+const WAL_POSITION_SQL: &str =
     "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END";
 
 const TABLES: &[(&str, &str, Table)] = &[
@@ -82,11 +82,11 @@ pub async fn collect(
     connection: &mut Connection,
     out: &mut Families,
 ) -> bool {
-    let mut all = Families::default();
+    let mut families = Families::default();
     let mut is_complete = true;
     for (prefix, query, table) in TABLES.iter().filter(|(prefix, ..)| !is_custom(prefix)) {
-        match connection.query(&query.replace("{position}", POSITION)).await {
-            Ok(rows) => table.add_metrics(prefix, &rows, &mut all),
+        match connection.query(&query.replace("{position}", WAL_POSITION_SQL)).await {
+            Ok(rows) => table.add_metrics(prefix, &rows, &mut families),
             Err(error) => {
                 is_complete = false;
                 out.report_error(format!("{server}: failed to query {prefix}: {error}"));
@@ -96,7 +96,7 @@ pub async fn collect(
     if !arguments.disable_settings_metrics {
         let query = "SELECT name, setting, unit, vartype FROM pg_settings WHERE vartype IN ('bool', 'integer', 'real')";
         match connection.query(query).await {
-            Ok(rows) => settings(&rows, &mut all),
+            Ok(rows) => add_settings(&rows, &mut families),
             Err(error) => {
                 is_complete = false;
                 out.report_error(format!("{server}: failed to query settings: {error}"));
@@ -105,23 +105,25 @@ pub async fn collect(
     }
     if let Ok(version) = connection.query("SELECT version()").await {
         let number = connection.version;
-        let short = format!("{}.{}.0", number / 10_000, number % 10_000);
-        let labels = [("version", version.first().unwrap_or_default()), ("short_version", &short)];
-        all.untyped("pg_static", "PostgreSQL version information. The value is always 1.").add(&labels, 1.0);
+        let short_version = format!("{}.{}.0", number / 10_000, number % 10_000);
+        let labels = [("version", version.first().unwrap_or_default()), ("short_version", &short_version)];
+        families
+            .untyped("pg_static", "PostgreSQL version information. The value is always 1.")
+            .add(&labels, 1.0);
     }
-    merge(all, server, out);
+    merge(families, server, out);
     is_complete
 }
 
 /// Merges the metrics of one server into `out`, adding the `server` label.
-pub fn merge(all: Families, server: &str, out: &mut Families) {
-    for family in all.0 {
-        let into = out.get_or_create(
+pub fn merge(families: Families, server: &str, out: &mut Families) {
+    for family in families.0 {
+        let merged = out.get_or_create(
             family.name,
             family.help.unwrap_or_default(),
             family.kind.unwrap_or(Kind::Untyped),
         );
-        into.metrics.extend(family.metrics.into_iter().map(|mut metric| {
+        merged.metrics.extend(family.metrics.into_iter().map(|mut metric| {
             metric.labels.push(("server".into(), server.to_owned()));
             metric
         }));
@@ -129,7 +131,7 @@ pub fn merge(all: Families, server: &str, out: &mut Families) {
 }
 
 /// Adds the server's settings, converted to seconds and bytes.
-fn settings(rows: &Rows, out: &mut Families) {
+fn add_settings(rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         let value = if row.cell(3) == "bool" {
             Some(f64::from(u8::from(row.cell(1) == "on")))

@@ -44,7 +44,7 @@ impl DataSource {
     /// (<https://www.postgresql.org/docs/current/libpq-envars.html>). The result is used only for connecting;
     /// labels use the configured values.
     pub fn with_env_defaults(&self) -> Self {
-        let mut all = self.clone();
+        let mut source = self.clone();
         for (name, variable) in [
             ("host", "PGHOST"),
             ("port", "PGPORT"),
@@ -60,10 +60,10 @@ impl DataSource {
             if self.get(name).is_none()
                 && let Ok(value) = std::env::var(variable)
             {
-                all.0.insert(name.to_owned(), value);
+                source.0.insert(name.to_owned(), value);
             }
         }
-        all
+        source
     }
 
     pub fn get(&self, name: &str) -> Option<&str> {
@@ -94,9 +94,9 @@ impl DataSource {
     }
 
     pub fn with_database(&self, name: &str) -> Self {
-        let mut other = self.clone();
-        other.0.insert("dbname".to_owned(), name.to_owned());
-        other
+        let mut source = self.clone();
+        source.0.insert("dbname".to_owned(), name.to_owned());
+        source
     }
 
     /// Returns the TLS mode. As in the Go driver, the default is `require`.
@@ -180,11 +180,11 @@ fn parse_pairs(text: &str) -> Option<BTreeMap<String, String>> {
     let mut pairs = BTreeMap::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
-        let (name, after) = rest.split_once('=')?;
-        let after = after.trim_start();
-        let is_quoted = after.starts_with('\'');
-        let (mut value, mut is_escaped, mut end) = (String::new(), false, after.len());
-        for (index, character) in after.char_indices().skip(usize::from(is_quoted)) {
+        let (name, value_text) = rest.split_once('=')?;
+        let value_text = value_text.trim_start();
+        let is_quoted = value_text.starts_with('\'');
+        let (mut value, mut is_escaped, mut end) = (String::new(), false, value_text.len());
+        for (index, character) in value_text.char_indices().skip(usize::from(is_quoted)) {
             match character {
                 _ if is_escaped => {
                     value.push(character);
@@ -203,7 +203,7 @@ fn parse_pairs(text: &str) -> Option<BTreeMap<String, String>> {
             }
         }
         pairs.insert(name.trim().to_owned(), value);
-        rest = after[end..].trim_start();
+        rest = value_text[end..].trim_start();
     }
     (!pairs.is_empty()).then_some(pairs)
 }

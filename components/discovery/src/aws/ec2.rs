@@ -93,7 +93,7 @@ impl Polled for Ec2 {
         let (mut targets, mut token) = (Vec::new(), String::new());
         for _ in 0..MAX_PAGES {
             let request_parameters = self.request_parameters(&token);
-            let response = self.service.xml(("DescribeInstances", VERSION), &request_parameters).await?;
+            let response = self.service.call_xml(("DescribeInstances", VERSION), &request_parameters).await?;
             let document = xml::parse(&response)?;
             let root = document.root_element();
             let reservations =
@@ -130,7 +130,7 @@ impl Ec2 {
     }
 
     async fn zones(&mut self) -> Result<HashMap<String, String>, String> {
-        let response = self.service.xml(("DescribeAvailabilityZones", VERSION), &[]).await?;
+        let response = self.service.call_xml(("DescribeAvailabilityZones", VERSION), &[]).await?;
         let document = xml::parse(&response)?;
         let zones = xml::child(document.root_element(), "availabilityZoneInfo");
         let zones = zones.into_iter().flat_map(|zones| xml::children(zones, "item"));
@@ -142,9 +142,9 @@ impl Ec2 {
     /// Builds the target for an instance. Returns `None` if the instance has no address yet.
     fn target(&self, instance: Node<'_>, owner: &str) -> Option<Target> {
         let networks = Networks::from_instance(instance);
-        let default = networks.primary.iter().chain(&networks.ipv6).find(|address| !address.is_empty());
-        let private = xml::text_at(instance, "privateIpAddress");
-        let host = if private.is_empty() { default.copied()? } else { private };
+        let default_ipv6 = networks.primary.iter().chain(&networks.ipv6).find(|address| !address.is_empty());
+        let private_ip = xml::text_at(instance, "privateIpAddress");
+        let host = if private_ip.is_empty() { default_ipv6.copied()? } else { private_ip };
         let mut builder = TargetBuilder::new("__meta_ec2_");
         for (name, path) in [
             ("instance_id", "instanceId"),
@@ -166,7 +166,7 @@ impl Ec2 {
         }
         let region = self.service.resolved.as_ref().map_or("", |(region, _)| region);
         builder.set("owner_id", owner).set("region", region);
-        builder.set("default_ipv6_address", default.copied().unwrap_or_default());
+        builder.set("default_ipv6_address", default_ipv6.copied().unwrap_or_default());
         builder.set_list("primary_ipv6_addresses", &networks.primary, ",");
         builder.set_list("ipv6_addresses", &networks.ipv6, ",").set_list("subnet_id", &networks.subnets, ",");
         let zone = self

@@ -17,7 +17,7 @@ const BATCH_SIZE: usize = 100;
 
 pub async fn find(
     ecs: &mut ServiceClient,
-    machines: &mut ServiceClient,
+    ec2_client: &mut ServiceClient,
     cluster_arns: &[String],
 ) -> PollResult {
     let names =
@@ -27,7 +27,7 @@ pub async fn find(
         let arn = string_at(&cluster, "/clusterArn");
         let names = list(ecs, "Task", Some(&arn)).await?;
         let tasks = describe(ecs, "Task", Some(&arn), &names).await?;
-        let mut resources = TaskResources::fetch(&tasks, &arn, ecs, machines).await?;
+        let mut resources = TaskResources::fetch(&tasks, &arn, ecs, ec2_client).await?;
         resources.cluster.set("region", ecs.region().await?).set_pairs(
             "tag_cluster_",
             cluster.get("tags"),
@@ -59,12 +59,12 @@ async fn call(
 
 /// Lists the ARNs of all resources of one kind.
 async fn list(ecs: &mut ServiceClient, kind: &str, cluster: Option<&str>) -> Result<Vec<String>, String> {
-    let (mut all, mut parameters) = (Vec::new(), json!({ "maxResults": BATCH_SIZE }));
+    let (mut arns, mut parameters) = (Vec::new(), json!({ "maxResults": BATCH_SIZE }));
     for _ in 0..MAX_PAGES {
         let response = call(ecs, &format!("List{kind}s"), cluster, parameters.clone()).await?;
-        all.extend(strings_at(&response, &format!("/{}Arns", kind.to_lowercase())));
+        arns.extend(strings_at(&response, &format!("/{}Arns", kind.to_lowercase())));
         if string_at(&response, "/nextToken").is_empty() {
-            return Ok(all);
+            return Ok(arns);
         }
         parameters["nextToken"] = response["nextToken"].clone();
     }
@@ -78,28 +78,28 @@ async fn describe(
     cluster: Option<&str>,
     names: &[String],
 ) -> Result<Vec<Value>, String> {
-    let (mut all, field) = (Vec::new(), format!("{}{}s", kind[..1].to_lowercase(), &kind[1..]));
+    let (mut resources, field) = (Vec::new(), format!("{}{}s", kind[..1].to_lowercase(), &kind[1..]));
     for names in names.chunks(if kind == "Service" { BATCH_SIZE / 10 } else { BATCH_SIZE }) {
         let parameters = json!({ &field: names, "include": ["TAGS"] });
         let response = call(ecs, &format!("Describe{kind}s"), cluster, parameters).await?;
-        all.extend_from_slice(items(&response, &field));
+        resources.extend_from_slice(items(&response, &field));
     }
-    Ok(all)
+    Ok(resources)
 }
 
 /// Calls the callback for every EC2 resource with one of `ids`. The IDs are passed as a filter, because otherwise a
 /// single deleted ID would fail the whole request.
 async fn for_each_ec2_resource(
-    machines: &mut ServiceClient,
+    ec2_client: &mut ServiceClient,
     (action, filter, list): (&str, &str, &str),
     ids: &[String],
-    each: &mut (dyn FnMut(Node<'_>) + Send),
+    visit: &mut (dyn FnMut(Node<'_>) + Send),
 ) -> Result<(), String> {
     for ids in ids.chunks(BATCH_SIZE) {
         let values = ids.iter().zip(1..).map(|(id, index)| (format!("Filter.1.Value.{index}"), id.clone()));
         let parameters: Vec<_> = values.chain([("Filter.1.Name".to_owned(), filter.to_owned())]).collect();
-        for page in machines.xml_pages((action, ec2::VERSION), &parameters, "NextToken").await? {
-            fields::items(xml::parse(&page)?.root_element(), list).for_each(&mut *each);
+        for page in ec2_client.xml_pages((action, ec2::VERSION), &parameters, "NextToken").await? {
+            fields::items(xml::parse(&page)?.root_element(), list).for_each(&mut *visit);
         }
     }
     Ok(())
@@ -113,12 +113,12 @@ struct TaskResources {
     /// EC2 instance IDs by container instance ARN.
     instances: HashMap<String, String>,
     /// EC2 instances by ID.
-    machines: HashMap<String, Machine>,
+    machines: HashMap<String, Ec2Instance>,
     /// Public IP addresses by network interface ID.
-    public: HashMap<String, String>,
+    public_ips: HashMap<String, String>,
 }
 
-struct Machine {
+struct Ec2Instance {
     labels: TargetBuilder,
     /// Private address, public address and subnet.
     network: [String; 3],
@@ -131,7 +131,7 @@ impl TaskResources {
         ecs: &mut ServiceClient,
         ec2: &mut ServiceClient,
     ) -> Result<Self, String> {
-        let all = |name: fn(&Value) -> String| -> Vec<String> {
+        let unique_values = |name: fn(&Value) -> String| -> Vec<String> {
             tasks
                 .iter()
                 .map(name)
@@ -140,8 +140,9 @@ impl TaskResources {
                 .into_iter()
                 .collect()
         };
-        let (services, interfaces) = (all(service_name), all(|task| interface(task, "networkInterfaceId")));
-        let hosts = all(|task| string_at(task, "/containerInstanceArn"));
+        let (services, interfaces) =
+            (unique_values(service_name), unique_values(|task| interface_detail(task, "networkInterfaceId")));
+        let hosts = unique_values(|task| string_at(task, "/containerInstanceArn"));
         let services = describe(ecs, "Service", Some(arn), &services).await?;
         let services =
             services.into_iter().map(|service| (string_at(&service, "/serviceName"), service)).collect();
@@ -150,7 +151,7 @@ impl TaskResources {
             .iter()
             .map(|host| (string_at(host, "/containerInstanceArn"), string_at(host, "/ec2InstanceId")))
             .collect();
-        let (mut machines, mut public) = (HashMap::new(), HashMap::new());
+        let (mut machines, mut public_ips) = (HashMap::new(), HashMap::new());
         let ids: Vec<String> = instances.values().filter(|id| !id.is_empty()).cloned().collect();
         for_each_ec2_resource(
             ec2,
@@ -158,32 +159,37 @@ impl TaskResources {
             &ids,
             &mut |reservation| {
                 let instance_nodes = fields::items(reservation, "instancesSet");
-                machines.extend(
-                    instance_nodes.map(|item| {
-                        (xml::text_at(item, "instanceId").to_owned(), Machine::from_instance(item))
-                    }),
-                );
+                machines.extend(instance_nodes.map(|item| {
+                    (xml::text_at(item, "instanceId").to_owned(), Ec2Instance::from_instance(item))
+                }));
             },
         )
         .await?;
         let action = ("DescribeNetworkInterfaces", "network-interface-id", "networkInterfaceSet");
         for_each_ec2_resource(ec2, action, &interfaces, &mut |item| {
-            public.insert(
+            public_ips.insert(
                 xml::text_at(item, "networkInterfaceId").into(),
                 xml::text_at(item, "association/publicIp").into(),
             );
         })
         .await?;
-        Ok(Self { cluster: TargetBuilder::new("__meta_ecs_"), services, instances, machines, public })
+        Ok(Self { cluster: TargetBuilder::new("__meta_ecs_"), services, instances, machines, public_ips })
     }
 
     /// Builds the target for a task. Returns `None` if the task has no address yet.
     fn target(&self, task: &Value, port: u16) -> Option<Target> {
         let instance = self.instances.get(&string_at(task, "/containerInstanceArn"));
         let machine = instance.and_then(|id| self.machines.get(id));
-        let (mode, [address, public, subnet]) = if items(task, "attachments").iter().any(is_interface) {
-            let public = self.public.get(&interface(task, "networkInterfaceId")).cloned().unwrap_or_default();
-            ("awsvpc", [interface(task, "privateIPv4Address"), public, interface(task, "subnetId")])
+        let (mode, [address, public_ip, subnet]) = if items(task, "attachments").iter().any(is_interface) {
+            let public_ip = self
+                .public_ips
+                .get(&interface_detail(task, "networkInterfaceId"))
+                .cloned()
+                .unwrap_or_default();
+            (
+                "awsvpc",
+                [interface_detail(task, "privateIPv4Address"), public_ip, interface_detail(task, "subnetId")],
+            )
         } else {
             ("bridge", machine?.network.clone())
         };
@@ -191,7 +197,7 @@ impl TaskResources {
         builder
             .set("network_mode", mode)
             .set("ip_address", &address)
-            .set("public_ip", &public)
+            .set("public_ip", &public_ip)
             .set("subnet_id", &subnet);
         builder
             .set("ec2_instance_id", instance.map_or("", |id| id))
@@ -226,7 +232,7 @@ impl TaskResources {
     }
 }
 
-impl Machine {
+impl Ec2Instance {
     fn from_instance(instance: Node<'_>) -> Self {
         let mut labels = TargetBuilder::new("__meta_ecs_");
         let table = "type=instanceType private_ip=privateIpAddress public_ip=ipAddress";
@@ -251,7 +257,7 @@ fn is_interface(attachment: &Value) -> bool {
 }
 
 /// Returns a detail of the task's elastic network interface.
-fn interface(task: &Value, name: &str) -> String {
+fn interface_detail(task: &Value, name: &str) -> String {
     let attachment = items(task, "attachments").iter().find(|attachment| is_interface(attachment));
     let detail = attachment
         .and_then(|attachment| items(attachment, "details").iter().find(|detail| detail["name"] == name));

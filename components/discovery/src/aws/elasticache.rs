@@ -6,12 +6,12 @@ use component::Target;
 use net::xml::{self, Node};
 
 use super::ServiceClient;
-use super::fields::{items, set_labels, tags};
+use super::fields::{items, set_labels, set_tag_labels};
 use crate::polled::PollResult;
 use crate::target_builder::TargetBuilder;
 
 const VERSION: &str = "2015-02-02";
-const SERVERLESS: &str = "\
+const SERVERLESS_FIELDS: &str = "\
     ARN name=ServerlessCacheName Status Engine FullEngineVersion MajorEngineVersion Description CreateTime \
     KmsKeyId UserGroupId DailySnapshotTime SnapshotRetentionLimit Endpoint/Address Endpoint/Port \
     endpoint_reader_address=ReaderEndpoint/Address endpoint_reader_port=ReaderEndpoint/Port \
@@ -20,7 +20,7 @@ const SERVERLESS: &str = "\
     cache_usage_limit_data_storageunit=CacheUsageLimits/DataStorage/Unit \
     cache_usage_limit_ecpu_per_secondmaximum=CacheUsageLimits/ECPUPerSecond/Maximum \
     cache_usage_limit_ecpu_per_secondminimum=CacheUsageLimits/ECPUPerSecond/Minimum";
-const CLUSTER: &str = "\
+const CLUSTER_FIELDS: &str = "\
     ARN CacheClusterId CacheClusterStatus AtRestEncryptionEnabled AuthTokenEnabled \
     auth_token_last_modified=AuthTokenLastModifiedDate AutoMinorVersionUpgrade CacheClusterCreateTime \
     CacheNodeType cache_parameter_group=CacheParameterGroup/CacheParameterGroupName CacheSubnetGroupName \
@@ -32,11 +32,11 @@ const CLUSTER: &str = "\
     TransitEncryptionMode PendingModifiedValues/AuthTokenStatus PendingModifiedValues/CacheNodeType \
     PendingModifiedValues/EngineVersion PendingModifiedValues/NumCacheNodes \
     PendingModifiedValues/TransitEncryptionEnabled PendingModifiedValues/TransitEncryptionMode";
-const NODE: &str = "\
+const NODE_FIELDS: &str = "\
     id=CacheNodeId status=CacheNodeStatus create_time=CacheNodeCreateTime \
     availability_zone=CustomerAvailabilityZone CustomerOutpostArn SourceCacheNodeId ParameterGroupStatus \
     Endpoint/Address Endpoint/Port";
-const LOG: &str = "DestinationType LogFormat LogType Status Message \
+const LOG_DELIVERY_FIELDS: &str = "DestinationType LogFormat LogType Status Message \
     log_group=DestinationDetails/CloudWatchLogsDetails/LogGroup \
     delivery_stream=DestinationDetails/KinesisFirehoseDetails/DeliveryStream";
 
@@ -47,7 +47,7 @@ pub async fn find(service: &mut ServiceClient, cluster_arns: &[String]) -> PollR
         for cache in items(page.root_element(), "DescribeServerlessCachesResult/ServerlessCaches") {
             if is_selected(cache, cluster_arns) {
                 let builder = fetch_tags(service, cache, "serverless_cache_").await?;
-                targets.extend(serverless(builder, cache));
+                targets.extend(serverless_target(builder, cache));
             }
         }
     }
@@ -57,7 +57,7 @@ pub async fn find(service: &mut ServiceClient, cluster_arns: &[String]) -> PollR
         for cluster in items(page.root_element(), "DescribeCacheClustersResult/CacheClusters") {
             if is_selected(cluster, cluster_arns) {
                 let builder = fetch_tags(service, cluster, "cache_cluster_").await?;
-                targets.extend(nodes(builder, cluster));
+                targets.extend(node_targets(builder, cluster));
             }
         }
     }
@@ -81,16 +81,16 @@ async fn fetch_tags(
     prefix: &str,
 ) -> Result<TargetBuilder, String> {
     let parameters = [("ResourceName".to_owned(), xml::text_at(cache, "ARN").to_owned())];
-    let response = service.xml(("ListTagsForResource", VERSION), &parameters).await?;
+    let response = service.call_xml(("ListTagsForResource", VERSION), &parameters).await?;
     let response = xml::parse(&response)?;
     let mut builder = TargetBuilder::new("__meta_elasticache_");
-    tags(&mut builder, prefix, xml::child(response.root_element(), "ListTagsForResourceResult"));
+    set_tag_labels(&mut builder, prefix, xml::child(response.root_element(), "ListTagsForResourceResult"));
     Ok(builder)
 }
 
-fn serverless(mut builder: TargetBuilder, cache: Node<'_>) -> Option<Target> {
+fn serverless_target(mut builder: TargetBuilder, cache: Node<'_>) -> Option<Target> {
     builder.set("deployment_option", "serverless");
-    set_labels(&mut builder, ("serverless_cache_", ""), SERVERLESS, cache);
+    set_labels(&mut builder, ("serverless_cache_", ""), SERVERLESS_FIELDS, cache);
     for (name, list) in [("security_group_id", "SecurityGroupIds"), ("subnet_id", "SubnetIds")] {
         for (index, id) in items(cache, list).enumerate() {
             builder.set(&format!("serverless_cache_{name}_{index}"), id.text().unwrap_or_default());
@@ -99,11 +99,11 @@ fn serverless(mut builder: TargetBuilder, cache: Node<'_>) -> Option<Target> {
     endpoint_target(builder, cache)
 }
 
-fn nodes(mut builder: TargetBuilder, cluster: Node<'_>) -> Vec<Target> {
+fn node_targets(mut builder: TargetBuilder, cluster: Node<'_>) -> Vec<Target> {
     builder.set("deployment_option", "node");
-    set_labels(&mut builder, ("cache_cluster_", ""), CLUSTER, cluster);
+    set_labels(&mut builder, ("cache_cluster_", ""), CLUSTER_FIELDS, cluster);
     for (prefix, table, list) in [
-        ("cache_cluster_log_delivery_configuration_", LOG, "LogDeliveryConfigurations"),
+        ("cache_cluster_log_delivery_configuration_", LOG_DELIVERY_FIELDS, "LogDeliveryConfigurations"),
         ("cache_cluster_security_group_membership_", "id=SecurityGroupId Status", "SecurityGroups"),
     ] {
         for (index, item) in items(cluster, list).enumerate() {
@@ -115,7 +115,7 @@ fn nodes(mut builder: TargetBuilder, cluster: Node<'_>) -> Vec<Target> {
     builder.set("cache_cluster_pending_modified_values_cache_node_ids_to_remove", &pending_removal.join(","));
     let target = |node| {
         let mut builder = builder.clone();
-        set_labels(&mut builder, ("cache_cluster_node_", ""), NODE, node);
+        set_labels(&mut builder, ("cache_cluster_node_", ""), NODE_FIELDS, node);
         endpoint_target(builder, node)
     };
     items(cluster, "CacheNodes").filter_map(target).collect()

@@ -25,7 +25,7 @@ pub fn set_labels(builder: &mut TargetBuilder, (prefix, suffix): (&str, &str), t
 }
 
 /// Sets a label for each item of a `TagList`.
-pub fn tags(builder: &mut TargetBuilder, prefix: &str, list: Option<Node<'_>>) {
+pub fn set_tag_labels(builder: &mut TargetBuilder, prefix: &str, list: Option<Node<'_>>) {
     for tag in list.into_iter().flat_map(|list| items(list, "TagList")) {
         let name = model::labels::sanitized(xml::text_at(tag, "Key"));
         builder.set(&format!("{prefix}tag_{name}"), xml::text_at(tag, "Value"));

@@ -63,7 +63,7 @@ impl Account {
         check_interval(self.refresh_interval)
     }
 
-    fn signer(&self, service: &str, region: &str) -> SigV4Config {
+    fn sigv4_config(&self, service: &str, region: &str) -> SigV4Config {
         SigV4Config {
             region: region.to_owned(),
             access_key: self.access_key.clone(),
@@ -96,12 +96,12 @@ impl ServiceClient {
     /// Returns the region, resolving it and creating the client on the first call.
     async fn region(&mut self) -> Result<&str, String> {
         if self.resolved.is_none() {
-            let region = net::aws_region(&self.account.signer(self.name, &self.account.region)).await?;
+            let region = net::aws_region(&self.account.sigv4_config(self.name, &self.account.region)).await?;
             let url = match &*self.account.endpoint {
                 "" => net::aws_endpoint(self.name, &region),
                 configured => configured.to_owned(),
             };
-            let signer = self.account.signer(self.name, &region);
+            let signer = self.account.sigv4_config(self.name, &region);
             let cloud = CloudAuthConfig { sigv4: Some(signer), ..CloudAuthConfig::default() };
             let api = cloud_api(&self.account.client, &cloud, ClientOptions::default(), &url)?;
             self.resolved = Some((region, api));
@@ -128,7 +128,7 @@ impl ServiceClient {
     }
 
     /// Calls an action of an XML API and returns the response.
-    async fn xml(
+    async fn call_xml(
         &mut self,
         (action, version): (&str, &str),
         parameters: &[(String, String)],
@@ -147,7 +147,7 @@ impl ServiceClient {
     ) -> Result<Vec<String>, String> {
         let (mut pages, mut next) = (Vec::new(), String::new());
         while pages.len() < MAX_PAGES {
-            let page = self.xml(action, &[parameters, &[(token.to_owned(), next)]].concat()).await?;
+            let page = self.call_xml(action, &[parameters, &[(token.to_owned(), next)]].concat()).await?;
             next = {
                 let page = xml::parse(&page)?;
                 let root = page.root_element();

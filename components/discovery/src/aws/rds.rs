@@ -5,12 +5,12 @@ use net::xml::{self, Node};
 
 use super::ServiceClient;
 use super::ec2::Filter;
-use super::fields::{items, set_labels, tags};
+use super::fields::{items, set_labels, set_tag_labels};
 use crate::polled::PollResult;
 use crate::target_builder::TargetBuilder;
 
 const VERSION: &str = "2014-10-31";
-const CLUSTER: &str = "\
+const CLUSTER_FIELDS: &str = "\
     arn=DBClusterArn identifier=DBClusterIdentifier ActivityStreamKinesisStreamName ActivityStreamKmsKeyId \
     ActivityStreamMode ActivityStreamStatus AllocatedStorage AutoMinorVersionUpgrade AutomaticRestartTime \
     AwsBackupRecoveryPointArn BacktrackConsumedChangeRecords BacktrackWindow BackupRetentionPeriod \
@@ -26,7 +26,7 @@ const CLUSTER: &str = "\
     PerformanceInsightsRetentionPeriod Port PreferredBackupWindow PreferredMaintenanceWindow \
     PubliclyAccessible ReaderEndpoint ReplicationSourceIdentifier ServerlessV2PlatformVersion Status \
     StorageEncrypted StorageEncryptionType StorageThroughput StorageType UpgradeRolloutOrder";
-const INSTANCE: &str = "\
+const INSTANCE_FIELDS: &str = "\
     arn=DBInstanceArn identifier=DBInstanceIdentifier ActivityStreamEngineNativeAuditFieldsIncluded \
     ActivityStreamKinesisStreamName ActivityStreamKmsKeyId ActivityStreamMode ActivityStreamPolicyStatus \
     ActivityStreamStatus AllocatedStorage AutoMinorVersionUpgrade AutomaticRestartTime AutomationMode \
@@ -89,9 +89,11 @@ fn filter_parameters(cluster: &str, filters: &[Filter]) -> Vec<(String, String)>
 
 fn labels(cluster: Node<'_>, instance: Node<'_>) -> TargetBuilder {
     let mut builder = TargetBuilder::new("__meta_rds_");
-    for (prefix, table, node) in [("cluster_", CLUSTER, cluster), ("instance_", INSTANCE, instance)] {
+    for (prefix, table, node) in
+        [("cluster_", CLUSTER_FIELDS, cluster), ("instance_", INSTANCE_FIELDS, instance)]
+    {
         set_labels(&mut builder, (prefix, ""), table, node);
-        tags(&mut builder, prefix, Some(node));
+        set_tag_labels(&mut builder, prefix, Some(node));
     }
     let is_match = |member: &Node<'_>| {
         xml::text_at(*member, "DBInstanceIdentifier") == xml::text_at(instance, "DBInstanceIdentifier")

@@ -8,7 +8,7 @@ use net::{Api, HttpClientConfig, TlsConfig};
 use serde_json::Value;
 use syntax::Block;
 
-use super::{Common, host, is_selected, join_tags, status};
+use super::{CommonArguments, aggregated_status, is_selected, join_tags, service_host};
 use crate::polled::{PollResult, Polled, request_timeout};
 use crate::target_builder::{TargetBuilder, host_port, string_at, strings_at, text};
 
@@ -27,7 +27,7 @@ pub struct Arguments {
     pub tls_config: TlsConfig,
     /// Arguments shared with `discovery.consul`.
     #[syntax(squash)]
-    pub common: Common,
+    pub common: CommonArguments,
 }
 
 impl Arguments {
@@ -84,7 +84,7 @@ impl ConsulAgent {
         let checks = checks.iter().copied();
         let checks = checks.filter(|check| ["", &name].contains(&&*string_at(check, "/ServiceName")));
         let mut builder = TargetBuilder::new("__meta_consulagent_");
-        builder.set("health", status(checks)).set("service", &name);
+        builder.set("health", aggregated_status(checks)).set("service", &name);
         let datacenter = match self.arguments.datacenter.as_str() {
             "" => string_at(agent, "/Config/Datacenter"),
             configured => configured.to_owned(),
@@ -103,7 +103,7 @@ impl ConsulAgent {
             builder.set(&name, &host_port(&text(&address["Address"]), port));
         }
         let instance = serde_json::json!({"Service": service, "Node": agent["Member"]["Addr"]});
-        builder.build(&host(&instance, "/Node"), service["Port"].as_u64().unwrap_or_default())
+        builder.build(&service_host(&instance, "/Node"), service["Port"].as_u64().unwrap_or_default())
     }
 }
 

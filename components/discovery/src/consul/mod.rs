@@ -45,12 +45,12 @@ pub struct Arguments {
     pub client: HttpClientConfig,
     /// Arguments shared with `discovery.consulagent`.
     #[syntax(squash)]
-    pub common: Common,
+    pub common: CommonArguments,
 }
 
 /// The agent's address, the credentials and the refresh interval.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Common {
+pub struct CommonArguments {
     /// User name for basic authentication.
     pub username: String,
     /// Password for basic authentication.
@@ -78,7 +78,7 @@ impl Arguments {
     }
 }
 
-impl Common {
+impl CommonArguments {
     fn check(&self, client: &HttpClientConfig) -> Result<(), String> {
         // `convert` emits the same credentials both as `username` and as `basic_auth`.
         let is_repeated = client.basic_auth.as_ref().is_some_and(|basic| basic.username == self.username);
@@ -119,7 +119,7 @@ fn is_selected(services: &[String], required_tags: &[String], name: &str, tags: 
 }
 
 /// Returns the worst status of the checks, like `HealthChecks.AggregatedStatus` in Consul's `api/health.go`.
-fn status<'a>(checks: impl IntoIterator<Item = &'a Value>) -> &'static str {
+fn aggregated_status<'a>(checks: impl IntoIterator<Item = &'a Value>) -> &'static str {
     let rank = |check: &Value| match (&*string_at(check, "/CheckID"), &*string_at(check, "/Status")) {
         (id, _) if id == "_node_maintenance" || id.starts_with("_service_maintenance:") => 3,
         (_, "critical") => 2,
@@ -162,8 +162,9 @@ impl Polled for Consul {
         } else {
             let catalog = self.get(&["v1", "catalog", "services"], &[]).await?;
             let catalog = catalog.as_object().ok_or("the response is not a list of services")?;
-            let all = catalog.iter().map(|(name, tags)| (name, strings_at(tags, "")));
-            all.filter(|(name, service_tags)| is_selected(services, tags, name, service_tags))
+            let catalog_services = catalog.iter().map(|(name, tags)| (name, strings_at(tags, "")));
+            catalog_services
+                .filter(|(name, service_tags)| is_selected(services, tags, name, service_tags))
                 .map(|(name, _)| name.clone())
                 .collect()
         };
@@ -182,12 +183,14 @@ impl Consul {
     async fn get(&self, path: &[&str], tags: &[String]) -> Result<Value, ApiError> {
         let Arguments { datacenter, namespace, partition, .. } = &self.arguments;
         let stale = if self.arguments.allow_stale { "true" } else { "" };
-        let fixed = [("dc", datacenter), ("ns", namespace), ("partition", partition)];
-        let fixed = fixed.map(|(name, value)| (name, value.clone()));
+        let scope_parameters = [("dc", datacenter), ("ns", namespace), ("partition", partition)];
+        let scope_parameters = scope_parameters.map(|(name, value)| (name, value.clone()));
         let metadata =
             self.arguments.node_meta.iter().map(|(key, value)| ("node-meta", format!("{key}:{value}")));
         let tags = tags.iter().map(|tag| ("tag", tag.clone()));
-        let query = query(fixed.into_iter().chain(metadata).chain(tags).chain([("stale", stale.to_owned())]));
+        let query = query(
+            scope_parameters.into_iter().chain(metadata).chain(tags).chain([("stale", stale.to_owned())]),
+        );
         self.api.get(path, &query, request_timeout(self.interval())).await
     }
 
@@ -207,7 +210,7 @@ impl Consul {
                 ("service_id", "/Service/ID"),
             ],
         );
-        builder.set("health", status(instance["Checks"].as_array().into_iter().flatten()));
+        builder.set("health", aggregated_status(instance["Checks"].as_array().into_iter().flatten()));
         builder.set(
             "tags",
             &join_tags(&strings_at(instance, "/Service/Tags"), &self.arguments.common.tag_separator),
@@ -215,13 +218,15 @@ impl Consul {
         builder.set_map("metadata_", instance.pointer("/Node/Meta"));
         builder.set_map("service_metadata_", instance.pointer("/Service/Meta"));
         builder.set_map("tagged_address_", instance.pointer("/Node/TaggedAddresses"));
-        builder
-            .build(&host(instance, "/Node/Address"), instance["Service"]["Port"].as_u64().unwrap_or_default())
+        builder.build(
+            &service_host(instance, "/Node/Address"),
+            instance["Service"]["Port"].as_u64().unwrap_or_default(),
+        )
     }
 }
 
 /// Returns the service's address, or the node's address if the service has none.
-fn host(instance: &Value, node: &str) -> String {
+fn service_host(instance: &Value, node: &str) -> String {
     let address = string_at(instance, "/Service/Address");
     if address.is_empty() { string_at(instance, node) } else { address }
 }

@@ -10,7 +10,7 @@ use model::{Labels, LabelsBuilder};
 
 /// The supported DNS record types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum RecordKind {
     Srv,
     A,
     Aaaa,
@@ -18,7 +18,7 @@ pub(super) enum Kind {
     Ns,
 }
 
-impl Kind {
+impl RecordKind {
     /// Parses a record type, ignoring case.
     pub(super) fn from_name(name: &str) -> Option<Self> {
         match name.to_ascii_uppercase().as_str() {
@@ -53,28 +53,28 @@ pub(super) struct Resolver {
 
 impl Resolver {
     /// Returns the fully qualified candidates for a name, in the order that resolv.conf(5) specifies.
-    fn names(&self, name: &Name) -> Vec<Name> {
+    fn candidate_names(&self, name: &Name) -> Vec<Name> {
         if name.is_fqdn() {
             return vec![name.clone()];
         }
         // Skip candidates that exceed the maximum name length.
-        let mut names: Vec<Name> =
+        let mut candidate_names: Vec<Name> =
             self.search.iter().filter_map(|domain| name.clone().append_domain(domain).ok()).collect();
         let mut absolute = name.clone();
         absolute.set_fqdn(true);
-        let is_first = usize::from(name.num_labels()) > self.servers.options().ndots;
-        names.insert(if is_first { 0 } else { names.len() }, absolute);
-        names
+        let try_absolute_first = usize::from(name.num_labels()) > self.servers.options().ndots;
+        candidate_names.insert(if try_absolute_first { 0 } else { candidate_names.len() }, absolute);
+        candidate_names
     }
 }
 
 /// Creates a resolver with the system's servers and search list. Caching is disabled, so `refresh_interval`
 /// alone determines how old a result can be.
 pub(super) fn system_resolver() -> Result<Resolver, String> {
-    let failed = |error: &dyn std::fmt::Display| {
+    let describe_error = |error: &dyn std::fmt::Display| {
         format!("cannot use the system's DNS configuration (/etc/resolv.conf): {error}")
     };
-    let (config, mut options) = read_system_conf().map_err(|error| failed(&error))?;
+    let (config, mut options) = read_system_conf().map_err(|error| describe_error(&error))?;
     options.cache_size = 0;
     options.use_hosts_file = ResolveHosts::Never;
     let mut search = config.search().to_vec();
@@ -82,7 +82,7 @@ pub(super) fn system_resolver() -> Result<Resolver, String> {
         search.extend(config.domain().cloned());
     }
     let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-    let servers = builder.with_options(options).build().map_err(|error| failed(&error))?;
+    let servers = builder.with_options(options).build().map_err(|error| describe_error(&error))?;
     Ok(Resolver { servers, search })
 }
 
@@ -94,14 +94,14 @@ pub(super) fn system_resolver() -> Result<Resolver, String> {
 pub(super) async fn targets(
     resolver: &Resolver,
     name: &str,
-    kind: Kind,
+    kind: RecordKind,
     port: u16,
 ) -> Result<Vec<Target>, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("failed to resolve {name:?}: {error}");
+    let describe_error = |error: &dyn std::fmt::Display| format!("failed to resolve {name:?}: {error}");
     // Strict parsing rejects underscores inside a label, as in Docker's `tasks.stack_service`.
-    let parsed = Name::from_str_relaxed(name).map_err(|error| failed(&error))?;
+    let parsed = Name::from_str_relaxed(name).map_err(|error| describe_error(&error))?;
     let mut failure = None;
-    for candidate in resolver.names(&parsed) {
+    for candidate in resolver.candidate_names(&parsed) {
         match resolver.servers.lookup(candidate, kind.record_type()).await {
             Ok(lookup) if lookup.answers().is_empty() => {}
             Ok(lookup) => {
@@ -112,7 +112,7 @@ pub(super) async fn targets(
                 return Ok(targets.into_iter().map(Target).collect());
             }
             Err(error) if error.is_no_records_found() => {}
-            Err(error) => failure = Some(failed(&error)),
+            Err(error) => failure = Some(describe_error(&error)),
         }
     }
     match failure {

@@ -36,7 +36,7 @@ impl Arguments {
         check_interval(self.refresh_interval)?;
         match self.kind() {
             None => Err(format!("invalid DNS-SD records type {}", self.record_type)),
-            Some(lookup::Kind::Srv) => Ok(()),
+            Some(lookup::RecordKind::Srv) => Ok(()),
             Some(_) if self.port == 0 => {
                 Err("a port is required in DNS-SD configs for all record types except SRV".to_owned())
             }
@@ -44,15 +44,15 @@ impl Arguments {
         }
     }
 
-    fn kind(&self) -> Option<lookup::Kind> {
-        lookup::Kind::from_name(&self.record_type)
+    fn kind(&self) -> Option<lookup::RecordKind> {
+        lookup::RecordKind::from_name(&self.record_type)
     }
 }
 
 /// The `discovery.dns` implementation.
 pub struct Dns {
     arguments: Arguments,
-    kind: lookup::Kind,
+    kind: lookup::RecordKind,
     /// Replaces the system resolver in tests.
     resolver: Option<lookup::Resolver>,
     /// The targets from the last successful lookup of each name.
@@ -111,8 +111,9 @@ impl Discovery for Dns {
         let results =
             join_all(names.iter().map(|name| lookup::targets(&resolver, name, self.kind, *port))).await;
         let mut failures = Vec::new();
-        let empty = names.iter().zip(&results).find(|(_, result)| result.as_ref().is_ok_and(Vec::is_empty));
-        let remark = empty.map_or_else(String::new, |(name, _)| {
+        let first_empty =
+            names.iter().zip(&results).find(|(_, result)| result.as_ref().is_ok_and(Vec::is_empty));
+        let warning = first_empty.map_or_else(String::new, |(name, _)| {
             format!("no {} records found for {name:?}", self.arguments.record_type)
         });
         for (name, result) in names.iter().zip(results) {
@@ -127,7 +128,7 @@ impl Discovery for Dns {
         }
         let targets =
             names.iter().filter_map(|name| self.last_targets.get(name)).flatten().cloned().collect();
-        RefreshResult { targets: Some(targets), failures, warning: remark }
+        RefreshResult { targets: Some(targets), failures, warning }
     }
 }
 

@@ -25,23 +25,23 @@ async fn server() -> (SocketAddr, Zone) {
     let records = zone.clone();
     tokio::spawn(async move {
         let mut buffer = [0; 4096];
-        while let Ok((len, from)) = socket.recv_from(&mut buffer).await {
+        while let Ok((len, client_address)) = socket.recv_from(&mut buffer).await {
             let request = Message::from_vec(&buffer[..len]).unwrap();
             let query = request.queries[0].clone();
-            let mut reply = Message::response(request.metadata.id, request.metadata.op_code);
-            reply.metadata.recursion_available = true;
-            reply.add_query(query.clone());
+            let mut response = Message::response(request.metadata.id, request.metadata.op_code);
+            response.metadata.recursion_available = true;
+            response.add_query(query.clone());
             let key = (query.name().to_ascii().to_lowercase(), query.query_type());
             match records.lock().get(&key) {
                 Some(Ok(data)) => {
-                    reply.add_answers(
+                    response.add_answers(
                         data.iter().map(|data| Record::from_rdata(query.name().clone(), 60, data.clone())),
                     );
                 }
-                Some(Err(code)) => reply.metadata.response_code = *code,
-                None => reply.metadata.response_code = ResponseCode::NXDomain,
+                Some(Err(code)) => response.metadata.response_code = *code,
+                None => response.metadata.response_code = ResponseCode::NXDomain,
             }
-            socket.send_to(&reply.to_vec().unwrap(), from).await.unwrap();
+            socket.send_to(&response.to_vec().unwrap(), client_address).await.unwrap();
         }
     });
     (address, zone)
@@ -70,8 +70,8 @@ async fn dns(source: &str) -> (Dns, Zone, Metrics, Registry) {
     (Dns { resolver: Some(resolver(address)), ..Dns::new(arguments).unwrap() }, zone, metrics, registry)
 }
 
-fn formatted(refreshed: &RefreshResult) -> Vec<String> {
-    refreshed.targets.as_ref().unwrap().iter().map(|target| target.0.to_string()).collect()
+fn formatted(result: &RefreshResult) -> Vec<String> {
+    result.targets.as_ref().unwrap().iter().map(|target| target.0.to_string()).collect()
 }
 
 #[tokio::test]

@@ -43,7 +43,7 @@ impl Arguments {
 }
 
 /// The `discovery.file` implementation.
-pub struct Files {
+pub struct FileDiscovery {
     interval: Duration,
     patterns: Vec<Pattern>,
     watcher: Watcher,
@@ -62,7 +62,7 @@ pub struct Metrics {
     mtime: GaugeVec,
 }
 
-impl Discovery for Files {
+impl Discovery for FileDiscovery {
     const NAME: &'static str = "discovery.file";
     type Arguments = Arguments;
     type Metrics = Metrics;
@@ -136,7 +136,7 @@ impl Discovery for Files {
     }
 }
 
-impl Files {
+impl FileDiscovery {
     fn watch(&mut self, dirs: BTreeSet<PathBuf>, metrics: &Metrics) {
         let unwatched = self.watcher.watch(dirs);
         if !unwatched.is_empty() && !self.had_watch_error {
@@ -150,7 +150,7 @@ impl Files {
     /// them.
     fn apply_scan(&mut self, scan_result: ScanResult, metrics: &Metrics) -> RefreshResult {
         let mut failures = scan_result.errors;
-        let mut before = std::mem::take(&mut self.last_targets);
+        let mut previous = std::mem::take(&mut self.last_targets);
         for (path, content) in scan_result.files {
             match content {
                 Ok(content) => {
@@ -159,26 +159,26 @@ impl Files {
                         .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
                         .unwrap_or_default();
                     metrics.mtime.with_label_values(&[path.to_string_lossy()]).set(modified.as_secs() as f64);
-                    before.remove(&path);
+                    previous.remove(&path);
                     self.last_targets.insert(path, content.targets);
                 }
                 Err(error) => {
                     metrics.read_errors.inc();
                     failures.push(error);
-                    let last_good = before.remove(&path).unwrap_or_default();
+                    let last_good = previous.remove(&path).unwrap_or_default();
                     self.last_targets.insert(path, last_good);
                 }
             }
         }
-        for removed in before.keys() {
+        for removed in previous.keys() {
             // The series does not exist if the file was never read successfully.
             let _ = metrics.mtime.remove_label_values(&[removed.to_string_lossy()]);
         }
         let targets = self.last_targets.values().flatten().cloned().collect();
-        let remark = scan_result
-            .missing
+        let warning = scan_result
+            .unmatched_patterns
             .first()
             .map_or_else(String::new, |pattern| format!("no file matches {pattern:?}"));
-        RefreshResult { targets: Some(targets), failures, warning: remark }
+        RefreshResult { targets: Some(targets), failures, warning }
     }
 }

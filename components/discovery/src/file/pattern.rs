@@ -72,11 +72,11 @@ impl Pattern {
     /// Returns the directories in which a change can affect the set of matching files. Wildcards expand to
     /// the directories that currently exist.
     pub(super) fn dirs(&self) -> BTreeSet<PathBuf> {
-        let mut all = BTreeSet::new();
+        let mut watched = BTreeSet::new();
         let mut dirs = vec![self.base.clone()];
         for element in &self.elements {
             for dir in &dirs {
-                all.insert(if dir.as_os_str().is_empty() { PathBuf::from(".") } else { dir.clone() });
+                watched.insert(if dir.as_os_str().is_empty() { PathBuf::from(".") } else { dir.clone() });
             }
             dirs = dirs
                 .iter()
@@ -84,7 +84,7 @@ impl Pattern {
                 .filter(|path| path.is_dir())
                 .collect();
         }
-        all
+        watched
     }
 
     /// Returns the matching files in sorted order, without normalizing their paths. A missing directory is
@@ -112,14 +112,14 @@ impl Element {
             }
             Self::Wildcard(matcher) => matcher,
         };
-        let listed = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        let entries = match std::fs::read_dir(listed) {
+        let dir_path = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
+        let entries = match std::fs::read_dir(dir_path) {
             Ok(entries) => entries,
             // A wildcard in an earlier element may have matched a regular file.
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 return Ok(Vec::new());
             }
-            Err(error) => return Err(format!("cannot list {}: {error}", listed.display())),
+            Err(error) => return Err(format!("cannot list {}: {error}", dir_path.display())),
         };
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
         Ok(names.filter(|name| matcher.is_match(name)).map(|name| dir.join(name)).collect())
@@ -211,16 +211,16 @@ mod tests {
         for file in ["a/x.json", "b/x.json", "a/in/x.json", "x.json"] {
             std::fs::write(root.path().join(file), "").unwrap();
         }
-        let matching_entries = |paths: Vec<PathBuf>| {
+        let relative_paths = |paths: Vec<PathBuf>| {
             paths
                 .iter()
                 .map(|path| path.strip_prefix(root.path()).unwrap().display().to_string())
                 .collect::<Vec<_>>()
         };
         let pattern = |text: &str| Pattern::new(&format!("{}/{text}", root.path().display())).unwrap();
-        assert_eq!(matching_entries(pattern("*/x.json").files().unwrap()), ["a/x.json", "b/x.json"]);
-        assert_eq!(matching_entries(pattern("*/in/*.json").files().unwrap()), ["a/in/x.json"]);
-        assert_eq!(matching_entries(pattern("*/x.json").dirs().into_iter().collect()), ["", "a", "b", "c"]);
-        assert_eq!(matching_entries(pattern("a/x.json").dirs().into_iter().collect()), ["a"]);
+        assert_eq!(relative_paths(pattern("*/x.json").files().unwrap()), ["a/x.json", "b/x.json"]);
+        assert_eq!(relative_paths(pattern("*/in/*.json").files().unwrap()), ["a/in/x.json"]);
+        assert_eq!(relative_paths(pattern("*/x.json").dirs().into_iter().collect()), ["", "a", "b", "c"]);
+        assert_eq!(relative_paths(pattern("a/x.json").dirs().into_iter().collect()), ["a"]);
     }
 }

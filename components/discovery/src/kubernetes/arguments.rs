@@ -40,7 +40,7 @@ impl Role {
     }
 
     /// Returns the selector roles that are allowed with this role.
-    fn selectable(self) -> &'static [Self] {
+    fn allowed_selector_roles(self) -> &'static [Self] {
         match self {
             Self::Node => &[Self::Node],
             Self::Pod => &[Self::Pod, Self::Node],
@@ -122,9 +122,9 @@ impl Arguments {
 
     fn check_selector(&self, block: &Selectors) -> Result<(), String> {
         let Selectors { role, label, field } = block;
-        let selectable = self.role.selectable();
-        if !selectable.contains(role) {
-            let names: Vec<String> = selectable.iter().map(ToString::to_string).collect();
+        let allowed_selector_roles = self.role.allowed_selector_roles();
+        if !allowed_selector_roles.contains(role) {
+            let names: Vec<String> = allowed_selector_roles.iter().map(ToString::to_string).collect();
             return Err(format!(
                 "role {} supports only selectors for {}, not for {role}",
                 self.role,
@@ -203,13 +203,13 @@ pub(super) fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
         let all = Role::ALL.iter().map(|role| role.resource()).chain([Namespace::RESOURCE]);
         return all.map(|resource| watch(resource, PermissionScope::Cluster)).collect();
     };
-    let mut kinds = vec![arguments.role.resource()];
+    let mut resources = vec![arguments.role.resource()];
     if arguments.has_pods_and_services() {
-        kinds.extend([Pod::RESOURCE, Service::RESOURCE]);
+        resources.extend([Pod::RESOURCE, Service::RESOURCE]);
     }
     let mut all = Vec::new();
     for scope in arguments.scopes() {
-        all.extend(kinds.iter().map(|kind| watch(*kind, scope.clone())));
+        all.extend(resources.iter().map(|kind| watch(*kind, scope.clone())));
     }
     if arguments.has_nodes() {
         all.push(watch(NodeMeta::RESOURCE, PermissionScope::Cluster));

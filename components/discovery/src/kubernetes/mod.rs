@@ -80,8 +80,8 @@ impl Discovery for Kubernetes {
     async fn refresh(&mut self, metrics: &Metrics) -> RefreshResult {
         let finder = match &mut self.finder {
             Some(finder) => finder,
-            none => match start_finder(&self.arguments) {
-                Ok(finder) => none.insert(finder),
+            empty_slot => match start_finder(&self.arguments) {
+                Ok(finder) => empty_slot.insert(finder),
                 Err(error) => return RefreshResult::failed(error),
             },
         };

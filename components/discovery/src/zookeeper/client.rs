@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use net::{Dialer, TlsConfig, Wire};
+use net::{BoxedStream, Dialer, TlsConfig};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
 /// The default server port.
-const PORT: u16 = 2181;
+const DEFAULT_PORT: u16 = 2181;
 /// The session timeout in milliseconds, which is much longer than the polling interval.
 const SESSION_TIMEOUT_MS: i32 = 30_000;
 /// The maximum number of nodes whose requests are pipelined.
@@ -34,40 +34,40 @@ pub struct ZooKeeper {
     servers: Vec<(String, u16)>,
     timeout: Duration,
     dialer: Dialer,
-    current: usize,
-    stream: Option<Wire>,
+    current_server: usize,
+    stream: Option<BoxedStream>,
 }
 
 /// Parses a server address into host and port.
-pub fn address(server: &str) -> Result<(String, u16), String> {
+pub fn parse_address(server: &str) -> Result<(String, u16), String> {
     match server.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && (!host.contains(':') || host.ends_with(']')) => {
             let port =
                 port.parse().map_err(|_| format!("server {server:?} has an invalid port; use host:port"))?;
             Ok((host.trim_matches(['[', ']']).to_owned(), port))
         }
-        _ => Ok((server.to_owned(), PORT)),
+        _ => Ok((server.to_owned(), DEFAULT_PORT)),
     }
 }
 
 impl ZooKeeper {
     pub fn new(servers: &[String], timeout: Duration) -> Result<Self, String> {
-        let servers = servers.iter().map(|server| address(server)).collect::<Result<_, _>>()?;
+        let servers = servers.iter().map(|server| parse_address(server)).collect::<Result<_, _>>()?;
         let dialer = Dialer::new(&TlsConfig::default()).map_err(|error| error.to_string())?;
-        Ok(Self { servers, timeout, dialer, current: 0, stream: None })
+        Ok(Self { servers, timeout, dialer, current_server: 0, stream: None })
     }
 
     /// Reads all nodes at and below `paths`.
-    pub async fn tree(&mut self, paths: &[String]) -> Result<Vec<Node>, String> {
+    pub async fn read_tree(&mut self, paths: &[String]) -> Result<Vec<Node>, String> {
         let mut failures = Vec::new();
         // Allow one extra attempt, because the cached connection may have closed while it was idle.
         for _ in 0..=self.servers.len() {
-            let (host, port) = self.servers[self.current].clone();
+            let (host, port) = self.servers[self.current_server].clone();
             match self.read(&host, port, paths).await {
                 Ok(nodes) => return Ok(nodes),
                 Err(error) => failures.push(format!("{host}:{port}: {error}")),
             }
-            self.current = (self.current + 1) % self.servers.len();
+            self.current_server = (self.current_server + 1) % self.servers.len();
         }
         failures.dedup();
         Err(failures.join("; "))
@@ -80,7 +80,7 @@ impl ZooKeeper {
                 let deadline = Instant::now() + self.timeout;
                 let mut stream =
                     self.dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
-                with_timeout(self.timeout, open(&mut stream)).await?;
+                with_timeout(self.timeout, open_session(&mut stream)).await?;
                 stream
             }
         };
@@ -106,14 +106,14 @@ impl ZooKeeper {
 
 async fn with_timeout<T>(
     limit: Duration,
-    work: impl Future<Output = Result<T, String>>,
+    future: impl Future<Output = Result<T, String>>,
 ) -> Result<T, String> {
     let timed_out = || Err(format!("no response within {limit:?}"));
-    timeout_at(Instant::now() + limit, work).await.unwrap_or_else(|_| timed_out())
+    timeout_at(Instant::now() + limit, future).await.unwrap_or_else(|_| timed_out())
 }
 
 /// Opens a session.
-async fn open(stream: &mut Wire) -> Result<(), String> {
+async fn open_session(stream: &mut BoxedStream) -> Result<(), String> {
     let mut request = Vec::new();
     request.extend(0_i32.to_be_bytes()); // protocol version
     request.extend(0_i64.to_be_bytes()); // last transaction ID seen
@@ -124,13 +124,13 @@ async fn open(stream: &mut Wire) -> Result<(), String> {
     request.push(1); // accept a read-only server
     send(stream, &request).await?;
     let response = receive(stream).await?;
-    let granted = Reader(&response[4.min(response.len())..]).int()?;
-    if granted > 0 { Ok(()) } else { Err("the server did not grant a session".to_owned()) }
+    let session_timeout = Reader(&response[4.min(response.len())..]).int()?;
+    if session_timeout > 0 { Ok(()) } else { Err("the server did not grant a session".to_owned()) }
 }
 
 /// Requests the data and children of each node. Responses arrive in request order.
 async fn read_nodes(
-    stream: &mut Wire,
+    stream: &mut BoxedStream,
     paths: &[String],
     nodes: &mut Vec<Node>,
     children: &mut Vec<String>,
@@ -162,7 +162,7 @@ async fn read_nodes(
 }
 
 /// Reads the payload of the next response. Returns `None` if the node does not exist.
-async fn read_payload(stream: &mut Wire) -> Result<Option<Vec<u8>>, String> {
+async fn read_payload(stream: &mut BoxedStream) -> Result<Option<Vec<u8>>, String> {
     let response = receive(stream).await?;
     // The header contains the request ID, the last transaction ID and the error code.
     let error = Reader(response.get(12..).unwrap_or_default()).int()?;
@@ -174,13 +174,13 @@ async fn read_payload(stream: &mut Wire) -> Result<Option<Vec<u8>>, String> {
     }
 }
 
-async fn send(stream: &mut Wire, message: &[u8]) -> Result<(), String> {
+async fn send(stream: &mut BoxedStream, message: &[u8]) -> Result<(), String> {
     let mut framed = (message.len() as i32).to_be_bytes().to_vec();
     framed.extend(message);
     stream.write_all(&framed).await.map_err(|error| error.to_string())
 }
 
-async fn receive(stream: &mut Wire) -> Result<Vec<u8>, String> {
+async fn receive(stream: &mut BoxedStream) -> Result<Vec<u8>, String> {
     let length = stream.read_i32().await.map_err(|error| error.to_string())?;
     let length = usize::try_from(length).ok().filter(|length| *length <= MAX_RESPONSE_SIZE);
     let length = length.ok_or("the peer is not a ZooKeeper server, or its response is too large")?;
@@ -214,10 +214,10 @@ mod tests {
 
     #[test]
     fn parses_server_addresses() {
-        assert_eq!(address("a"), Ok(("a".to_owned(), 2181)));
-        assert_eq!(address("a:1"), Ok(("a".to_owned(), 1)));
-        assert_eq!(address("[::1]:1"), Ok(("::1".to_owned(), 1)));
-        assert!(address("a:b").is_err());
+        assert_eq!(parse_address("a"), Ok(("a".to_owned(), 2181)));
+        assert_eq!(parse_address("a:1"), Ok(("a".to_owned(), 1)));
+        assert_eq!(parse_address("[::1]:1"), Ok(("::1".to_owned(), 1)));
+        assert!(parse_address("a:b").is_err());
     }
 
     #[test]

@@ -43,25 +43,25 @@ impl Arguments {
         if self.timeout.is_zero() {
             return Err("timeout must be greater than 0".to_owned());
         }
-        self.servers.iter().try_for_each(|server| client::address(server).map(drop))
+        self.servers.iter().try_for_each(|server| client::parse_address(server).map(drop))
     }
 }
 
 /// The format of the registration data in a node.
-trait Format: Send + Sync + 'static {
+trait MemberFormat: Send + Sync + 'static {
     const NAME: &'static str;
     fn target(member: &Value, path: &str) -> Option<Target>;
 }
 
 /// Discovers targets from ZooKeeper nodes in the format `F`.
-pub struct Tree<F> {
+pub struct ZooKeeperDiscovery<F> {
     arguments: Arguments,
     zookeeper: ZooKeeper,
     format: std::marker::PhantomData<F>,
 }
 
 #[allow(private_bounds, reason = "only the formats below exist")]
-impl<F: Format> Polled for Tree<F> {
+impl<F: MemberFormat> Polled for ZooKeeperDiscovery<F> {
     const NAME: &'static str = F::NAME;
     type Arguments = Arguments;
 
@@ -79,7 +79,7 @@ impl<F: Format> Polled for Tree<F> {
     }
 
     async fn find(&mut self) -> PollResult {
-        let nodes = self.zookeeper.tree(&self.arguments.paths).await?;
+        let nodes = self.zookeeper.read_tree(&self.arguments.paths).await?;
         // Skip intermediate nodes, which are empty or contain other data.
         let member = |(path, data): &(String, Vec<u8>)| F::target(&serde_json::from_slice(data).ok()?, path);
         Ok(nodes.iter().filter_map(member).collect())
@@ -89,7 +89,7 @@ impl<F: Format> Polled for Tree<F> {
 /// AirBnB's Nerve: `{"host": …, "port": …, "name": …}`.
 pub struct Nerve;
 
-impl Format for Nerve {
+impl MemberFormat for Nerve {
     const NAME: &'static str = "discovery.nerve";
 
     fn target(member: &Value, path: &str) -> Option<Target> {
@@ -106,7 +106,7 @@ impl Format for Nerve {
 /// Twitter's server sets: `{"serviceEndpoint": {"host": …, "port": …}, "status": "ALIVE", "shard": 0, …}`.
 pub struct Serverset;
 
-impl Format for Serverset {
+impl MemberFormat for Serverset {
     const NAME: &'static str = "discovery.serverset";
 
     fn target(member: &Value, path: &str) -> Option<Target> {

@@ -9,11 +9,11 @@ use http::Response;
 use http_body_util::Full;
 use parking_lot::Mutex;
 
-const ONE: &str = r#"[{"targets":["a:1"],"labels":{"env":"prod"}}]"#;
+const FIRST_RESPONSE: &str = r#"[{"targets":["a:1"],"labels":{"env":"prod"}}]"#;
 /// Produces the server's faulty response.
 type Fault = fn() -> MockResponse;
 
-const OTHER: &str = r#"[{"targets":["b:1"]}]"#;
+const SECOND_RESPONSE: &str = r#"[{"targets":["b:1"]}]"#;
 
 fn start(url: &str, extra: &str) -> RunningComponent {
     running("discovery.http", &format!("url = \"{url}\"\n{extra}")).unwrap()
@@ -21,7 +21,7 @@ fn start(url: &str, extra: &str) -> RunningComponent {
 
 #[tokio::test]
 async fn exports_targets_and_sends_prometheus_request_headers() {
-    let server = Server::start(|_| Some(json(ONE))).await;
+    let server = Server::start(|_| Some(json(FIRST_RESPONSE))).await;
     let mut running = start(&server.url, "bearer_token = \"t\"");
     assert!(running.targets("targets").is_empty(), "there are no targets before the first response");
     let expected = format!(r#"{{__address__="a:1", __meta_url="{}", env="prod"}}"#, server.url);
@@ -47,7 +47,7 @@ async fn server_failure_keeps_targets_and_reports_cause() {
             || {
                 Response::builder()
                     .header("content-type", "text/html")
-                    .body(Full::new(Bytes::from(ONE)))
+                    .body(Full::new(Bytes::from(FIRST_RESPONSE)))
                     .unwrap()
             },
             "unsupported content type \"text/html\"",
@@ -56,7 +56,7 @@ async fn server_failure_keeps_targets_and_reports_cause() {
         (|| json("{"), "expected a sequence"),
     ];
     for (fault, cause) in faults {
-        let current: Arc<Mutex<Fault>> = Arc::new(Mutex::new(|| json(ONE)));
+        let current: Arc<Mutex<Fault>> = Arc::new(Mutex::new(|| json(FIRST_RESPONSE)));
         let shared = current.clone();
         let server = Server::start(move |_| Some(shared.lock()())).await;
         let mut running = start(&server.url, "refresh_interval = \"100ms\"");
@@ -67,7 +67,7 @@ async fn server_failure_keeps_targets_and_reports_cause() {
             message.starts_with("keeping 1 previous targets: ") && message.contains(&server.url),
             "{message}"
         );
-        assert!(running.is_quiet());
+        assert!(running.has_no_new_exports());
         let metrics = running.metrics();
         for name in ["prometheus_sd_http_failures_total{", "prometheus_sd_refresh_failures_total{"] {
             assert!(
@@ -75,7 +75,7 @@ async fn server_failure_keeps_targets_and_reports_cause() {
                 "{name}\n{metrics}"
             );
         }
-        *current.lock() = || json(OTHER);
+        *current.lock() = || json(SECOND_RESPONSE);
         assert!(running.next_targets().await[0].contains("b:1"));
         running.wait_for_health("healthy", "1 targets").await;
         running.stop().await;
@@ -87,21 +87,21 @@ async fn unresponsive_server_times_out_without_blocking() {
     let server = Server::start(|_| None).await;
     let running = start(&server.url, "refresh_interval = \"30ms\"");
     running.wait_for_health("unhealthy", "no response within 30ms").await;
-    let other = Server::start(|_| Some(json(OTHER))).await;
-    let mut running_long = start(&server.url, "refresh_interval = \"1h\"");
+    let other = Server::start(|_| Some(json(SECOND_RESPONSE))).await;
+    let mut long_interval = start(&server.url, "refresh_interval = \"1h\"");
     while server.requests.lock().len() < 2 {
         tokio::task::yield_now().await;
     }
-    assert!(!running_long.debug_info().await.is_empty(), "debug info is available during a refresh");
-    running_long.update(&format!("url = \"{}\"", other.url));
-    assert!(running_long.next_targets().await[0].contains("b:1"));
-    running_long.stop().await;
+    assert!(!long_interval.debug_info().await.is_empty(), "debug info is available during a refresh");
+    long_interval.update(&format!("url = \"{}\"", other.url));
+    assert!(long_interval.next_targets().await[0].contains("b:1"));
+    long_interval.stop().await;
     running.stop().await;
 }
 
 #[tokio::test]
 async fn new_arguments_keep_old_targets_until_first_success() {
-    let server = Server::start(|_| Some(json(ONE))).await;
+    let server = Server::start(|_| Some(json(FIRST_RESPONSE))).await;
     let mut running = start(&server.url, "");
     running.next_targets().await;
     running.update("url = \"http://127.0.0.1:1/\"");
@@ -110,10 +110,10 @@ async fn new_arguments_keep_old_targets_until_first_success() {
         message.starts_with(&format!("keeping 1 previous targets, discovered from {}: ", server.url)),
         "{message}"
     );
-    assert!(running.is_quiet());
+    assert!(running.has_no_new_exports());
     running.update(&format!("url = \"{}\"\ntls_config {{\nca_pem = \"x\"\n}}", server.url));
     running.wait_for_health("unhealthy", "keeping the last valid arguments: tls_config").await;
-    let other = Server::start(|_| Some(json(OTHER))).await;
+    let other = Server::start(|_| Some(json(SECOND_RESPONSE))).await;
     running.update(&format!("url = \"{}\"", other.url));
     assert!(running.next_targets().await[0].contains("b:1"));
     running.wait_for_health("healthy", "1 targets").await;
@@ -125,7 +125,8 @@ async fn url_password_is_sent_but_redacted() {
     let broken = Arc::new(AtomicBool::new(false));
     let shared = broken.clone();
     let server =
-        Server::start(move |_| Some(json(if shared.load(Ordering::Relaxed) { "x" } else { ONE }))).await;
+        Server::start(move |_| Some(json(if shared.load(Ordering::Relaxed) { "x" } else { FIRST_RESPONSE })))
+            .await;
     let url = server.url.replace("http://", "http://me:hunter2@");
     let mut running = start(&url, "refresh_interval = \"100ms\"");
     let targets = running.next_targets().await;
@@ -139,7 +140,7 @@ async fn url_password_is_sent_but_redacted() {
 
 #[tokio::test]
 async fn rejects_invalid_arguments() {
-    for (body, part) in [
+    for (body, expected) in [
         ("", "url"),
         ("url = \"ftp://x\"", "only http and https"),
         ("url = \"http://x\"\nrefresh_interval = \"0s\"", "refresh_interval must be greater than 0"),
@@ -147,6 +148,6 @@ async fn rejects_invalid_arguments() {
         ("url = \"http://x\"\nproxy_url = \"ftp://p\"", "only http, https, socks5"),
     ] {
         let error = running("discovery.http", body).err().unwrap();
-        assert!(error.contains(part), "{body}: {error}");
+        assert!(error.contains(expected), "{body}: {error}");
     }
 }

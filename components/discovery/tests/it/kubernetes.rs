@@ -35,7 +35,7 @@ async fn pod_targets_survive_api_server_outage() {
     let url = server.url();
     running.update(&format!("api_server = \"{url}\"\nrole = \"pod\"\nselectors {{\nrole = \"pod\"\nfield = \"spec.nodeName=n\"\n}}"));
     running.wait_for_health("unhealthy", "keeping 1 previous targets").await;
-    assert!(running.is_quiet(), "nothing is exported before the list completes");
+    assert!(running.has_no_new_exports(), "nothing is exported before the list completes");
     server.faults(|faults| faults.is_down = false);
     assert_eq!(addresses(&running.next_targets().await), ["10.0.0.1:80", "10.0.0.2:80"]);
     let metrics = running.metrics();
@@ -115,7 +115,7 @@ async fn node_role_ignores_namespaces() {
 
 #[test]
 fn rejects_invalid_arguments_with_reason() {
-    for (body, part) in [
+    for (body, expected) in [
         ("role = \"pods\"", "\"pods\" is not one of node, pod, service, endpoints, endpointslice, ingress"),
         ("role = \"pod\"\nbearer_token = \"hunter2\"", "require api_server"),
         ("role = \"pod\"\napi_server = \"http://x\"\nkubeconfig_file = \"y\"", "cannot be used together"),
@@ -131,7 +131,7 @@ fn rejects_invalid_arguments_with_reason() {
         ),
     ] {
         let error = running("discovery.kubernetes", body).err().unwrap();
-        assert!(error.contains(part) && !error.contains("hunter2"), "{body}: {error}");
+        assert!(error.contains(expected) && !error.contains("hunter2"), "{body}: {error}");
     }
 }
 

@@ -13,7 +13,7 @@ const FREQUENCY_SCALE: f64 = 1e6 * 65536.0;
 /// The state of the kernel clock, in seconds and hertz.
 #[derive(Clone, Copy, Debug)]
 #[allow(missing_docs)] // the fields of the manual page, spelled out
-pub struct State {
+pub struct ClockState {
     pub is_synchronized: bool,
     pub offset: f64,
     pub frequency: f64,
@@ -37,10 +37,10 @@ pub struct State {
 ///
 /// # Errors
 /// Returns an error if the system call is not permitted, as in some containers.
-pub fn state() -> io::Result<State> {
+pub fn state() -> io::Result<ClockState> {
     let (status, clock) = adjtimex()?;
     let units_per_second = if clock.status & STA_NANO == 0 { 1e6 } else { 1e9 };
-    Ok(State {
+    Ok(ClockState {
         is_synchronized: status != TIME_ERROR,
         offset: clock.offset as f64 / units_per_second,
         frequency: 1.0 + clock.freq as f64 / FREQUENCY_SCALE,

@@ -50,40 +50,41 @@ pub struct ProbeTarget {
 
 impl Arguments {
     fn check(&self) -> Result<(), String> {
-        let has_text = self.text().is_some_and(|text| !text.is_empty());
-        match (self.config_file.is_empty(), has_text) {
+        let has_inline_config = self.inline_config().is_some_and(|inline_config| !inline_config.is_empty());
+        match (self.config_file.is_empty(), has_inline_config) {
             (false, true) => return Err("config and config_file are mutually exclusive".to_owned()),
             (true, false) => return Err("config or config_file must be set".to_owned()),
-            (true, true) => drop(Config::parse(self.text().unwrap_or_default())?),
+            (true, true) => drop(Config::parse(self.inline_config().unwrap_or_default())?),
             (false, false) => {}
         }
         multi_target::check(&self.targets, !self.target.is_empty())
     }
 
-    fn text(&self) -> Option<&str> {
+    fn inline_config(&self) -> Option<&str> {
         self.config.as_ref().map(Secret::expose)
     }
 
-    pub(super) fn modules(&self) -> Result<Config, String> {
+    pub(super) fn load_modules(&self) -> Result<Config, String> {
         if self.config_file.is_empty() {
-            return Config::parse(self.text().unwrap_or_default());
+            return Config::parse(self.inline_config().unwrap_or_default());
         }
-        let text = std::fs::read_to_string(&self.config_file);
-        let text = text.map_err(|error| format!("config_file {}: {error}", self.config_file))?;
-        Config::parse(&text).map_err(|error| format!("{}: {error}", self.config_file))
+        let inline_config = std::fs::read_to_string(&self.config_file);
+        let inline_config =
+            inline_config.map_err(|error| format!("config_file {}: {error}", self.config_file))?;
+        Config::parse(&inline_config).map_err(|error| format!("{}: {error}", self.config_file))
     }
 
     /// Builds one scrape target per endpoint. The exporter's base labels override the endpoint's labels.
     pub(super) fn scrape_targets(&self, base: &Target) -> Vec<Target> {
         let from_list = self.targets.iter().map(|target| {
-            let text = |name: &str| target.get(name).cloned().unwrap_or_default();
+            let inline_config = |name: &str| target.get(name).cloned().unwrap_or_default();
             let is_label = |name: &String| !["name", "address", "__address__", "module"].contains(&&**name);
             let labels = target.iter().filter(|(name, _)| is_label(name));
             ProbeTarget {
-                name: text("name"),
+                name: inline_config("name"),
                 address: multi_target::address(target).cloned().unwrap_or_default(),
                 labels: labels.map(|(name, value)| (name.clone(), value.clone())).collect(),
-                module: text("module"),
+                module: inline_config("module"),
             }
         });
         let to_scrape_target = |probe_target: ProbeTarget| {

@@ -9,15 +9,15 @@ use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate, X509Name}
 
 use super::gauge;
 
-pub fn write_metrics(secured: &TlsInfo, out: &mut Families) {
+pub fn write_metrics(tls_info: &TlsInfo, out: &mut Families) {
     let parsed: Vec<X509Certificate<'_>> =
-        secured.chain.iter().filter_map(|der| Some(X509Certificate::from_der(der).ok()?.1)).collect();
+        tls_info.chain.iter().filter_map(|der| Some(X509Certificate::from_der(der).ok()?.1)).collect();
     let expiry_times = parsed.iter().map(|certificate| certificate.validity().not_after.timestamp() as f64);
     let earliest = expiry_times.fold(f64::INFINITY, f64::min);
     gauge(out, "probe_ssl_earliest_cert_expiry", &[], earliest);
     gauge(out, "probe_ssl_last_chain_expiry_timestamp_seconds", &[], earliest);
-    gauge(out, "probe_tls_version_info", &[("version", secured.version)], 1.0);
-    let (Some(leaf), Some(der)) = (parsed.first(), secured.chain.first()) else { return };
+    gauge(out, "probe_tls_version_info", &[("version", tls_info.version)], 1.0);
+    let (Some(leaf), Some(der)) = (parsed.first(), tls_info.chain.first()) else { return };
     let fingerprint = digest(&SHA256, der).as_ref().iter().fold(String::new(), |mut text, byte| {
         let _ = write!(text, "{byte:02x}");
         text
@@ -56,11 +56,11 @@ fn format_distinguished_name(name: &X509Name<'_>) -> String {
             let kind = ATTRIBUTE_NAMES.iter().find(|(oid, _)| *oid == id).map_or(&*id, |(_, kind)| kind);
             let text = attribute.as_str().unwrap_or_default();
             let mut value = String::new();
-            for letter in text.chars() {
-                if matches!(letter, ',' | '+' | '"' | '\\' | '<' | '>' | ';') {
+            for character in text.chars() {
+                if matches!(character, ',' | '+' | '"' | '\\' | '<' | '>' | ';') {
                     value.push('\\');
                 }
-                value.push(letter);
+                value.push(character);
             }
             format!("{kind}={value}")
         })

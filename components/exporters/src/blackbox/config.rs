@@ -75,7 +75,7 @@ impl Module {
     }
 
     /// Returns an error message if the module uses an unsupported setting. Other modules remain usable.
-    pub fn unsupported(&self) -> Option<&'static str> {
+    pub fn unsupported_reason(&self) -> Option<&'static str> {
         let http = &self.http;
         let source = match self.prober {
             Prober::Http if http.proxy_url.is_some() || http.proxy_from_environment => {
@@ -398,7 +398,7 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::E
 /// Parses a size such as `10MB`, where M is 1024 × 1024, as in Go's `units.Base2Bytes`.
 fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     let text = String::deserialize(deserializer)?;
-    let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
+    let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
     let factor = match text[digits..].trim_end_matches(['B', 'i']) {
         "" => 1,
         "K" => 1 << 10,

@@ -14,7 +14,7 @@ use super::config::{Dns, RecordRules};
 use super::{Probe, gauge, resolver};
 
 /// The names of the response codes (<https://www.iana.org/assignments/dns-parameters>, RCODEs).
-const CODES: [&str; 11] = [
+const RESPONSE_CODES: [&str; 11] = [
     "NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED", "YXDOMAIN", "YXRRSET", "NXRRSET",
     "NOTAUTH", "NOTZONE",
 ];
@@ -23,14 +23,14 @@ const CODES: [&str; 11] = [
 #[derive(Default)]
 struct Measurements {
     /// The durations of the resolve, connect and request phases.
-    phases: [f64; 3],
+    phase_seconds: [f64; 3],
     response: Option<Message>,
 }
 
 pub async fn run(probe: &Probe<'_>, module: &Dns, out: &mut Families) -> Result<(), String> {
     let mut measurements = Measurements::default();
     let result = probe.with_deadline(run_probe(probe, module, &mut measurements, out)).await;
-    for (phase, seconds) in ["resolve", "connect", "request"].iter().zip(measurements.phases) {
+    for (phase, seconds) in ["resolve", "connect", "request"].iter().zip(measurements.phase_seconds) {
         gauge(out, "probe_dns_duration_seconds", &[("phase", phase)], seconds);
     }
     let count = |part: fn(&Message) -> usize| measurements.response.as_ref().map_or(0, part) as f64;
@@ -51,7 +51,7 @@ pub async fn run(probe: &Probe<'_>, module: &Dns, out: &mut Families) -> Result<
 
 fn validate_response(response: &Message, module: &Dns) -> Result<(), String> {
     let code = u16::from(response.metadata.response_code);
-    let code = CODES.get(usize::from(code)).copied().unwrap_or("an unknown code");
+    let code = RESPONSE_CODES.get(usize::from(code)).copied().unwrap_or("an unknown code");
     let is_valid = match &module.valid_rcodes[..] {
         [] => code == "NOERROR",
         codes => codes.iter().any(|valid| valid == code),
@@ -59,13 +59,13 @@ fn validate_response(response: &Message, module: &Dns) -> Result<(), String> {
     if !is_valid {
         return Err(format!("unexpected response code: {code}"));
     }
-    for (part, records, rules) in [
+    for (section, records, rules) in [
         ("answer", &response.answers, &module.validate_answer_rrs),
         ("authority", &response.authorities, &module.validate_authority_rrs),
         ("additional", &response.additionals, &module.validate_additional_rrs),
     ] {
         let records: Vec<String> = records.iter().map(format_record).collect();
-        rules.check(&records).map_err(|error| format!("{part} records: {error}"))?;
+        rules.check(&records).map_err(|error| format!("{section} records: {error}"))?;
     }
     Ok(())
 }
@@ -85,15 +85,16 @@ impl RecordRules {
         let matches = |record: &String, patterns: &[super::config::Pattern]| {
             patterns.iter().any(|pattern| pattern.0.is_match(record))
         };
-        let all = &self.fail_if_all_match_regexp;
-        if !all.is_empty()
+        let fail_if_all_match = &self.fail_if_all_match_regexp;
+        if !fail_if_all_match.is_empty()
             && !records.is_empty()
-            && records.iter().all(|record| all.iter().all(|one| one.0.is_match(record)))
+            && records.iter().all(|record| fail_if_all_match.iter().all(|pattern| pattern.0.is_match(record)))
         {
             return Err("all records match fail_if_all_match_regexp".to_owned());
         }
-        let none = &self.fail_if_none_matches_regexp;
-        if !none.is_empty() && !records.iter().any(|record| matches(record, none)) {
+        let fail_if_none_match = &self.fail_if_none_matches_regexp;
+        if !fail_if_none_match.is_empty() && !records.iter().any(|record| matches(record, fail_if_none_match))
+        {
             return Err("no record matches fail_if_none_matches_regexp".to_owned());
         }
         Ok(())
@@ -122,7 +123,7 @@ async fn run_probe(
     let (host, port) = crate::host_and_port(probe.target, default_port)?;
     let (address, seconds) =
         resolver::resolve(&host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
-    measurements.phases[0] = seconds;
+    measurements.phase_seconds[0] = seconds;
     let query = build_query(module)?;
     let response = if module.transport_protocol == "tcp" {
         query_tcp(probe, module, (&host, address, port), &query, measurements).await?
@@ -164,7 +165,7 @@ async fn query_udp(
     let socket =
         UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await.map_err(to_message)?;
     socket.connect(server).await.map_err(to_message)?;
-    measurements.phases[1] = start.elapsed().as_secs_f64();
+    measurements.phase_seconds[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();
     socket.send(query).await.map_err(to_message)?;
     let mut buffer = vec![0; 64 << 10];
@@ -173,7 +174,7 @@ async fn query_udp(
         // Ignore datagrams whose ID does not match the query.
         if buffer[..length].starts_with(&query[..2]) {
             buffer.truncate(length);
-            measurements.phases[2] = start.elapsed().as_secs_f64();
+            measurements.phase_seconds[2] = start.elapsed().as_secs_f64();
             return Ok(buffer);
         }
     }
@@ -193,10 +194,10 @@ async fn query_tcp(
         .await
         .map_err(|error| error.to_string())?;
     if module.dns_over_tls {
-        let secured = dialer.start_tls(stream, host, &[], probe.deadline).await;
-        stream = secured.map_err(|error| error.to_string())?.0;
+        let handshake = dialer.start_tls(stream, host, &[], probe.deadline).await;
+        stream = handshake.map_err(|error| error.to_string())?.0;
     }
-    measurements.phases[1] = start.elapsed().as_secs_f64();
+    measurements.phase_seconds[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();
     let exchange = async {
         // Over TCP, a message is prefixed with its length (RFC 1035, 4.2.2).
@@ -207,6 +208,6 @@ async fn query_tcp(
         Ok(response)
     };
     let response = exchange.await.map_err(|error: std::io::Error| error.to_string());
-    measurements.phases[2] = start.elapsed().as_secs_f64();
+    measurements.phase_seconds[2] = start.elapsed().as_secs_f64();
     response
 }

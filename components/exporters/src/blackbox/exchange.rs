@@ -8,15 +8,15 @@ use http::{Request, Response, Uri, Version};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use net::{Dialer, TlsInfo, Wire};
+use net::{BoxedStream, Dialer, TlsInfo};
 
 /// A response and the duration of each phase in seconds.
 pub struct TimedResponse {
     pub response: Response<Incoming>,
     pub tls_session: Option<TlsInfo>,
-    pub connect: f64,
-    pub tls: f64,
-    pub processing: f64,
+    pub connect_seconds: f64,
+    pub tls_seconds: f64,
+    pub processing_seconds: f64,
 }
 
 /// The connection parameters of a request.
@@ -24,7 +24,7 @@ pub struct Transport<'a> {
     pub dialer: &'a Dialer,
     pub address: IpAddr,
     /// The name that the server's certificate must match.
-    pub name: &'a str,
+    pub server_name: &'a str,
     /// The ALPN protocols to offer. Without TLS, HTTP/2 is used only if it is the sole entry.
     pub alpn_protocols: &'a [&'a [u8]],
     pub deadline: tokio::time::Instant,
@@ -42,7 +42,7 @@ impl Transport<'_> {
         if is_tls {
             let (inner, tls_info) = self
                 .dialer
-                .start_tls(stream, self.name, self.alpn_protocols, self.deadline)
+                .start_tls(stream, self.server_name, self.alpn_protocols, self.deadline)
                 .await
                 .map_err(to_message)?;
             (stream, tls_session) = (inner, Some(tls_info));
@@ -55,7 +55,13 @@ impl Transport<'_> {
         let response =
             if use_http2 { send_http2(stream, request).await? } else { send_http1(stream, request).await? };
         let processing = start.elapsed().as_secs_f64();
-        Ok(TimedResponse { response, tls_session, connect, tls, processing })
+        Ok(TimedResponse {
+            response,
+            tls_session,
+            connect_seconds: connect,
+            tls_seconds: tls,
+            processing_seconds: processing,
+        })
     }
 }
 
@@ -63,7 +69,10 @@ fn to_message(error: impl ToString) -> String {
     error.to_string()
 }
 
-async fn send_http1(stream: Wire, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+async fn send_http1(
+    stream: BoxedStream,
+    mut request: Request<Full<Bytes>>,
+) -> Result<Response<Incoming>, String> {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(to_message)?;
     tokio::spawn(connection);
@@ -73,7 +82,10 @@ async fn send_http1(stream: Wire, mut request: Request<Full<Bytes>>) -> Result<R
     sender.send_request(request).await.map_err(to_message)
 }
 
-async fn send_http2(stream: Wire, mut request: Request<Full<Bytes>>) -> Result<Response<Incoming>, String> {
+async fn send_http2(
+    stream: BoxedStream,
+    mut request: Request<Full<Bytes>>,
+) -> Result<Response<Incoming>, String> {
     let io = TokioIo::new(stream);
     let (mut sender, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), io).await.map_err(to_message)?;

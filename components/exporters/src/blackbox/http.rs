@@ -26,38 +26,38 @@ const PHASES: [&str; 5] = ["resolve", "connect", "tls", "processing", "transfer"
 /// The measurements taken so far. They are exposed even if the probe fails.
 #[derive(Default)]
 struct Measurements {
-    phases: [f64; 5],
+    phase_seconds: [f64; 5],
     status: u16,
-    length: f64,
-    body: f64,
+    content_length: f64,
+    body_length: f64,
     redirects: usize,
     version: f64,
     failed_by_pattern: bool,
-    modified: Option<f64>,
-    secured: Option<TlsInfo>,
+    last_modified: Option<f64>,
+    tls_info: Option<TlsInfo>,
 }
 
 pub async fn run(probe: &Probe<'_>, module: &Http, out: &mut Families) -> Result<(), String> {
     let mut measurements = Measurements::default();
     let result = probe.with_deadline(run_probe(probe, module, &mut measurements, out)).await;
-    for (phase, seconds) in PHASES.iter().zip(measurements.phases) {
+    for (phase, seconds) in PHASES.iter().zip(measurements.phase_seconds) {
         gauge(out, "probe_http_duration_seconds", &[("phase", phase)], seconds);
     }
     gauge(out, "probe_http_status_code", &[], f64::from(measurements.status));
-    gauge(out, "probe_http_content_length", &[], measurements.length);
-    gauge(out, "probe_http_uncompressed_body_length", &[], measurements.body);
+    gauge(out, "probe_http_content_length", &[], measurements.content_length);
+    gauge(out, "probe_http_uncompressed_body_length", &[], measurements.body_length);
     gauge(out, "probe_http_redirects", &[], measurements.redirects as f64);
     gauge(out, "probe_http_version", &[], measurements.version);
-    gauge(out, "probe_http_ssl", &[], f64::from(u8::from(measurements.secured.is_some())));
+    gauge(out, "probe_http_ssl", &[], f64::from(u8::from(measurements.tls_info.is_some())));
     gauge(out, "probe_failed_due_to_regex", &[], f64::from(u8::from(measurements.failed_by_pattern)));
-    if let Some(modified) = measurements.modified {
+    if let Some(modified) = measurements.last_modified {
         gauge(out, "probe_http_last_modified_timestamp_seconds", &[], modified);
     }
-    if let Some(secured) = &measurements.secured {
-        certificate::write_metrics(secured, out);
+    if let Some(tls_info) = &measurements.tls_info {
+        certificate::write_metrics(tls_info, out);
     }
     result?;
-    match measurements.secured.is_some() {
+    match measurements.tls_info.is_some() {
         true if module.fail_if_ssl => Err("the final request used TLS".to_owned()),
         false if module.fail_if_not_ssl => Err("the final request did not use TLS".to_owned()),
         _ => Ok(()),
@@ -76,18 +76,18 @@ async fn run_probe(
     };
     let mut url = Url::parse(&target).map_err(|error| format!("{target}: {error}"))?;
     let mut chain = RedirectChain::new(probe, module)?;
-    let first_host = url.host_str().unwrap_or_default().to_owned();
+    let original_host = url.host_str().unwrap_or_default().to_owned();
     loop {
-        let response = chain.send(&url, &first_host, measurements, out).await?;
+        let response = chain.send(&url, &original_host, measurements, out).await?;
         let follow_redirects =
             module.no_follow_redirects.map_or(module.follow_redirects, |disabled| !disabled);
-        let next = if follow_redirects { next(&response, &url) } else { None };
-        match next {
-            Some(next) if measurements.redirects < MAX_REDIRECTS => {
+        let redirect_target = if follow_redirects { redirect_target(&response, &url) } else { None };
+        match redirect_target {
+            Some(redirect_target) if measurements.redirects < MAX_REDIRECTS => {
                 measurements.redirects += 1;
                 chain.store_cookies(&response, &url);
                 chain.apply_redirect(response.status());
-                url = next;
+                url = redirect_target;
             }
             _ => return validate_response(response, module, measurements).await,
         }
@@ -95,10 +95,12 @@ async fn run_probe(
 }
 
 /// Returns the target of a redirect.
-fn next(response: &Response<Incoming>, url: &Url) -> Option<Url> {
+fn redirect_target(response: &Response<Incoming>, url: &Url) -> Option<Url> {
     let is_redirect = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
     let location = response.headers().get(header::LOCATION).filter(|_| is_redirect)?;
-    url.join(location.to_str().ok()?).ok().filter(|next| matches!(next.scheme(), "http" | "https"))
+    url.join(location.to_str().ok()?)
+        .ok()
+        .filter(|redirect_target| matches!(redirect_target.scheme(), "http" | "https"))
 }
 
 /// The state of a request across its redirects.
@@ -156,25 +158,25 @@ impl<'a> RedirectChain<'a> {
     async fn send(
         &self,
         url: &Url,
-        first_host: &str,
+        original_host: &str,
         measurements: &mut Measurements,
         out: &mut Families,
     ) -> Result<Response<Incoming>, String> {
         let module = self.module;
         let host = url.host_str().unwrap_or_default();
-        let is_first = host == first_host;
+        let is_original_host = host == original_host;
         // Only the first lookup, that of the target itself, produces DNS metrics.
         let mut discarded = Families::default();
         let dns_metrics = if measurements.redirects == 0 { out } else { &mut discarded };
         let (address, seconds) =
             resolver::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, dns_metrics)
                 .await?;
-        measurements.phases[0] += seconds;
-        let host_override = if is_first { self.host.as_deref() } else { None };
+        measurements.phase_seconds[0] += seconds;
+        let host_override = if is_original_host { self.host.as_deref() } else { None };
         let mut request = Request::builder().method(self.method.clone()).uri(url.as_str());
         if let Some(headers) = request.headers_mut() {
             *headers = self.headers.clone();
-            if !is_first {
+            if !is_original_host {
                 headers.remove(header::AUTHORIZATION); // Never send credentials to another host.
             }
             let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
@@ -201,15 +203,22 @@ impl<'a> RedirectChain<'a> {
         });
         let alpn_protocols: &[&[u8]] =
             if module.enable_http2 { &[b"h2", b"http/1.1"] } else { &[b"http/1.1"] };
-        let transport =
-            Transport { dialer: &self.dialer, address, name, alpn_protocols, deadline: self.probe.deadline };
+        let transport = Transport {
+            dialer: &self.dialer,
+            address,
+            server_name: name,
+            alpn_protocols,
+            deadline: self.probe.deadline,
+        };
         let timed = transport.send(request).await?;
-        for (sum, seconds) in
-            measurements.phases[1..].iter_mut().zip([timed.connect, timed.tls, timed.processing])
-        {
+        for (sum, seconds) in measurements.phase_seconds[1..].iter_mut().zip([
+            timed.connect_seconds,
+            timed.tls_seconds,
+            timed.processing_seconds,
+        ]) {
             *sum += seconds;
         }
-        measurements.secured = timed.tls_session;
+        measurements.tls_info = timed.tls_session;
         Ok(timed.response)
     }
 
@@ -280,11 +289,11 @@ async fn validate_response(
     };
     measurements.version = version;
     let text = |name| response.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    measurements.modified = text(header::LAST_MODIFIED)
+    measurements.last_modified = text(header::LAST_MODIFIED)
         .and_then(|text| Some(jiff::fmt::rfc2822::parse(text).ok()?.timestamp().as_second() as f64));
     let is_compressed = text(header::CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity");
     let length = text(header::CONTENT_LENGTH).and_then(|length| length.parse().ok());
-    measurements.length = length.filter(|_| !is_compressed).unwrap_or(-1.0);
+    measurements.content_length = length.filter(|_| !is_compressed).unwrap_or(-1.0);
     let is_valid = match &module.valid_status_codes[..] {
         [] => status.is_success(),
         codes => codes.contains(&status.as_u16()),
@@ -295,13 +304,13 @@ async fn validate_response(
     let limit = usize::try_from(module.body_size_limit).ok().filter(|limit| *limit > 0).unwrap_or(MAX_BODY);
     let body_mismatch = if has_patterns || is_compressed || module.body_size_limit > 0 {
         let body = read_body(response, limit).await.map_err(|error| error.to_string())?;
-        measurements.body = body.len() as f64;
+        measurements.body_length = body.len() as f64;
         body_mismatch(&String::from_utf8_lossy(&body), module)
     } else {
-        measurements.body = count_body_bytes(response).await?;
+        measurements.body_length = count_body_bytes(response).await?;
         None
     };
-    measurements.phases[4] += start.elapsed().as_secs_f64();
+    measurements.phase_seconds[4] += start.elapsed().as_secs_f64();
     if !is_valid {
         return Err(format!("status {status}"));
     }

@@ -20,13 +20,13 @@ const ECHO_REPLY_TYPES: [u8; 2] = [0, 129];
 const HEADER_LEN: usize = 8;
 
 pub async fn run(probe: &Probe<'_>, module: &Icmp, out: &mut Families) -> Result<(), String> {
-    let mut phases = [0.0; 3];
-    let result = probe.with_deadline(run_probe(probe, module, &mut phases, out)).await;
-    for (phase, seconds) in ["resolve", "setup", "rtt"].iter().zip(phases) {
+    let mut phase_seconds = [0.0; 3];
+    let result = probe.with_deadline(run_probe(probe, module, &mut phase_seconds, out)).await;
+    for (phase, seconds) in ["resolve", "setup", "rtt"].iter().zip(phase_seconds) {
         gauge(out, "probe_icmp_duration_seconds", &[("phase", phase)], seconds);
     }
-    if let Some(limit) = result.clone()? {
-        gauge(out, "probe_icmp_reply_hop_limit", &[], f64::from(limit));
+    if let Some(hop_limit) = result.clone()? {
+        gauge(out, "probe_icmp_reply_hop_limit", &[], f64::from(hop_limit));
     }
     Ok(())
 }
@@ -35,13 +35,13 @@ pub async fn run(probe: &Probe<'_>, module: &Icmp, out: &mut Families) -> Result
 async fn run_probe(
     probe: &Probe<'_>,
     module: &Icmp,
-    phases: &mut [f64; 3],
+    phase_seconds: &mut [f64; 3],
     out: &mut Families,
 ) -> Result<Option<u8>, String> {
     let (address, seconds) =
         resolver::resolve(probe.target, &module.preferred_ip_protocol, module.ip_protocol_fallback, out)
             .await?;
-    phases[0] = seconds;
+    phase_seconds[0] = seconds;
     let start = Instant::now();
     let (socket, is_raw) = socket(address).map_err(|error| {
         format!("{error}: ICMP probes require CAP_NET_RAW or a group in net.ipv4.ping_group_range")
@@ -58,21 +58,21 @@ async fn run_probe(
     };
     let (id, sequence): (u16, u16) = (rand::random(), rand::random());
     let request = request(address.is_ipv4(), id, sequence, &payload);
-    phases[1] = start.elapsed().as_secs_f64();
+    phase_seconds[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();
     socket.send(&request).await.map_err(to_message)?;
     let mut buffer = vec![0; 64 << 10];
     loop {
         let length = socket.recv(&mut buffer).await.map_err(to_message)?;
-        let (packet, limit) = strip_ip_header(&buffer[..length], is_raw && address.is_ipv4());
+        let (packet, hop_limit) = strip_ip_header(&buffer[..length], is_raw && address.is_ipv4());
         // On unprivileged sockets, the kernel replaces the identifier, so it is not compared.
         let is_matching_reply = packet.len() >= HEADER_LEN
             && ECHO_REPLY_TYPES.contains(&packet[0])
             && packet[6..HEADER_LEN] == sequence.to_be_bytes()
             && (!is_raw || packet[4..6] == id.to_be_bytes());
         if is_matching_reply {
-            phases[2] = start.elapsed().as_secs_f64();
-            return Ok(limit);
+            phase_seconds[2] = start.elapsed().as_secs_f64();
+            return Ok(hop_limit);
         }
     }
 }

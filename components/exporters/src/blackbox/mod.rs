@@ -41,7 +41,7 @@ impl Exporter for Blackbox {
     type Arguments = Arguments;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let config = arguments.modules().map_err(BuildError::new)?;
+        let config = arguments.load_modules().map_err(BuildError::new)?;
         Ok(Self { arguments: arguments.clone(), config, last_errors: Mutex::default() })
     }
 
@@ -66,7 +66,7 @@ impl Exporter for Blackbox {
             |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let name = parameter("module").unwrap_or(DEFAULT_MODULE);
         let module = self.config.modules.get(name).ok_or_else(|| format!("unknown module {name:?}"))?;
-        if let Some(reason) = module.unsupported() {
+        if let Some(reason) = module.unsupported_reason() {
             return Err(format!("module {name}: {reason}"));
         }
         let target = parameter("target").ok_or("missing parameter `target`")?;

@@ -12,7 +12,7 @@ use super::gauge;
 pub async fn resolve(
     host: &str,
     preferred: &str,
-    may_fall_back: bool,
+    allow_fallback: bool,
     out: &mut Families,
 ) -> Result<(IpAddr, f64), String> {
     let start = Instant::now();
@@ -25,7 +25,7 @@ pub async fn resolve(
     let addresses = addresses.map_err(|error| format!("{host}: {error}"));
     let is_preferred = |address: &&IpAddr| address.is_ipv4() == (preferred == "ip4");
     let chosen = addresses.and_then(|addresses| {
-        let fallback = if may_fall_back { addresses.first() } else { None };
+        let fallback = if allow_fallback { addresses.first() } else { None };
         addresses
             .iter()
             .find(is_preferred)

@@ -2,7 +2,7 @@
 
 use component::exporter::Families;
 use model::re2::Template;
-use net::{Dialer, Wire};
+use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::config::Tcp;
@@ -76,13 +76,13 @@ async fn run_probe(
 
 async fn start_tls(
     dialer: &Dialer,
-    stream: Wire,
+    stream: BoxedStream,
     name: &str,
     probe: &Probe<'_>,
     out: &mut Families,
-) -> Result<Wire, String> {
-    let secured = dialer.start_tls(stream, name, &[], probe.deadline).await;
-    let (stream, secured) = secured.map_err(|error| error.to_string())?;
-    certificate::write_metrics(&secured, out);
+) -> Result<BoxedStream, String> {
+    let tls_info = dialer.start_tls(stream, name, &[], probe.deadline).await;
+    let (stream, tls_info) = tls_info.map_err(|error| error.to_string())?;
+    certificate::write_metrics(&tls_info, out);
     Ok(stream)
 }

@@ -116,13 +116,14 @@ async fn tcp_probe_expands_capture_groups() {
 #[test]
 fn each_target_gets_its_own_scrape_target() {
     let base = Target([("job", "integrations/blackbox"), ("instance", "i")].into_iter().collect());
-    let one = "target {\nname = \"shop\"\naddress = \"https://shop\"\nmodule = \"m\"\nlabels = {env = \"a\", job = \"x\"}\n}";
-    let list = "targets = [{name = \"shop\", __address__ = \"https://shop\", module = \"m\", env = \"a\"}]";
-    for targets in [one, list] {
-        let found =
+    let target_block = "target {\nname = \"shop\"\naddress = \"https://shop\"\nmodule = \"m\"\nlabels = {env = \"a\", job = \"x\"}\n}";
+    let target_list =
+        "targets = [{name = \"shop\", __address__ = \"https://shop\", module = \"m\", env = \"a\"}]";
+    for targets in [target_block, target_list] {
+        let scrape_targets =
             exporter(&format!("config = \"{{modules: {{}}}}\"\n{targets}")).unwrap().targets(base.clone());
         assert_eq!(
-            found[0].0.to_string(),
+            scrape_targets[0].0.to_string(),
             r#"{__param_module="m", __param_target="https://shop", env="a", instance="i", job="integrations/blackbox/shop"}"#
         );
     }

@@ -45,7 +45,7 @@ impl CgroupTree {
         Ok(names.into_iter().collect())
     }
 
-    pub fn group<'a>(&'a self, name: &'a str) -> Cgroup<'a> {
+    pub fn cgroup<'a>(&'a self, name: &'a str) -> Cgroup<'a> {
         Cgroup { tree: self, name }
     }
 }
@@ -92,33 +92,33 @@ impl Cgroup<'_> {
     }
 
     /// Returns whether the cgroup exists in a controller's hierarchy.
-    pub fn is_in(&self, controller: &str) -> bool {
+    pub fn exists_in(&self, controller: &str) -> bool {
         self.dir(controller).exists()
     }
 
     /// Reads a controller's file. Returns `None` if it cannot be read.
-    pub fn text(&self, controller: &str, file: &str) -> Option<String> {
+    pub fn read_text(&self, controller: &str, file: &str) -> Option<String> {
         fs::read_to_string(self.dir(controller).join(file)).ok()
     }
 
     /// Reads a file that holds one number. `max` is infinity.
-    pub fn number(&self, controller: &str, file: &str) -> Option<f64> {
-        number(self.text(controller, file)?.trim())
+    pub fn read_number(&self, controller: &str, file: &str) -> Option<f64> {
+        number(self.read_text(controller, file)?.trim())
     }
 
     /// Reads a file with one name and number per line.
-    pub fn fields(&self, controller: &str, file: &str) -> Option<Fields> {
-        let text = self.text(controller, file)?;
+    pub fn read_fields(&self, controller: &str, file: &str) -> Option<Fields> {
+        let read_text = self.read_text(controller, file)?;
         let line = |line: &str| {
             line.split_once(' ').and_then(|(name, value)| Some((name.to_owned(), number(value)?)))
         };
-        Some(Fields(text.lines().filter_map(line).collect()))
+        Some(Fields(read_text.lines().filter_map(line).collect()))
     }
 
     /// Returns the IDs of the cgroup's processes, excluding those of child cgroups.
     pub fn processes(&self) -> Vec<String> {
-        let text = self.text("cpu", "cgroup.procs").unwrap_or_default();
-        text.lines().map(str::to_owned).collect()
+        let read_text = self.read_text("cpu", "cgroup.procs").unwrap_or_default();
+        read_text.lines().map(str::to_owned).collect()
     }
 }
 

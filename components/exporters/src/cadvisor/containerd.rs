@@ -51,9 +51,9 @@ impl Containerd {
         filter_env: impl Fn(Vec<String>) -> BTreeMap<String, String>,
     ) -> Result<Option<ContainerInfo>, String> {
         let id_request = IdRequest { id: id.to_owned() };
-        let found: Option<GetContainerResponse> =
+        let response: Option<GetContainerResponse> =
             self.call("containers.v1.Containers/Get", &id_request).await?;
-        let Some(container) = found.and_then(|found| found.container) else { return Ok(None) };
+        let Some(container) = response.and_then(|response| response.container) else { return Ok(None) };
         let task: Option<GetTaskResponse> = self.call("tasks.v1.Tasks/Get", &id_request).await?;
         let spec = container.spec.map(|spec| serde_json::from_slice::<Spec>(&spec.value).unwrap_or_default());
         // The other containers of a pod share the network namespace of its sandbox.
@@ -63,7 +63,7 @@ impl Containerd {
             image: container.image,
             has_network: kind == Some("sandbox"),
             labels: container.labels,
-            variables: filter_env(spec.unwrap_or_default().process.env),
+            env: filter_env(spec.unwrap_or_default().process.env),
             pid: task.and_then(|task| task.process).unwrap_or_default().pid,
             ..ContainerInfo::default()
         }))

@@ -16,7 +16,7 @@ const CACHE_TTL: Duration = Duration::from_secs(60);
 
 /// The disk usage of a directory tree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Size {
+pub struct DiskUsage {
     pub bytes: u64,
     pub files: u64,
 }
@@ -30,14 +30,14 @@ pub struct DiskUsageCache {
 
 #[derive(Default)]
 struct CacheEntry {
-    size: Option<(Instant, Size)>,
+    size: Option<(Instant, DiskUsage)>,
     /// Whether the size was requested since the last refresh.
     is_requested: bool,
 }
 
 impl DiskUsageCache {
     /// Returns the cached size, if any, and marks the directory for the next refresh.
-    pub fn size(&self, dir: &Path) -> Option<Size> {
+    pub fn size(&self, dir: &Path) -> Option<DiskUsage> {
         let mut sizes = self.sizes.lock();
         let entry = sizes.entry(dir.to_owned()).or_default();
         entry.is_requested = true;
@@ -74,9 +74,9 @@ impl DiskUsageCache {
 }
 
 /// Sums the files below a directory that are on the same device. Hard links count once.
-fn measure_dir(dir: &Path) -> Size {
-    let Ok(root) = fs::symlink_metadata(dir) else { return Size::default() };
-    let (mut size, mut linked) = (Size { bytes: root.blocks() * 512, files: 1 }, HashSet::new());
+fn measure_dir(dir: &Path) -> DiskUsage {
+    let Ok(root) = fs::symlink_metadata(dir) else { return DiskUsage::default() };
+    let (mut size, mut seen_inodes) = (DiskUsage { bytes: root.blocks() * 512, files: 1 }, HashSet::new());
     let mut pending = vec![dir.to_owned()];
     while let Some(dir) = pending.pop() {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
@@ -85,7 +85,7 @@ fn measure_dir(dir: &Path) -> Size {
                 continue;
             }
             let is_hard_link = metadata.nlink() > 1 && !metadata.is_dir();
-            if is_hard_link && !linked.insert(metadata.ino()) {
+            if is_hard_link && !seen_inodes.insert(metadata.ino()) {
                 continue;
             }
             size.bytes += metadata.blocks() * 512;
@@ -105,12 +105,12 @@ mod tests {
     #[test]
     fn hard_links_count_once_and_symlinks_are_not_followed() {
         let dir = tempfile::tempdir().unwrap();
-        let inside = dir.path().join("a/b");
-        fs::create_dir_all(&inside).unwrap();
-        fs::write(inside.join("one"), vec![1; 100_000]).unwrap();
+        let nested_dir = dir.path().join("a/b");
+        fs::create_dir_all(&nested_dir).unwrap();
+        fs::write(nested_dir.join("one"), vec![1; 100_000]).unwrap();
         let before = measure_dir(dir.path());
         assert!(before.files == 4 && before.bytes >= 100_000, "{before:?}");
-        fs::hard_link(inside.join("one"), dir.path().join("again")).unwrap();
+        fs::hard_link(nested_dir.join("one"), dir.path().join("again")).unwrap();
         std::os::unix::fs::symlink("/", dir.path().join("all")).unwrap();
         let after = measure_dir(dir.path());
         assert!(after.files == 5 && after.bytes < before.bytes + 100_000, "{after:?}");

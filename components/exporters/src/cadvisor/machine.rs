@@ -20,7 +20,7 @@ const NVM_HELP: &str = "Always 0, as in Alloy: persistent memory is not inspecte
 pub struct Machine {
     pub paths: HostPaths,
     /// The boot time as a Unix timestamp, rounded down to a minute.
-    pub boot: f64,
+    pub boot_time: f64,
     ids: [(&'static str, String); 3],
     statfs: StatfsRunner,
 }
@@ -28,9 +28,9 @@ pub struct Machine {
 /// A file system of the machine.
 pub struct Filesystem {
     pub device: String,
-    pub state: StatFs,
+    pub stats: StatFs,
     /// The `/proc/diskstats` columns of its disk, if it has one.
-    pub disk: Option<Vec<f64>>,
+    pub disk_stats: Option<Vec<f64>>,
 }
 
 impl Machine {
@@ -46,29 +46,33 @@ impl Machine {
             ("system_uuid", system.unwrap_or(machine)),
         ];
         let stat = text(&paths.proc.join("stat")).unwrap_or_default();
-        let boot = stat.lines().find_map(|line| line.strip_prefix("btime ")?.parse::<f64>().ok());
-        let boot = (boot.unwrap_or_default() / 60.0).floor() * 60.0;
-        Self { paths, boot, ids, statfs: StatfsRunner::with_timeout(STATFS_TIMEOUT) }
+        let boot_time = stat.lines().find_map(|line| line.strip_prefix("btime ")?.parse::<f64>().ok());
+        let boot_time = (boot_time.unwrap_or_default() / 60.0).floor() * 60.0;
+        Self { paths, boot_time, ids, statfs: StatfsRunner::with_timeout(STATFS_TIMEOUT) }
     }
 
     /// Returns a field of `/proc/meminfo` in bytes.
-    pub fn memory(&self, name: &str) -> f64 {
+    pub fn meminfo_bytes(&self, name: &str) -> f64 {
         let text = fs::read_to_string(self.paths.proc.join("meminfo")).unwrap_or_default();
         let number =
             |line: &str| line.strip_prefix(name)?.strip_prefix(':')?.split_whitespace().next()?.parse().ok();
         text.lines().find_map(number).map_or(0.0, |kibibytes: f64| kibibytes * 1024.0)
     }
 
-    pub fn write_metrics(&self, docker: &str, out: &mut Families) {
-        let (cores, physical, sockets) = self.processors();
+    pub fn write_metrics(&self, docker_version: &str, out: &mut Families) {
+        let (cores, physical, sockets) = self.cpu_counts();
         let labels: Vec<(&'static str, &str)> =
             self.ids.iter().filter(|(_, id)| !id.is_empty()).map(|(name, id)| (*name, &**id)).collect();
         let gauges = [
             ("machine_cpu_cores", "Number of logical CPUs.", cores),
             ("machine_cpu_physical_cores", "Number of physical CPU cores.", physical),
             ("machine_cpu_sockets", "Number of CPU sockets.", sockets),
-            ("machine_memory_bytes", "Total memory of the machine in bytes.", self.memory("MemTotal")),
-            ("machine_swap_bytes", "Total swap space of the machine in bytes.", self.memory("SwapTotal")),
+            ("machine_memory_bytes", "Total memory of the machine in bytes.", self.meminfo_bytes("MemTotal")),
+            (
+                "machine_swap_bytes",
+                "Total swap space of the machine in bytes.",
+                self.meminfo_bytes("SwapTotal"),
+            ),
             ("machine_nvm_avg_power_budget_watts", NVM_HELP, 0.0),
         ];
         gauges.into_iter().for_each(|(name, help, value)| out.gauge(name, help).add(&labels, value));
@@ -77,12 +81,12 @@ impl Machine {
             family.add(&[&labels[..], &[("mode", mode)]].concat(), 0.0);
         }
         let release = fs::read_to_string(self.paths.root.join("etc/os-release")).unwrap_or_default();
-        let system = release.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
+        let os_name = release.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
         let kernel = rustix::system::uname();
         let versions = [
-            ("dockerVersion", docker),
+            ("dockerVersion", docker_version),
             ("kernelVersion", &kernel.release().to_string_lossy()),
-            ("osVersion", system.unwrap_or_default().trim_matches('"')),
+            ("osVersion", os_name.unwrap_or_default().trim_matches('"')),
         ];
         let versions: Vec<_> = versions.into_iter().filter(|(_, version)| !version.is_empty()).collect();
         out.gauge(
@@ -96,7 +100,7 @@ impl Machine {
     }
 
     /// Returns the numbers of logical CPUs, physical cores and sockets.
-    fn processors(&self) -> (f64, f64, f64) {
+    fn cpu_counts(&self) -> (f64, f64, f64) {
         let names = crate::unix::names(&self.paths.sys.join("devices/system/cpu")).unwrap_or_default();
         let (mut count, mut cores, mut sockets) = (0_u32, BTreeSet::new(), BTreeSet::new());
         for name in names {
@@ -117,10 +121,10 @@ impl Machine {
     }
 
     /// Returns the name of a disk or file system by its device number, such as `8:0`.
-    pub fn device(&self, number: &str) -> Option<String> {
+    pub fn device_name(&self, number: &str) -> Option<String> {
         let link = fs::read_link(self.paths.sys.join("dev/block").join(number));
         let disk = link.ok().and_then(|link| Some(format!("/dev/{}", link.file_name()?.to_str()?)));
-        let mounted = || self.mounts().into_iter().find(|mount| mount.number == number);
+        let mounted = || self.mounts().into_iter().find(|mount| mount.device_number == number);
         disk.or_else(|| mounted().map(|mount| device_label(&mount)))
     }
 
@@ -130,11 +134,11 @@ impl Machine {
         let text = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
         let mounts = text.lines().filter_map(|line| Mount::parse(line, Path::new("/")));
         let is_reported = |mount: &Mount| {
-            let kind = &*mount.kind;
+            let kind = &*mount.fs_type;
             FILESYSTEM_TYPES.contains(&kind)
                 || kind.starts_with("ext")
                 || kind.starts_with("nfs")
-                || mount.point == "/"
+                || mount.mount_point == "/"
         };
         let mut seen = HashSet::new();
         mounts.filter(|mount| is_reported(mount) && seen.insert(device_label(mount))).collect()
@@ -142,17 +146,17 @@ impl Machine {
 
     pub fn filesystems(&self) -> Vec<Filesystem> {
         let mounts = self.mounts();
-        let states = self.statfs.states(&mounts, Path::new("/"));
-        let disks = self.disks();
-        let all = mounts.iter().zip(states).filter_map(|(mount, state)| {
-            let disk = disks.get(&mount.number).cloned();
-            Some(Filesystem { device: device_label(mount), state: state.ok()?, disk })
+        let states = self.statfs.stat_all(&mounts, Path::new("/"));
+        let disk_stats = self.disk_stats();
+        let filesystems = mounts.iter().zip(states).filter_map(|(mount, state)| {
+            let disk = disk_stats.get(&mount.device_number).cloned();
+            Some(Filesystem { device: device_label(mount), stats: state.ok()?, disk_stats: disk })
         });
-        all.collect()
+        filesystems.collect()
     }
 
     /// Returns the columns of `/proc/diskstats` by device number.
-    fn disks(&self) -> HashMap<String, Vec<f64>> {
+    fn disk_stats(&self) -> HashMap<String, Vec<f64>> {
         let text = fs::read_to_string(self.paths.proc.join("diskstats")).unwrap_or_default();
         let disk = |line: &str| {
             let words: Vec<&str> = line.split_whitespace().collect();
@@ -165,9 +169,9 @@ impl Machine {
 
 /// Returns the `device` label of a file system. tmpfs is named by its mount point and overlay by its number.
 fn device_label(mount: &Mount) -> String {
-    match &*mount.kind {
-        "tmpfs" => mount.point.clone(),
-        "overlay" => format!("{}_{}", mount.device, mount.number.replace(':', "-")),
+    match &*mount.fs_type {
+        "tmpfs" => mount.mount_point.clone(),
+        "overlay" => format!("{}_{}", mount.device, mount.device_number.replace(':', "-")),
         _ => mount.device.clone(),
     }
 }

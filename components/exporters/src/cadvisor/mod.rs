@@ -112,16 +112,16 @@ const METRIC_GROUPS: [(&str, bool); 22] = [
     ("cpuset", false),
 ];
 /// The number of leading entries in `METRIC_GROUPS` that are implemented.
-const SUPPORTED: usize = 11;
+const SUPPORTED_GROUP_COUNT: usize = 11;
 
 impl Arguments {
     fn check(&self) -> Result<(), String> {
         let lists =
             [("disabled_metrics", &self.disabled_metrics), ("enabled_metrics", &self.enabled_metrics)];
         for (argument, names) in lists {
-            let unknown = names.iter().find(|name| !METRIC_GROUPS.iter().any(|(kind, _)| kind == name));
+            let unknown = names.iter().find(|name| !METRIC_GROUPS.iter().any(|(group, _)| group == name));
             if let Some(name) = unknown {
-                let valid = METRIC_GROUPS.map(|(kind, _)| kind).join(", ");
+                let valid = METRIC_GROUPS.map(|(group, _)| group).join(", ");
                 return Err(format!("{argument}: unknown metric group {name:?}; expected one of {valid}"));
             }
         }
@@ -130,18 +130,18 @@ impl Arguments {
 
     /// Returns the enabled groups. As in Alloy, `enabled_metrics` takes precedence, and `disabled_metrics`
     /// replaces the default list of disabled groups.
-    fn kinds(&self) -> MetricGroups {
-        let has = |names: &[String], kind: &str| names.iter().any(|name| name == kind);
-        let is_enabled = |kind: &str, is_default| match (&*self.enabled_metrics, &*self.disabled_metrics) {
+    fn metric_groups(&self) -> MetricGroups {
+        let has = |names: &[String], group: &str| names.iter().any(|name| name == group);
+        let is_enabled = |group: &str, is_default| match (&*self.enabled_metrics, &*self.disabled_metrics) {
             ([], []) => is_default,
-            ([], disabled) => !has(disabled, kind),
-            (enabled, _) => has(enabled, kind),
+            ([], disabled) => !has(disabled, group),
+            (enabled, _) => has(enabled, group),
         };
         MetricGroups(
             METRIC_GROUPS
                 .into_iter()
-                .filter(|(kind, is_default)| is_enabled(kind, *is_default))
-                .map(|(kind, _)| kind)
+                .filter(|(group, is_default)| is_enabled(group, *is_default))
+                .map(|(group, _)| group)
                 .collect(),
         )
     }
@@ -152,8 +152,8 @@ impl Arguments {
 struct MetricGroups(Vec<&'static str>);
 
 impl MetricGroups {
-    fn has(&self, kind: &str) -> bool {
-        self.0.contains(&kind)
+    fn has(&self, group: &str) -> bool {
+        self.0.contains(&group)
     }
 }
 
@@ -161,7 +161,7 @@ impl MetricGroups {
 /// cAdvisor.
 #[derive(Clone, Debug)]
 struct HostPaths {
-    groups: PathBuf,
+    cgroups: PathBuf,
     root: PathBuf,
     proc: PathBuf,
     sys: PathBuf,
@@ -171,15 +171,15 @@ impl HostPaths {
     fn detect() -> Self {
         let host_root = PathBuf::from("/rootfs");
         let root = if host_root.join("proc/1").exists() { host_root } else { PathBuf::from("/") };
-        let [groups, sys] = ["/sys/fs/cgroup", "/sys"].map(PathBuf::from);
-        Self { groups, proc: root.join("proc"), root, sys }
+        let [cgroups, sys] = ["/sys/fs/cgroup", "/sys"].map(PathBuf::from);
+        Self { cgroups, proc: root.join("proc"), root, sys }
     }
 }
 
 /// The `prometheus.exporter.cadvisor` component.
 pub struct Cadvisor {
     arguments: Arc<Arguments>,
-    kinds: MetricGroups,
+    metric_groups: MetricGroups,
     machine: Arc<Machine>,
     disk_usage: Arc<DiskUsageCache>,
     runtimes: Runtimes,
@@ -192,7 +192,7 @@ impl Exporter for Cadvisor {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         Ok(Self {
             arguments: Arc::new(arguments.clone()),
-            kinds: arguments.kinds(),
+            metric_groups: arguments.metric_groups(),
             machine: Arc::new(Machine::new(HostPaths::detect())),
             disk_usage: Arc::default(),
             runtimes: Runtimes::new(arguments, setup.id()).map_err(BuildError::new)?,
@@ -204,7 +204,8 @@ impl Exporter for Cadvisor {
     }
 
     fn degradation(&self) -> Option<String> {
-        let unsupported: Vec<&str> = METRIC_GROUPS[SUPPORTED..].iter().map(|(kind, _)| *kind).collect();
+        let unsupported: Vec<&str> =
+            METRIC_GROUPS[SUPPORTED_GROUP_COUNT..].iter().map(|(group, _)| *group).collect();
         let requested = self.arguments.enabled_metrics.iter().filter(|name| unsupported.contains(&&***name));
         let requested: Vec<&str> = requested.map(|name| &**name).collect();
         (!requested.is_empty()).then(|| {
@@ -213,19 +214,20 @@ impl Exporter for Cadvisor {
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
-        let tree = CgroupTree::open(&self.machine.paths.groups)?;
+        let tree = CgroupTree::open(&self.machine.paths.cgroups)?;
         let names = tree.names().map_err(|error| format!("failed to list cgroups: {error}"))?;
         let containers = self.runtimes.lookup(&names, scrape).await;
-        let docker = self.runtimes.docker_version();
+        let docker_version = self.runtimes.docker_version();
         let collection = Collection {
             arguments: self.arguments.clone(),
-            kinds: self.kinds.clone(),
+            metric_groups: self.metric_groups.clone(),
             machine: self.machine.clone(),
             disk_usage: self.disk_usage.clone(),
         };
-        let work =
-            tokio::task::spawn_blocking(move || collection.collect(&tree, &names, &containers, &docker));
-        let families = tokio::time::timeout_at(scrape.deadline.into(), work).await;
+        let task = tokio::task::spawn_blocking(move || {
+            collection.collect(&tree, &names, &containers, &docker_version)
+        });
+        let families = tokio::time::timeout_at(scrape.deadline.into(), task).await;
         *out = families
             .map_err(|_| "timed out reading cgroup statistics")?
             .map_err(|error| error.to_string())?;
@@ -237,7 +239,7 @@ impl Exporter for Cadvisor {
 /// The state that collection needs on a blocking thread.
 struct Collection {
     arguments: Arc<Arguments>,
-    kinds: MetricGroups,
+    metric_groups: MetricGroups,
     machine: Arc<Machine>,
     disk_usage: Arc<DiskUsageCache>,
 }
@@ -248,10 +250,10 @@ impl Collection {
         tree: &CgroupTree,
         names: &[String],
         containers: &BTreeMap<String, ContainerInfo>,
-        docker: &str,
+        docker_version: &str,
     ) -> Families {
         let mut out = Families::default();
-        self.machine.write_metrics(docker, &mut out);
+        self.machine.write_metrics(docker_version, &mut out);
         let no_container = ContainerInfo::default();
         for name in names {
             let container = containers.get(name);
@@ -260,9 +262,9 @@ impl Collection {
             }
             let mut writer =
                 CgroupWriter::new(&mut out, self.labels(name, container.unwrap_or(&no_container)));
-            let reader = usage::Reader {
-                group: tree.group(name),
-                kinds: &self.kinds,
+            let reader = usage::CgroupReader {
+                cgroup: tree.cgroup(name),
+                metric_groups: &self.metric_groups,
                 machine: &self.machine,
                 container,
                 disk_usage: &self.disk_usage,
@@ -296,7 +298,7 @@ impl Collection {
                     .or_insert_with(|| value.clone());
             }
         }
-        for (name, value) in &container.variables {
+        for (name, value) in &container.env {
             labels
                 .entry(format!("container_env_{}", sanitize_label_name(name)))
                 .or_insert_with(|| value.clone());

@@ -28,7 +28,7 @@ pub struct ContainerInfo {
     pub image: String,
     pub labels: BTreeMap<String, String>,
     /// The environment variables that become labels.
-    pub variables: BTreeMap<String, String>,
+    pub env: BTreeMap<String, String>,
     /// The ID of one of its processes, or 0 if unknown.
     pub pid: u32,
     /// Whether it has its own network namespace instead of sharing another container's.
@@ -48,7 +48,7 @@ pub struct Runtimes {
     /// The Docker socket, if `docker_host` is a Unix socket.
     socket: Option<PathBuf>,
     containerd: Containerd,
-    variables: Vec<String>,
+    env_allowlist: Vec<String>,
     cache: Mutex<RuntimeCache>,
 }
 
@@ -73,13 +73,13 @@ impl Runtimes {
             };
             host = host.replacen("tcp://", "https://", 1);
         }
-        let variables = arguments.env_metadata_allowlist.iter().filter(|name| !name.is_empty());
+        let env_allowlist = arguments.env_metadata_allowlist.iter().filter(|name| !name.is_empty());
         Ok(Self {
             id: id.into(),
             docker: Engine::new(&host, &config).map_err(|error| format!("docker_host: {error}"))?,
             socket: host.strip_prefix("unix://").map(PathBuf::from),
             containerd: Containerd::new(&arguments.containerd_host, &arguments.containerd_namespace)?,
-            variables: variables.cloned().collect(),
+            env_allowlist: env_allowlist.cloned().collect(),
             cache: Mutex::default(),
         })
     }
@@ -90,8 +90,8 @@ impl Runtimes {
     }
 
     /// Returns the details of the cgroups that are containers, keyed by cgroup name.
-    pub async fn lookup(&self, groups: &[String], scrape: &Scrape) -> BTreeMap<String, ContainerInfo> {
-        let ids: HashSet<&str> = groups.iter().filter_map(|group| container_id(group)).collect();
+    pub async fn lookup(&self, cgroups: &[String], scrape: &Scrape) -> BTreeMap<String, ContainerInfo> {
+        let ids: HashSet<&str> = cgroups.iter().filter_map(|cgroup| container_id(cgroup)).collect();
         let is_fresh = |id: &str, cache: &RuntimeCache| {
             cache.containers.get(id).is_some_and(|(fetched_at, _)| fetched_at.elapsed() < CACHE_TTL)
         };
@@ -102,24 +102,24 @@ impl Runtimes {
         };
         if !stale_ids.is_empty() {
             // A timeout only leaves containers without names and labels.
-            let until = scrape.deadline - crate::time_remaining(scrape) / 2;
-            let _ = tokio::time::timeout_at(until.into(), self.refresh(stale_ids)).await;
+            let deadline = scrape.deadline - crate::time_remaining(scrape) / 2;
+            let _ = tokio::time::timeout_at(deadline.into(), self.refresh(stale_ids)).await;
         }
         let cache = self.cache.lock();
         let info = |id| cache.containers.get(id).and_then(|(_, info)| info.clone());
         // With cgroup v1, a container that was created inside another cgroup has several names.
-        groups
+        cgroups
             .iter()
-            .filter_map(|group| {
-                let container = info(container_id(group)?)?;
-                Some((group.clone(), container))
+            .filter_map(|cgroup| {
+                let container = info(container_id(cgroup)?)?;
+                Some((cgroup.clone(), container))
             })
             .collect()
     }
 
     async fn refresh(&self, ids: Vec<String>) {
-        let is_new = self.cache.lock().docker_version.is_none();
-        if is_new
+        let needs_docker_version = self.cache.lock().docker_version.is_none();
+        if needs_docker_version
             && self.has_docker()
             && let Ok(info) = self.docker.info().await
         {
@@ -160,7 +160,7 @@ impl Runtimes {
         }
         // Try containerd even after a Docker error, because the Docker socket may be stale or inaccessible.
         if has_containerd
-            && let Some(info) = self.containerd.container(id, |all| self.filter_env(all)).await?
+            && let Some(info) = self.containerd.container(id, |env_vars| self.filter_env(env_vars)).await?
         {
             return Ok(Some(info));
         }
@@ -173,28 +173,30 @@ impl Runtimes {
             labels.insert("restartcount".to_owned(), details.restart_count.to_string());
         }
         let created = details.created.parse::<jiff::Timestamp>();
-        let upper = details.graph_driver.data.get("UpperDir").map(PathBuf::from);
+        let upper_dir = details.graph_driver.data.get("UpperDir").map(PathBuf::from);
         let log = PathBuf::from(details.log_path);
         let log = log.parent().filter(|dir| dir.is_absolute()).map(PathBuf::from);
         ContainerInfo {
             name: details.name.trim_start_matches('/').to_owned(),
             image: details.config.image,
             labels,
-            variables: self.filter_env(details.config.env),
+            env: self.filter_env(details.config.env),
             pid: details.state.pid,
             has_network: !details.host_config.network_mode.starts_with("container:"),
             created: created.ok().map(|time| time.as_second() as f64),
             is_healthy: details.state.health.status == "healthy",
             // Without the upper directory, the location of the container's files is unknown.
-            data_dirs: upper.map(|upper| std::iter::once(upper).chain(log).collect()).unwrap_or_default(),
+            data_dirs: upper_dir
+                .map(|upper_dir| std::iter::once(upper_dir).chain(log).collect())
+                .unwrap_or_default(),
         }
     }
 
     /// Filters a container's environment variables by `env_metadata_allowlist`.
-    fn filter_env(&self, all: Vec<String>) -> BTreeMap<String, String> {
-        let variables = all.iter().filter_map(|variable| variable.split_once('='));
-        variables
-            .filter(|(name, _)| self.variables.iter().any(|prefix| name.starts_with(prefix.as_str())))
+    fn filter_env(&self, env_vars: Vec<String>) -> BTreeMap<String, String> {
+        let env_allowlist = env_vars.iter().filter_map(|variable| variable.split_once('='));
+        env_allowlist
+            .filter(|(name, _)| self.env_allowlist.iter().any(|prefix| name.starts_with(prefix.as_str())))
             .map(|(name, value)| (name.to_lowercase(), value.to_owned()))
             .collect()
     }
@@ -202,7 +204,7 @@ impl Runtimes {
 
 /// Extracts the container ID from a cgroup name such as `/docker/ID`, `/system.slice/docker-ID.scope` or
 /// `/kubepods/…/cri-containerd-ID.scope`.
-fn container_id(group: &str) -> Option<&str> {
-    let name = group.rsplit('/').next()?;
+fn container_id(cgroup: &str) -> Option<&str> {
+    let name = cgroup.rsplit('/').next()?;
     name.split(|character: char| !character.is_ascii_hexdigit()).find(|part| part.len() == ID_LEN)
 }

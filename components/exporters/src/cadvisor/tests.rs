@@ -21,15 +21,15 @@ fn collect_metrics(
     }
     let resolve = |path: &str| dir.path().join(path);
     let paths = HostPaths {
-        groups: resolve("groups"),
+        cgroups: resolve("groups"),
         root: resolve(""),
         proc: resolve("proc"),
         sys: resolve("sys"),
     };
     let arguments: Arguments = syntax::decode_str(arguments, &syntax::Scope::new()).unwrap();
-    let tree = CgroupTree::open(&paths.groups).unwrap();
+    let tree = CgroupTree::open(&paths.cgroups).unwrap();
     let collection = Collection {
-        kinds: arguments.kinds(),
+        metric_groups: arguments.metric_groups(),
         arguments: Arc::new(arguments),
         machine: Arc::new(Machine::new(paths)),
         disk_usage: Arc::default(),
@@ -37,9 +37,9 @@ fn collect_metrics(
     text(&collection.collect(&tree, &tree.names().unwrap(), containers, "").0)
 }
 
-fn assert_has(page: &str, lines: &[&str]) {
+fn assert_contains_lines(page: &str, lines: &[&str]) {
     for line in lines {
-        assert!(page.lines().any(|found| found == *line), "{line}\n{page}");
+        assert!(page.lines().any(|actual| actual == *line), "{line}\n{page}");
     }
 }
 
@@ -91,7 +91,7 @@ fn cgroup_v2_metrics_are_exposed() {
         "container_fs_writes_bytes_total{web,device=\"\"} 8192",
         "container_network_transmit_bytes_total{web,interface=\"eth0\"} 30",
     ];
-    assert_has(&page, &expected);
+    assert_contains_lines(&page, &expected);
     assert!(!page.contains("dev-sda.mount") && !page.contains("interface=\"lo\""), "{page}");
 }
 
@@ -103,7 +103,7 @@ fn only_selected_cgroups_and_metrics_are_exposed() {
         ("groups/memory/b/memory.stat", "total_rss 5\n"),
     ];
     let page = collect_metrics(&files, &BTreeMap::new(), "");
-    assert_has(
+    assert_contains_lines(
         &page,
         &["container_cpu_user_seconds_total{id=\"/a\"} 3", "container_memory_rss{id=\"/b\"} 5"],
     );
@@ -123,7 +123,8 @@ fn only_selected_cgroups_and_metrics_are_exposed() {
 #[test]
 fn disabled_metrics_replaces_the_default_list() {
     let kinds = |text| {
-        syntax::decode_str::<Arguments>(text, &syntax::Scope::new()).map(|arguments| arguments.kinds())
+        syntax::decode_str::<Arguments>(text, &syntax::Scope::new())
+            .map(|arguments| arguments.metric_groups())
     };
     assert!(!kinds("").unwrap().has("tcp"));
     let custom = kinds("disabled_metrics = [\"cpu\"]").unwrap();

@@ -19,7 +19,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// Limits above this value mean "unlimited", which cgroup v1 encodes as the maximum page count.
 const MAX_LIMIT: f64 = (1_u64 << 62) as f64;
 /// The TCP states in the order of their numbers, starting at 1. The kernel writes the numbers in hexadecimal.
-const STATES: [&str; 11] = [
+const TCP_STATES: [&str; 11] = [
     "established",
     "synsent",
     "synrecv",
@@ -33,51 +33,52 @@ const STATES: [&str; 11] = [
     "closing",
 ];
 
-pub struct Reader<'a> {
-    pub group: Cgroup<'a>,
-    pub kinds: &'a MetricGroups,
+pub struct CgroupReader<'a> {
+    pub cgroup: Cgroup<'a>,
+    pub metric_groups: &'a MetricGroups,
     pub machine: &'a Machine,
     pub container: Option<&'a ContainerInfo>,
     pub disk_usage: &'a Arc<DiskUsageCache>,
 }
 
 /// A function that writes one group of metrics.
-type WriteFn<'a> = fn(&Reader<'a>, &mut CgroupWriter<'_>);
+type WriteFn<'a> = fn(&CgroupReader<'a>, &mut CgroupWriter<'_>);
 
-impl Reader<'_> {
+impl CgroupReader<'_> {
     pub fn write_metrics(&self, writer: &mut CgroupWriter<'_>) {
-        self.times(writer);
-        let parts: [(&str, WriteFn<'_>); 9] = [
-            ("cpu", Self::cpu),
-            ("memory", Self::memory),
-            ("oom_event", Self::oom_kills),
-            ("pressure", Self::pressure),
-            ("disk", Self::disk),
-            ("diskIO", Self::disk_io),
-            ("network", Self::network),
+        self.write_times(writer);
+        let writers: [(&str, WriteFn<'_>); 9] = [
+            ("cpu", Self::write_cpu),
+            ("memory", Self::write_memory),
+            ("oom_event", Self::write_oom_kills),
+            ("pressure", Self::write_pressure),
+            ("disk", Self::write_disk_usage),
+            ("diskIO", Self::write_disk_io),
+            ("network", Self::write_network),
             ("process", Self::processes),
-            ("tcp", Self::tcp),
+            ("tcp", Self::write_tcp),
         ];
-        for (kind, part) in parts {
-            if self.kinds.has(kind) {
-                part(self, writer);
+        for (kind, write_group) in writers {
+            if self.metric_groups.has(kind) {
+                write_group(self, writer);
             }
         }
-        if self.kinds.has("udp") {
-            self.udp(writer);
+        if self.metric_groups.has("udp") {
+            self.write_udp(writer);
         }
         self.limits(writer);
     }
 
     fn is_unified(&self) -> bool {
-        self.group.tree.is_unified
+        self.cgroup.tree.is_unified
     }
 
-    fn times(&self, writer: &mut CgroupWriter<'_>) {
+    fn write_times(&self, writer: &mut CgroupWriter<'_>) {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as f64;
         writer.gauge("container_last_seen", "Unix time at which the container was last seen.", now);
         let created = self.container.and_then(|container| container.created);
-        let start = created.unwrap_or_else(|| self.oldest_mtime().min(now).max(self.machine.boot)).floor();
+        let start =
+            created.unwrap_or_else(|| self.oldest_mtime().min(now).max(self.machine.boot_time)).floor();
         writer.gauge("container_start_time_seconds", "Unix time at which the container was created.", start);
         let is_healthy = self.container.is_some_and(|container| container.is_healthy);
         let help = "Whether the container has a passing health check.";
@@ -88,25 +89,28 @@ impl Reader<'_> {
     /// time, so a file in it is checked too.
     fn oldest_mtime(&self) -> f64 {
         let file = if self.is_unified() { "cgroup.events" } else { "cgroup.clone_children" };
-        let paths = self.group.dirs().into_iter().flat_map(|dir| [dir.join(file), dir]);
-        let changed =
+        let paths = self.cgroup.dirs().into_iter().flat_map(|dir| [dir.join(file), dir]);
+        let modified_time =
             |path: PathBuf| fs::metadata(path).ok()?.modified().ok()?.duration_since(UNIX_EPOCH).ok();
-        paths.filter_map(changed).map(|time| time.as_secs_f64()).fold(f64::INFINITY, f64::min)
+        paths.filter_map(modified_time).map(|time| time.as_secs_f64()).fold(f64::INFINITY, f64::min)
     }
 
     fn limits(&self, writer: &mut CgroupWriter<'_>) {
-        if self.group.is_in("cpu") {
+        if self.cgroup.exists_in("cpu") {
             self.shares(writer);
         }
-        let has_limit = !self.is_unified() || self.group.text("", "memory.max").is_some();
-        if self.kinds.has("memory") && self.group.is_in("memory") && (has_limit || self.group.is_root()) {
-            self.memory_limits(writer);
+        let has_limit = !self.is_unified() || self.cgroup.read_text("", "memory.max").is_some();
+        if self.metric_groups.has("memory")
+            && self.cgroup.exists_in("memory")
+            && (has_limit || self.cgroup.is_root())
+        {
+            self.write_memory_limits(writer);
         }
     }
 
     /// Writes the CPU shares, quota and period.
     fn shares(&self, writer: &mut CgroupWriter<'_>) {
-        let number = |controller, file| self.group.number(controller, file).unwrap_or_default();
+        let number = |controller, file| self.cgroup.read_number(controller, file).unwrap_or_default();
         let (shares, (quota, period)) = if self.is_unified() {
             let weight = number("", "cpu.weight");
             // Convert the v2 weight (1 to 10,000) to v1 shares (2 to 262,144).
@@ -128,10 +132,12 @@ impl Reader<'_> {
     }
 
     /// Writes the memory limits.
-    fn memory_limits(&self, writer: &mut CgroupWriter<'_>) {
-        let number = |controller, file| self.group.number(controller, file).unwrap_or_default();
-        let [limit, swap, reserved] = match (self.group.is_root(), self.is_unified()) {
-            (true, _) => [self.machine.memory("MemTotal"), self.machine.memory("SwapTotal"), 0.0],
+    fn write_memory_limits(&self, writer: &mut CgroupWriter<'_>) {
+        let number = |controller, file| self.cgroup.read_number(controller, file).unwrap_or_default();
+        let [limit, swap, reserved] = match (self.cgroup.is_root(), self.is_unified()) {
+            (true, _) => {
+                [self.machine.meminfo_bytes("MemTotal"), self.machine.meminfo_bytes("SwapTotal"), 0.0]
+            }
             (_, true) => ["memory.max", "memory.swap.max", "memory.min"].map(|file| number("", file)),
             (_, false) => {
                 ["memory.limit_in_bytes", "memory.memsw.limit_in_bytes", "memory.soft_limit_in_bytes"]
@@ -152,16 +158,16 @@ impl Reader<'_> {
     fn quota(&self) -> (f64, f64) {
         let finite = |number: f64| if number.is_finite() && number > 0.0 { number } else { 0.0 };
         if self.is_unified() {
-            let text = self.group.text("", "cpu.max").unwrap_or_default();
+            let text = self.cgroup.read_text("", "cpu.max").unwrap_or_default();
             let mut words = text.split_whitespace().map(|word| word.parse::<f64>().unwrap_or_default());
             return (words.next().unwrap_or_default(), words.next().unwrap_or_default());
         }
-        let number = |file| finite(self.group.number("cpu", file).unwrap_or_default());
+        let number = |file| finite(self.cgroup.read_number("cpu", file).unwrap_or_default());
         (number("cpu.cfs_quota_us"), number("cpu.cfs_period_us"))
     }
 
-    fn cpu(&self, writer: &mut CgroupWriter<'_>) {
-        let stat = self.group.fields("cpu", "cpu.stat").unwrap_or_default();
+    fn write_cpu(&self, writer: &mut CgroupWriter<'_>) {
+        let stat = self.cgroup.read_fields("cpu", "cpu.stat").unwrap_or_default();
         let (user, system, total, throttled) = if self.is_unified() {
             let read_value = |name| stat.value(name) / 1e6;
             (
@@ -171,8 +177,8 @@ impl Reader<'_> {
                 read_value("throttled_usec"),
             )
         } else {
-            let modes = self.group.fields("cpuacct", "cpuacct.stat").unwrap_or_default();
-            let total = self.group.number("cpuacct", "cpuacct.usage").unwrap_or_default() / 1e9;
+            let modes = self.cgroup.read_fields("cpuacct", "cpuacct.stat").unwrap_or_default();
+            let total = self.cgroup.read_number("cpuacct", "cpuacct.usage").unwrap_or_default() / 1e9;
             (
                 modes.value("user") / TICKS_PER_SECOND,
                 modes.value("system") / TICKS_PER_SECOND,
@@ -182,8 +188,11 @@ impl Reader<'_> {
         };
         writer.counter("container_cpu_user_seconds_total", "Total user CPU time in seconds.", user);
         writer.counter("container_cpu_system_seconds_total", "Total system CPU time in seconds.", system);
-        let per_cpu =
-            if self.kinds.has("percpu") { self.group.text("cpuacct", "cpuacct.usage_percpu") } else { None };
+        let per_cpu = if self.metric_groups.has("percpu") {
+            self.cgroup.read_text("cpuacct", "cpuacct.usage_percpu")
+        } else {
+            None
+        };
         let per_cpu: Vec<f64> = per_cpu
             .iter()
             .flat_map(|text| text.split_whitespace())
@@ -221,18 +230,18 @@ impl Reader<'_> {
         }
     }
 
-    fn memory(&self, writer: &mut CgroupWriter<'_>) {
-        let Some(stat) = self.group.fields("memory", "memory.stat") else { return };
-        let number = |file| self.group.number("memory", file);
+    fn write_memory(&self, writer: &mut CgroupWriter<'_>) {
+        let Some(stat) = self.cgroup.read_fields("memory", "memory.stat") else { return };
+        let number = |file| self.cgroup.read_number("memory", file);
         let used = MemoryUsage::read(self, &stat);
-        let working = (used.usage - used.inactive).max(0.0);
+        let working_set = (used.usage - used.inactive).max(0.0);
         let gauges = [
             (
                 "container_memory_usage_bytes",
                 "Memory usage in bytes, including reclaimable memory.",
                 used.usage,
             ),
-            ("container_memory_working_set_bytes", "Working set size in bytes.", working),
+            ("container_memory_working_set_bytes", "Working set size in bytes.", working_set),
             ("container_memory_rss", "Anonymous memory (RSS) in bytes.", used.rss),
             ("container_memory_cache", "Page cache memory in bytes.", used.cache),
             ("container_memory_mapped_file", "Size of memory-mapped files in bytes.", used.mapped),
@@ -250,7 +259,7 @@ impl Reader<'_> {
         if let Some(peak) = peak {
             writer.gauge("container_memory_max_usage_bytes", "Peak memory usage in bytes.", peak);
         }
-        let events = || self.group.fields("memory", "memory.events").map(|events| events.value("max"));
+        let events = || self.cgroup.read_fields("memory", "memory.events").map(|events| events.value("max"));
         if let Some(failed) = number("memory.failcnt").or_else(events) {
             writer.counter(
                 "container_memory_failcnt",
@@ -268,9 +277,9 @@ impl Reader<'_> {
     }
 
     /// Writes the OOM kill count, which cgroup v1 reports in `memory.oom_control`.
-    fn oom_kills(&self, writer: &mut CgroupWriter<'_>) {
+    fn write_oom_kills(&self, writer: &mut CgroupWriter<'_>) {
         let file = if self.is_unified() { "memory.events" } else { "memory.oom_control" };
-        if let Some(events) = self.group.fields("memory", file) {
+        if let Some(events) = self.cgroup.read_fields("memory", file) {
             let help = "Total number of processes killed by the OOM killer.";
             writer.counter("container_oom_events_total", help, events.value("oom_kill"));
         }
@@ -278,7 +287,7 @@ impl Reader<'_> {
 
     /// Writes pressure stall information. Lines look like `some avg10=0.00 avg60=0.00 avg300=0.00 total=0`,
     /// with the total in microseconds (<https://docs.kernel.org/accounting/psi.html>).
-    fn pressure(&self, writer: &mut CgroupWriter<'_>) {
+    fn write_pressure(&self, writer: &mut CgroupWriter<'_>) {
         const NAMES: [(&str, [&str; 2]); 3] = [
             (
                 "cpu",
@@ -303,10 +312,10 @@ impl Reader<'_> {
             ),
         ];
         for (resource, [waiting, stalled]) in NAMES {
-            let text = if self.group.is_root() {
+            let text = if self.cgroup.is_root() {
                 fs::read_to_string(self.machine.paths.proc.join("pressure").join(resource)).ok()
             } else {
-                self.group.text("", &format!("{resource}.pressure"))
+                self.cgroup.read_text("", &format!("{resource}.pressure"))
             };
             for line in text.iter().flat_map(|text| text.lines()) {
                 let total = line.split_once("total=").and_then(|(_, total)| total.parse::<f64>().ok());
@@ -329,7 +338,7 @@ impl Reader<'_> {
     }
 
     /// Writes disk usage: all file systems for the root cgroup, or the written data for a container.
-    fn disk(&self, writer: &mut CgroupWriter<'_>) {
+    fn write_disk_usage(&self, writer: &mut CgroupWriter<'_>) {
         let mut add = |name, help, device: &str, value: f64| {
             writer.add(name, help, Kind::Gauge, &[("device", device)], value);
         };
@@ -339,9 +348,9 @@ impl Reader<'_> {
             "container_fs_inodes_total",
             "Inode capacity of the file system, or inodes used by a container.",
         );
-        if self.group.is_root() {
+        if self.cgroup.is_root() {
             for filesystem in self.machine.filesystems() {
-                let (state, device) = (filesystem.state, &filesystem.device);
+                let (state, device) = (filesystem.stats, &filesystem.device);
                 let size = |blocks| blocks as f64 * state.f_bsize as f64;
                 add(usage, usage_help, device, size(state.f_blocks.saturating_sub(state.f_bfree)));
                 add(limit, limit_help, device, size(state.f_blocks));
@@ -359,24 +368,24 @@ impl Reader<'_> {
         else {
             return;
         };
-        let device = self.machine.device(&number).unwrap_or_default();
+        let device = self.machine.device_name(&number).unwrap_or_default();
         let bytes = sizes.iter().flatten().map(|size| size.bytes as f64).sum();
         add(usage, usage_help, &device, bytes);
         add(limit, limit_help, &device, state.f_blocks as f64 * state.f_bsize as f64);
         add(files, files_help, &device, size.files as f64);
     }
 
-    fn disk_io(&self, writer: &mut CgroupWriter<'_>) {
-        if self.group.is_root() {
+    fn write_disk_io(&self, writer: &mut CgroupWriter<'_>) {
+        if self.cgroup.is_root() {
             for filesystem in self.machine.filesystems() {
-                let columns = filesystem.disk.iter().flatten().zip(COLUMNS);
+                let columns = filesystem.disk_stats.iter().flatten().zip(COLUMNS);
                 for (value, (name, help, kind, unit)) in columns {
                     writer.add(name, help, kind, &[("device", &filesystem.device)], value * unit);
                 }
             }
         }
         for counter in self.read_io_counters() {
-            let device = self.machine.device(&counter.disk).unwrap_or_default();
+            let device = self.machine.device_name(&counter.disk).unwrap_or_default();
             let (major, minor) = counter.disk.split_once(':').unwrap_or_default();
             let labels = [("device", &*device)];
             match (counter.is_bytes, &*counter.operation) {
@@ -389,10 +398,10 @@ impl Reader<'_> {
                     writer.add(name, help, Kind::Counter, &labels, counter.value);
                 }
                 // For the root cgroup, these series were already written from the disk statistics.
-                (false, "Read") if !self.group.is_root() => {
+                (false, "Read") if !self.cgroup.is_root() => {
                     writer.add(COLUMNS[0].0, COLUMNS[0].1, Kind::Counter, &labels, counter.value);
                 }
-                (false, "Write") if !self.group.is_root() => {
+                (false, "Write") if !self.cgroup.is_root() => {
                     writer.add(COLUMNS[4].0, COLUMNS[4].1, Kind::Counter, &labels, counter.value);
                 }
                 _ => {}
@@ -426,13 +435,13 @@ impl Reader<'_> {
                 ("wios", false, "Write"),
                 ("dios", false, "Discard"),
             ];
-            let text = self.group.text("", "io.stat").unwrap_or_default();
+            let text = self.cgroup.read_text("", "io.stat").unwrap_or_default();
             let disks = text.lines().filter_map(|line| line.split_once(' '));
-            let parse_disk = |(disk, numbers): (&str, &str)| {
+            let parse_disk = |(write_disk_usage, numbers): (&str, &str)| {
                 let numbers = numbers.split(' ').filter_map(|pair| pair.split_once('='));
                 let counters = numbers.filter_map(|(name, value)| {
                     let (_, is_bytes, operation) = NAMES.iter().find(|(key, ..)| *key == name)?;
-                    Some(IoCounter::new(disk, *is_bytes, operation, value))
+                    Some(IoCounter::new(write_disk_usage, *is_bytes, operation, value))
                 });
                 counters.collect::<Vec<_>>()
             };
@@ -444,12 +453,12 @@ impl Reader<'_> {
             let files =
                 ["bfq.", "throttle."].map(|scheduler| format!("blkio.{scheduler}{stat_name}_recursive"));
             let lines = |file: &String| {
-                let text = self.group.text("blkio", file).unwrap_or_default();
+                let text = self.cgroup.read_text("blkio", file).unwrap_or_default();
                 let line = |line: &str| {
-                    let [disk, operation, value] = line.split(' ').collect::<Vec<_>>()[..] else {
+                    let [write_disk_usage, operation, value] = line.split(' ').collect::<Vec<_>>()[..] else {
                         return None;
                     };
-                    Some(IoCounter::new(disk, is_bytes, operation, value))
+                    Some(IoCounter::new(write_disk_usage, is_bytes, operation, value))
                 };
                 text.lines().filter_map(line).collect::<Vec<_>>()
             };
@@ -461,14 +470,14 @@ impl Reader<'_> {
     /// Reads a file below `/proc/PID/net`, for the root cgroup or a container with its own network namespace.
     fn read_net_file(&self, file: &str) -> Option<String> {
         let pid = match self.container {
-            _ if self.group.is_root() => 1,
+            _ if self.cgroup.is_root() => 1,
             Some(container) if container.has_network && container.pid != 0 => container.pid,
             _ => return None,
         };
         fs::read_to_string(self.machine.paths.proc.join(pid.to_string()).join("net").join(file)).ok()
     }
 
-    fn network(&self, writer: &mut CgroupWriter<'_>) {
+    fn write_network(&self, writer: &mut CgroupWriter<'_>) {
         /// The column index, metric name and help text.
         const COLUMNS: [(usize, &str, &str); 8] = [
             (0, "container_network_receive_bytes_total", "Total bytes received."),
@@ -500,12 +509,12 @@ impl Reader<'_> {
         }
     }
 
-    fn tcp(&self, writer: &mut CgroupWriter<'_>) {
+    fn write_tcp(&self, writer: &mut CgroupWriter<'_>) {
         let files =
             [("tcp", "container_network_tcp_usage_total"), ("tcp6", "container_network_tcp6_usage_total")];
         for (file, name) in files {
             let Some(text) = self.read_net_file(file) else { continue };
-            let mut counts = [0.0; STATES.len()];
+            let mut counts = [0.0; TCP_STATES.len()];
             for line in text.lines().skip(1) {
                 let state =
                     line.split_whitespace().nth(3).and_then(|state| usize::from_str_radix(state, 16).ok());
@@ -513,13 +522,13 @@ impl Reader<'_> {
                     *count += 1.0;
                 }
             }
-            for (state, count) in STATES.iter().zip(counts) {
+            for (state, count) in TCP_STATES.iter().zip(counts) {
                 writer.add(name, "Connections by state.", Kind::Gauge, &[("tcp_state", state)], count);
             }
         }
     }
 
-    fn udp(&self, writer: &mut CgroupWriter<'_>) {
+    fn write_udp(&self, writer: &mut CgroupWriter<'_>) {
         let files =
             [("udp", "container_network_udp_usage_total"), ("udp6", "container_network_udp6_usage_total")];
         for (file, name) in files {
@@ -548,7 +557,7 @@ impl Reader<'_> {
 
     fn processes(&self, writer: &mut CgroupWriter<'_>) {
         let (mut files, mut sockets) = (0.0, 0.0);
-        let processes = self.group.processes();
+        let processes = self.cgroup.processes();
         for process in &processes {
             let open = fs::read_dir(self.machine.paths.proc.join(process).join("fd"));
             for entry in open.into_iter().flatten().flatten() {
@@ -560,8 +569,9 @@ impl Reader<'_> {
         writer.gauge("container_processes", "Number of processes.", processes.len() as f64);
         writer.gauge("container_file_descriptors", "Number of open file descriptors.", files);
         writer.gauge("container_sockets", "Number of open sockets.", sockets);
-        let number =
-            |file| self.group.number("pids", file).filter(|number| number.is_finite()).unwrap_or_default();
+        let number = |file| {
+            self.cgroup.read_number("pids", file).filter(|number| number.is_finite()).unwrap_or_default()
+        };
         writer.gauge("container_threads", "Number of threads.", number("pids.current"));
         writer.gauge(
             "container_threads_max",
@@ -569,7 +579,7 @@ impl Reader<'_> {
             number("pids.max"),
         );
         let pid = self.container.map(|container| container.pid).filter(|pid| *pid != 0);
-        let pid = if self.group.is_root() { pid.or(Some(1)) } else { pid };
+        let pid = if self.cgroup.is_root() { pid.or(Some(1)) } else { pid };
         let limits = pid
             .and_then(|pid| fs::read_to_string(self.machine.paths.proc.join(format!("{pid}/limits"))).ok());
         let limit =
@@ -620,8 +630,8 @@ struct MemoryUsage {
 }
 
 impl MemoryUsage {
-    fn read(reader: &Reader<'_>, stat: &Fields) -> Self {
-        let number = |file| reader.group.number("memory", file);
+    fn read(reader: &CgroupReader<'_>, stat: &Fields) -> Self {
+        let number = |file| reader.cgroup.read_number("memory", file);
         if !reader.is_unified() {
             let read_value = |name| stat.value(name);
             return Self {
@@ -636,13 +646,15 @@ impl MemoryUsage {
             };
         }
         // The root cgroup has no such files, so fall back to `/proc/meminfo`.
-        let machine_used = |all, free| reader.machine.memory(all) - reader.machine.memory(free);
+        let host_usage = |total_field, free_field| {
+            reader.machine.meminfo_bytes(total_field) - reader.machine.meminfo_bytes(free_field)
+        };
         Self {
-            usage: number("memory.current").unwrap_or_else(|| machine_used("MemTotal", "MemFree")),
+            usage: number("memory.current").unwrap_or_else(|| host_usage("MemTotal", "MemFree")),
             rss: stat.value("anon"),
             cache: stat.value("file"),
             mapped: stat.value("file_mapped"),
-            swap: number("memory.swap.current").unwrap_or_else(|| machine_used("SwapTotal", "SwapFree")),
+            swap: number("memory.swap.current").unwrap_or_else(|| host_usage("SwapTotal", "SwapFree")),
             kernel: stat.value("kernel"),
             active: stat.value("active_file"),
             inactive: stat.value("inactive_file"),

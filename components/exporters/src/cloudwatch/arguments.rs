@@ -201,7 +201,7 @@ impl Arguments {
             let job = block.place.job(namespace, source, block.add_cloudwatch_timestamp)?;
             Ok(Job {
                 dimensions: block.dimension_name_requirements.clone(),
-                only_active: block.recently_active_only,
+                recently_active_only: block.recently_active_only,
                 ..job
             })
         });
@@ -216,7 +216,7 @@ impl Arguments {
             let job = block.place.job(block.namespace.clone(), source, block.add_cloudwatch_timestamp)?;
             Ok(Job {
                 dimensions: block.dimension_name_requirements.clone(),
-                only_active: block.recently_active_only,
+                recently_active_only: block.recently_active_only,
                 ..job
             })
         });
@@ -229,8 +229,9 @@ impl JobOptions {
         if self.regions.is_empty() || self.metric.is_empty() {
             return Err(format!("{namespace}: at least one region and one metric are required"));
         }
-        let non_zero_or =
-            |configured: Duration, other: Duration| if configured.is_zero() { other } else { configured };
+        let non_zero_or = |configured: Duration, fallback: Duration| {
+            if configured.is_zero() { fallback } else { configured }
+        };
         let metric = |metric: &Metric| {
             let period = non_zero_or(non_zero_or(metric.period, self.period), DEFAULT_PERIOD);
             let length = non_zero_or(non_zero_or(metric.length, self.length), period.max(MIN_DEFAULT_LENGTH));
@@ -258,7 +259,7 @@ impl JobOptions {
             custom_tags,
             metrics,
             dimensions: Vec::new(),
-            only_active: false,
+            recently_active_only: false,
         })
     }
 }

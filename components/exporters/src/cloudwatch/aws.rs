@@ -64,7 +64,7 @@ pub enum Api {
     Shield,
 }
 
-type Counts = BTreeMap<(Api, &'static str), (f64, f64)>;
+type RequestCounts = BTreeMap<(Api, &'static str), (f64, f64)>;
 
 /// Sends requests to AWS. Its clients cache credentials and connections.
 pub struct Aws {
@@ -73,7 +73,7 @@ pub struct Aws {
     clients: Mutex<HashMap<(Api, RegionRole), Client>>,
     accounts: Mutex<HashMap<Role, Account>>,
     /// The total and failed requests, by API and action.
-    counts: Mutex<Counts>,
+    counts: Mutex<RequestCounts>,
     /// The number of series requested from `GetMetricData`, which AWS bills for.
     pub billed_metrics: AtomicU64,
     /// The errors of the collection in progress.
@@ -95,11 +95,11 @@ impl Aws {
 
     /// Writes the request counters.
     pub fn write_metrics(&self, out: &mut Families) {
-        let mut others = BTreeMap::<&str, f64>::new();
+        let mut other_api_totals = BTreeMap::<&str, f64>::new();
         for ((api, action), (total, failed)) in &*self.counts.lock() {
             if *api != Api::CloudWatch {
                 if let Some(name) = api.descriptor().2 {
-                    *others.entry(name).or_default() += total;
+                    *other_api_totals.entry(name).or_default() += total;
                 }
                 continue;
             }
@@ -119,7 +119,7 @@ impl Aws {
                 .add(&labels, *failed);
             }
         }
-        for (name, total) in others {
+        for (name, total) in other_api_totals {
             out.counter(
                 format!("yace_cloudwatch_{name}_requests_total"),
                 "Total number of requests to this API.",
@@ -201,8 +201,8 @@ impl Aws {
         token: &str,
     ) -> Result<Bytes, String> {
         let fields = [("Action", action), ("Version", api.descriptor().1), ("NextToken", token)];
-        let present = fields.into_iter().filter(|(_, value)| !value.is_empty());
-        let body = Serializer::new(String::new()).extend_pairs(present).finish();
+        let parameters = fields.into_iter().filter(|(_, value)| !value.is_empty());
+        let body = Serializer::new(String::new()).extend_pairs(parameters).finish();
         self.send(api, scope, action, &ApiRequest::Form(body)).await
     }
 
@@ -215,16 +215,16 @@ impl Aws {
         query: &str,
         token: &str,
     ) -> Result<Vec<Value>, String> {
-        let (mut json_pages, mut next) = (Vec::new(), String::new());
-        while json_pages.len() < MAX_PAGES {
+        let (mut pages, mut next) = (Vec::new(), String::new());
+        while pages.len() < MAX_PAGES {
             let api_request = ApiRequest::Path(format!("{path}?{query}{next}"));
             let page: Value = parse_json(path, &self.send(api, scope, path, &api_request).await?)?;
             next = page[token].as_str().filter(|next| !next.is_empty()).map_or_else(String::new, |value| {
                 format!("&{}", Serializer::new(String::new()).append_pair(token, value).finish())
             });
-            json_pages.push(page);
+            pages.push(page);
             if next.is_empty() {
-                return Ok(json_pages);
+                return Ok(pages);
             }
         }
         Err(format!("{path}: more than {MAX_PAGES} pages"))
@@ -239,14 +239,14 @@ impl Aws {
         mut api_request: Value,
         token: &str,
     ) -> Result<Vec<Value>, String> {
-        let mut results = Vec::new();
-        while results.len() < MAX_PAGES {
+        let mut pages = Vec::new();
+        while pages.len() < MAX_PAGES {
             let response = self.send(api, scope, action, &ApiRequest::Json(api_request.to_string())).await?;
             let page = parse_json(action, &response)?;
             let next = page[token].clone();
-            results.push(page);
+            pages.push(page);
             if next.as_str().is_none_or(|next| next.is_empty() || api_request[token] == next) {
-                return Ok(results);
+                return Ok(pages);
             }
             api_request[token] = next;
         }
@@ -278,21 +278,22 @@ impl Aws {
     pub async fn resources(
         &self,
         scope: &RegionRole,
-        kinds: &[String],
+        resource_types: &[String],
         tags: &[String],
     ) -> Result<Vec<Resource>, String> {
         let tags: Value = tags.iter().map(|tag| json!({"Key": tag})).collect();
-        let api_request = json!({"ResourceTypeFilters": kinds, "ResourcesPerPage": 100, "TagFilters": tags});
-        let json_pages =
+        let api_request =
+            json!({"ResourceTypeFilters": resource_types, "ResourcesPerPage": 100, "TagFilters": tags});
+        let pages =
             self.json_pages(Api::Tagging, scope, "GetResources", api_request, "PaginationToken").await?;
-        let found = json_pages.iter().filter_map(|page| page["ResourceTagMappingList"].as_array()).flatten();
+        let mappings = pages.iter().filter_map(|page| page["ResourceTagMappingList"].as_array()).flatten();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let resource = |resource: &Value| {
             let tags = resource["Tags"].as_array().into_iter().flatten();
             let tags = tags.map(|tag| (text(&tag["Key"]), text(&tag["Value"]))).collect();
             Resource { arn: text(&resource["ResourceARN"]), tags }
         };
-        Ok(found.map(resource).collect())
+        Ok(mappings.map(resource).collect())
     }
 }
 
@@ -385,6 +386,6 @@ fn parse_json(action: &str, response: &[u8]) -> Result<Value, String> {
 fn element(response: &[u8], name: &str) -> Option<String> {
     let text = xml::text(response).ok()?;
     let document = xml::parse(&text).ok()?;
-    let found = document.descendants().find(|node| node.tag_name().name() == name)?;
-    found.text().map(str::to_owned)
+    let matched = document.descendants().find(|node| node.tag_name().name() == name)?;
+    matched.text().map(str::to_owned)
 }

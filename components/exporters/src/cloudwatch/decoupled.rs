@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// What a scrape returns.
 #[derive(Debug, PartialEq)]
-pub(super) enum Latest<T> {
+pub(super) enum LatestResult<T> {
     /// This node's result.
     Own(Arc<T>),
     /// A peer's result in the text format.
@@ -98,7 +98,7 @@ impl<T: Default> Decoupled<T> {
     }
 
     /// The result for a scrape. In a cluster without a recent one, waits for the query until `deadline`.
-    pub(super) async fn latest(&self, deadline: Instant) -> Latest<T> {
+    pub(super) async fn latest(&self, deadline: Instant) -> LatestResult<T> {
         let mut own = self.own.subscribe();
         self.scraped.notify_one();
         let has_recent =
@@ -113,10 +113,10 @@ impl<T: Default> Decoupled<T> {
             tokio::select! {
                 biased;
                 _ = timeout_at(deadline, own.changed()) => {}
-                text = copy => return Latest::Copy(text),
+                text = copy => return LatestResult::Copy(text),
             }
         }
-        Latest::Own(own.borrow().as_ref().map(|(_, result)| result.clone()).unwrap_or_default())
+        LatestResult::Own(own.borrow().as_ref().map(|(_, result)| result.clone()).unwrap_or_default())
     }
 
     /// A result is replaced after one interval plus the next query, which may take another interval.
@@ -188,7 +188,7 @@ mod tests {
             Self { decoupled, queries }
         }
 
-        async fn scrape(&self) -> Latest<u32> {
+        async fn scrape(&self) -> LatestResult<u32> {
             self.decoupled.latest(Instant::now() + Duration::from_secs(5)).await
         }
 
@@ -213,7 +213,7 @@ mod tests {
     async fn without_a_cluster_queries_do_not_depend_on_scrapes() {
         let node = Node::start(None, Duration::ZERO);
         sleep(INTERVAL * 5 / 2).await;
-        assert_eq!(node.scrape().await, Latest::Own(3.into()));
+        assert_eq!(node.scrape().await, LatestResult::Own(3.into()));
     }
 
     #[tokio::test(start_paused = true)]
@@ -221,8 +221,8 @@ mod tests {
         let network = Network::new();
         let owner = Node::start(Some(join(&network, 1).await), Duration::from_secs(1));
         let other = Node::start(Some(join(&network, 2).await), Duration::from_secs(1));
-        assert_eq!(owner.scrape().await, Latest::Own(1.into()), "the first scrape waits for the query");
-        assert_eq!(owner.scrape().await, Latest::Own(1.into()));
+        assert_eq!(owner.scrape().await, LatestResult::Own(1.into()), "the first scrape waits for the query");
+        assert_eq!(owner.scrape().await, LatestResult::Own(1.into()));
         sleep(INTERVAL * 4).await;
         assert_eq!((owner.queries(), other.queries()), (2, 0), "queries stop when scrapes stop");
     }
@@ -235,8 +235,8 @@ mod tests {
         let peer = Node::start(Some(join(&network, 2).await), INTERVAL);
         owner.scrape().await;
         let joiner = Node::start(Some(join(&network, 3).await), INTERVAL);
-        assert_eq!(joiner.scrape().await, Latest::Copy("1".into()));
+        assert_eq!(joiner.scrape().await, LatestResult::Copy("1".into()));
         first.shutdown();
-        assert_eq!(peer.scrape().await, Latest::Copy("1".into()));
+        assert_eq!(peer.scrape().await, LatestResult::Copy("1".into()));
     }
 }

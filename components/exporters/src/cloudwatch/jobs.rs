@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::arguments::Role;
 use super::aws::{Api, Aws, RegionRole, Resource};
 use super::lookups;
-use super::services::{Dimensions, Owner, ResourceIndex, Service};
+use super::services::{Dimensions, MetricOwner, ResourceIndex, Service};
 
 /// The number of concurrent requests per job.
 const MAX_CONCURRENCY: usize = 5;
@@ -55,7 +55,7 @@ pub struct Job {
     pub metrics: Vec<Metric>,
     /// If not empty, only metrics with exactly these dimensions are used.
     pub dimensions: Vec<String>,
-    pub only_active: bool,
+    pub recently_active_only: bool,
 }
 
 /// A label's prefix, name and value.
@@ -84,10 +84,10 @@ struct SeriesQuery<'a> {
 impl Job {
     pub async fn run(&self, aws: &Aws, scope: &RegionRole) -> Result<Vec<Series>, String> {
         let account = aws.account(&scope.role).await?;
-        let mut common: Vec<Label> =
+        let mut common_labels: Vec<Label> =
             vec![("", "region".to_owned(), scope.region.clone()), ("", "account_id".to_owned(), account.id)];
-        common.push(("", "account_alias".to_owned(), account.alias));
-        common
+        common_labels.push(("", "account_alias".to_owned(), account.alias));
+        common_labels
             .extend(self.custom_tags.iter().map(|(name, value)| ("custom_tag", name.clone(), value.clone())));
         let mut all_series = Vec::new();
         let series_queries = match &self.source {
@@ -96,12 +96,14 @@ impl Job {
                 if resources.is_empty() && service.has_resources() {
                     return Ok(all_series); // no resource matches; avoid billed queries for others
                 }
-                all_series.extend(resources.iter().map(|resource| self.info(resource)));
-                let owners = ResourceIndex::new(service, &resources);
-                self.list_queries(aws, scope, |dimensions| match owners.lookup(dimensions) {
-                    Owner::One(resource) => Some(with_name_label(&resource.arn, tag_labels(resource, tags))),
-                    Owner::WholeService => Some(with_name_label("global", Vec::new())),
-                    Owner::Undiscovered => None,
+                all_series.extend(resources.iter().map(|resource| self.info_series(resource)));
+                let resource_index = ResourceIndex::new(service, &resources);
+                self.list_queries(aws, scope, |dimensions| match resource_index.lookup(dimensions) {
+                    MetricOwner::Resource(resource) => {
+                        Some(with_name_label(&resource.arn, tag_labels(resource, tags)))
+                    }
+                    MetricOwner::WholeService => Some(with_name_label("global", Vec::new())),
+                    MetricOwner::Undiscovered => None,
                 })
                 .await
             }
@@ -120,7 +122,7 @@ impl Job {
             .flat_map(|(window, series_queries)| {
                 series_queries.chunks(MAX_QUERIES_PER_REQUEST).map(move |chunk| (window, chunk))
             })
-            .map(|(window, chunk)| self.fetch_values(aws, scope, window, chunk, &common));
+            .map(|(window, chunk)| self.fetch_values(aws, scope, window, chunk, &common_labels));
         all_series.extend(self.run_requests(aws, requests.collect()).await);
         Ok(all_series)
     }
@@ -153,8 +155,8 @@ impl Job {
     ) -> Result<Vec<Resource>, String> {
         let names: Vec<String> = search.iter().map(|(name, _)| name.clone()).collect();
         let mut resources = lookups::extra_resources(aws, scope, &service.namespace).await?;
-        if !service.kinds.is_empty() {
-            resources.extend(aws.resources(scope, &service.kinds, &names).await?);
+        if !service.resource_types.is_empty() {
+            resources.extend(aws.resources(scope, &service.resource_types, &names).await?);
         }
         resources.retain(|resource| {
             search.iter().all(|(name, pattern)| {
@@ -165,7 +167,7 @@ impl Job {
     }
 
     /// Builds the info series that exposes a resource's tags.
-    fn info(&self, resource: &Resource) -> Series {
+    fn info_series(&self, resource: &Resource) -> Series {
         let tags = resource.tags.iter().map(|(name, value)| ("tag", name.clone(), value.clone())).collect();
         Series {
             namespace: self.namespace.clone(),
@@ -201,7 +203,7 @@ impl Job {
         metric: &'a Metric,
     ) -> Result<Vec<(&'a Metric, Dimensions)>, String> {
         let mut request = json!({"Namespace": self.namespace, "MetricName": metric.name});
-        if self.only_active {
+        if self.recently_active_only {
             request["RecentlyActive"] = json!("PT3H");
         }
         let pages = aws.json_pages(Api::CloudWatch, scope, "ListMetrics", request, "NextToken").await?;
@@ -221,7 +223,7 @@ impl Job {
         scope: &RegionRole,
         window: &Window,
         series_queries: &[SeriesQuery<'_>],
-        common: &[Label],
+        common_labels: &[Label],
     ) -> Result<Vec<Series>, String> {
         let query = |(index, series): (usize, &SeriesQuery<'_>)| {
             let dimensions: Value =
@@ -258,7 +260,12 @@ impl Job {
                 namespace: self.namespace.clone(),
                 metric: metric.name.clone(),
                 statistic: (*statistic).to_owned(),
-                labels: labels.iter().cloned().chain(dimensions).chain(common.iter().cloned()).collect(),
+                labels: labels
+                    .iter()
+                    .cloned()
+                    .chain(dimensions)
+                    .chain(common_labels.iter().cloned())
+                    .collect(),
                 value: value.map_or(missing, |(value, _)| value),
                 time: value.filter(|_| metric.add_timestamp).map(|(_, time)| (time * 1000.0) as i64),
             })
@@ -272,8 +279,8 @@ fn with_name_label(name: &str, mut labels: Vec<Label>) -> Vec<Label> {
     labels
 }
 
-fn tag_labels(resource: &Resource, wanted: &[String]) -> Vec<Label> {
-    let tags = resource.tags.iter().filter(|(name, _)| wanted.contains(name));
+fn tag_labels(resource: &Resource, exported_tags: &[String]) -> Vec<Label> {
+    let tags = resource.tags.iter().filter(|(name, _)| exported_tags.contains(name));
     tags.map(|(name, value)| ("tag", name.clone(), value.clone())).collect()
 }
 
@@ -318,9 +325,9 @@ fn windows(series_queries: Vec<SeriesQuery<'_>>) -> Vec<(Window, Vec<SeriesQuery
     for query in series_queries {
         let Metric { period, delay, length, .. } = *query.metric;
         match windows.iter_mut().find(|(window, _)| window.period == period && window.delay == delay) {
-            Some((window, others)) => {
+            Some((window, window_queries)) => {
                 window.length = window.length.max(length);
-                others.push(query);
+                window_queries.push(query);
             }
             None => windows.push((Window { period, delay, length }, vec![query])),
         }

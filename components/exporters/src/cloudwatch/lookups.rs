@@ -38,8 +38,8 @@ pub async fn extra_resources(aws: &Aws, scope: &RegionRole, namespace: &str) -> 
             let ids = ["transitGatewayId", "transitGatewayAttachmentId"];
             describe_resources(aws, scope, Api::Ec2, action, list, &ids).await
         }
-        "AWS/Prometheus" => workspaces(aws, scope).await,
-        "AWS/StorageGateway" => gateways(aws, scope).await,
+        "AWS/Prometheus" => list_workspaces(aws, scope).await,
+        "AWS/StorageGateway" => list_gateways(aws, scope).await,
         _ => Ok(Vec::new()),
     }
 }
@@ -52,8 +52,8 @@ pub async fn rename_resources(
     resources: Vec<Resource>,
 ) -> ResourcesResult {
     match namespace {
-        "AWS/ApiGateway" if !resources.is_empty() => rest_apis(aws, scope, resources).await,
-        "AWS/DMS" if !resources.is_empty() => replications(aws, scope, resources).await,
+        "AWS/ApiGateway" if !resources.is_empty() => rename_rest_apis(aws, scope, resources).await,
+        "AWS/DMS" if !resources.is_empty() => rename_dms_resources(aws, scope, resources).await,
         "AWS/DDoSProtection" => add_protected_resources(aws, scope, resources).await,
         _ => Ok(resources),
     }
@@ -89,10 +89,11 @@ async fn describe_resources(
 }
 
 fn tags(item: Node<'_>) -> Vec<(String, String)> {
-    let either = |node, name, other| format!("{}{}", xml::text_at(node, name), xml::text_at(node, other));
+    let text_of_either =
+        |node, name, other| format!("{}{}", xml::text_at(node, name), xml::text_at(node, other));
     let lists = ["Tags", "tagSet"].into_iter().filter_map(|name| xml::child(item, name));
     let tags = lists.flat_map(|list| list.children()).filter(Node::is_element);
-    tags.map(|tag| (either(tag, "Key", "key"), either(tag, "Value", "value"))).collect()
+    tags.map(|tag| (text_of_either(tag, "Key", "key"), text_of_either(tag, "Value", "value"))).collect()
 }
 
 fn text(value: &Value) -> String {
@@ -103,7 +104,7 @@ fn items<'a>(pages: &'a [Value], name: &'a str) -> impl Iterator<Item = &'a Valu
     pages.iter().filter_map(move |page| page[name].as_array()).flatten()
 }
 
-async fn workspaces(aws: &Aws, scope: &RegionRole) -> ResourcesResult {
+async fn list_workspaces(aws: &Aws, scope: &RegionRole) -> ResourcesResult {
     let pages = aws.rest_pages(Api::Prometheus, scope, "workspaces", "maxResults=1000", "nextToken").await?;
     let workspace = |item: &Value| {
         let tags = item["tags"].as_object().into_iter().flatten();
@@ -115,7 +116,7 @@ async fn workspaces(aws: &Aws, scope: &RegionRole) -> ResourcesResult {
     Ok(items(&pages, "workspaces").map(workspace).collect())
 }
 
-async fn gateways(aws: &Aws, scope: &RegionRole) -> ResourcesResult {
+async fn list_gateways(aws: &Aws, scope: &RegionRole) -> ResourcesResult {
     let api = Api::StorageGateway;
     let pages = aws.json_pages(api, scope, "ListGateways", json!({}), "Marker").await?;
     let mut resources = Vec::new();
@@ -131,7 +132,7 @@ async fn gateways(aws: &Aws, scope: &RegionRole) -> ResourcesResult {
 }
 
 /// Replaces the ID in a REST API's ARN with its name, which its metrics use.
-async fn rest_apis(aws: &Aws, scope: &RegionRole, mut resources: Vec<Resource>) -> ResourcesResult {
+async fn rename_rest_apis(aws: &Aws, scope: &RegionRole, mut resources: Vec<Resource>) -> ResourcesResult {
     let pages = aws.rest_pages(Api::Gateway, scope, "restapis", "limit=500", "position").await?;
     let names: BTreeMap<String, String> =
         items(&pages, "item").map(|api| (text(&api["id"]), text(&api["name"]))).collect();
@@ -146,7 +147,11 @@ async fn rest_apis(aws: &Aws, scope: &RegionRole, mut resources: Vec<Resource>) 
 }
 
 /// Appends the replication instance's name, which DMS metrics use.
-async fn replications(aws: &Aws, scope: &RegionRole, mut resources: Vec<Resource>) -> ResourcesResult {
+async fn rename_dms_resources(
+    aws: &Aws,
+    scope: &RegionRole,
+    mut resources: Vec<Resource>,
+) -> ResourcesResult {
     let instances =
         aws.json_pages(Api::Dms, scope, "DescribeReplicationInstances", json!({}), "Marker").await?;
     let tasks = aws.json_pages(Api::Dms, scope, "DescribeReplicationTasks", json!({}), "Marker").await?;

@@ -22,7 +22,7 @@ use sha2::{Digest as _, Sha256};
 pub use arguments::Arguments;
 use arguments::Role;
 use aws::{Aws, RegionRole};
-use decoupled::{Decoupled, Latest};
+use decoupled::{Decoupled, LatestResult};
 use jobs::{Job, Series};
 
 /// Jobs that run at the same time.
@@ -74,17 +74,17 @@ impl Exporter for CloudWatch {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let latest = match &self.decoupled {
             Some(decoupled) => decoupled.latest(scrape.deadline.into()).await,
-            None => Latest::Own(Arc::new(self.run_jobs(scrape.deadline).await)),
+            None => LatestResult::Own(Arc::new(self.run_jobs(scrape.deadline).await)),
         };
         match latest {
-            Latest::Own(result) => {
+            LatestResult::Own(result) => {
                 let (series, errors) = &*result;
                 names::write_metrics(series, self.arguments.labels_snake_case, out);
                 for message in errors {
                     out.report_error(message);
                 }
             }
-            Latest::Copy(text) => out.set_text(text.to_string()),
+            LatestResult::Copy(text) => out.set_text(text.to_string()),
         }
         self.aws.write_metrics(out);
         Ok(())

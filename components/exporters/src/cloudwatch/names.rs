@@ -11,13 +11,13 @@ pub(super) fn write_metrics(all_series: &[Series], snake_case: bool, out: &mut F
     let mut family_indexes = HashMap::new();
     let mut seen = HashSet::new();
     for series in all_series {
-        let name = metric(&series.namespace, &series.metric, &series.statistic);
+        let name = metric_name(&series.namespace, &series.metric, &series.statistic);
         let mut labels = BTreeMap::new();
         for (prefix, name, value) in &series.labels {
             let name = if prefix.is_empty() {
                 name.clone()
             } else {
-                format!("{prefix}_{}", label(name, snake_case))
+                format!("{prefix}_{}", label_name(name, snake_case))
             };
             if !value.is_empty() {
                 labels.insert(name, value.clone());
@@ -39,7 +39,7 @@ pub(super) fn write_metrics(all_series: &[Series], snake_case: bool, out: &mut F
 }
 
 /// `AWS/EC2`, `CPUUtilization`, `Average`: `aws_ec2_cpuutilization_average`.
-fn metric(namespace: &str, name: &str, statistic: &str) -> String {
+fn metric_name(namespace: &str, name: &str, statistic: &str) -> String {
     let namespace = to_snake_case(&namespace.trim_start_matches('/').to_lowercase());
     let name = to_snake_case(name);
     // Strip a prefix that repeats the namespace, exactly as the reference exporter does.
@@ -61,29 +61,31 @@ const SEPARATORS: &str = " ,\t/\\.-:=@<>()“";
 
 /// Converts a name to snake case.
 fn to_snake_case(text: &str) -> String {
-    let (mut out, mut last) = (String::new(), ' ');
-    for letter in text.chars() {
-        match letter {
+    let (mut out, mut previous) = (String::new(), ' ');
+    for character in text.chars() {
+        match character {
             '%' => out.push_str("_percent"),
-            letter if SEPARATORS.contains(letter) => out.push('_'),
-            letter => {
-                if letter.is_uppercase() && (last.is_lowercase() || last.is_numeric()) {
+            character if SEPARATORS.contains(character) => out.push('_'),
+            character => {
+                if character.is_uppercase() && (previous.is_lowercase() || previous.is_numeric()) {
                     out.push('_');
                 }
-                out.extend(letter.to_lowercase());
+                out.extend(character.to_lowercase());
             }
         }
-        last = letter;
+        previous = character;
     }
     out
 }
 
-fn label(name: &str, snake_case: bool) -> String {
+fn label_name(name: &str, snake_case: bool) -> String {
     if snake_case {
         return model::labels::sanitized(&to_snake_case(name));
     }
-    let valid = |letter: char| if SEPARATORS.contains(letter) { '_' } else { letter };
-    model::labels::sanitized(&name.replace('%', "_percent").chars().map(valid).collect::<String>())
+    let replace_separator = |character: char| if SEPARATORS.contains(character) { '_' } else { character };
+    model::labels::sanitized(
+        &name.replace('%', "_percent").chars().map(replace_separator).collect::<String>(),
+    )
 }
 
 #[cfg(test)]
@@ -105,10 +107,10 @@ mod tests {
             ("AWS/EC2", "info", "", "aws_ec2_info"),
             ("Glue", "glue.driver.jvm.heap.usage", "Average", "aws_glue_driver_jvm_heap_usage_average"),
         ] {
-            assert_eq!(metric(namespace, name, statistic), expected);
+            assert_eq!(metric_name(namespace, name, statistic), expected);
         }
         assert_eq!(
-            (label("Cluster Name", false), label("Cluster Größe+", true)),
+            (label_name("Cluster Name", false), label_name("Cluster Größe+", true)),
             ("Cluster_Name".into(), "cluster_gr__e_".into())
         );
     }

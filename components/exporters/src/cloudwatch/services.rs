@@ -14,13 +14,13 @@ const SERVICES: &str = include_str!("services.tsv");
 pub struct Service {
     pub namespace: String,
     /// The resource types for the tagging API. Empty if that API does not cover the service.
-    pub kinds: Vec<String>,
-    patterns: Vec<Pattern>,
+    pub resource_types: Vec<String>,
+    patterns: Vec<ArnPattern>,
 }
 
 /// Extracts metric dimensions from an ARN.
 #[derive(Clone, Debug)]
-struct Pattern {
+struct ArnPattern {
     regex: Regex,
     names: Vec<String>,
 }
@@ -35,13 +35,13 @@ impl Service {
         let row = rows().find(|row| row[0] == name).or_else(|| rows().find(|row| row[1] == name))?;
         Some(Self {
             namespace: row[0].to_owned(),
-            kinds: row
+            resource_types: row
                 .get(2)
                 .into_iter()
-                .flat_map(|kinds| kinds.split_whitespace())
+                .flat_map(|resource_types| resource_types.split_whitespace())
                 .map(str::to_owned)
                 .collect(),
-            patterns: row.iter().skip(3).filter_map(|text| Pattern::parse(text)).collect(),
+            patterns: row.iter().skip(3).filter_map(|text| ArnPattern::parse(text)).collect(),
         })
     }
 }
@@ -49,18 +49,18 @@ impl Service {
 impl Service {
     /// Whether its resources can be found by their tags.
     pub fn has_resources(&self) -> bool {
-        !self.kinds.is_empty() || super::lookups::has_custom_lookup(&self.namespace)
+        !self.resource_types.is_empty() || super::lookups::has_custom_lookup(&self.namespace)
     }
 }
 
-impl Pattern {
+impl ArnPattern {
     /// Parses a pattern. `{A}` captures up to a slash, `{A:}` up to a colon, `{A:/}` up to either, `{A*}` any
     /// text, and `{A=b*}` text that matches `b*`. `?` skips a segment.
     fn parse(text: &str) -> Option<Self> {
         let (mut regex, mut names, mut rest) = (String::new(), Vec::new(), text);
-        while let Some(letter) = rest.chars().next() {
-            rest = &rest[letter.len_utf8()..];
-            match letter {
+        while let Some(character) = rest.chars().next() {
+            rest = &rest[character.len_utf8()..];
+            match character {
                 '{' => {
                     let (part, after) = rest.split_once('}')?;
                     rest = after;
@@ -79,7 +79,7 @@ impl Pattern {
                     regex.push_str(&format!("({capture})"));
                 }
                 '?' => regex.push_str("[^/]+"),
-                '^' | '$' => regex.push(letter),
+                '^' | '$' => regex.push(character),
                 other => regex.push_str(&regex::escape(other.encode_utf8(&mut [0; 4]))),
             }
         }
@@ -90,15 +90,15 @@ impl Pattern {
 /// Maps metrics to their resources.
 pub struct ResourceIndex<'a> {
     /// By pattern, those with the most dimensions first.
-    by_values: Vec<(&'a [String], ByValues<'a>)>,
+    by_values: Vec<(&'a [String], ResourcesByDimensions<'a>)>,
 }
 
-type ByValues<'a> = BTreeMap<Vec<String>, &'a Resource>;
+type ResourcesByDimensions<'a> = BTreeMap<Vec<String>, &'a Resource>;
 
 /// The resource of a metric.
 #[derive(Debug, PartialEq)]
-pub enum Owner<'a> {
-    One(&'a Resource),
+pub enum MetricOwner<'a> {
+    Resource(&'a Resource),
     /// The metric describes the whole service.
     WholeService,
     /// The metric belongs to a resource that was not discovered.
@@ -128,8 +128,8 @@ impl<'a> ResourceIndex<'a> {
         Self { by_values }
     }
 
-    pub fn lookup(&self, dimensions: &Dimensions) -> Owner<'a> {
-        let mut owner = Owner::WholeService;
+    pub fn lookup(&self, dimensions: &Dimensions) -> MetricOwner<'a> {
+        let mut owner = MetricOwner::WholeService;
         for (names, resources) in &self.by_values {
             let value = |name: &String| {
                 dimensions.iter().find(|(dimension, _)| dimension == name).map(|(_, value)| value.clone())
@@ -138,9 +138,9 @@ impl<'a> ResourceIndex<'a> {
             let normalized: Vec<String> =
                 names.iter().zip(&values).map(|(name, value)| normalize_dimension(name, value)).collect();
             if let Some(resource) = resources.get(&normalized).or_else(|| resources.get(&values)) {
-                return Owner::One(resource);
+                return MetricOwner::Resource(resource);
             }
-            owner = Owner::Undiscovered;
+            owner = MetricOwner::Undiscovered;
         }
         owner
     }
@@ -167,11 +167,11 @@ mod tests {
         arns.iter().map(|arn| Resource { arn: (*arn).to_owned(), tags: Vec::new() }).collect()
     }
 
-    fn owner<'a>(owners: &ResourceIndex<'a>, dimensions: &[(&str, &str)]) -> String {
+    fn owner<'a>(index: &ResourceIndex<'a>, dimensions: &[(&str, &str)]) -> String {
         let dimensions =
             dimensions.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        match owners.lookup(&dimensions) {
-            Owner::One(resource) => resource.arn.clone(),
+        match index.lookup(&dimensions) {
+            MetricOwner::Resource(resource) => resource.arn.clone(),
             other => format!("{other:?}"),
         }
     }
@@ -192,11 +192,11 @@ mod tests {
         let balancer = "arn:aws:elasticloadbalancing:eu:1:loadbalancer/app/web/5";
         let group = "arn:aws:elasticloadbalancing:eu:1:targetgroup/g/7";
         let resources = resources(&[balancer, group]);
-        let owners = ResourceIndex::new(&service, &resources);
-        assert_eq!(owner(&owners, &[("LoadBalancer", "app/web/5")]), balancer);
-        assert_eq!(owner(&owners, &[("TargetGroup", "targetgroup/g/7"), ("LoadBalancer", "x")]), group);
-        assert_eq!(owner(&owners, &[("LoadBalancer", "app/other/5")]), "Undiscovered");
-        assert_eq!(owner(&owners, &[]), "WholeService");
+        let index = ResourceIndex::new(&service, &resources);
+        assert_eq!(owner(&index, &[("LoadBalancer", "app/web/5")]), balancer);
+        assert_eq!(owner(&index, &[("TargetGroup", "targetgroup/g/7"), ("LoadBalancer", "x")]), group);
+        assert_eq!(owner(&index, &[("LoadBalancer", "app/other/5")]), "Undiscovered");
+        assert_eq!(owner(&index, &[]), "WholeService");
     }
 
     #[test]

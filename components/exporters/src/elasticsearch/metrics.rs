@@ -22,7 +22,7 @@ fn text<'a>(value: &'a Value, name: &str) -> &'a str {
 }
 
 /// Writes one metric per column. Milliseconds are converted to seconds.
-fn columns(prefix: &str, columns: &[Column], value: &Value, labels: &Labels<'_>, out: &mut Families) {
+fn write_columns(prefix: &str, columns: &[Column], value: &Value, labels: &Labels<'_>, out: &mut Families) {
     for (name, kind, path) in columns {
         let unit = if path.ends_with("_in_millis") { 1e-3 } else { 1.0 };
         add(format!("elasticsearch_{prefix}{name}"), *kind, path, labels, number(value, path) * unit, out);
@@ -86,8 +86,8 @@ pub fn health(health: &Value, _: &str, out: &mut Families) {
     ];
     let labels = vec![("cluster", text(health, "cluster_name"))];
     for name in NAMES {
-        let full = format!("elasticsearch_cluster_health_{name}");
-        add(full, Kind::Gauge, name, &labels, number(health, name), out);
+        let metric_name = format!("elasticsearch_cluster_health_{name}");
+        add(metric_name, Kind::Gauge, name, &labels, number(health, name), out);
     }
     for color in ["green", "yellow", "red"] {
         let labels = [&*labels, &[("color", color)]].concat();
@@ -98,13 +98,18 @@ pub fn health(health: &Value, _: &str, out: &mut Families) {
 
 /// Returns a node's roles: master, data, ingest, and client, which means that it serves HTTP.
 fn roles(node: &Value) -> [(&'static str, bool); 4] {
-    let has = |role: &str| match (node["roles"].as_array(), node["attributes"].as_object()) {
+    let has_role = |role: &str| match (node["roles"].as_array(), node["attributes"].as_object()) {
         (Some(roles), _) if !roles.is_empty() => roles.iter().any(|candidate| candidate == role),
         (_, Some(attributes)) => attributes.get(role).is_some_and(|value| value != "false"),
         _ => false,
     };
     let is_client = node["http"].as_object().is_some_and(|http| !http.is_empty());
-    [("master", has("master")), ("data", has("data")), ("ingest", has("ingest")), ("client", is_client)]
+    [
+        ("master", has_role("master")),
+        ("data", has_role("data")),
+        ("ingest", has_role("ingest")),
+        ("client", is_client),
+    ]
 }
 
 pub fn nodes(stats: &Value, _: &str, out: &mut Families) {
@@ -116,7 +121,7 @@ pub fn nodes(stats: &Value, _: &str, out: &mut Families) {
             ("name", text(node, "name")),
         ];
         let roles = roles(node);
-        for (role, _) in roles.iter().filter(|(_, has)| *has) {
+        for (role, _) in roles.iter().filter(|(_, has_role)| *has_role) {
             add(
                 "elasticsearch_nodes_roles",
                 Kind::Gauge,
@@ -127,18 +132,18 @@ pub fn nodes(stats: &Value, _: &str, out: &mut Families) {
             );
         }
         let names = ["es_master_node", "es_data_node", "es_ingest_node", "es_client_node"];
-        let labels = names.into_iter().zip(roles.map(|(_, has)| flag(has)));
+        let labels = names.into_iter().zip(roles.map(|(_, has_role)| flag(has_role)));
         let labels: Labels<'_> = node_labels.into_iter().chain(labels).collect();
-        columns("", NODES, node, &labels, out);
+        write_columns("", NODES, node, &labels, out);
         for (column, label, value) in LABELED_NODE_COLUMNS {
-            columns("", &[*column], node, &[&*labels, &[(label, value)]].concat(), out);
+            write_columns("", &[*column], node, &[&*labels, &[(label, value)]].concat(), out);
         }
-        groups(node, &labels, out);
+        write_node_groups(node, &labels, out);
     }
 }
 
 /// Writes the metrics of a node's garbage collectors, circuit breakers, thread pools and disks.
-fn groups(node: &Value, labels: &Labels<'_>, out: &mut Families) {
+fn write_node_groups(node: &Value, labels: &Labels<'_>, out: &mut Families) {
     use Kind::{Counter, Gauge};
     const GROUPS: [(&str, &str, &str, &[Column]); 3] = [
         (
@@ -172,12 +177,12 @@ fn groups(node: &Value, labels: &Labels<'_>, out: &mut Families) {
             ],
         ),
     ];
-    const DATA: &[Column] = &[
+    const DATA_PATH_COLUMNS: &[Column] = &[
         ("available_bytes", Gauge, "available_in_bytes"),
         ("free_bytes", Gauge, "free_in_bytes"),
         ("size_bytes", Gauge, "total_in_bytes"),
     ];
-    const DEVICES: &[Column] = &[
+    const DEVICE_COLUMNS: &[Column] = &[
         ("operations_count", Counter, "operations"),
         ("read_operations_count", Counter, "read_operations"),
         ("write_operations_count", Counter, "write_operations"),
@@ -187,21 +192,27 @@ fn groups(node: &Value, labels: &Labels<'_>, out: &mut Families) {
     for (path, label, prefix, group_columns) in GROUPS {
         let group = path.split('.').fold(node, |value, name| &value[name]);
         for (name, value) in group.as_object().into_iter().flatten() {
-            columns(prefix, group_columns, value, &[&**labels, &[(label, name)]].concat(), out);
+            write_columns(prefix, group_columns, value, &[&**labels, &[(label, name)]].concat(), out);
         }
     }
     for data in node["fs"]["data"].as_array().into_iter().flatten() {
         let extra_labels = [("mount", text(data, "mount")), ("path", text(data, "path"))];
-        columns("filesystem_data_", DATA, data, &[&**labels, &extra_labels].concat(), out);
+        write_columns("filesystem_data_", DATA_PATH_COLUMNS, data, &[&**labels, &extra_labels].concat(), out);
     }
     for device in node["fs"]["io_stats"]["devices"].as_array().into_iter().flatten() {
         let extra_labels = [("device", text(device, "device_name"))];
-        columns("filesystem_io_stats_device_", DEVICES, device, &[&**labels, &extra_labels].concat(), out);
+        write_columns(
+            "filesystem_io_stats_device_",
+            DEVICE_COLUMNS,
+            device,
+            &[&**labels, &extra_labels].concat(),
+            out,
+        );
     }
 }
 
 pub fn indices(stats: &Value, cluster: &str, out: &mut Families) {
-    const SHARDS: &[Column] = &[
+    const SHARD_COLUMNS: &[Column] = &[
         ("docs", Kind::Gauge, "docs.count"),
         ("docs_deleted", Kind::Gauge, "docs.deleted"),
         ("store_size_in_bytes", Kind::Gauge, "store.size_in_bytes"),
@@ -214,14 +225,20 @@ pub fn indices(stats: &Value, cluster: &str, out: &mut Families) {
     }
     for (index, stats) in stats["indices"].as_object().into_iter().flatten() {
         let labels = vec![("index", &**index), ("cluster", cluster)];
-        columns("", INDICES, stats, &labels, out);
+        write_columns("", INDICES, stats, &labels, out);
         for (number, copies) in stats["shards"].as_object().into_iter().flatten() {
             for shard in copies.as_array().into_iter().flatten() {
                 let routing = &shard["routing"];
                 let primary = if routing["primary"] == true { "true" } else { "false" };
                 let extra_labels =
                     [("shard", &**number), ("node", text(routing, "node")), ("primary", primary)];
-                columns("indices_shards_", SHARDS, shard, &[&*labels, &extra_labels].concat(), out);
+                write_columns(
+                    "indices_shards_",
+                    SHARD_COLUMNS,
+                    shard,
+                    &[&*labels, &extra_labels].concat(),
+                    out,
+                );
             }
         }
     }
@@ -230,7 +247,7 @@ pub fn indices(stats: &Value, cluster: &str, out: &mut Families) {
 pub fn snapshots(repositories: &Value, _: &str, out: &mut Families) {
     let seconds = |snapshot: &Value, name| (number(snapshot, name) / 1000.0).trunc();
     for (repository, entry) in repositories.as_object().into_iter().flatten() {
-        let snapshots: &[Value] = entry["snapshots"].as_array().map_or(&[], |all| all);
+        let snapshots: &[Value] = entry["snapshots"].as_array().map_or(&[], |items| items);
         let labels = vec![("repository", &**repository)];
         let mut add = |name: &str, labels: &Labels<'_>, value: f64| {
             add(format!("elasticsearch_snapshot_stats_{name}"), Kind::Gauge, "snapshots", labels, value, out);
@@ -244,7 +261,7 @@ pub fn snapshots(repositories: &Value, _: &str, out: &mut Families) {
         let Some(last) = snapshots.last() else { continue };
         let labels =
             [&*labels, &[("state", text(last, "state")), ("version", text(last, "version"))]].concat();
-        let count = |name| last[name].as_array().map_or(0.0, |all| all.len() as f64);
+        let count = |name| last[name].as_array().map_or(0.0, |items| items.len() as f64);
         let last_snapshot_metrics = [
             ("snapshot_number_of_indices", count("indices")),
             ("snapshot_start_time_timestamp", start(last)),
@@ -283,7 +300,13 @@ pub fn data_streams(stats: &Value, _: &str, out: &mut Families) {
         ("store_size_bytes", Kind::Counter, "store_size_bytes"),
     ];
     for stream in stats["data_streams"].as_array().into_iter().flatten() {
-        columns("data_stream_", COLUMNS, stream, &vec![("data_stream", text(stream, "data_stream"))], out);
+        write_columns(
+            "data_stream_",
+            COLUMNS,
+            stream,
+            &vec![("data_stream", text(stream, "data_stream"))],
+            out,
+        );
     }
 }
 
@@ -313,7 +336,7 @@ pub fn indices_settings(indices: &Value, _: &str, out: &mut Families) {
 
 pub fn snapshot_lifecycle(entry: &Value, _: &str, out: &mut Families) {
     use Kind::{Counter, Gauge};
-    const ALL: &[Column] = &[
+    const GLOBAL_COLUMNS: &[Column] = &[
         ("retention_runs_total", Counter, "retention_runs"),
         ("retention_failed_total", Counter, "retention_failed"),
         ("retention_timed_out_total", Counter, "retention_timed_out"),
@@ -322,14 +345,14 @@ pub fn snapshot_lifecycle(entry: &Value, _: &str, out: &mut Families) {
         ("total_snapshots_deleted_total", Counter, "total_snapshots_deleted"),
         ("total_snapshot_deletion_failures_total", Counter, "total_snapshot_deletion_failures"),
     ];
-    const POLICY: &[Column] = &[
+    const POLICY_COLUMNS: &[Column] = &[
         ("snapshots_taken_total", Counter, "snapshots_taken"),
         ("snapshots_failed_total", Counter, "snapshots_failed"),
         ("snapshots_deleted_total", Counter, "snapshots_deleted"),
         ("snapshot_deletion_failures_total", Counter, "snapshot_deletion_failures"),
     ];
     let stats = &entry["stats"];
-    columns("slm_stats_", ALL, stats, &Vec::new(), out);
+    write_columns("slm_stats_", GLOBAL_COLUMNS, stats, &Vec::new(), out);
     let time = number(stats, "retention_deletion_time_millis") / 1000.0;
     out.gauge(
         "elasticsearch_slm_stats_retention_deletion_time_seconds",
@@ -337,7 +360,7 @@ pub fn snapshot_lifecycle(entry: &Value, _: &str, out: &mut Families) {
     )
     .add_unlabeled(time);
     for policy in stats["policy_stats"].as_array().into_iter().flatten() {
-        columns("slm_stats_", POLICY, policy, &vec![("policy", text(policy, "policy"))], out);
+        write_columns("slm_stats_", POLICY_COLUMNS, policy, &vec![("policy", text(policy, "policy"))], out);
     }
     for mode in ["RUNNING", "STOPPING", "STOPPED"] {
         let flag_value = f64::from(u8::from(text(&entry["status"], "operation_mode") == mode));

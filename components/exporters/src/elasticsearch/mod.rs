@@ -115,7 +115,7 @@ impl Exporter for Elasticsearch {
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::host_of(&self.api.url)
+        crate::url_authority(&self.api.url)
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
@@ -123,30 +123,30 @@ impl Exporter for Elasticsearch {
         let cluster =
             cluster.as_ref().and_then(|info| info["cluster_name"].as_str()).unwrap_or("unknown_cluster");
         let collectors = self.collectors();
-        let responses = collectors.iter().map(|(fetch, _)| self.fetch(fetch, scrape));
+        let responses = collectors.iter().map(|(collector, _)| self.fetch(collector, scrape));
         let responses = futures_util::future::join_all(responses).await;
-        for ((fetch, write_metrics), response) in collectors.into_iter().zip(responses) {
+        for ((collector, write_metrics), response) in collectors.into_iter().zip(responses) {
             let (total, parse_failures) = {
                 let mut state = self.state.lock();
-                let (total, parse_failures) = state.request_counts.entry(fetch).or_default();
+                let (total, parse_failures) = state.request_counts.entry(collector).or_default();
                 *total += 1.0;
                 *parse_failures += f64::from(u8::from(matches!(response, Err(ApiError::Invalid(_)))));
                 (*total, *parse_failures)
             };
             let up = f64::from(u8::from(response.is_ok()));
-            out.gauge(format!("elasticsearch_{fetch}_up"), "Whether the last request succeeded.")
+            out.gauge(format!("elasticsearch_{collector}_up"), "Whether the last request succeeded.")
                 .add_unlabeled(up);
-            out.counter(format!("elasticsearch_{fetch}_total_scrapes"), "Total number of requests.")
+            out.counter(format!("elasticsearch_{collector}_total_scrapes"), "Total number of requests.")
                 .add_unlabeled(total);
             out.counter(
-                format!("elasticsearch_{fetch}_json_parse_failures"),
+                format!("elasticsearch_{collector}_json_parse_failures"),
                 "Number of responses that were not valid JSON.",
             )
             .add_unlabeled(parse_failures);
             match response {
                 Ok(response) => write_metrics(&response, cluster, out),
                 Err(error) => {
-                    out.report_error(format!("failed to fetch {fetch} from Elasticsearch: {error}"))
+                    out.report_error(format!("failed to fetch {collector} from Elasticsearch: {error}"))
                 }
             }
         }
@@ -159,7 +159,7 @@ impl Elasticsearch {
     /// Returns the enabled collectors, each with the name that its metrics use.
     fn collectors(&self) -> Vec<(&'static str, WriteFn)> {
         let arguments = &self.arguments;
-        let all: [(bool, &'static str, WriteFn); 8] = [
+        let candidates: [(bool, &'static str, WriteFn); 8] = [
             (true, "cluster_health", metrics::health),
             (true, "node_stats", metrics::nodes),
             (arguments.indices || arguments.shards, "index_stats", metrics::indices),
@@ -169,15 +169,16 @@ impl Elasticsearch {
             (arguments.indices_settings, "indices_settings_stats", metrics::indices_settings),
             (arguments.slm, "slm_stats", metrics::snapshot_lifecycle),
         ];
-        all.into_iter()
+        candidates
+            .into_iter()
             .filter(|(is_enabled, ..)| *is_enabled)
             .map(|(_, name, write_metrics)| (name, write_metrics))
             .collect()
     }
 
-    async fn fetch(&self, fetch: &str, scrape: &Scrape) -> Result<Value, ApiError> {
+    async fn fetch(&self, collector: &str, scrape: &Scrape) -> Result<Value, ApiError> {
         let get = async |path: &[&str], query: &str| self.get(path, query, scrape).await;
-        match fetch {
+        match collector {
             "cluster_health" => get(&["_cluster", "health"], "").await,
             "node_stats" if self.arguments.all => get(&["_nodes", "stats"], "").await,
             "node_stats" => get(&["_nodes", &self.arguments.node, "stats"], "").await,
@@ -189,14 +190,16 @@ impl Elasticsearch {
             }
             "snapshot_stats" => {
                 let repositories = get(&["_snapshot"], "").await?;
-                let mut all = serde_json::Map::new();
-                for name in repositories.as_object().into_iter().flat_map(|all| all.keys()) {
+                let mut by_repository = serde_json::Map::new();
+                for name in
+                    repositories.as_object().into_iter().flat_map(|by_repository| by_repository.keys())
+                {
                     // Skip an unreadable repository, so that the others are still reported.
                     if let Ok(snapshots) = get(&["_snapshot", name, "_all"], "").await {
-                        all.insert(name.clone(), snapshots);
+                        by_repository.insert(name.clone(), snapshots);
                     }
                 }
-                Ok(all.into())
+                Ok(by_repository.into())
             }
             "clustersettings_stats" => get(&["_cluster", "settings"], "include_defaults=true").await,
             "data_stream_stats" => get(&["_data_stream", "*", "_stats"], "").await,

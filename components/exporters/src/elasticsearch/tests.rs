@@ -27,7 +27,7 @@ fn node_roles_become_labels() {
         format!("elasticsearch_filesystem_data_available_bytes{{{labels},mount=\"/ (x)\",path=\"/d\"}} 9"),
         "elasticsearch_nodes_roles{cluster=\"demo\",host=\"h\",name=\"n1\",role=\"data\"} 1".to_owned(),
     ] {
-        assert!(page.lines().any(|found| found == line), "{line}\n{page}");
+        assert!(page.lines().any(|actual| actual == line), "{line}\n{page}");
     }
 }
 

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{
     Decodable, HeaderVersion as _, Request, StrBytes, encode_request_header_into_buffer,
 };
-use net::{Dialer, Wire};
+use net::{BoxedStream, Dialer};
 use syntax::Secret;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
@@ -45,11 +45,11 @@ pub struct Credentials {
 #[derive(Debug)]
 pub struct Client {
     /// The client ID, which appears in the broker's log.
-    pub id: &'static str,
+    pub client_id: &'static str,
     /// Opens connections.
     pub dialer: Dialer,
     /// Whether connections use TLS.
-    pub has_tls: bool,
+    pub use_tls: bool,
     /// The credentials, if the brokers require authentication.
     pub credentials: Option<Credentials>,
 }
@@ -62,12 +62,13 @@ impl Client {
     pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<Broker, String> {
         let mut stream =
             self.dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
-        if self.has_tls {
-            let secured = self.dialer.start_tls(stream, host, &[], deadline).await;
-            stream = secured.map_err(|error| error.to_string())?.0;
+        if self.use_tls {
+            let handshake = self.dialer.start_tls(stream, host, &[], deadline).await;
+            stream = handshake.map_err(|error| error.to_string())?.0;
         }
         let name = format!("{host}:{port}");
-        let mut broker = Broker { stream, id: self.id, name, deadline, correlation_id: 0 };
+        let mut broker =
+            Broker { stream, client_id: self.client_id, address: name, deadline, correlation_id: 0 };
         if let Some(credentials) = &self.credentials {
             broker.sasl_login(credentials).await?;
         }
@@ -77,9 +78,9 @@ impl Client {
 
 /// A connection to a broker.
 pub struct Broker {
-    stream: Wire,
-    id: &'static str,
-    name: String,
+    stream: BoxedStream,
+    client_id: &'static str,
+    address: String,
     deadline: Instant,
     correlation_id: i32,
 }
@@ -107,9 +108,9 @@ impl Broker {
         let mut response = response
             .map_err(|_| self.broker_error("request timed out"))?
             .map_err(|error| self.broker_error(error))?;
-        let read = ResponseHeader::decode(&mut response, R::Response::header_version(version))
+        let decoded = ResponseHeader::decode(&mut response, R::Response::header_version(version))
             .and_then(|_| R::Response::decode(&mut response, version));
-        read.map_err(|error| self.broker_error(format_args!("failed to decode the response: {error}")))
+        decoded.map_err(|error| self.broker_error(format_args!("failed to decode the response: {error}")))
     }
 
     fn encode_request<R: Request>(&self, version: i16, request: &R) -> Result<Bytes, String> {
@@ -117,7 +118,7 @@ impl Broker {
             .with_request_api_key(R::KEY)
             .with_request_api_version(version)
             .with_correlation_id(self.correlation_id)
-            .with_client_id(Some(StrBytes::from_static_str(self.id)));
+            .with_client_id(Some(StrBytes::from_static_str(self.client_id)));
         let mut out = BytesMut::new();
         out.put_i32(0);
         encode_request_header_into_buffer(&mut out, &header).map_err(|error| error.to_string())?;
@@ -128,16 +129,16 @@ impl Broker {
     }
 
     async fn sasl_login(&mut self, credentials: &Credentials) -> Result<(), String> {
-        let name = match credentials.mechanism {
+        let address = match credentials.mechanism {
             Mechanism::Plain => "PLAIN",
             Mechanism::Scram(hash) => hash.mechanism(),
         };
-        let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(name));
+        let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(address));
         let response = self.send(1, &request).await?;
         if response.error_code != 0 {
             let supported: Vec<&str> = response.mechanisms.iter().map(StrBytes::as_str).collect();
             return Err(self.broker_error(format_args!(
-                "the broker does not support SASL mechanism {name}; it supports {}",
+                "the broker does not support SASL mechanism {address}; it supports {}",
                 supported.join(", ")
             )));
         }
@@ -147,10 +148,11 @@ impl Broker {
         }
         let Mechanism::Scram(hash) = credentials.mechanism else { return Ok(()) };
         let scram = net::scram::ClientFirst::new(hash, user);
-        let first = self.authenticate(scram.message()).await?;
-        let proof = scram.prove(password.expose(), &first).map_err(|error| self.broker_error(error))?;
-        let last = self.authenticate(proof.message).await?;
-        if last.contains(&proof.expected) {
+        let server_first = self.authenticate(scram.message()).await?;
+        let proof =
+            scram.prove(password.expose(), &server_first).map_err(|error| self.broker_error(error))?;
+        let server_final = self.authenticate(proof.message).await?;
+        if server_final.contains(&proof.expected) {
             Ok(())
         } else {
             Err(self.broker_error("the broker's SCRAM signature is invalid"))
@@ -168,7 +170,7 @@ impl Broker {
     }
 
     fn broker_error(&self, error: impl Display) -> String {
-        format!("{}: {error}", self.name)
+        format!("{}: {error}", self.address)
     }
 }
 

@@ -52,17 +52,17 @@ impl LagEstimator {
         if offset >= last {
             return Some(Lag { time: Duration::ZERO, is_interpolated: true });
         }
-        let after = history.partition_point(|(end, _)| *end <= offset);
+        let next_index = history.partition_point(|(end, _)| *end <= offset);
         // For an offset before the recorded history, extrapolate from the average rate.
-        let ((low, low_at), (high, high_at)) = if after == 0 {
+        let ((low, low_at), (high, high_at)) = if next_index == 0 {
             ((first, first_at), (last, last_at))
         } else {
-            (history[after - 1], history[after])
+            (history[next_index - 1], history[next_index])
         };
-        let per_message = (high_at - low_at).as_secs_f64() / (high - low) as f64;
-        let later = (high - offset) as f64 * per_message;
-        let time = (now - high_at).as_secs_f64() + later;
-        Some(Lag { time: Duration::try_from_secs_f64(time).ok()?, is_interpolated: after > 0 })
+        let seconds_per_message = (high_at - low_at).as_secs_f64() / (high - low) as f64;
+        let seconds_before_high = (high - offset) as f64 * seconds_per_message;
+        let time = (now - high_at).as_secs_f64() + seconds_before_high;
+        Some(Lag { time: Duration::try_from_secs_f64(time).ok()?, is_interpolated: next_index > 0 })
     }
 }
 
@@ -75,30 +75,34 @@ mod tests {
         let topic_partition = ("a".to_owned(), 0);
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        let mut lags = LagEstimator::new(2);
-        assert_eq!(lags.estimate(&topic_partition, 0, start), None);
-        lags.record(&BTreeMap::from([(topic_partition.clone(), 100)]), at(0));
-        lags.record(&BTreeMap::from([(topic_partition.clone(), 200)]), at(10));
+        let mut estimator = LagEstimator::new(2);
+        assert_eq!(estimator.estimate(&topic_partition, 0, start), None);
+        estimator.record(&BTreeMap::from([(topic_partition.clone(), 100)]), at(0));
+        estimator.record(&BTreeMap::from([(topic_partition.clone(), 200)]), at(10));
         let time = |offset| {
-            lags.estimate(&topic_partition, offset, at(10))
+            estimator
+                .estimate(&topic_partition, offset, at(10))
                 .map(|lag| (lag.time.as_secs(), lag.is_interpolated))
         };
         assert_eq!(
             [200, 150, 100, 0].map(time),
             [Some((0, true)), Some((5, true)), Some((10, true)), Some((20, false))]
         );
-        lags.record(&BTreeMap::from([(topic_partition.clone(), 5)]), at(20));
-        assert_eq!(lags.estimate(&topic_partition, 1, at(20)), None);
+        estimator.record(&BTreeMap::from([(topic_partition.clone(), 5)]), at(20));
+        assert_eq!(estimator.estimate(&topic_partition, 1, at(20)), None);
     }
 
     #[test]
     fn idle_time_does_not_count_as_lag() {
         let (topic_partition, start) = (("a".to_owned(), 0), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
-        let mut lags = LagEstimator::new(9);
+        let mut estimator = LagEstimator::new(9);
         for (end, seconds) in [(100, 0), (100, 3600), (101, 3660)] {
-            lags.record(&BTreeMap::from([(topic_partition.clone(), end)]), at(seconds));
+            estimator.record(&BTreeMap::from([(topic_partition.clone(), end)]), at(seconds));
         }
-        assert_eq!(lags.estimate(&topic_partition, 100, at(3660)).map(|lag| lag.time.as_secs()), Some(60));
+        assert_eq!(
+            estimator.estimate(&topic_partition, 100, at(3660)).map(|lag| lag.time.as_secs()),
+            Some(60)
+        );
     }
 }

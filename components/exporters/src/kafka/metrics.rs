@@ -8,25 +8,25 @@ use component::exporter::{Families, Kind};
 use super::lag::LagEstimator;
 use super::requests::{ClusterState, TopicPartition};
 
-pub fn write_metrics(cluster: &ClusterState, lags: &mut LagEstimator, out: &mut Families) {
+pub fn write_metrics(cluster: &ClusterState, lag_estimator: &mut LagEstimator, out: &mut Families) {
     out.gauge("kafka_brokers", "Number of brokers in the cluster.")
         .add_unlabeled(cluster.brokers.len() as f64);
     let family = out.gauge("kafka_broker_info", "Broker ID and address as labels. The value is always 1.");
     for (id, address) in &cluster.brokers {
         family.add(&[("id", &id.to_string()), ("address", address)], 1.0);
     }
-    partitions(cluster, out);
+    write_partitions(cluster, out);
     let end_offsets = cluster
         .partitions
         .iter()
-        .filter_map(|(topic_partition, partition)| Some((topic_partition.clone(), partition.newest?)));
+        .filter_map(|(topic_partition, partition)| Some((topic_partition.clone(), partition.newest_offset?)));
     let end_offsets: BTreeMap<TopicPartition, i64> = end_offsets.collect();
     let now = Instant::now();
-    lags.record(&end_offsets, now);
-    groups(cluster, &end_offsets, lags, now, out);
+    lag_estimator.record(&end_offsets, now);
+    write_groups(cluster, &end_offsets, lag_estimator, now, out);
 }
 
-fn partitions(cluster: &ClusterState, out: &mut Families) {
+fn write_partitions(cluster: &ClusterState, out: &mut Families) {
     let mut counts: BTreeMap<&str, f64> = BTreeMap::new();
     for ((topic, index), partition) in &cluster.partitions {
         *counts.entry(topic).or_default() += 1.0;
@@ -39,18 +39,22 @@ fn partitions(cluster: &ClusterState, out: &mut Families) {
         if let Some(leader) = partition.leader {
             add("leader", "ID of the partition's leader broker.", f64::from(leader));
         }
-        if let Some(offset) = partition.newest {
+        if let Some(offset) = partition.newest_offset {
             add("current_offset", "Newest offset of the partition.", offset as f64);
         }
-        if let Some(offset) = partition.oldest {
+        if let Some(offset) = partition.oldest_offset {
             add("oldest_offset", "Oldest offset of the partition.", offset as f64);
         }
         add("replicas", "Number of replicas of the partition.", partition.replicas.len() as f64);
-        add("in_sync_replica", "Number of in-sync replicas of the partition.", partition.in_sync as f64);
+        add(
+            "in_sync_replica",
+            "Number of in-sync replicas of the partition.",
+            partition.in_sync_replicas as f64,
+        );
         let is_preferred =
             partition.leader.is_some() && partition.leader == partition.replicas.first().copied();
         add("leader_is_preferred", "Whether the preferred broker is the leader.", flag(is_preferred));
-        let is_under_replicated = partition.in_sync < partition.replicas.len();
+        let is_under_replicated = partition.in_sync_replicas < partition.replicas.len();
         add(
             "under_replicated_partition",
             "Whether the partition is under-replicated.",
@@ -63,10 +67,10 @@ fn partitions(cluster: &ClusterState, out: &mut Families) {
     }
 }
 
-fn groups(
+fn write_groups(
     cluster: &ClusterState,
     end_offsets: &BTreeMap<TopicPartition, i64>,
-    lags: &LagEstimator,
+    lag_estimator: &LagEstimator,
     now: Instant,
     out: &mut Families,
 ) {
@@ -80,10 +84,12 @@ fn groups(
         .add(&[group_label], group.members as f64);
         let mut sums: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
         // Skip the topics for which the group has no committed offset.
-        let consumes = |topic: &str| {
+        let has_committed_offset = |topic: &str| {
             group.offsets.iter().any(|((other_topic, _), offset)| other_topic == topic && *offset >= 0)
         };
-        for (topic_partition, offset) in group.offsets.iter().filter(|((topic, _), _)| consumes(topic)) {
+        for (topic_partition, offset) in
+            group.offsets.iter().filter(|((topic, _), _)| has_committed_offset(topic))
+        {
             let (topic, index) = (&*topic_partition.0, topic_partition.1.to_string());
             let labels = [group_label, ("topic", topic), ("partition", &index)];
             let mut add = |name: &'static str, help: &'static str, kind, value: f64| {
@@ -107,7 +113,7 @@ fn groups(
                 gauge,
                 lag_messages as f64,
             );
-            if let Some(lag) = lags.estimate(topic_partition, *offset, now) {
+            if let Some(lag) = lag_estimator.estimate(topic_partition, *offset, now) {
                 let help = "Estimated age of the last consumed message, in milliseconds.";
                 add("kafka_consumer_lag_millis", help, gauge, lag.time.as_millis() as f64);
                 let (name, help) = if lag.is_interpolated {

@@ -116,10 +116,10 @@ impl Arguments {
         }
         self.kafka_uris.iter().try_for_each(|uri| crate::host_and_port(uri, 9092).map(drop))?;
         self.filters()?;
-        self.login().map(drop)
+        self.credentials().map(drop)
     }
 
-    fn login(&self) -> Result<Option<Credentials>, String> {
+    fn credentials(&self) -> Result<Option<Credentials>, String> {
         let mechanism = match &*self.sasl_mechanism.to_lowercase() {
             _ if !self.use_sasl => return Ok(None),
             "" | "plain" => Mechanism::Plain,
@@ -162,11 +162,11 @@ struct Filters {
 }
 
 impl Filters {
-    fn has_topic(&self, name: &str) -> bool {
+    fn includes_topic(&self, name: &str) -> bool {
         self.topics.is_match(name) && !self.excluded_topics.is_match(name)
     }
 
-    fn has_group(&self, name: &str) -> bool {
+    fn includes_group(&self, name: &str) -> bool {
         self.groups.is_match(name) && !self.excluded_groups.is_match(name)
     }
 }
@@ -176,7 +176,7 @@ pub struct Kafka {
     arguments: Arguments,
     filters: Filters,
     client: Client,
-    lags: Mutex<LagEstimator>,
+    lag_estimator: Mutex<LagEstimator>,
 }
 
 impl Exporter for Kafka {
@@ -193,14 +193,14 @@ impl Exporter for Kafka {
             ..TlsConfig::default()
         };
         let client = Client {
-            id: "kafka_exporter",
+            client_id: "kafka_exporter",
             dialer: Dialer::new(&tls).map_err(BuildError::new)?,
-            has_tls: arguments.use_tls,
-            credentials: arguments.login().map_err(BuildError::new)?,
+            use_tls: arguments.use_tls,
+            credentials: arguments.credentials().map_err(BuildError::new)?,
         };
         let filters = arguments.filters().map_err(BuildError::new)?;
-        let lags = Mutex::new(LagEstimator::new(arguments.max_offsets));
-        Ok(Self { arguments: arguments.clone(), filters, client, lags })
+        let lag_estimator = Mutex::new(LagEstimator::new(arguments.max_offsets));
+        Ok(Self { arguments: arguments.clone(), filters, client, lag_estimator })
     }
 
     fn instance(&self, _: &Setup) -> String {
@@ -219,7 +219,7 @@ impl Exporter for Kafka {
         for error in &cluster.errors {
             out.report_error(format!("failed to collect some Kafka metrics: {error}"));
         }
-        metrics::write_metrics(&cluster, &mut self.lags.lock(), out);
+        metrics::write_metrics(&cluster, &mut self.lag_estimator.lock(), out);
         let labels = self.arguments.kafka_cluster_name.split(',').filter_map(|label| label.split_once('='));
         let labels: Vec<_> = labels.map(|(name, value)| (name.to_owned().into(), value.to_owned())).collect();
         for metric in out.0.iter_mut().flat_map(|family| &mut family.metrics) {

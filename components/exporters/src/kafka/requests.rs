@@ -34,9 +34,9 @@ pub struct ClusterState {
 pub struct Partition {
     pub leader: Option<i32>,
     pub replicas: Vec<i32>,
-    pub in_sync: usize,
-    pub newest: Option<i64>,
-    pub oldest: Option<i64>,
+    pub in_sync_replicas: usize,
+    pub newest_offset: Option<i64>,
+    pub oldest_offset: Option<i64>,
 }
 
 /// A consumer group.
@@ -54,18 +54,18 @@ const OLDEST: i64 = -2;
 impl Kafka {
     pub(super) async fn fetch_cluster(&self, deadline: Instant) -> Result<ClusterState, String> {
         let metadata = self.metadata(deadline).await?;
-        let mut cluster = self.topics(&metadata);
+        let mut cluster = self.cluster_from_metadata(&metadata);
         let requests = metadata.brokers.iter().map(|broker| self.broker(broker, &cluster, deadline));
         let responses = futures_util::future::join_all(requests).await;
         for response in responses {
             match response {
                 Ok((offsets, groups, errors)) => {
-                    for (topic_partition, time, offset) in offsets {
+                    for (topic_partition, timestamp, offset) in offsets {
                         let partition = cluster.partitions.entry(topic_partition).or_default();
-                        if time == NEWEST {
-                            partition.newest = Some(offset);
+                        if timestamp == NEWEST {
+                            partition.newest_offset = Some(offset);
                         } else {
-                            partition.oldest = Some(offset);
+                            partition.oldest_offset = Some(offset);
                         }
                     }
                     cluster.groups.extend(groups);
@@ -93,14 +93,14 @@ impl Kafka {
         Err(errors.join("; "))
     }
 
-    fn topics(&self, metadata: &MetadataResponse) -> ClusterState {
+    fn cluster_from_metadata(&self, metadata: &MetadataResponse) -> ClusterState {
         let mut cluster = ClusterState::default();
         for broker in &metadata.brokers {
             cluster.brokers.insert(broker.node_id.0, format!("{}:{}", broker.host.as_str(), broker.port));
         }
         for topic in &metadata.topics {
             let name = topic.name.as_ref().map_or("", |name| name.as_str());
-            if !self.filters.has_topic(name) {
+            if !self.filters.includes_topic(name) {
                 continue;
             }
             for partition in &topic.partitions {
@@ -108,7 +108,7 @@ impl Kafka {
                 let state = Partition {
                     leader: Some(partition.leader_id.0).filter(|leader| *leader >= 0),
                     replicas,
-                    in_sync: partition.isr_nodes.len(),
+                    in_sync_replicas: partition.isr_nodes.len(),
                     ..Partition::default()
                 };
                 cluster.partitions.insert((name.to_owned(), partition.partition_index), state);
@@ -128,15 +128,15 @@ impl Kafka {
         let port = u16::try_from(broker.port).map_err(|_| format!("invalid broker port {}", broker.port))?;
         let mut connection = self.client.connect(broker.host.as_str(), port, deadline).await?;
         let mut offsets = Vec::new();
-        let is_led = |partition: &Partition| partition.leader == Some(broker.node_id.0);
-        let led = cluster
+        let is_leader = |partition: &Partition| partition.leader == Some(broker.node_id.0);
+        let led_partitions = cluster
             .partitions
             .iter()
-            .filter(|(_, partition)| is_led(partition))
+            .filter(|(_, partition)| is_leader(partition))
             .map(|(topic_partition, _)| topic_partition);
-        let led = by_topic(led);
-        for time in [NEWEST, OLDEST] {
-            offsets.extend(list_offsets(&mut connection, &led, time).await?);
+        let led_partitions = by_topic(led_partitions);
+        for timestamp in [NEWEST, OLDEST] {
+            offsets.extend(list_offsets(&mut connection, &led_partitions, timestamp).await?);
         }
         let (mut groups, mut errors) = (BTreeMap::new(), Vec::new());
         let result = self.groups(&mut connection, cluster, &mut groups, &mut errors).await;
@@ -153,7 +153,7 @@ impl Kafka {
     ) -> Result<(), String> {
         let listed = broker.send(1, &ListGroupsRequest::default()).await?;
         let ids = listed.groups.into_iter().map(|group| group.group_id);
-        let ids: Vec<_> = ids.filter(|id| self.filters.has_group(id.as_str())).collect();
+        let ids: Vec<_> = ids.filter(|id| self.filters.includes_group(id.as_str())).collect();
         if ids.is_empty() {
             return Ok(());
         }
@@ -166,18 +166,18 @@ impl Kafka {
                 .filter_map(|member| decode_assignment(&member.member_assignment))
                 .flatten();
             let assigned_partitions: BTreeSet<TopicPartition> =
-                assigned_partitions.filter(|(topic, _)| self.filters.has_topic(topic)).collect();
+                assigned_partitions.filter(|(topic, _)| self.filters.includes_topic(topic)).collect();
             let topic_partitions = if self.arguments.offset_show_all {
                 by_topic(cluster.partitions.keys())
             } else {
                 by_topic(&assigned_partitions)
             };
-            let topics = topic_partitions.into_iter().map(|(topic, partitions)| {
+            let cluster_from_metadata = topic_partitions.into_iter().map(|(topic, partitions)| {
                 OffsetFetchRequestTopic::default().with_name(topic).with_partition_indexes(partitions)
             });
             let request = OffsetFetchRequest::default()
                 .with_group_id(group.group_id)
-                .with_topics(Some(topics.collect()));
+                .with_topics(Some(cluster_from_metadata.collect()));
             let response = broker.send(3, &request).await?;
             if let Some(error) = error(response.error_code) {
                 errors.push(format!("failed to fetch the offsets of group {id}: {error}"));
@@ -209,13 +209,13 @@ fn by_topic<'a>(
 async fn list_offsets(
     broker: &mut Broker,
     topic_partitions: &BTreeMap<TopicName, Vec<i32>>,
-    time: i64,
+    timestamp: i64,
 ) -> Result<Vec<(TopicPartition, i64, i64)>, String> {
     let topics = topic_partitions.iter().map(|(topic, partitions)| {
         let partition = |index: &i32| {
             ListOffsetsPartition::default()
                 .with_partition_index(*index)
-                .with_timestamp(time)
+                .with_timestamp(timestamp)
                 .with_current_leader_epoch(-1)
         };
         ListOffsetsTopic::default()
@@ -227,7 +227,7 @@ async fn list_offsets(
     let entries = response.topics.iter().flat_map(|topic| {
         let valid = topic.partitions.iter().filter(|partition| partition.error_code == 0);
         valid.map(|partition| {
-            ((topic.name.as_str().to_owned(), partition.partition_index), time, partition.offset)
+            ((topic.name.as_str().to_owned(), partition.partition_index), timestamp, partition.offset)
         })
     });
     Ok(entries.collect())
@@ -237,17 +237,17 @@ async fn list_offsets(
 ///
 /// Groups with other protocols store different data in this field. The library's decoder would allocate
 /// memory for any value that it reads as a count, and abort the process if that fails.
-fn decode_assignment(text: &[u8]) -> Option<Vec<TopicPartition>> {
+fn decode_assignment(bytes: &[u8]) -> Option<Vec<TopicPartition>> {
     // Skip the version. All versions start with the same fields.
-    let mut text = text.get(2..)?;
+    let mut bytes = bytes.get(2..)?;
     let mut topic_partitions = Vec::new();
-    for _ in 0..text.try_get_i32().ok()? {
-        let length = usize::from(text.try_get_u16().ok()?);
-        let (topic, rest) = text.split_at_checked(length)?;
+    for _ in 0..bytes.try_get_i32().ok()? {
+        let length = usize::from(bytes.try_get_u16().ok()?);
+        let (topic, rest) = bytes.split_at_checked(length)?;
         let topic = std::str::from_utf8(topic).ok()?;
-        text = rest;
-        for _ in 0..text.try_get_i32().ok()? {
-            topic_partitions.push((topic.to_owned(), text.try_get_i32().ok()?));
+        bytes = rest;
+        for _ in 0..bytes.try_get_i32().ok()? {
+            topic_partitions.push((topic.to_owned(), bytes.try_get_i32().ok()?));
         }
     }
     Some(topic_partitions)

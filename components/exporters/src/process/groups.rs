@@ -10,16 +10,16 @@ use component::exporter::{Families, Kind};
 
 use super::Arguments;
 use super::matcher::Matcher;
-use super::procfs::{self, Counts, Id, ProcessInfo, Stat};
+use super::procfs::{self, Counters, ProcessId, ProcessInfo, Stat};
 
-pub struct Tracker {
+pub struct ProcessTracker {
     arguments: Arguments,
     matchers: Vec<Matcher>,
     proc: PathBuf,
     /// The Unix time of the first scan. Processes that started later are counted from their start.
     first_scan_time: f64,
     /// The tracked processes. `None` marks a process that belongs to no group.
-    tracked: HashMap<Id, Option<Process>>,
+    tracked: HashMap<ProcessId, Option<Process>>,
     groups: BTreeMap<String, Group>,
     read_errors: f64,
     partial_errors: f64,
@@ -27,15 +27,15 @@ pub struct Tracker {
 
 struct Process {
     group: String,
-    counts: Counts,
-    threads: HashMap<Id, Counts>,
+    counts: Counters,
+    threads: HashMap<ProcessId, Counters>,
 }
 
 /// The accumulated counters and current gauges of a group.
 #[derive(Default)]
 struct Group {
-    counts: Counts,
-    threads: BTreeMap<String, (f64, Counts)>,
+    counts: Counters,
+    threads: BTreeMap<String, (f64, Counters)>,
     gauges: GroupGauges,
 }
 
@@ -46,8 +46,8 @@ struct GroupGauges {
     /// Resident, virtual, swapped, proportional resident and proportional swapped memory.
     memory: [f64; 5],
     files: f64,
-    worst_ratio: f64,
-    oldest: Option<f64>,
+    worst_fd_ratio: f64,
+    oldest_start_time: Option<f64>,
     /// The numbers of tasks that are running, sleeping, waiting, zombies or in another state.
     states: [f64; 5],
     wait_channels: BTreeMap<String, f64>,
@@ -60,7 +60,7 @@ struct ScannedProcess {
     parent: u32,
 }
 
-impl Tracker {
+impl ProcessTracker {
     pub fn new(arguments: Arguments, matchers: Vec<Matcher>, proc: PathBuf) -> Self {
         let first_scan_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
         let (tracked, groups) = (HashMap::new(), BTreeMap::new());
@@ -78,19 +78,21 @@ impl Tracker {
 
     /// Scans all processes and updates the groups.
     pub fn scan(&mut self) -> io::Result<()> {
-        let boot = std::fs::read_to_string(self.proc.join("stat"))?;
-        let boot = boot.lines().find_map(|line| line.strip_prefix("btime ")?.parse().ok()).unwrap_or(0.0);
+        let boot_time = std::fs::read_to_string(self.proc.join("stat"))?;
+        let boot_time =
+            boot_time.lines().find_map(|line| line.strip_prefix("btime ")?.parse().ok()).unwrap_or(0.0);
         let scanned = processes(&self.proc)?;
-        let alive: HashSet<Id> = scanned.values().map(|scanned| scanned.stat.id).collect();
+        let alive: HashSet<ProcessId> = scanned.values().map(|scanned| scanned.stat.id).collect();
         self.tracked.retain(|id, _| alive.contains(id));
-        let new = self.assign(&scanned, boot);
+        let new_processes = self.assign(&scanned, boot_time);
         for group in self.groups.values_mut() {
             group.gauges = GroupGauges::default();
             group.threads.values_mut().for_each(|(count, _)| *count = 0.0);
         }
         for scanned in scanned.values() {
             // A process that exits during the scan is not an error.
-            if let Err(error) = self.add(scanned, new.get(&scanned.stat.id).copied(), boot)
+            if let Err(error) =
+                self.add_process(scanned, new_processes.get(&scanned.stat.id).copied(), boot_time)
                 && error.kind() != io::ErrorKind::NotFound
                 && error.raw_os_error() != Some(rustix::io::Errno::SRCH.raw_os_error())
             {
@@ -107,20 +109,20 @@ impl Tracker {
     }
 
     /// Assigns new processes to groups, and returns the start time of each new process.
-    fn assign(&mut self, scanned: &BTreeMap<u32, ScannedProcess>, boot: f64) -> HashMap<Id, f64> {
-        let mut new = HashMap::new();
+    fn assign(&mut self, scanned: &BTreeMap<u32, ScannedProcess>, boot_time: f64) -> HashMap<ProcessId, f64> {
+        let mut new_processes = HashMap::new();
         let mut groups: HashMap<u32, Option<String>> = HashMap::new();
         for (pid, entry) in scanned {
             if let Some(tracked) = self.tracked.get(&entry.stat.id) {
                 groups.insert(*pid, tracked.as_ref().map(|process| process.group.clone()));
-            } else if let Ok(origin) = ProcessInfo::read(&entry.dir, &entry.stat, boot) {
-                new.insert(entry.stat.id, origin.started);
-                if let Some(group) = self.matchers.iter().find_map(|matcher| matcher.group(&origin)) {
+            } else if let Ok(info) = ProcessInfo::read(&entry.dir, &entry.stat, boot_time) {
+                new_processes.insert(entry.stat.id, info.start_seconds);
+                if let Some(group) = self.matchers.iter().find_map(|matcher| matcher.group_name(&info)) {
                     groups.insert(*pid, Some(group));
                 }
             }
         }
-        for id in new.keys() {
+        for id in new_processes.keys() {
             let mut pid = id.pid;
             // Walk up to the first ancestor that has a group or is known to have none.
             let mut steps = 0;
@@ -130,33 +132,41 @@ impl Tracker {
             }
             let group = groups.get(&pid).cloned().flatten();
             if group.is_some() || !self.arguments.recheck_on_scrape {
-                let process =
-                    group.map(|group| Process { group, counts: Counts::default(), threads: HashMap::new() });
+                let process = group.map(|group| Process {
+                    group,
+                    counts: Counters::default(),
+                    threads: HashMap::new(),
+                });
                 self.tracked.insert(*id, process);
             }
         }
-        new
+        new_processes
     }
 
     /// Adds a process's usage to its group. `started` is set if the process is new.
-    fn add(&mut self, scanned: &ScannedProcess, started: Option<f64>, boot: f64) -> io::Result<()> {
+    fn add_process(
+        &mut self,
+        scanned: &ScannedProcess,
+        started: Option<f64>,
+        boot_time: f64,
+    ) -> io::Result<()> {
         let ScannedProcess { stat, dir, .. } = scanned;
         let Some(Some(process)) = self.tracked.get_mut(&stat.id) else { return Ok(()) };
         let (mut counts, swapped, mut is_partial) = procfs::counts(dir, stat)?;
-        let (files, limit) = procfs::files(dir)?;
+        let (files, limit) = procfs::read_open_files(dir)?;
         let group = self.groups.entry(process.group.clone()).or_default();
         let gauges = &mut group.gauges;
         let threads = threads(&dir.join("task"));
         if threads.len() > 1 {
-            (counts.voluntary, counts.involuntary) = (0.0, 0.0);
+            (counts.voluntary_switches, counts.involuntary_switches) = (0.0, 0.0);
             for (thread, thread_counts) in &threads {
-                counts.voluntary += thread_counts.voluntary;
-                counts.involuntary += thread_counts.involuntary;
+                counts.voluntary_switches += thread_counts.voluntary_switches;
+                counts.involuntary_switches += thread_counts.involuntary_switches;
                 gauges.states[state(thread.state)] += 1.0;
                 let previous = process.threads.get(&thread.id).copied().unwrap_or(*thread_counts);
                 let (count, sum) = group.threads.entry(thread.comm.clone()).or_default();
                 *count += 1.0;
-                *sum += thread_counts.since(previous);
+                *sum += thread_counts.increase_since(previous);
                 if let Some(wchan) = procfs::wait_channel(&dir.join("task").join(thread.id.pid.to_string())) {
                     *gauges.wait_channels.entry(wchan).or_default() += 1.0;
                 }
@@ -171,23 +181,25 @@ impl Tracker {
             Some(started) if started <= self.first_scan_time => counts,
             _ => process.counts,
         };
-        group.counts += counts.since(previous);
+        group.counts += counts.increase_since(previous);
         process.counts = counts;
         gauges.processes += 1.0;
         gauges.threads += stat.threads;
         let mut memory = [stat.resident_bytes, stat.virtual_bytes, swapped, 0.0, 0.0];
         if self.arguments.gather_smaps {
-            match procfs::proportional(dir) {
-                Ok(shared) => memory[3..].copy_from_slice(&shared),
+            match procfs::read_proportional_memory(dir) {
+                Ok(proportional) => memory[3..].copy_from_slice(&proportional),
                 Err(_) => is_partial = true,
             }
         }
         gauges.memory.iter_mut().zip(memory).for_each(|(sum, bytes)| *sum += bytes);
         is_partial |= files.is_none();
         gauges.files += files.unwrap_or_default();
-        gauges.worst_ratio = gauges.worst_ratio.max(files.unwrap_or_default() / limit);
-        let started = boot + stat.id.start as f64 / 100.0;
-        gauges.oldest = Some(gauges.oldest.map_or(started, |oldest| oldest.min(started)));
+        gauges.worst_fd_ratio = gauges.worst_fd_ratio.max(files.unwrap_or_default() / limit);
+        let started = boot_time + stat.id.start as f64 / 100.0;
+        gauges.oldest_start_time = Some(
+            gauges.oldest_start_time.map_or(started, |oldest_start_time| oldest_start_time.min(started)),
+        );
         self.partial_errors += f64::from(u8::from(is_partial));
         Ok(())
     }
@@ -215,9 +227,13 @@ impl Group {
         gauge("num_procs", None, gauges.processes);
         gauge("num_threads", None, gauges.threads);
         gauge("open_filedesc", None, gauges.files);
-        gauge("worst_fd_ratio", None, gauges.worst_ratio);
+        gauge("worst_fd_ratio", None, gauges.worst_fd_ratio);
         // An empty group reports Go's zero time, as the reference exporter does.
-        gauge("oldest_start_time_seconds", None, gauges.oldest.map_or(-62_135_596_800.0, f64::floor));
+        gauge(
+            "oldest_start_time_seconds",
+            None,
+            gauges.oldest_start_time.map_or(-62_135_596_800.0, f64::floor),
+        );
         let kinds = ["resident", "virtual", "swapped", "proportionalResident", "proportionalSwapped"];
         let kind_count = if arguments.gather_smaps { 5 } else { 3 };
         for (kind, bytes) in kinds.iter().zip(gauges.memory).take(kind_count) {
@@ -241,7 +257,7 @@ impl Group {
     }
 }
 
-impl Counts {
+impl Counters {
     fn write_metrics(&self, prefix: &str, group: &str, labels: &[(&'static str, &str)], out: &mut Families) {
         let mut count = |metric: &str, label: Option<(&'static str, &str)>, value: f64| {
             let labels: Vec<(&'static str, &str)> = labels.iter().copied().chain(label).collect();
@@ -258,8 +274,8 @@ impl Counts {
         }
         count("major_page_faults_total", None, self.major_faults);
         count("minor_page_faults_total", None, self.minor_faults);
-        count("context_switches_total", Some(("ctxswitchtype", "voluntary")), self.voluntary);
-        count("context_switches_total", Some(("ctxswitchtype", "nonvoluntary")), self.involuntary);
+        count("context_switches_total", Some(("ctxswitchtype", "voluntary")), self.voluntary_switches);
+        count("context_switches_total", Some(("ctxswitchtype", "nonvoluntary")), self.involuntary_switches);
     }
 }
 
@@ -294,7 +310,7 @@ fn processes(proc: &Path) -> io::Result<BTreeMap<u32, ScannedProcess>> {
 }
 
 /// Reads the threads of a process, skipping those that exit in the meantime.
-fn threads(dir: &Path) -> Vec<(Stat, Counts)> {
+fn threads(dir: &Path) -> Vec<(Stat, Counters)> {
     let dirs = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let thread = |entry: std::fs::DirEntry| {
         let dir = entry.path();

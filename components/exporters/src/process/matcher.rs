@@ -24,7 +24,7 @@ impl Matcher {
         if arguments.comm.is_empty() && arguments.exe.is_empty() && arguments.cmdline.is_empty() {
             return Err("matcher: at least one of comm, exe and cmdline is required".to_owned());
         }
-        let compiled = |text: &String| {
+        let compile = |text: &String| {
             let invalid = |error: re2::SyntaxError| format!("matcher: cmdline {text:?}: {error}");
             let translated = re2::translate(text).map_err(invalid)?;
             Ok::<_, String>((translated.compile().map_err(invalid)?, translated.group_names))
@@ -32,17 +32,17 @@ impl Matcher {
         let name = if arguments.name.is_empty() { "{{.ExeBase}}" } else { &arguments.name };
         let name =
             Template::new("name").parse(name).map_err(|error| format!("matcher: name {name:?}: {error}"))?;
-        let cmdline = arguments.cmdline.iter().map(compiled).collect::<Result<_, _>>()?;
+        let cmdline = arguments.cmdline.iter().map(compile).collect::<Result<_, _>>()?;
         Ok(Self { comm: arguments.comm.clone(), exe: arguments.exe.clone(), cmdline, name })
     }
 
     /// Returns the group name if the process matches.
-    pub fn group(&self, process: &ProcessInfo) -> Option<String> {
+    pub fn group_name(&self, process: &ProcessInfo) -> Option<String> {
         let program = process.cmdline.first().map(String::as_str);
         if !self.comm.is_empty() && !self.comm.contains(&process.comm) {
             return None;
         }
-        let is_program = |exe: &String| program.is_some_and(|path| exe == path || exe == base(path));
+        let is_program = |exe: &String| program.is_some_and(|path| exe == path || exe == base_name(path));
         if !self.exe.is_empty() && !self.exe.iter().any(is_program) {
             return None;
         }
@@ -50,8 +50,8 @@ impl Matcher {
         let mut matches = BTreeMap::new();
         for (pattern, names) in &self.cmdline {
             let captures = pattern.captures(&line)?;
-            for (group, name) in names.iter().enumerate() {
-                let text = captures.get(group).map_or("", |text| text.as_str());
+            for (group_name, name) in names.iter().enumerate() {
+                let text = captures.get(group_name).map_or("", |text| text.as_str());
                 if let Some(name) = name {
                     matches.insert(Arc::from(&**name), Value::String(text.into()));
                 }
@@ -62,7 +62,7 @@ impl Matcher {
         let groups = process.cgroups.iter().map(|path| text(path)).collect::<Vec<_>>();
         let data: BTreeMap<Arc<str>, Value> = [
             ("Comm", text(&process.comm)),
-            ("ExeBase", text(base(program))),
+            ("ExeBase", text(base_name(program))),
             ("ExeFull", text(program)),
             ("Username", text(user(&process.uid))),
             ("PID", Value::Int(process.pid.into())),
@@ -78,7 +78,7 @@ impl Matcher {
 }
 
 /// Returns the last component of a path.
-fn base(path: &str) -> &str {
+fn base_name(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }
 

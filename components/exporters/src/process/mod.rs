@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
-use groups::Tracker;
+use groups::ProcessTracker;
 use matcher::Matcher;
 use parking_lot::Mutex;
 use syntax::Block;
@@ -72,7 +72,7 @@ impl Arguments {
 }
 
 /// The `prometheus.exporter.process` component.
-pub struct Processes(Arc<Mutex<Tracker>>);
+pub struct Processes(Arc<Mutex<ProcessTracker>>);
 
 impl Exporter for Processes {
     const NAME: &'static str = "prometheus.exporter.process";
@@ -80,7 +80,8 @@ impl Exporter for Processes {
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let matchers = arguments.matchers().map_err(BuildError::new)?;
-        let mut tracker = Tracker::new(arguments.clone(), matchers, PathBuf::from(&arguments.procfs_path));
+        let mut tracker =
+            ProcessTracker::new(arguments.clone(), matchers, PathBuf::from(&arguments.procfs_path));
         // This first scan sets the baseline of the counters.
         tracker.scan().map_err(|error| BuildError::new(format!("{}: {error}", arguments.procfs_path)))?;
         Ok(Self(Arc::new(Mutex::new(tracker))))
@@ -92,7 +93,7 @@ impl Exporter for Processes {
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let (tracker, deadline) = (self.0.clone(), scrape.deadline);
-        let work = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             let mut tracker =
                 tracker.try_lock_until(deadline).ok_or("timed out waiting for a concurrent scrape")?;
             tracker.scan().map_err(|error| error.to_string())?;
@@ -100,7 +101,7 @@ impl Exporter for Processes {
             tracker.write_metrics(&mut out);
             Ok::<_, String>(out)
         });
-        *out = work.await.map_err(|error| error.to_string())??;
+        *out = task.await.map_err(|error| error.to_string())??;
         component::exporter::build_info("process_exporter", out);
         Ok(())
     }

@@ -12,7 +12,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Identifies a process even if its PID is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Id {
+pub struct ProcessId {
     pub pid: u32,
     /// The start time in clock ticks since boot.
     pub start: u64,
@@ -27,11 +27,11 @@ pub struct ProcessInfo {
     pub cgroups: Vec<String>,
     pub uid: String,
     /// The start time as a Unix timestamp.
-    pub started: f64,
+    pub start_seconds: f64,
 }
 
 impl ProcessInfo {
-    pub fn read(dir: &Path, stat: &Stat, boot: f64) -> io::Result<Self> {
+    pub fn read(dir: &Path, stat: &Stat, boot_time: f64) -> io::Result<Self> {
         let text = fs::read(dir.join("cmdline"))?;
         let text = String::from_utf8_lossy(&text);
         let cmdline = text.trim_end_matches('\0').split('\0').map(str::to_owned);
@@ -47,64 +47,64 @@ impl ProcessInfo {
                 .filter_map(|line| Some(line.splitn(3, ':').nth(2)?.to_owned()))
                 .collect(),
             uid: ids.split_whitespace().nth(1).unwrap_or_default().to_owned(), // The effective UID.
-            started: boot + stat.id.start as f64 / TICKS_PER_SECOND,
+            start_seconds: boot_time + stat.id.start as f64 / TICKS_PER_SECOND,
         })
     }
 
     pub fn start_time(&self) -> jiff::Timestamp {
-        jiff::Timestamp::from_second(self.started as i64).unwrap_or_default()
+        jiff::Timestamp::from_second(self.start_seconds as i64).unwrap_or_default()
     }
 }
 
 /// The monotonic counters of a process or thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Counts {
+pub struct Counters {
     pub user: f64,
     pub system: f64,
     pub read: f64,
     pub written: f64,
     pub major_faults: f64,
     pub minor_faults: f64,
-    pub voluntary: f64,
-    pub involuntary: f64,
+    pub voluntary_switches: f64,
+    pub involuntary_switches: f64,
 }
 
-impl Counts {
-    fn zip(self, other: Self, with: impl Fn(f64, f64) -> f64) -> Self {
+impl Counters {
+    fn zip_with(self, other: Self, combine: impl Fn(f64, f64) -> f64) -> Self {
         Self {
-            user: with(self.user, other.user),
-            system: with(self.system, other.system),
-            read: with(self.read, other.read),
-            written: with(self.written, other.written),
-            major_faults: with(self.major_faults, other.major_faults),
-            minor_faults: with(self.minor_faults, other.minor_faults),
-            voluntary: with(self.voluntary, other.voluntary),
-            involuntary: with(self.involuntary, other.involuntary),
+            user: combine(self.user, other.user),
+            system: combine(self.system, other.system),
+            read: combine(self.read, other.read),
+            written: combine(self.written, other.written),
+            major_faults: combine(self.major_faults, other.major_faults),
+            minor_faults: combine(self.minor_faults, other.minor_faults),
+            voluntary_switches: combine(self.voluntary_switches, other.voluntary_switches),
+            involuntary_switches: combine(self.involuntary_switches, other.involuntary_switches),
         }
     }
 
     /// Returns the increase since `before`.
-    pub fn since(self, before: Self) -> Self {
-        self.zip(before, |now, before| (now - before).max(0.0))
+    pub fn increase_since(self, before: Self) -> Self {
+        self.zip_with(before, |now, before| (now - before).max(0.0))
     }
 }
 
-impl AddAssign for Counts {
+impl AddAssign for Counters {
     fn add_assign(&mut self, increment: Self) {
-        *self = self.zip(increment, |one, other| one + other);
+        *self = self.zip_with(increment, |total, other| total + other);
     }
 }
 
 /// The contents of the `stat` file of a process or thread.
 pub struct Stat {
-    pub id: Id,
+    pub id: ProcessId,
     pub comm: String,
     pub state: char,
     pub parent: u32,
     pub threads: f64,
     pub virtual_bytes: f64,
     pub resident_bytes: f64,
-    counts: Counts,
+    counts: Counters,
 }
 
 impl Stat {
@@ -117,52 +117,52 @@ impl Stat {
         let fields: Vec<&str> = text.get(end + 2..).unwrap_or_default().split_ascii_whitespace().collect();
         // Fields are numbered as in the man page, where the state is field 3.
         let field =
-            |number_: usize| fields.get(number_ - 3).ok_or_else(invalid).and_then(|text| number(text));
+            |position: usize| fields.get(position - 3).ok_or_else(invalid).and_then(|text| number(text));
         Ok(Self {
-            id: Id { pid: number(&text[..start])? as u32, start: field(22)? as u64 },
+            id: ProcessId { pid: number(&text[..start])? as u32, start: field(22)? as u64 },
             comm: text[start + 1..end].to_owned(),
             state: fields.first().and_then(|state| state.chars().next()).ok_or_else(invalid)?,
             parent: field(4)? as u32,
             threads: field(20)?,
             virtual_bytes: field(23)?,
             resident_bytes: field(24)? * rustix::param::page_size() as f64,
-            counts: Counts {
+            counts: Counters {
                 user: field(14)? / TICKS_PER_SECOND,
                 system: field(15)? / TICKS_PER_SECOND,
                 major_faults: field(12)?,
                 minor_faults: field(10)?,
-                ..Counts::default()
+                ..Counters::default()
             },
         })
     }
 }
 
 /// Returns the counters, the swapped memory in bytes, and whether the I/O counters were unreadable.
-pub fn counts(dir: &Path, stat: &Stat) -> io::Result<(Counts, f64, bool)> {
+pub fn counts(dir: &Path, stat: &Stat) -> io::Result<(Counters, f64, bool)> {
     let status = fs::read_to_string(dir.join("status"))?;
     let io = fs::read_to_string(dir.join("io"));
     let status_field = |name| field(&status, name).and_then(first_number).unwrap_or_default();
     let io_field =
         |name| io.as_ref().ok().and_then(|text| first_number(field(text, name)?)).unwrap_or_default();
-    let counts = Counts {
+    let counts = Counters {
         read: io_field("read_bytes:"),
         written: io_field("write_bytes:"),
-        voluntary: status_field("voluntary_ctxt_switches:"),
-        involuntary: status_field("nonvoluntary_ctxt_switches:"),
+        voluntary_switches: status_field("voluntary_ctxt_switches:"),
+        involuntary_switches: status_field("nonvoluntary_ctxt_switches:"),
         ..stat.counts
     };
     Ok((counts, status_field("VmSwap:") * 1024.0, io.is_err()))
 }
 
 /// Returns the proportional set size and proportional swap, in bytes.
-pub fn proportional(dir: &Path) -> io::Result<[f64; 2]> {
+pub fn read_proportional_memory(dir: &Path) -> io::Result<[f64; 2]> {
     let text = fs::read_to_string(dir.join("smaps_rollup"))?;
     Ok(["Pss:", "SwapPss:"]
         .map(|name| field(&text, name).and_then(first_number).unwrap_or_default() * 1024.0))
 }
 
 /// Returns the number of open files, if readable, and its soft limit.
-pub fn files(dir: &Path) -> io::Result<(Option<f64>, f64)> {
+pub fn read_open_files(dir: &Path) -> io::Result<(Option<f64>, f64)> {
     let open = fs::read_dir(dir.join("fd")).map(|entries| entries.count() as f64).ok();
     let limits = fs::read_to_string(dir.join("limits"))?;
     let limit = field(&limits, "Max open files").and_then(first_number).unwrap_or(f64::INFINITY);

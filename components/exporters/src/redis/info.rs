@@ -9,7 +9,7 @@ use component::exporter::{Kind, Metric, Points};
 use super::writer::MetricWriter;
 
 /// The metric type and name for each field.
-static NAMES: LazyLock<HashMap<&str, (Kind, &str)>> = LazyLock::new(|| {
+static FIELD_METRICS: LazyLock<HashMap<&str, (Kind, &str)>> = LazyLock::new(|| {
     let lines = include_str!("names.txt").lines();
     lines
         .filter_map(|line| {
@@ -46,8 +46,8 @@ pub fn write_info(text: &str, include_system_metrics: bool, writer: &mut MetricW
             }
         }
         let is_handled = match section {
-            "Replication" => replication(field, value, &master, writer),
-            "Server" => server(field, value, writer),
+            "Replication" => write_replication_field(field, value, &master, writer),
+            "Server" => write_server_field(field, value, writer),
             "Commandstats" => {
                 calls.extend(command(field, value, writer));
                 true
@@ -64,12 +64,12 @@ pub fn write_info(text: &str, include_system_metrics: bool, writer: &mut MetricW
             "Errorstats" => {
                 if let (Some(kind), Some(count)) = (field.strip_prefix("errorstat_"), number(value, "count"))
                 {
-                    writer.count("errors_total", &[("err", kind)], count);
+                    writer.add_counter("errors_total", &[("err", kind)], count);
                 }
                 true
             }
-            "Keyspace" => database(field, value, writer),
-            "Sentinel" => sentinel(field, value, writer),
+            "Keyspace" => write_keyspace(field, value, writer),
+            "Sentinel" => write_sentinel_field(field, value, writer),
             _ => false,
         };
         if !is_handled {
@@ -84,10 +84,10 @@ pub fn write_info(text: &str, include_system_metrics: bool, writer: &mut MetricW
             writer.family("latency_percentiles_usec", Kind::Summary).metrics.push(metric);
         }
     }
-    instance(&fields, writer);
+    write_instance_info(&fields, writer);
 }
 
-fn instance(fields: &HashMap<&str, &str>, writer: &mut MetricWriter<'_>) {
+fn write_instance_info(fields: &HashMap<&str, &str>, writer: &mut MetricWriter<'_>) {
     let field = |name| fields.get(name).copied().unwrap_or_default();
     let mut labels = vec![
         ("role", field("role")),
@@ -106,19 +106,19 @@ fn instance(fields: &HashMap<&str, &str>, writer: &mut MetricWriter<'_>) {
             .iter()
             .filter_map(|name| Some((*name, *fields.get(name)?))),
     );
-    writer.add("instance_info", &labels, true);
+    writer.add_gauge("instance_info", &labels, true);
     if field("role") == "slave" {
         let labels = [
             ("master_host", field("master_host")),
             ("master_port", field("master_port")),
             ("read_only", field("slave_read_only")),
         ];
-        writer.add("slave_info", &labels, true);
+        writer.add_gauge("slave_info", &labels, true);
     }
 }
 
 /// Converts the output of `CLUSTER INFO`.
-pub fn cluster(text: &str, writer: &mut MetricWriter<'_>) {
+pub fn write_cluster_info(text: &str, writer: &mut MetricWriter<'_>) {
     for (field, value) in text.lines().filter_map(|line| line.trim().split_once(':')) {
         write_field(field, value, false, writer);
     }
@@ -126,7 +126,7 @@ pub fn cluster(text: &str, writer: &mut MetricWriter<'_>) {
 
 /// Converts a field that maps directly to one metric.
 pub fn write_field(field: &str, value: &str, include_system_metrics: bool, writer: &mut MetricWriter<'_>) {
-    let (kind, name) = match NAMES.get(field) {
+    let (kind, name) = match FIELD_METRICS.get(field) {
         Some(entry) => *entry,
         None if include_system_metrics && field == "total_system_memory" => {
             (Kind::Gauge, "total_system_memory_bytes")
@@ -143,19 +143,19 @@ pub fn write_field(field: &str, value: &str, include_system_metrics: bool, write
         },
     };
     match name {
-        "latest_fork_usec" => writer.add("latest_fork_seconds", &[], value / 1e6),
+        "latest_fork_usec" => writer.add_gauge("latest_fork_seconds", &[], value / 1e6),
         _ => writer.family(name, kind).add_unlabeled(value),
     }
 }
 
-fn server(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
+fn write_server_field(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let Ok(value) = value.parse::<f64>() else { return false };
     match field {
         "uptime_in_seconds" => {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-            writer.add("start_time_seconds", &[], now as f64 - value);
+            writer.add_gauge("start_time_seconds", &[], now as f64 - value);
         }
-        "configured_hz" | "hz" => writer.add(field, &[], value),
+        "configured_hz" | "hz" => writer.add_gauge(field, &[], value),
         _ => {}
     }
     false
@@ -163,11 +163,16 @@ fn server(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
 
 /// Converts a field about the server's master or replicas, and returns whether it was handled. `KeyDB`
 /// supports several masters and numbers their fields.
-fn replication(field: &str, value: &str, master: &[String; 2], writer: &mut MetricWriter<'_>) -> bool {
+fn write_replication_field(
+    field: &str,
+    value: &str,
+    master: &[String; 2],
+    writer: &mut MetricWriter<'_>,
+) -> bool {
     let master_labels = [("master_host", &*master[0]), ("master_port", &*master[1])];
     let name = match field {
         _ if field.starts_with("master") && field.ends_with("_link_status") => {
-            writer.add("master_link_up", &master_labels, value == "up");
+            writer.add_gauge("master_link_up", &master_labels, value == "up");
             return true;
         }
         _ if field.starts_with("master") && field.ends_with("_last_io_seconds_ago") => {
@@ -175,14 +180,14 @@ fn replication(field: &str, value: &str, master: &[String; 2], writer: &mut Metr
         }
         _ if field.starts_with("master") && field.ends_with("_sync_in_progress") => "master_sync_in_progress",
         "slave_repl_offset" => "slave_repl_offset",
-        _ => return replica(field, value, writer),
+        _ => return write_replica(field, value, writer),
     };
-    writer.add(name, &master_labels, value.parse().unwrap_or(0.0));
+    writer.add_gauge(name, &master_labels, value.parse().unwrap_or(0.0));
     true
 }
 
 /// Converts a replica line such as `slave0:ip=10.254.11.1,port=6379,state=online,offset=1751844676,lag=0`.
-fn replica(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
+fn write_replica(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let is_numbered =
         field.strip_prefix("slave").is_some_and(|number| number.starts_with(|c: char| c.is_ascii_digit()));
     if !is_numbered {
@@ -191,9 +196,9 @@ fn replica(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let Some(offset) = number(value, "offset") else { return false };
     let part = |name| text(value, name).unwrap_or_default();
     let labels = [("slave_ip", part("ip")), ("slave_port", part("port")), ("slave_state", part("state"))];
-    writer.add("connected_slave_offset_bytes", &labels, offset);
+    writer.add_gauge("connected_slave_offset_bytes", &labels, offset);
     if let Some(lag) = number(value, "lag") {
-        writer.add("connected_slave_lag_seconds", &labels, lag);
+        writer.add_gauge("connected_slave_lag_seconds", &labels, lag);
     }
     true
 }
@@ -205,47 +210,47 @@ fn command<'a>(field: &'a str, value: &str, writer: &mut MetricWriter<'_>) -> Op
     let command = field.strip_prefix("cmdstat_")?;
     let (calls, microseconds) = (number(value, "calls")?, number(value, "usec")?);
     let labels = [("cmd", command)];
-    writer.count("commands_total", &labels, calls);
-    writer.count("commands_duration_seconds_total", &labels, microseconds / 1e6);
+    writer.add_counter("commands_total", &labels, calls);
+    writer.add_counter("commands_duration_seconds_total", &labels, microseconds / 1e6);
     for (part, name) in
         [("rejected_calls", "commands_rejected_calls_total"), ("failed_calls", "commands_failed_calls_total")]
     {
         if let Some(count) = number(value, part) {
-            writer.count(name, &labels, count);
+            writer.add_counter(name, &labels, count);
         }
     }
     Some((command, (calls, microseconds)))
 }
 
 /// Converts a keyspace line such as `db0:keys=1,expires=0,avg_ttl=0,cached_keys=0`.
-fn database(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
+fn write_keyspace(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let (Some(keys), Some(expiring)) = (number(value, "keys"), number(value, "expires")) else {
         return false;
     };
     let labels = [("db", field)];
-    writer.add("db_keys", &labels, keys);
-    writer.add("db_keys_expiring", &labels, expiring);
+    writer.add_gauge("db_keys", &labels, keys);
+    writer.add_gauge("db_keys_expiring", &labels, expiring);
     if let Some(cached) = number(value, "cached_keys") {
-        writer.add("db_keys_cached", &labels, cached);
+        writer.add_gauge("db_keys_cached", &labels, cached);
     }
     if let Some(milliseconds) = number(value, "avg_ttl") {
-        writer.add("db_avg_ttl_seconds", &labels, milliseconds / 1000.0);
+        writer.add_gauge("db_avg_ttl_seconds", &labels, milliseconds / 1000.0);
     }
     true
 }
 
 /// Converts a Sentinel line such as
 /// `master0:name=user03,status=sdown,address=192.169.2.52:6381,slaves=1,sentinels=5`.
-fn sentinel(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
-    const PLAIN: [&str; 5] = [
+fn write_sentinel_field(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
+    const UNLABELED_FIELDS: [&str; 5] = [
         "sentinel_masters",
         "sentinel_tilt",
         "sentinel_running_scripts",
         "sentinel_scripts_queue_length",
         "sentinel_simulate_failure_flags",
     ];
-    if PLAIN.contains(&field) {
-        writer.add(field, &[], value.parse().unwrap_or(0.0));
+    if UNLABELED_FIELDS.contains(&field) {
+        writer.add_gauge(field, &[], value.parse().unwrap_or(0.0));
         return true;
     }
     let (Some(replicas), Some(sentinels)) = (number(value, "slaves"), number(value, "sentinels")) else {
@@ -254,9 +259,13 @@ fn sentinel(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bool {
     let part = |name| text(value, name).unwrap_or_default();
     let labels = [("master_name", part("name")), ("master_address", part("address"))];
     let status = part("status");
-    writer.add("sentinel_master_status", &[labels[0], labels[1], ("master_status", status)], status == "ok");
-    writer.add("sentinel_master_slaves", &labels, replicas);
-    writer.add("sentinel_master_sentinels", &labels, sentinels);
+    writer.add_gauge(
+        "sentinel_master_status",
+        &[labels[0], labels[1], ("master_status", status)],
+        status == "ok",
+    );
+    writer.add_gauge("sentinel_master_slaves", &labels, replicas);
+    writer.add_gauge("sentinel_master_sentinels", &labels, sentinels);
     true
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
 
-use super::protocol::{Connection, Failure, Reply};
+use super::protocol::{CommandError, Connection, Reply};
 use super::writer::MetricWriter;
 use super::{Endpoint, Redis};
 
@@ -62,7 +62,7 @@ impl<'a> KeyInspector<'a> {
             let mut count = 0;
             self.scan(&database, &name, |names| count += names.len()).await?;
             let labels = [("db", &*format!("db{database}")), ("key", &*name)];
-            writer.add("keys_count", &labels, count as f64);
+            writer.add_gauge("keys_count", &labels, count as f64);
         }
         let streams = self.expand_patterns(&arguments.check_single_streams, &arguments.check_streams).await?;
         for stream in &streams {
@@ -75,13 +75,17 @@ impl<'a> KeyInspector<'a> {
             }
         }
         let elapsed_ms = start.elapsed().as_millis() as f64;
-        writer.add("last_key_groups_scrape_duration_milliseconds", &[], elapsed_ms);
+        writer.add_gauge("last_key_groups_scrape_duration_milliseconds", &[], elapsed_ms);
         self.select("0").await
     }
 
-    /// Returns the `plain` keys and the keys that match `patterns`.
-    async fn expand_patterns(&mut self, plain: &[String], patterns: &[String]) -> Result<Vec<Key>, String> {
-        let mut keys = parse(plain)?;
+    /// Returns the `exact_keys` keys and the keys that match `patterns`.
+    async fn expand_patterns(
+        &mut self,
+        exact_keys: &[String],
+        patterns: &[String],
+    ) -> Result<Vec<Key>, String> {
+        let mut keys = parse(exact_keys)?;
         for key in parse(patterns)? {
             if is_pattern(&key.name) {
                 let to_key = |name: &Reply| Key { database: key.database.clone(), name: name.text() };
@@ -104,8 +108,8 @@ impl<'a> KeyInspector<'a> {
         let batch = self.redis.arguments.check_key_groups_batch_size.to_string();
         let mut cursor = "0".to_owned();
         loop {
-            let words = ["SCAN", &cursor, "MATCH", pattern, "COUNT", &batch];
-            let reply = self.connection.command(&words).await.map_err(Failure::text)?;
+            let args = ["SCAN", &cursor, "MATCH", pattern, "COUNT", &batch];
+            let reply = self.connection.command(&args).await.map_err(CommandError::into_message)?;
             let [next, matches] = reply.list() else { return Err("SCAN: unexpected reply".to_owned()) };
             on_batch(matches.list());
             cursor = next.text();
@@ -121,7 +125,7 @@ impl<'a> KeyInspector<'a> {
         if self.redis.arguments.is_cluster || self.database == database {
             return Ok(());
         }
-        self.connection.command(&["SELECT", database]).await.map_err(Failure::text)?;
+        self.connection.command(&["SELECT", database]).await.map_err(CommandError::into_message)?;
         database.clone_into(&mut self.database);
         Ok(())
     }
@@ -141,7 +145,7 @@ impl<'a> KeyInspector<'a> {
             let database = format!("db{database}");
             for (name, memory) in names.iter().zip(replies.iter().skip(1).step_by(2)) {
                 if let Some(bytes) = memory.as_ref().ok().and_then(Reply::number) {
-                    writer.add("key_memory_usage_bytes", &[("db", &database), ("key", name)], bytes);
+                    writer.add_gauge("key_memory_usage_bytes", &[("db", &database), ("key", name)], bytes);
                 }
             }
             self.write_sizes(&database, &names, &types, writer).await?;
@@ -180,17 +184,17 @@ impl<'a> KeyInspector<'a> {
                 replies.by_ref().take(key_commands.len()).map(Result::ok).collect();
             let size = replies.iter().flatten().find_map(Reply::number);
             let Some(size) = size else { continue };
-            writer.add("key_size", &labels, size);
+            writer.add_gauge("key_size", &labels, size);
             let is_text = key_commands.len() == 3 && replies[0].is_none();
             if !is_text || !self.redis.arguments.export_key_values {
                 continue;
             }
             let Some(Some(value)) = replies.get(2) else { continue };
             match (value.number(), value.text()) {
-                (Some(value), _) => writer.add("key_value", &labels, value),
+                (Some(value), _) => writer.add_gauge("key_value", &labels, value),
                 (None, text) if text.is_empty() => {}
                 (None, text) => {
-                    writer.add("key_value_as_string", &[labels[0], labels[1], ("val", &text)], true)
+                    writer.add_gauge("key_value_as_string", &[labels[0], labels[1], ("val", &text)], true)
                 }
             }
         }
@@ -199,7 +203,8 @@ impl<'a> KeyInspector<'a> {
 
     /// Runs pipelined key commands, following `MOVED` redirects in a cluster.
     async fn run_pipeline(&mut self, commands: Vec<Vec<&str>>) -> Result<Vec<Result<Reply, String>>, String> {
-        let mut replies = self.connection.run_pipeline(&commands).await.map_err(Failure::text)?;
+        let mut replies =
+            self.connection.run_pipeline(&commands).await.map_err(CommandError::into_message)?;
         for (command, reply) in commands.iter().zip(&mut replies) {
             let Err(reason) = reply else { continue };
             // A redirect looks like `MOVED 3999 127.0.0.1:6381`
@@ -208,7 +213,12 @@ impl<'a> KeyInspector<'a> {
             if self.redis.arguments.is_cluster
                 && let Some(node) = node.map(str::to_owned)
             {
-                *reply = self.node_connection(&node).await?.command(command).await.map_err(Failure::text);
+                *reply = self
+                    .node_connection(&node)
+                    .await?
+                    .command(command)
+                    .await
+                    .map_err(CommandError::into_message);
             }
         }
         Ok(replies)
@@ -244,10 +254,14 @@ impl<'a> KeyInspector<'a> {
             ("radix-tree-nodes", "stream_radix_tree_nodes"),
             ("groups", "stream_groups"),
         ] {
-            writer.add(metric, &labels, number(stream, field));
+            writer.add_gauge(metric, &labels, number(stream, field));
         }
-        writer.add("stream_last_generated_id", &labels, entry_id_millis(stream.get("last-generated-id")));
-        writer.add(
+        writer.add_gauge(
+            "stream_last_generated_id",
+            &labels,
+            entry_id_millis(stream.get("last-generated-id")),
+        );
+        writer.add_gauge(
             "stream_max_deleted_entry_id",
             &labels,
             entry_id_millis(stream.get("max-deleted-entry-id")),
@@ -255,7 +269,7 @@ impl<'a> KeyInspector<'a> {
         for (field, metric) in
             [("first-entry", "stream_first_entry_id"), ("last-entry", "stream_last_entry_id")]
         {
-            writer.add(
+            writer.add_gauge(
                 metric,
                 &labels,
                 entry_id_millis(stream.get(field).and_then(|entry| entry.list().first())),
@@ -270,9 +284,9 @@ impl<'a> KeyInspector<'a> {
                 ("entries-read", "stream_group_entries_read"),
                 ("lag", "stream_group_lag"),
             ] {
-                writer.add(metric, &group_labels, number(group, field));
+                writer.add_gauge(metric, &group_labels, number(group, field));
             }
-            writer.add(
+            writer.add_gauge(
                 "stream_group_last_delivered_id",
                 &group_labels,
                 entry_id_millis(group.get("last-delivered-id")),
@@ -282,12 +296,12 @@ impl<'a> KeyInspector<'a> {
                 let consumer_name = consumer.get("name").map(Reply::text).unwrap_or_default();
                 let consumer_labels =
                     [group_labels[0], group_labels[1], group_labels[2], ("consumer", &*consumer_name)];
-                writer.add(
+                writer.add_gauge(
                     "stream_group_consumer_messages_pending",
                     &consumer_labels,
                     number(consumer, "pending"),
                 );
-                writer.add(
+                writer.add_gauge(
                     "stream_group_consumer_idle_seconds",
                     &consumer_labels,
                     number(consumer, "idle") / 1000.0,
@@ -306,10 +320,10 @@ impl<'a> KeyInspector<'a> {
         let mut groups: BTreeMap<String, [f64; 2]> = BTreeMap::new();
         let mut cursor = "0".to_owned();
         loop {
-            let mut words = vec!["EVAL", GROUPING_SCRIPT, "0", &cursor, &batch];
-            words.extend(arguments.check_key_groups.iter().map(|pattern| pattern.trim()));
-            let reply = self.connection.command(&words).await;
-            let reply = reply.map_err(|error| format!("check_key_groups: {}", error.text()))?;
+            let mut args = vec!["EVAL", GROUPING_SCRIPT, "0", &cursor, &batch];
+            args.extend(arguments.check_key_groups.iter().map(|pattern| pattern.trim()));
+            let reply = self.connection.command(&args).await;
+            let reply = reply.map_err(|error| format!("check_key_groups: {}", error.into_message()))?;
             let [next, matches] = reply.list() else {
                 return Err("check_key_groups: unexpected reply".to_owned());
             };
@@ -325,21 +339,21 @@ impl<'a> KeyInspector<'a> {
                 break;
             }
         }
-        let distinct = groups.len();
+        let group_count = groups.len();
         let mut groups: Vec<(String, [f64; 2])> = groups.into_iter().collect();
-        if distinct > arguments.max_distinct_key_groups {
-            groups.sort_by(|(_, one), (_, other)| other[1].total_cmp(&one[1]));
-            let rest = groups.split_off(arguments.max_distinct_key_groups);
-            let sum = |index: usize| rest.iter().map(|(_, sums)| sums[index]).sum();
+        if group_count > arguments.max_distinct_key_groups {
+            groups.sort_by(|(_, left), (_, right)| right[1].total_cmp(&left[1]));
+            let overflow = groups.split_off(arguments.max_distinct_key_groups);
+            let sum = |index: usize| overflow.iter().map(|(_, sums)| sums[index]).sum();
             groups.push(("overflow".to_owned(), [sum(0), sum(1)]));
         }
         let database = format!("db{database}");
         for (group, [count, bytes]) in &groups {
             let labels = [("db", &*database), ("key_group", &**group)];
-            writer.add("key_group_count", &labels, *count);
-            writer.add("key_group_memory_usage_bytes", &labels, *bytes);
+            writer.add_gauge("key_group_count", &labels, *count);
+            writer.add_gauge("key_group_memory_usage_bytes", &labels, *bytes);
         }
-        writer.add("number_of_distinct_key_groups", &[("db", &database)], distinct as f64);
+        writer.add_gauge("number_of_distinct_key_groups", &[("db", &database)], group_count as f64);
         Ok(())
     }
 }

@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 
 use component::exporter::{Exporter, Families, Kind, Metric, Points, Scrape};
 use component::{BuildError, Setup};
-use net::{Dialer, TlsConfig, Wire};
+use net::{BoxedStream, Dialer, TlsConfig};
 use parking_lot::Mutex;
-use protocol::{Connection, Failure};
+use protocol::{CommandError, Connection};
 use syntax::{Block, Secret};
 use url::Url;
 use writer::MetricWriter;
@@ -155,7 +155,7 @@ struct Address {
 #[derive(Clone, Debug, PartialEq)]
 enum Endpoint {
     Tcp(String, u16),
-    Socket(PathBuf),
+    Unix(PathBuf),
 }
 
 impl Address {
@@ -166,7 +166,7 @@ impl Address {
         let with_scheme = if text.contains("://") { text.to_owned() } else { format!("redis://{text}") };
         let url = Url::parse(&with_scheme).map_err(|_| invalid())?;
         let (endpoint, is_tls) = match url.scheme() {
-            "unix" => (Endpoint::Socket(url.path().into()), false),
+            "unix" => (Endpoint::Unix(url.path().into()), false),
             scheme @ ("redis" | "rediss" | "valkey" | "valkeys" | "tcp") => {
                 let host = url.host_str().unwrap_or("localhost").trim_matches(['[', ']']);
                 (
@@ -237,28 +237,28 @@ impl Exporter for Redis {
         let error = result.unwrap_or_else(|_| Err("request timed out".to_owned())).err();
         if let Some(error) = &error {
             let server = crate::strip_userinfo(&self.arguments.redis_addr);
-            let summary = if is_up { "collect some metrics from" } else { "query" };
-            writer.families.report_error(format!("failed to {summary} {server}: {error}"));
+            let action = if is_up { "collect some metrics from" } else { "query" };
+            writer.families.report_error(format!("failed to {action} {server}: {error}"));
         }
-        writer.add(
+        writer.add_gauge(
             "exporter_last_scrape_error",
             &[("err", error.as_deref().unwrap_or_default())],
             error.is_some(),
         );
-        writer.add("up", &[], is_up);
+        writer.add_gauge("up", &[], is_up);
         let seconds = start.elapsed().as_secs_f64();
-        writer.add("exporter_last_scrape_duration_seconds", &[], seconds);
+        writer.add_gauge("exporter_last_scrape_duration_seconds", &[], seconds);
         let (count, sum) = {
             let mut stats = self.stats.lock();
             stats.count += 1;
             stats.seconds += seconds;
             (stats.count as f64, stats.seconds)
         };
-        writer.count("exporter_scrapes_total", &[], count);
+        writer.add_counter("exporter_scrapes_total", &[], count);
         let points = Points::Distribution { parts: Vec::new(), sum, count };
         let metric = Metric { labels: Vec::new(), timestamp: None, points };
         writer.family("exporter_scrape_duration_seconds", Kind::Summary).metrics.push(metric);
-        writer.count("target_scrape_request_errors_total", &[], 0.0);
+        writer.add_counter("target_scrape_request_errors_total", &[], 0.0);
         component::exporter::build_info("redis_exporter", writer.families);
         Ok(())
     }
@@ -269,44 +269,44 @@ impl Redis {
         let arguments = &self.arguments;
         let start = Instant::now();
         let connection = self.connect(&self.address.endpoint).await;
-        writer.add("exporter_last_scrape_connect_time_seconds", &[], start.elapsed().as_secs_f64());
+        writer.add_gauge("exporter_last_scrape_connect_time_seconds", &[], start.elapsed().as_secs_f64());
         let mut connection = connection?;
         if arguments.ping_on_connect {
             let start = Instant::now();
-            if let Err(Failure::Broken(reason)) = connection.command(&["PING"]).await {
+            if let Err(CommandError::Connection(reason)) = connection.command(&["PING"]).await {
                 return Err(reason);
             }
-            writer.add("exporter_last_scrape_ping_time_seconds", &[], start.elapsed().as_secs_f64());
+            writer.add_gauge("exporter_last_scrape_ping_time_seconds", &[], start.elapsed().as_secs_f64());
         }
         let info_text = match connection.command(&["INFO", "ALL"]).await {
             Ok(reply) if !reply.text().is_empty() => reply.text(),
-            Err(Failure::Broken(reason)) => return Err(reason),
-            _ => connection.command(&["INFO"]).await.map_err(Failure::text)?.text(),
+            Err(CommandError::Connection(reason)) => return Err(reason),
+            _ => connection.command(&["INFO"]).await.map_err(CommandError::into_message)?.text(),
         };
         *is_up = true;
-        let databases = server::configuration(&arguments.config_command, &mut connection, writer).await?;
+        let databases = server::collect_config(&arguments.config_command, &mut connection, writer).await?;
         let databases = if info_text.contains("cluster_enabled:1") {
             if let Ok(reply) = connection.command(&["CLUSTER", "INFO"]).await {
-                info::cluster(&reply.text(), writer);
+                info::write_cluster_info(&reply.text(), writer);
             }
             1 // A cluster has only one database.
         } else {
             databases
         };
         info::write_info(&info_text, arguments.incl_system_metrics, writer);
-        server::latencies(&info_text, &mut connection, writer).await?;
+        server::collect_latencies(&info_text, &mut connection, writer).await?;
         // A failed key check, for example because of ACLs or a script error, does not affect other metrics.
         let keys = keys::KeyInspector::new(self, &mut connection).write_all(databases, writer).await;
         writer.report_failure("keys", keys);
-        server::slow_log(&mut connection, writer).await?;
+        server::collect_slow_log(&mut connection, writer).await?;
         if info_text.contains("# Sentinel") {
-            server::sentinel(&mut connection, writer).await?;
+            server::collect_sentinel(&mut connection, writer).await?;
         }
         if arguments.export_client_list {
-            server::clients(arguments.export_client_port, &mut connection, writer).await?;
+            server::collect_clients(arguments.export_client_port, &mut connection, writer).await?;
         }
         if arguments.is_tile38 {
-            server::tile38(&mut connection, writer).await?;
+            server::collect_tile38(&mut connection, writer).await?;
         }
         for path in
             arguments.script_paths.iter().chain(Some(&arguments.script_path)).filter(|path| !path.is_empty())
@@ -321,14 +321,14 @@ impl Redis {
     async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, String> {
         let timeout = self.arguments.connection_timeout;
         let deadline = tokio::time::Instant::now() + timeout;
-        let stream: Wire = match endpoint {
-            Endpoint::Socket(path) => Dialer::connect_unix(path).await.map_err(|error| error.to_string())?,
+        let stream: BoxedStream = match endpoint {
+            Endpoint::Unix(path) => Dialer::connect_unix(path).await.map_err(|error| error.to_string())?,
             Endpoint::Tcp(host, port) => {
                 let stream =
                     self.dialer.connect(host, *port, deadline).await.map_err(|error| error.to_string())?;
                 if self.address.is_tls {
-                    let secured = self.dialer.start_tls(stream, host, &[], deadline).await;
-                    secured.map_err(|error| error.to_string())?.0
+                    let handshake = self.dialer.start_tls(stream, host, &[], deadline).await;
+                    handshake.map_err(|error| error.to_string())?.0
                 } else {
                     stream
                 }
@@ -337,23 +337,25 @@ impl Redis {
         let mut connection = Connection::new(stream, timeout);
         let (user, password) = self.credentials()?;
         if !password.is_empty() {
-            let words =
-                if user.is_empty() { vec!["AUTH", &password] } else { vec!["AUTH", &user, &password] };
+            let args = if user.is_empty() { vec!["AUTH", &password] } else { vec!["AUTH", &user, &password] };
             connection
-                .command(&words)
+                .command(&args)
                 .await
-                .map_err(|error| format!("authentication failed: {}", error.text()))?;
+                .map_err(|error| format!("authentication failed: {}", error.into_message()))?;
         }
         if self.arguments.set_client_name {
             // Old servers reject this command, which is harmless.
-            if let Err(Failure::Broken(reason)) =
+            if let Err(CommandError::Connection(reason)) =
                 connection.command(&["CLIENT", "SETNAME", "redis_exporter"]).await
             {
                 return Err(reason);
             }
         }
         if !matches!(&*self.address.database, "" | "0") {
-            connection.command(&["SELECT", &self.address.database]).await.map_err(Failure::text)?;
+            connection
+                .command(&["SELECT", &self.address.database])
+                .await
+                .map_err(CommandError::into_message)?;
         }
         Ok(connection)
     }
@@ -384,9 +386,9 @@ impl Redis {
         let address = &self.arguments.redis_addr;
         let (scheme, host) = address.split_once("://").unwrap_or(("redis", address));
         let user = &self.arguments.redis_user;
-        let full =
+        let canonical_url =
             if user.is_empty() { format!("{scheme}://{host}") } else { format!("{scheme}://{user}@{host}") };
-        [full, address.clone()].into_iter()
+        [canonical_url, address.clone()].into_iter()
     }
 }
 

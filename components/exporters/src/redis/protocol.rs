@@ -4,13 +4,13 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use net::Wire;
+use net::BoxedStream;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 /// The maximum size of a bulk string, enough for a list of several hundred thousand clients. Redis itself
 /// allows 512 MiB.
-const MAX_TEXT: usize = 64 << 20;
-const MAX_LIST: usize = 10_000_000;
+const MAX_BULK_STRING_BYTES: usize = 64 << 20;
+const MAX_ARRAY_LEN: usize = 10_000_000;
 const MAX_LINE: u64 = 64 << 10;
 /// The maximum nesting depth. Module replies are nested, but not this deeply.
 const MAX_DEPTH: usize = 16;
@@ -26,17 +26,17 @@ pub enum Reply {
 
 /// The reason why a command failed.
 #[derive(Clone, Debug)]
-pub enum Failure {
+pub enum CommandError {
     /// The server returned an error. The connection remains usable.
     Rejected(String),
     /// The connection is no longer usable.
-    Broken(String),
+    Connection(String),
 }
 
-impl Failure {
-    pub fn text(self) -> String {
+impl CommandError {
+    pub fn into_message(self) -> String {
         match self {
-            Self::Rejected(text) | Self::Broken(text) => text,
+            Self::Rejected(into_message) | Self::Connection(into_message) => into_message,
         }
     }
 }
@@ -76,13 +76,13 @@ impl Reply {
 
 /// A connection to a server.
 pub struct Connection {
-    io: BufReader<Wire>,
+    io: BufReader<BoxedStream>,
     /// The timeout of each write and each reply.
     timeout: Duration,
 }
 
 impl Connection {
-    pub fn new(stream: Wire, timeout: Duration) -> Self {
+    pub fn new(stream: BoxedStream, timeout: Duration) -> Self {
         Self { io: BufReader::with_capacity(16 << 10, stream), timeout }
     }
 
@@ -90,9 +90,9 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// See [`Failure`].
-    pub async fn command(&mut self, words: &[&str]) -> Result<Reply, Failure> {
-        self.send(std::iter::once(words)).await?;
+    /// See [`CommandError`].
+    pub async fn command(&mut self, args: &[&str]) -> Result<Reply, CommandError> {
+        self.send(std::iter::once(args)).await?;
         self.read_reply().await
     }
 
@@ -104,49 +104,52 @@ impl Connection {
     pub async fn run_pipeline(
         &mut self,
         commands: &[Vec<&str>],
-    ) -> Result<Vec<Result<Reply, String>>, Failure> {
+    ) -> Result<Vec<Result<Reply, String>>, CommandError> {
         /// The pipeline depth, which limits the memory that the server needs for pending replies.
         const PIPELINE_DEPTH: usize = 500;
         let mut replies = Vec::with_capacity(commands.len());
-        for part in commands.chunks(PIPELINE_DEPTH) {
-            self.send(part.iter().map(Vec::as_slice)).await?;
-            for _ in part {
+        for batch in commands.chunks(PIPELINE_DEPTH) {
+            self.send(batch.iter().map(Vec::as_slice)).await?;
+            for _ in batch {
                 match self.read_reply().await {
                     Ok(reply) => replies.push(Ok(reply)),
-                    Err(Failure::Rejected(reason)) => replies.push(Err(reason)),
-                    Err(broken) => return Err(broken),
+                    Err(CommandError::Rejected(reason)) => replies.push(Err(reason)),
+                    Err(error) => return Err(error),
                 }
             }
         }
         Ok(replies)
     }
 
-    async fn send<'a>(&mut self, commands: impl Iterator<Item = &'a [&'a str]>) -> Result<(), Failure> {
+    async fn send<'a>(&mut self, commands: impl Iterator<Item = &'a [&'a str]>) -> Result<(), CommandError> {
         let mut text = String::new();
-        for words in commands {
-            let _ = write!(text, "*{}\r\n", words.len());
-            for word in words {
-                let _ = write!(text, "${}\r\n{word}\r\n", word.len());
+        for args in commands {
+            let _ = write!(text, "*{}\r\n", args.len());
+            for arg in args {
+                let _ = write!(text, "${}\r\n{arg}\r\n", arg.len());
             }
         }
         let sent = tokio::time::timeout(self.timeout, self.io.get_mut().write_all(text.as_bytes())).await;
         sent.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()))
-            .map_err(|error| Failure::Broken(error.to_string()))
+            .map_err(|error| CommandError::Connection(error.to_string()))
     }
 
-    async fn read_reply(&mut self) -> Result<Reply, Failure> {
+    async fn read_reply(&mut self) -> Result<Reply, CommandError> {
         let timeout = self.timeout;
         let read = tokio::time::timeout(timeout, read(&mut self.io, 0)).await;
         match read.unwrap_or_else(|_| Err(format!("no reply within {timeout:?}"))) {
             Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(rejection)) => Err(Failure::Rejected(rejection)),
-            Err(error) => Err(Failure::Broken(error)),
+            Ok(Err(rejection)) => Err(CommandError::Rejected(rejection)),
+            Err(error) => Err(CommandError::Connection(error)),
         }
     }
 }
 
 /// Reads a reply. The outer error is a connection failure, and the inner error is an error reply.
-fn read(io: &mut BufReader<Wire>, depth: usize) -> BoxFuture<'_, Result<Result<Reply, String>, String>> {
+fn read(
+    io: &mut BufReader<BoxedStream>,
+    depth: usize,
+) -> BoxFuture<'_, Result<Result<Reply, String>, String>> {
     Box::pin(async move {
         let mut line = Vec::new();
         (&mut *io).take(MAX_LINE).read_until(b'\n', &mut line).await.map_err(|error| error.to_string())?;
@@ -170,7 +173,7 @@ fn read(io: &mut BufReader<Wire>, depth: usize) -> BoxFuture<'_, Result<Result<R
             ':' => Reply::Number(number()?),
             '$' | '*' if number()? < 0 => Reply::Nil,
             '$' => {
-                let length = check_length(number()?, MAX_TEXT)?;
+                let length = check_length(number()?, MAX_BULK_STRING_BYTES)?;
                 let mut text = vec![0; length + 2];
                 io.read_exact(&mut text).await.map_err(|error| error.to_string())?;
                 text.truncate(length);
@@ -180,7 +183,7 @@ fn read(io: &mut BufReader<Wire>, depth: usize) -> BoxFuture<'_, Result<Result<R
                 )
             }
             '*' if depth < MAX_DEPTH => {
-                let length = check_length(number()?, MAX_LIST)?;
+                let length = check_length(number()?, MAX_ARRAY_LEN)?;
                 let mut list = Vec::with_capacity(length.min(1024));
                 for _ in 0..length {
                     list.push(read(io, depth + 1).await?.unwrap_or_else(Reply::Text));
@@ -214,8 +217,8 @@ mod tests {
         loop {
             match connection.read_reply().await {
                 Ok(reply) => replies.push(Ok(reply)),
-                Err(Failure::Rejected(reason)) => replies.push(Err(reason)),
-                Err(Failure::Broken(reason)) => {
+                Err(CommandError::Rejected(reason)) => replies.push(Err(reason)),
+                Err(CommandError::Connection(reason)) => {
                     replies.push(Err(reason));
                     return replies;
                 }

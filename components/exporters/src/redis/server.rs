@@ -5,24 +5,24 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use component::exporter::{Kind, Metric, Points};
 
 use super::info::write_field;
-use super::protocol::{Connection, Failure, Reply};
+use super::protocol::{CommandError, Connection, Reply};
 use super::writer::MetricWriter;
 
 /// Runs a command, and treats an error reply as an empty one.
-async fn optional_command(connection: &mut Connection, words: &[&str]) -> Result<Reply, String> {
-    match connection.command(words).await {
+async fn optional_command(connection: &mut Connection, args: &[&str]) -> Result<Reply, String> {
+    match connection.command(args).await {
         Ok(reply) => Ok(reply),
-        Err(Failure::Rejected(reason)) => {
-            tracing::debug!(command = words[0], reason = %reason, "Redis rejected a command");
+        Err(CommandError::Rejected(reason)) => {
+            tracing::debug!(command = args[0], reason = %reason, "Redis rejected a command");
             Ok(Reply::Nil)
         }
-        Err(Failure::Broken(reason)) => Err(reason),
+        Err(CommandError::Connection(reason)) => Err(reason),
     }
 }
 
 /// Writes the configured limits. Returns the number of databases, or Redis' default of 16 if it is
 /// unavailable.
-pub async fn configuration(
+pub async fn collect_config(
     command: &str,
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
@@ -37,10 +37,10 @@ pub async fn configuration(
             "databases" => databases = value.parse().unwrap_or(databases),
             "io-threads" | "maxclients" | "maxmemory" | "repl-backlog-size" => {
                 if let Ok(value) = value.parse::<f64>() {
-                    writer.add(&format!("config_{}", name.replace('-', "_")), &[], value);
+                    writer.add_gauge(&format!("config_{}", name.replace('-', "_")), &[], value);
                 }
             }
-            "client-output-buffer-limit" => buffer_limits(&value, writer),
+            "client-output-buffer-limit" => write_buffer_limits(&value, writer),
             _ => {}
         }
     }
@@ -48,23 +48,23 @@ pub async fn configuration(
 }
 
 /// Converts a value such as `normal 0 0 0 slave 268435456 67108864 60`.
-fn buffer_limits(value: &str, writer: &mut MetricWriter<'_>) {
-    let words: Vec<&str> = value.split(' ').collect();
-    for class in words.chunks_exact(4) {
+fn write_buffer_limits(value: &str, writer: &mut MetricWriter<'_>) {
+    let args: Vec<&str> = value.split(' ').collect();
+    for class in args.chunks_exact(4) {
         for (limit, name, word) in [
             ("hard", "config_client_output_buffer_limit_bytes", class[1]),
             ("soft", "config_client_output_buffer_limit_bytes", class[2]),
             ("soft", "config_client_output_buffer_limit_overcome_seconds", class[3]),
         ] {
             if let Ok(value) = word.parse::<f64>() {
-                writer.add(name, &[("class", class[0]), ("limit", limit)], value);
+                writer.add_gauge(name, &[("class", class[0]), ("limit", limit)], value);
             }
         }
     }
 }
 
 /// Writes the latency spikes and the latency histogram of each command.
-pub async fn latencies(
+pub async fn collect_latencies(
     info: &str,
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
@@ -73,9 +73,9 @@ pub async fn latencies(
         if let [name, last, milliseconds, ..] = event.list() {
             let name = name.text();
             let labels = [("event_name", &*name)];
-            writer.add("latency_spike_last", &labels, last.number().unwrap_or_default());
+            writer.add_gauge("latency_spike_last", &labels, last.number().unwrap_or_default());
             let seconds = milliseconds.number().unwrap_or_default() / 1000.0;
-            writer.add("latency_spike_duration_seconds", &labels, seconds);
+            writer.add_gauge("latency_spike_duration_seconds", &labels, seconds);
         }
     }
     for (command, details) in optional_command(connection, &["LATENCY", "HISTOGRAM"]).await?.pairs() {
@@ -83,7 +83,7 @@ pub async fn latencies(
         let buckets = details.get("histogram_usec").map(Reply::list).unwrap_or_default();
         let parts = buckets.chunks_exact(2).filter_map(|pair| Some((pair[0].number()?, pair[1].number()?)));
         let points =
-            Points::Distribution { parts: parts.collect(), sum: microseconds(info, &command), count };
+            Points::Distribution { parts: parts.collect(), sum: total_command_micros(info, &command), count };
         let metric = Metric { labels: vec![("cmd".into(), command)], timestamp: None, points };
         writer.family("commands_latencies_usec", Kind::Histogram).metrics.push(metric);
     }
@@ -91,7 +91,7 @@ pub async fn latencies(
 }
 
 /// Returns the total microseconds spent in a command and its subcommands.
-fn microseconds(info: &str, command: &str) -> f64 {
+fn total_command_micros(info: &str, command: &str) -> f64 {
     let is_for_command = |line: &&str| {
         let rest = line.strip_prefix("cmdstat_").and_then(|line| line.strip_prefix(command));
         rest.is_some_and(|rest| rest.starts_with([':', '|']))
@@ -101,9 +101,12 @@ fn microseconds(info: &str, command: &str) -> f64 {
     info.lines().filter(is_for_command).filter_map(parse_usec).sum()
 }
 
-pub async fn slow_log(connection: &mut Connection, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+pub async fn collect_slow_log(
+    connection: &mut Connection,
+    writer: &mut MetricWriter<'_>,
+) -> Result<(), String> {
     if let Some(length) = optional_command(connection, &["SLOWLOG", "LEN"]).await?.number() {
-        writer.add("slowlog_length", &[], length);
+        writer.add_gauge("slowlog_length", &[], length);
     }
     let last = optional_command(connection, &["SLOWLOG", "GET", "1"]).await?;
     if last == Reply::Nil {
@@ -111,24 +114,27 @@ pub async fn slow_log(connection: &mut Connection, writer: &mut MetricWriter<'_>
     }
     let entry = last.list().first().map(Reply::list).unwrap_or_default();
     let number = |index: usize| entry.get(index).and_then(Reply::number).unwrap_or_default();
-    writer.add("slowlog_last_id", &[], number(0));
-    writer.add("last_slow_execution_duration_seconds", &[], number(2) / 1e6);
+    writer.add_gauge("slowlog_last_id", &[], number(0));
+    writer.add_gauge("last_slow_execution_duration_seconds", &[], number(2) / 1e6);
     Ok(())
 }
 
 /// Writes the state of the masters that a Sentinel monitors.
-pub async fn sentinel(connection: &mut Connection, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+pub async fn collect_sentinel(
+    connection: &mut Connection,
+    writer: &mut MetricWriter<'_>,
+) -> Result<(), String> {
     let masters = optional_command(connection, &["SENTINEL", "MASTERS"]).await?;
     for master in masters.list() {
         let text = |name| master.get(name).map(Reply::text).unwrap_or_default();
         let (name, address) = (text("name"), format!("{}:{}", text("ip"), text("port")));
         let (has_quorum, message) = match connection.command(&["SENTINEL", "CKQUORUM", &name]).await {
             Ok(reply) => (true, reply.text()),
-            Err(Failure::Rejected(reason)) => (false, reason),
-            Err(Failure::Broken(reason)) => return Err(reason),
+            Err(CommandError::Rejected(reason)) => (false, reason),
+            Err(CommandError::Connection(reason)) => return Err(reason),
         };
         let labels = [("master_name", &*name), ("message", &*message)];
-        writer.add("sentinel_master_ckquorum_status", &labels, has_quorum);
+        writer.add_gauge("sentinel_master_ckquorum_status", &labels, has_quorum);
         let labels = [("master_name", &*name), ("master_address", &*address)];
         for (field, metric, divisor) in [
             ("quorum", "sentinel_master_setting_ckquorum", 1.0),
@@ -138,25 +144,25 @@ pub async fn sentinel(connection: &mut Connection, writer: &mut MetricWriter<'_>
             ("config-epoch", "sentinel_master_config_epoch", 1.0),
             ("last-ok-ping-reply", "sentinel_master_last_ok_ping_reply_seconds", 1000.0),
         ] {
-            writer.add(metric, &labels, text(field).parse().unwrap_or(0.0) / divisor);
+            writer.add_gauge(metric, &labels, text(field).parse().unwrap_or(0.0) / divisor);
         }
-        let others = optional_command(connection, &["SENTINEL", "SENTINELS", &name]).await?;
-        writer.add("sentinel_master_ok_sentinels", &labels, 1.0 + count_up(&others)); // Plus the queried Sentinel.
+        let sentinels = optional_command(connection, &["SENTINEL", "SENTINELS", &name]).await?;
+        writer.add_gauge("sentinel_master_ok_sentinels", &labels, 1.0 + count_healthy(&sentinels)); // Plus the queried Sentinel.
         let replicas = optional_command(connection, &["SENTINEL", "SLAVES", &name]).await?;
-        writer.add("sentinel_master_ok_slaves", &labels, count_up(&replicas));
+        writer.add_gauge("sentinel_master_ok_slaves", &labels, count_healthy(&replicas));
     }
     Ok(())
 }
 
 /// Counts the instances that are neither subjectively nor objectively down.
-fn count_up(list: &Reply) -> f64 {
-    let flags = list.list().iter().filter_map(|one| one.get("flags")).map(Reply::text);
+fn count_healthy(list: &Reply) -> f64 {
+    let flags = list.list().iter().filter_map(|instance| instance.get("flags")).map(Reply::text);
     flags.filter(|flags| !flags.contains("o_down") && !flags.contains("s_down")).count() as f64
 }
 
 /// Converts `CLIENT LIST`, whose lines look like `id=11 addr=127.0.0.1:63508 name= age=6321 idle=6320 flags=N
 /// db=0 sub=0 …`.
-pub async fn clients(
+pub async fn collect_clients(
     include_port: bool,
     connection: &mut Connection,
     writer: &mut MetricWriter<'_>,
@@ -175,7 +181,7 @@ pub async fn clients(
         labels.extend(
             [("user", text("user")), ("resp", text("resp"))].into_iter().filter(|(_, text)| !text.is_empty()),
         );
-        writer.add("connected_client_info", &labels, true);
+        writer.add_gauge("connected_client_info", &labels, true);
         for (name, metric) in [
             ("omem", "output_buffer_memory_usage_bytes"),
             ("tot-mem", "total_memory_consumed_bytes"),
@@ -197,13 +203,16 @@ pub async fn clients(
             }
             let value = value.unwrap_or_default();
             let value = if matches!(name, "age" | "idle") { now - value } else { value };
-            writer.add(&format!("connected_client_{metric}"), &client_labels, value);
+            writer.add_gauge(&format!("connected_client_{metric}"), &client_labels, value);
         }
     }
     Ok(())
 }
 
-pub async fn tile38(connection: &mut Connection, writer: &mut MetricWriter<'_>) -> Result<(), String> {
+pub async fn collect_tile38(
+    connection: &mut Connection,
+    writer: &mut MetricWriter<'_>,
+) -> Result<(), String> {
     for (field, value) in optional_command(connection, &["SERVER", "EXT"]).await?.pairs() {
         let field = if field.starts_with("tile38_") { field } else { format!("tile38_{field}") };
         write_field(&field, &value.text(), false, writer);
@@ -223,11 +232,11 @@ pub async fn script(
     const EMPTY: f64 = 2.0;
     let labels = [("filename", path)];
     let script = tokio::fs::read_to_string(path).await;
-    let reply = match script.map_err(|error| Failure::Rejected(error.to_string())) {
+    let reply = match script.map_err(|error| CommandError::Rejected(error.to_string())) {
         Ok(script) => connection.command(&["EVAL", &script, "0"]).await,
         Err(error) => Err(error),
     };
-    let values = reply.map_err(Failure::text).and_then(|reply| {
+    let values = reply.map_err(CommandError::into_message).and_then(|reply| {
         let number = |(name, value): (String, &Reply)| match value.number() {
             Some(value) => Ok((name, value)),
             None => Err(format!("{name} is not a number")),
@@ -237,13 +246,13 @@ pub async fn script(
     match values {
         Ok(values) => {
             for (name, value) in &values {
-                writer.add("script_values", &[("key", name), ("filename", path)], *value);
+                writer.add_gauge("script_values", &[("key", name), ("filename", path)], *value);
             }
-            writer.add("script_result", &labels, if values.is_empty() { EMPTY } else { SUCCEEDED });
+            writer.add_gauge("script_result", &labels, if values.is_empty() { EMPTY } else { SUCCEEDED });
             Ok(())
         }
         Err(error) => {
-            writer.add("script_result", &labels, FAILED);
+            writer.add_gauge("script_result", &labels, FAILED);
             Err(format!("script {path}: {error}"))
         }
     }

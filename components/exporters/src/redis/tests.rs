@@ -11,7 +11,7 @@ fn all_address_formats_are_parsed() {
     let full = address("rediss://me:p%40ss@h/3");
     assert_eq!((full.is_tls, &*full.user, &*full.password, &*full.database), (true, "me", "p@ss", "3"));
     assert_eq!(address("redis://secret@h").password, "secret");
-    assert_eq!(address("unix:///run/redis.sock").endpoint, Endpoint::Socket("/run/redis.sock".into()));
+    assert_eq!(address("unix:///run/redis.sock").endpoint, Endpoint::Unix("/run/redis.sock".into()));
     assert!(Address::parse("http://h").is_err() && Address::parse("redis://h/a").is_err());
 }
 
@@ -48,6 +48,6 @@ fn info_output_is_converted_to_metrics() {
         "redis_db_avg_ttl_seconds{db=\"db0\"} 2",
         "redis_slave_info{master_host=\"m\",master_port=\"1\",read_only=\"\"} 1",
     ] {
-        assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
+        assert!(text.lines().any(|actual| actual == line), "{line} is not in\n{text}");
     }
 }

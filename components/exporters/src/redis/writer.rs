@@ -26,9 +26,9 @@ impl SampleValue for bool {
 
 impl MetricWriter<'_> {
     pub fn family(&mut self, name: &str, kind: Kind) -> &mut Family {
-        let full =
+        let full_name =
             if self.namespace.is_empty() { name.to_owned() } else { format!("{}_{name}", self.namespace) };
-        self.families.get_or_create(full, format!("{} of the server.", name.replace('_', " ")), kind)
+        self.families.get_or_create(full_name, format!("{} of the server.", name.replace('_', " ")), kind)
     }
 
     /// Reports that a group of metrics is missing if `result` is an error.
@@ -38,11 +38,11 @@ impl MetricWriter<'_> {
         }
     }
 
-    pub fn add(&mut self, name: &str, labels: &[(&'static str, &str)], value: impl SampleValue) {
+    pub fn add_gauge(&mut self, name: &str, labels: &[(&'static str, &str)], value: impl SampleValue) {
         self.family(name, Kind::Gauge).add(labels, value.number());
     }
 
-    pub fn count(&mut self, name: &str, labels: &[(&'static str, &str)], value: f64) {
+    pub fn add_counter(&mut self, name: &str, labels: &[(&'static str, &str)], value: f64) {
         self.family(name, Kind::Counter).add(labels, value);
     }
 }

@@ -102,11 +102,11 @@ impl Auth {
         let user = UsmConfig::new(self.username.clone());
         let user = match &*self.security_level {
             "noAuthNoPriv" => Ok(user),
-            "authNoPriv" => user.auth(self.hash()?, self.password.expose()),
+            "authNoPriv" => user.auth(self.parse_auth_protocol()?, self.password.expose()),
             "authPriv" => user.auth_priv(
-                self.hash()?,
+                self.parse_auth_protocol()?,
                 self.password.expose(),
-                self.cipher()?,
+                self.parse_priv_protocol()?,
                 self.priv_password.expose(),
             ),
             _ => return Err("security level must be one of authPriv, authNoPriv or noAuthNoPriv".to_owned()),
@@ -115,7 +115,7 @@ impl Auth {
         Ok(user.map_err(|error| error.to_string())?.context_name(context.to_owned()).into())
     }
 
-    fn hash(&self) -> Result<AuthProtocol, String> {
+    fn parse_auth_protocol(&self) -> Result<AuthProtocol, String> {
         if self.password.is_empty() {
             return Err("auth password is missing, required for SNMPv3 with auth".to_owned());
         }
@@ -130,7 +130,7 @@ impl Auth {
         }
     }
 
-    fn cipher(&self) -> Result<PrivProtocol, String> {
+    fn parse_priv_protocol(&self) -> Result<PrivProtocol, String> {
         if self.priv_password.is_empty() {
             return Err("priv password is missing, required for SNMPv3 with priv".to_owned());
         }

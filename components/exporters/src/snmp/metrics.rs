@@ -29,7 +29,7 @@ impl DeviceMetrics {
         name: &str,
         module: &Module,
         values: &Values,
-        counts: &RequestStats,
+        stats: &RequestStats,
         start: Instant,
     ) {
         let module_labels = Labels::from([("module".to_owned(), name.to_owned())]);
@@ -45,8 +45,8 @@ impl DeviceMetrics {
         }
         let gauges = [
             ("snmp_scrape_walk_duration_seconds", "Duration of the SNMP walk in seconds.", walk_seconds),
-            ("snmp_scrape_packets_sent", "Number of packets sent, including retries.", counts.sent),
-            ("snmp_scrape_packets_retried", "Number of retried packets.", counts.retried),
+            ("snmp_scrape_packets_sent", "Number of packets sent, including retries.", stats.sent),
+            ("snmp_scrape_packets_retried", "Number of retried packets.", stats.retried),
             ("snmp_scrape_pdus_returned", "Number of PDUs returned.", values.len() as f64),
             (
                 "snmp_scrape_duration_seconds",
@@ -55,11 +55,11 @@ impl DeviceMetrics {
             ),
         ];
         for (name, help, value) in gauges {
-            self.put(name, Kind::Gauge, help, module_labels.clone(), value);
+            self.insert(name, Kind::Gauge, help, module_labels.clone(), value);
         }
     }
 
-    fn put(&mut self, name: &str, kind: Kind, help: &str, labels: Labels, value: f64) {
+    fn insert(&mut self, name: &str, kind: Kind, help: &str, labels: Labels, value: f64) {
         let family = self.0.entry(name.to_owned()).or_insert_with(|| MetricFamily {
             kind,
             help: help.to_owned(),
@@ -68,23 +68,23 @@ impl DeviceMetrics {
         family.values.entry(labels).or_insert(value);
     }
 
-    pub fn write(self, counts: &RequestStats, out: &mut Families) {
+    pub fn write(self, stats: &RequestStats, out: &mut Families) {
         /// The number of histogram buckets. Their bounds start at 0.1 ms and double.
         const BUCKETS: i32 = 15;
         out.gauge("snmp_request_in_flight", "Always 0, because the scrape has finished.").add_unlabeled(0.0);
         out.counter("snmp_unexpected_pdu_type_total", "Always 0: values of unknown types are skipped.")
             .add_unlabeled(0.0);
         out.counter("snmp_packets_total", "Total number of packets sent, including retries.")
-            .add_unlabeled(counts.sent);
+            .add_unlabeled(stats.sent);
         out.counter("snmp_packet_retries_total", "Total number of retried packets.")
-            .add_unlabeled(counts.retried);
+            .add_unlabeled(stats.retried);
         let bounds = (0..BUCKETS).map(|power| 0.0001 * 2_f64.powi(power));
         let parts =
-            bounds.map(|bound| (bound, counts.times.iter().filter(|time| **time <= bound).count() as f64));
+            bounds.map(|bound| (bound, stats.durations.iter().filter(|time| **time <= bound).count() as f64));
         let points = Points::Distribution {
             parts: parts.collect(),
-            sum: counts.times.iter().sum(),
-            count: counts.times.len() as f64,
+            sum: stats.durations.iter().sum(),
+            count: stats.durations.len() as f64,
         };
         out.family("snmp_packet_duration_seconds", "Latency of SNMP requests in seconds.", Kind::Histogram)
             .metrics
@@ -115,7 +115,7 @@ struct Reading<'a> {
 }
 
 impl Reading<'_> {
-    fn write_metrics(&self, page: &mut DeviceMetrics) {
+    fn write_metrics(&self, device_metrics: &mut DeviceMetrics) {
         let Metric { name, oid, kind, help, .. } = self.metric;
         let oid = oid.0.iter().map(u32::to_string).collect::<Vec<_>>().join(".");
         let help = if help.is_empty() { format!("Value of OID {oid}.") } else { help.clone() };
@@ -123,19 +123,19 @@ impl Reading<'_> {
         let number = text::number(self.value);
         let value = match &**kind {
             "counter" | "gauge" | "Float" | "Double" => Some(number),
-            "DateAndTime" => self.value.as_bytes().and_then(date_and_time),
+            "DateAndTime" => self.value.as_bytes().and_then(parse_date_and_time),
             "ParseDateAndTime" => self.parsed_time(),
-            "NTPTimeStamp" => self.value.as_bytes().and_then(ntp),
+            "NTPTimeStamp" => self.value.as_bytes().and_then(parse_ntp_timestamp),
             "EnumAsInfo" => {
                 labels.insert(name.clone(), enum_name(&self.metric.enum_values, number as i64));
-                return page.put(&format!("{name}_info"), Kind::Gauge, &help, labels, 1.0);
+                return device_metrics.insert(&format!("{name}_info"), Kind::Gauge, &help, labels, 1.0);
             }
-            "EnumAsStateSet" => return self.states(number as i64, &help, &labels, page),
-            "Bits" => return self.bits(&help, &labels, page),
+            "EnumAsStateSet" => return self.write_state_set(number as i64, &help, &labels, device_metrics),
+            "Bits" => return self.write_bits(&help, &labels, device_metrics),
             kind => {
                 let text = text::value(self.value, self.resolve_type(kind, &self.metric.oid.0, self.index));
                 if !self.metric.regex_extracts.is_empty() {
-                    return self.extracts(&text, &help, &labels, page);
+                    return self.write_regex_extracts(&text, &help, &labels, device_metrics);
                 }
                 labels.entry(name.clone()).or_insert(text);
                 Some(1.0)
@@ -145,7 +145,7 @@ impl Reading<'_> {
         let scale = if self.metric.scale == 0.0 { 1.0 } else { self.metric.scale };
         let metric_kind = if kind == "counter" { Kind::Counter } else { Kind::Gauge };
         labels.retain(|_, value| !value.is_empty());
-        page.put(name, metric_kind, &help, labels, value * scale + self.metric.offset);
+        device_metrics.insert(name, metric_kind, &help, labels, value * scale + self.metric.offset);
     }
 
     /// Returns the labels from the index and from lookups.
@@ -159,12 +159,12 @@ impl Reading<'_> {
                 is_implied: index.implied,
                 names: &index.enum_values,
             };
-            let (text, used) = part.read(rest);
+            let (text, consumed) = part.read(rest);
             labels.insert(index.labelname.clone(), text);
-            let mut sub_ids = rest[..used.min(rest.len())].to_vec();
-            sub_ids.resize(used, 0);
+            let mut sub_ids = rest[..consumed.min(rest.len())].to_vec();
+            sub_ids.resize(consumed, 0);
             index_parts.insert(&index.labelname, sub_ids);
-            rest = rest.get(used..).unwrap_or_default();
+            rest = rest.get(consumed..).unwrap_or_default();
         }
         for lookup in &self.metric.lookups {
             if lookup.labels.is_empty() {
@@ -190,21 +190,21 @@ impl Reading<'_> {
     /// Resolves a type such as `InetAddress`, whose concrete type is given by the preceding column.
     fn resolve_type<'k>(&self, kind: &'k str, column: &[u32], index: &[u32]) -> &'k str {
         let Some(types) = text::concrete_types(kind) else { return kind };
-        let mut before = column.to_vec();
-        if let Some(last) = before.last_mut() {
+        let mut previous_column = column.to_vec();
+        if let Some(last) = previous_column.last_mut() {
             *last = last.saturating_sub(1);
         }
-        let number = self.values.get(&[&*before, index].concat()).map(text::number);
+        let number = self.values.get(&[&*previous_column, index].concat()).map(text::number);
         let matched = types.iter().find(|(discriminator, _)| Some(f64::from(*discriminator)) == number);
         matched.map_or("OctetString", |(_, kind)| kind)
     }
 
-    fn states(&self, state: i64, help: &str, labels: &Labels, page: &mut DeviceMetrics) {
+    fn write_state_set(&self, state: i64, help: &str, labels: &Labels, device_metrics: &mut DeviceMetrics) {
         let name = &self.metric.name;
         let mut put = |state: String, value| {
             let mut labels = labels.clone();
             labels.insert(name.clone(), state);
-            page.put(name, Kind::Gauge, help, labels, value);
+            device_metrics.insert(name, Kind::Gauge, help, labels, value);
         };
         put(enum_name(&self.metric.enum_values, state), 1.0);
         for (number, name) in &self.metric.enum_values {
@@ -214,7 +214,7 @@ impl Reading<'_> {
         }
     }
 
-    fn bits(&self, help: &str, labels: &Labels, page: &mut DeviceMetrics) {
+    fn write_bits(&self, help: &str, labels: &Labels, device_metrics: &mut DeviceMetrics) {
         let Some(bytes) = self.value.as_bytes() else { return };
         for (bit, name) in &self.metric.enum_values {
             let byte =
@@ -222,19 +222,31 @@ impl Reading<'_> {
             let mut labels = labels.clone();
             labels.insert(self.metric.name.clone(), name.clone());
             let is_set = byte & (128 >> (bit % 8)) != 0;
-            page.put(&self.metric.name, Kind::Gauge, help, labels, f64::from(u8::from(is_set)));
+            device_metrics.insert(&self.metric.name, Kind::Gauge, help, labels, f64::from(u8::from(is_set)));
         }
     }
 
-    fn extracts(&self, text: &str, help: &str, labels: &Labels, page: &mut DeviceMetrics) {
-        for (suffix, extracts) in &self.metric.regex_extracts {
-            let number = extracts.iter().find_map(|extract| {
+    fn write_regex_extracts(
+        &self,
+        text: &str,
+        help: &str,
+        labels: &Labels,
+        device_metrics: &mut DeviceMetrics,
+    ) {
+        for (suffix, write_regex_extracts) in &self.metric.regex_extracts {
+            let number = write_regex_extracts.iter().find_map(|extract| {
                 let mut number = String::new();
                 extract.regex.0.captures(text)?.expand(&extract.value, &mut number);
                 number.parse().ok()
             });
             if let Some(number) = number {
-                page.put(&format!("{}{suffix}", self.metric.name), Kind::Gauge, help, labels.clone(), number);
+                device_metrics.insert(
+                    &format!("{}{suffix}", self.metric.name),
+                    Kind::Gauge,
+                    help,
+                    labels.clone(),
+                    number,
+                );
             }
         }
     }
@@ -257,7 +269,7 @@ fn enum_name(names: &EnumNames, number: i64) -> String {
 
 /// Converts a `DateAndTime` (RFC 2579) to a Unix timestamp. The fields are year, month, day, hour, minute,
 /// second, tenths, and an optional UTC offset.
-fn date_and_time(bytes: &[u8]) -> Option<f64> {
+fn parse_date_and_time(bytes: &[u8]) -> Option<f64> {
     let [high, low, month, day, hour, minute, second, _, zone @ ..] = bytes else { return None };
     let year = i16::from_be_bytes([*high, *low]);
     let signed = |byte: &u8| *byte as i8;
@@ -284,8 +296,8 @@ fn date_and_time(bytes: &[u8]) -> Option<f64> {
 }
 
 /// Converts an NTP timestamp (RFC 5905), which counts seconds since 1900, to whole Unix seconds.
-fn ntp(bytes: &[u8]) -> Option<f64> {
-    const SEVENTY_YEARS: f64 = 2_208_988_800.0;
+fn parse_ntp_timestamp(bytes: &[u8]) -> Option<f64> {
+    const NTP_TO_UNIX_SECONDS: f64 = 2_208_988_800.0;
     let seconds = u32::from_be_bytes(bytes.get(..4)?.try_into().ok()?);
-    Some(f64::from(seconds) - SEVENTY_YEARS)
+    Some(f64::from(seconds) - NTP_TO_UNIX_SECONDS)
 }

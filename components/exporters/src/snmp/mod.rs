@@ -106,7 +106,7 @@ impl Arguments {
         Config::parse(text).map(drop)
     }
 
-    fn modules(&self) -> Result<Arc<Config>, String> {
+    fn load_config(&self) -> Result<Arc<Config>, String> {
         let configured = if self.config_file.is_empty() {
             Config::parse(self.config.as_ref().map_or("", Secret::expose))?
         } else {
@@ -121,10 +121,10 @@ impl Arguments {
         if self.config_merge_strategy == "replace" {
             return Ok(Arc::new(configured));
         }
-        let mut all = Config::clone(&*Config::builtin()?);
-        all.modules.extend(configured.modules);
-        all.auths.extend(configured.auths);
-        Ok(Arc::new(all))
+        let mut merged = Config::clone(&*Config::builtin()?);
+        merged.modules.extend(configured.modules);
+        merged.auths.extend(configured.auths);
+        Ok(Arc::new(merged))
     }
 
     fn devices(&self) -> Vec<Device> {
@@ -159,7 +159,7 @@ impl Exporter for Snmp {
     type Arguments = Arguments;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let config = arguments.modules().map_err(BuildError::new)?;
+        let config = arguments.load_config().map_err(BuildError::new)?;
         Ok(Self { arguments: arguments.clone(), config, devices: arguments.devices() })
     }
 
@@ -201,22 +201,22 @@ impl Exporter for Snmp {
                     let start = Instant::now();
                     let mut session = Session::open(address, auth, &walk, scrape.deadline.into()).await?;
                     let values = session.fetch_module(module).await?;
-                    Ok::<_, String>((name, module, values, session.counts, start))
+                    Ok::<_, String>((name, module, values, session.stats, start))
                 }
             })
             .collect();
         let mut responses = futures_util::stream::iter(requests).buffered(self.arguments.concurrency.max(1));
-        let (mut page, mut counts) = (metrics::DeviceMetrics::default(), RequestStats::default());
+        let (mut device_metrics, mut stats) = (metrics::DeviceMetrics::default(), RequestStats::default());
         let timeout_message = "the device did not respond in time; check the address and credentials";
         while let Some(response) = tokio::time::timeout_at(scrape.deadline.into(), responses.next())
             .await
             .map_err(|_| timeout_message)?
         {
-            let (name, module, values, module_counts, start) = response?;
-            page.add(name, module, &values, &module_counts, start);
-            counts.add(module_counts);
+            let (name, module, values, module_stats, start) = response?;
+            device_metrics.add(name, module, &values, &module_stats, start);
+            stats.add(module_stats);
         }
-        page.write(&counts, out);
+        device_metrics.write(&stats, out);
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ use super::text;
 
 /// The maximum number of values per module, which ends a walk that would never finish.
 const MAX_VALUES: usize = 1_000_000;
-const PORT: u16 = 161;
+const DEFAULT_PORT: u16 = 161;
 
 /// Request statistics of a scrape.
 #[derive(Clone, Debug, Default)]
@@ -22,14 +22,14 @@ pub struct RequestStats {
     pub sent: f64,
     pub retried: f64,
     /// The duration of each successful request in seconds.
-    pub times: Vec<f64>,
+    pub durations: Vec<f64>,
 }
 
 impl RequestStats {
     pub fn add(&mut self, other: Self) {
         self.sent += other.sent;
         self.retried += other.retried;
-        self.times.extend(other.times);
+        self.durations.extend(other.durations);
     }
 }
 
@@ -42,7 +42,7 @@ pub struct Session {
     connection: Connection,
     version: Version,
     walk: WalkParams,
-    pub counts: RequestStats,
+    pub stats: RequestStats,
 }
 
 /// An SNMP request.
@@ -60,7 +60,7 @@ impl Session {
         deadline: tokio::time::Instant,
     ) -> Result<Self, String> {
         let (transport, address) = address.split_once("://").unwrap_or(("udp", address));
-        let (host, port) = crate::host_and_port(address, PORT)?;
+        let (host, port) = crate::host_and_port(address, DEFAULT_PORT)?;
         let version = auth.version();
         // A request's timeout never exceeds the time left for the scrape.
         let timeout = walk.timeout.min(deadline.saturating_duration_since(tokio::time::Instant::now()));
@@ -72,7 +72,7 @@ impl Session {
             other => return Err(format!("unsupported transport {other}://; expected udp:// or tcp://")),
         };
         let connection = connection.map_err(|error| error.to_string())?;
-        Ok(Self { connection, version, walk: walk.clone(), counts: RequestStats::default() })
+        Ok(Self { connection, version, walk: walk.clone(), stats: RequestStats::default() })
     }
 
     /// Fetches all values that a module needs.
@@ -80,11 +80,13 @@ impl Session {
         let (mut get, mut walk) = (module.get.clone(), module.walk.clone());
         for filter in &module.filters {
             // If the filter query fails, all rows are requested.
-            if let Ok(rows) = self.rows(filter).await {
+            if let Ok(matching_rows) = self.matching_rows(filter).await {
                 walk.retain(|oid| !filter.targets.contains(oid));
                 get.retain(|oid| !filter.targets.iter().any(|target| oid.0.starts_with(&target.0)));
                 for target in &filter.targets {
-                    get.extend(rows.iter().map(|row| super::config::Oid([&*target.0, &[*row]].concat())));
+                    get.extend(
+                        matching_rows.iter().map(|row| super::config::Oid([&*target.0, &[*row]].concat())),
+                    );
                 }
             }
         }
@@ -102,7 +104,7 @@ impl Session {
     }
 
     /// Returns the indexes of the table rows whose value matches the filter.
-    async fn rows(&mut self, filter: &Filter) -> Result<Vec<u32>, String> {
+    async fn matching_rows(&mut self, filter: &Filter) -> Result<Vec<u32>, String> {
         let mut values = Values::new();
         self.walk_subtree(&filter.oid.0, &mut values).await?;
         let is_match = |value: &Value| {
@@ -119,7 +121,7 @@ impl Session {
     /// Walks the subtree at `root`. If it is empty, gets `root` as a single value.
     async fn walk_subtree(&mut self, root: &[u32], values: &mut Values) -> Result<(), String> {
         let mut last = Oid::from_slice(root);
-        let (mut is_first, mut seen) = (true, HashSet::new());
+        let (mut is_subtree_empty, mut seen) = (true, HashSet::new());
         loop {
             let varbinds =
                 self.send_with_retries(SnmpRequest::Next(&last, self.walk.max_repetitions)).await?;
@@ -136,7 +138,7 @@ impl Session {
                          allow_nonincreasing_oids"
                     ));
                 }
-                is_first = false;
+                is_subtree_empty = false;
                 // Stop at a repeated OID, because the walk would loop forever.
                 let is_repeated = self.walk.allow_nonincreasing_oids && !seen.insert(oid.clone());
                 values.insert(oid.arcs().to_vec(), value);
@@ -149,32 +151,29 @@ impl Session {
                 break;
             }
         }
-        if is_first {
+        if is_subtree_empty {
             store_values(self.send_with_retries(SnmpRequest::Get(&[Oid::from_slice(root)])).await?, values);
         }
         Ok(())
     }
 
-    async fn send_with_retries(
-        &mut self,
-        send_with_retries: SnmpRequest<'_>,
-    ) -> Result<Vec<VarBind>, String> {
+    async fn send_with_retries(&mut self, request: SnmpRequest<'_>) -> Result<Vec<VarBind>, String> {
         let mut retries_left = self.walk.retries;
         loop {
-            self.counts.sent += 1.0;
+            self.stats.sent += 1.0;
             let start = Instant::now();
             let response = match &self.connection {
-                Connection::Udp(client) => send_request(client, self.version, &send_with_retries).await,
-                Connection::Tcp(client) => send_request(client, self.version, &send_with_retries).await,
+                Connection::Udp(client) => send_request(client, self.version, &request).await,
+                Connection::Tcp(client) => send_request(client, self.version, &request).await,
             };
             match response {
                 Ok(values) => {
-                    self.counts.times.push(start.elapsed().as_secs_f64());
+                    self.stats.durations.push(start.elapsed().as_secs_f64());
                     return Ok(values);
                 }
                 Err(error) if error.kind() == ErrorKind::Timeout && retries_left > 0 => {
                     retries_left -= 1;
-                    self.counts.retried += 1.0;
+                    self.stats.retried += 1.0;
                 }
                 // SNMPv1 reports a missing value as an error.
                 Err(error) if is_missing(&error) && self.version == Version::V1 => return Ok(Vec::new()),

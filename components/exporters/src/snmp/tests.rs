@@ -45,7 +45,7 @@ fn values_are_converted_as_the_module_defines() {
         "versionMajor 12",
         "made 21",
     ] {
-        assert!(page.lines().any(|found| found == line), "{line}\n{page}");
+        assert!(page.lines().any(|actual| actual == line), "{line}\n{page}");
     }
 }
 

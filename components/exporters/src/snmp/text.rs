@@ -68,35 +68,37 @@ impl IndexPart<'_> {
     /// Returns the formatted component and the number of sub-identifiers consumed. Missing ones count as 0,
     /// because some devices omit trailing zeros.
     pub fn read(&self, numbers: &[u32]) -> (String, usize) {
-        let at = |index: usize| numbers.get(index).copied().unwrap_or_default();
+        let sub_id_at = |index: usize| numbers.get(index).copied().unwrap_or_default();
         if let Some(types) = concrete_types(self.kind) {
-            let head = if self.kind == "InetAddressMissingSize" { 1 } else { 2 };
-            let found = types.iter().find(|(number, _)| *number == at(0));
-            let (kind, skipped, size, is_implied) = match found {
-                Some((_, kind)) => (*kind, head, 0, false),
-                None if head == 1 => ("OctetString", 0, 0, true),
-                None => ("OctetString", 0, at(1) as usize + 2, false),
+            let header_len = if self.kind == "InetAddressMissingSize" { 1 } else { 2 };
+            let concrete_type = types.iter().find(|(number, _)| *number == sub_id_at(0));
+            let (kind, skipped, size, is_implied) = match concrete_type {
+                Some((_, kind)) => (*kind, header_len, 0, false),
+                None if header_len == 1 => ("OctetString", 0, 0, true),
+                None => ("OctetString", 0, sub_id_at(1) as usize + 2, false),
             };
             let rest = numbers.get(skipped..).unwrap_or_default();
-            let (text, used) = IndexPart { kind, size, is_implied, names: self.names }.read(rest);
-            return (text, used + skipped);
+            let (text, consumed) = IndexPart { kind, size, is_implied, names: self.names }.read(rest);
+            return (text, consumed + skipped);
         }
         match self.kind {
-            "PhysAddress48" => ((0..6).map(|i| format!("{:02X}", at(i))).collect::<Vec<_>>().join(":"), 6),
-            "InetAddressIPv4" => ((0..4).map(|i| at(i).to_string()).collect::<Vec<_>>().join("."), 4),
+            "PhysAddress48" => {
+                ((0..6).map(|i| format!("{:02X}", sub_id_at(i))).collect::<Vec<_>>().join(":"), 6)
+            }
+            "InetAddressIPv4" => ((0..4).map(|i| sub_id_at(i).to_string()).collect::<Vec<_>>().join("."), 4),
             "InetAddressIPv6" => {
-                let pair = |i: usize| format!("{:02X}{:02X}", at(2 * i), at(2 * i + 1));
+                let pair = |i: usize| format!("{:02X}{:02X}", sub_id_at(2 * i), sub_id_at(2 * i + 1));
                 ((0..8).map(pair).collect::<Vec<_>>().join(":"), 16)
             }
             "OctetString" | "DisplayString" => {
                 let (skipped, size) = match (self.is_implied, self.size) {
                     (true, _) => (0, numbers.len()),
-                    (_, 0) => (1, at(0) as usize),
+                    (_, 0) => (1, sub_id_at(0) as usize),
                     (_, size) => (0, size),
                 };
                 // The device controls the length, so limit it.
                 let size = size.min(u16::MAX.into());
-                let bytes: Vec<u8> = (skipped..skipped + size).map(|i| at(i) as u8).collect();
+                let bytes: Vec<u8> = (skipped..skipped + size).map(|i| sub_id_at(i) as u8).collect();
                 let text = match (self.kind, &*bytes) {
                     ("DisplayString", bytes) => String::from_utf8_lossy(bytes).into_owned(),
                     (_, []) => String::new(),
@@ -107,11 +109,11 @@ impl IndexPart<'_> {
                 (text, skipped + size)
             }
             "EnumAsInfo" => {
-                let name = self.names.get(&i64::from(at(0))).cloned();
-                (name.unwrap_or_else(|| at(0).to_string()), 1)
+                let name = self.names.get(&i64::from(sub_id_at(0))).cloned();
+                (name.unwrap_or_else(|| sub_id_at(0).to_string()), 1)
             }
             // Integer32, Integer, gauge and counter.
-            _ => (at(0).to_string(), 1),
+            _ => (sub_id_at(0).to_string(), 1),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::counts::ExporterStats;
+use super::stats::ExporterStats;
 
 /// The maximum weight of one sample. A sample rate that implies more is almost certainly an error.
 const MAX_WEIGHT: f64 = 10_000.0;
@@ -31,37 +31,37 @@ pub struct Event {
     pub kind: EventKind,
     pub value: f64,
     /// The number of observations that the sample represents, according to its sample rate.
-    pub times: u32,
+    pub weight: u32,
     pub labels: BTreeMap<String, String>,
 }
 
 /// Parses a line of the form `NAME:VALUE|TYPE|@RATE|#TAGS`. It may have several colon-separated values.
-pub fn parse(line: &[u8], dialects: Dialects, counts: &mut ExporterStats) -> Vec<Event> {
+pub fn parse(line: &[u8], dialects: Dialects, stats: &mut ExporterStats) -> Vec<Event> {
     let parts = std::str::from_utf8(line).ok().and_then(|line| line.split_once(':'));
     let Some((name, rest)) = parts.filter(|(name, _)| !name.is_empty()) else {
-        counts.add_with("sample_errors_total", "malformed_line");
+        stats.increment_labeled("sample_errors_total", "malformed_line");
         return Vec::new();
     };
     let mut labels = BTreeMap::new();
-    let name = dialects.name(name, &mut labels, counts);
+    let name = dialects.extract_tags(name, &mut labels, stats);
     if rest.contains("|#") && !labels.is_empty() {
-        counts.add_with("sample_errors_total", "mixed_tagging_styles");
+        stats.increment_labeled("sample_errors_total", "mixed_tagging_styles");
         return Vec::new();
     }
     let samples = match samples(rest) {
         Ok(samples) => samples,
         Err(error) => {
-            counts.add_with("sample_errors_total", error);
+            stats.increment_labeled("sample_errors_total", error);
             return Vec::new();
         }
     };
     let mut events = Vec::new();
     for sample in samples {
-        counts.add("samples_total");
+        stats.increment("samples_total");
         // A sample's tags also apply to the later samples on the line.
-        match event(&sample, &name, dialects, &mut labels, counts) {
+        match event(&sample, &name, dialects, &mut labels, stats) {
             Ok(event) => events.push(event),
-            Err(error) => counts.add_with("sample_errors_total", error),
+            Err(error) => stats.increment_labeled("sample_errors_total", error),
         }
     }
     events
@@ -90,7 +90,7 @@ fn event(
     name: &str,
     dialects: Dialects,
     labels: &mut BTreeMap<String, String>,
-    counts: &mut ExporterStats,
+    stats: &mut ExporterStats,
 ) -> Result<Event, &'static str> {
     let parts: Vec<&str> = sample.split('|').collect();
     if parts.len() > 4 {
@@ -103,29 +103,29 @@ fn event(
     if extras.iter().any(|part| part.is_empty()) {
         return Err("malformed_component");
     }
-    let mut times = 1.0;
+    let mut weight = 1.0;
     for part in extras {
         if let Some(rate) = part.strip_prefix('@') {
             let rate = rate.parse::<f64>().ok().filter(|rate| *rate > 0.0);
             if rate.is_none() {
-                counts.add_with("sample_errors_total", "invalid_sample_factor");
+                stats.increment_labeled("sample_errors_total", "invalid_sample_factor");
             }
             match (rate.unwrap_or(1.0), *kind) {
                 (rate, "c") => value /= rate,
-                (rate, "ms" | "h" | "d") => times = (1.0 / rate).clamp(1.0, MAX_WEIGHT),
+                (rate, "ms" | "h" | "d") => weight = (1.0 / rate).clamp(1.0, MAX_WEIGHT),
                 _ => {}
             }
         } else if let Some(tags) = part.strip_prefix('#') {
             if dialects.dogstatsd {
                 let tags = tags.split(',').map(|tag| tag.strip_prefix('#').unwrap_or(tag));
-                tags.for_each(|tag| add_tag(tag, ':', labels, counts));
+                tags.for_each(|tag| add_tag(tag, ':', labels, stats));
             }
         } else {
-            counts.add_with("sample_errors_total", "invalid_sample_factor");
+            stats.increment_labeled("sample_errors_total", "invalid_sample_factor");
         }
     }
     if !labels.is_empty() {
-        counts.add("tags_total");
+        stats.increment("tags_total");
     }
     let event_kind = match *kind {
         "c" => EventKind::Counter,
@@ -136,41 +136,52 @@ fn event(
     if *kind == "ms" {
         value /= 1000.0; // Prometheus uses seconds.
     }
-    Ok(Event { name: name.to_owned(), kind: event_kind, value, times: times as u32, labels: labels.clone() })
+    Ok(Event {
+        name: name.to_owned(),
+        kind: event_kind,
+        value,
+        weight: weight as u32,
+        labels: labels.clone(),
+    })
 }
 
 impl Dialects {
     /// Moves the tags that are embedded in a name to `labels`, and returns the remaining name.
-    fn name(self, name: &str, labels: &mut BTreeMap<String, String>, counts: &mut ExporterStats) -> String {
-        let mut tags = |tags: &str| tags.split(',').for_each(|tag| add_tag(tag, '=', labels, counts));
+    fn extract_tags(
+        self,
+        extract_tags: &str,
+        labels: &mut BTreeMap<String, String>,
+        stats: &mut ExporterStats,
+    ) -> String {
+        let mut tags = |tags: &str| tags.split(',').for_each(|tag| add_tag(tag, '=', labels, stats));
         if self.signalfx {
-            match (name.find('['), name.find(']')) {
+            match (extract_tags.find('['), extract_tags.find(']')) {
                 (Some(start), Some(end)) if start < end => {
-                    tags(&name[start + 1..end]);
-                    return format!("{}{}", &name[..start], &name[end + 1..]);
+                    tags(&extract_tags[start + 1..end]);
+                    return format!("{}{}", &extract_tags[..start], &extract_tags[end + 1..]);
                 }
                 (None, None) => {}
                 _ => {
-                    counts.add("tag_errors_total");
-                    return name.to_owned();
+                    stats.increment("tag_errors_total");
+                    return extract_tags.to_owned();
                 }
             }
         }
-        let starts_tags = |letter| letter == '#' && self.librato || letter == ',' && self.influxdb;
-        match name.split_once(starts_tags) {
-            Some((name, rest)) => {
+        let starts_tags = |character| character == '#' && self.librato || character == ',' && self.influxdb;
+        match extract_tags.split_once(starts_tags) {
+            Some((extract_tags, rest)) => {
                 tags(rest);
-                name.to_owned()
+                extract_tags.to_owned()
             }
-            None => name.to_owned(),
+            None => extract_tags.to_owned(),
         }
     }
 }
 
-fn add_tag(tag: &str, separator: char, labels: &mut BTreeMap<String, String>, counts: &mut ExporterStats) {
+fn add_tag(tag: &str, separator: char, labels: &mut BTreeMap<String, String>, stats: &mut ExporterStats) {
     match tag.split_once(separator).filter(|(name, value)| !name.is_empty() && !value.is_empty()) {
         Some((name, value)) => drop(labels.insert(sanitize_name(name), value.to_owned())),
-        None => counts.add("tag_errors_total"),
+        None => stats.increment("tag_errors_total"),
     }
 }
 
@@ -178,16 +189,16 @@ fn add_tag(tag: &str, separator: char, labels: &mut BTreeMap<String, String>, co
 /// collapse into one.
 pub fn sanitize_name(name: &str) -> String {
     let mut sanitized = String::with_capacity(name.len() + 1);
-    if name.starts_with(|letter: char| letter.is_ascii_digit()) {
+    if name.starts_with(|character: char| character.is_ascii_digit()) {
         sanitized.push('_');
     }
-    let mut last = ' ';
-    for letter in name.chars() {
-        if letter == '-' && last == '-' {
+    let mut previous = ' ';
+    for character in name.chars() {
+        if character == '-' && previous == '-' {
             continue;
         }
-        sanitized.push(if letter.is_ascii_alphanumeric() { letter } else { '_' });
-        last = letter;
+        sanitized.push(if character.is_ascii_alphanumeric() { character } else { '_' });
+        previous = character;
     }
     sanitized
 }

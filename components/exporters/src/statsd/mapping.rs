@@ -92,7 +92,7 @@ pub struct MetricSettings {
 
 /// The result of mapping a name.
 #[derive(Debug)]
-pub enum Mapped {
+pub enum MappingResult {
     /// No rule matches.
     Unmapped(MetricSettings),
     Dropped,
@@ -106,12 +106,12 @@ pub enum Mapped {
 struct Rule {
     pattern: Regex,
     /// Which segments of a glob are `*`. With `glob_disable_ordering`, the most specific rule wins.
-    stars: Vec<bool>,
+    wildcards: Vec<bool>,
     is_glob: bool,
     kind: String,
     name: Template,
     labels: Vec<(String, Template)>,
-    drops: bool,
+    is_drop: bool,
     settings: MetricSettings,
 }
 
@@ -120,7 +120,7 @@ pub struct Mappings {
     rules: Vec<Rule>,
     is_unordered: bool,
     unmapped: MetricSettings,
-    cached: HashMap<(String, &'static str), Arc<Mapped>>,
+    cached: HashMap<(String, &'static str), Arc<MappingResult>>,
     cache_size: usize,
     lookups: f64,
     hits: f64,
@@ -156,19 +156,19 @@ impl Mappings {
     }
 
     /// Returns the numbers of cache lookups, hits and entries.
-    pub fn cache(&self) -> (f64, f64, f64) {
+    pub fn cache_stats(&self) -> (f64, f64, f64) {
         (self.lookups, self.hits, self.cached.len() as f64)
     }
 
-    pub fn find(&mut self, event: &Event) -> Arc<Mapped> {
+    pub fn find(&mut self, event: &Event) -> Arc<MappingResult> {
         let kind = match event.kind {
             EventKind::Counter => "counter",
             EventKind::Gauge { .. } => "gauge",
             EventKind::Observer => "observer",
         };
-        // A sampled event counts as `times` lookups, of which all but the first are hits.
-        self.lookups += f64::from(event.times);
-        self.hits += f64::from(event.times) - 1.0;
+        // A sampled event counts as `weight` lookups, of which all but the first are hits.
+        self.lookups += f64::from(event.weight);
+        self.hits += f64::from(event.weight) - 1.0;
         let key = (event.name.clone(), kind);
         if let Some(mapped) = self.cached.get(&key) {
             self.hits += 1.0;
@@ -188,24 +188,24 @@ impl Mappings {
 
     /// Applies the rules to a name. Globs take precedence over regular expressions, regardless of their
     /// order.
-    fn apply_rules(&self, name: &str, kind: &str) -> Mapped {
+    fn apply_rules(&self, name: &str, kind: &str) -> MappingResult {
         let is_match =
             |rule: &&Rule| (rule.kind.is_empty() || rule.kind == kind) && rule.pattern.is_match(name);
         let mut globs = self.rules.iter().filter(|rule| rule.is_glob).filter(is_match);
-        let glob = if self.is_unordered { globs.min_by_key(|rule| &rule.stars) } else { globs.next() };
+        let glob = if self.is_unordered { globs.min_by_key(|rule| &rule.wildcards) } else { globs.next() };
         let rule = glob.or_else(|| self.rules.iter().filter(|rule| !rule.is_glob).find(is_match));
-        let Some((rule, hits)) = rule.and_then(|rule| Some((rule, rule.pattern.captures(name)?))) else {
-            return Mapped::Unmapped(self.unmapped.clone());
+        let Some((rule, captures)) = rule.and_then(|rule| Some((rule, rule.pattern.captures(name)?))) else {
+            return MappingResult::Unmapped(self.unmapped.clone());
         };
-        if rule.drops {
-            return Mapped::Dropped;
+        if rule.is_drop {
+            return MappingResult::Dropped;
         }
         let expand = |template: &Template| {
             let mut text = String::new();
-            template.expand(&mut text, |group| hits.get(group).map(|part| part.as_str()));
+            template.expand(&mut text, |group| captures.get(group).map(|part| part.as_str()));
             text
         };
-        Mapped::Metric {
+        MappingResult::Metric {
             name: sanitize_name(&expand(&rule.name)),
             labels: rule.labels.iter().map(|(name, value)| (name.clone(), expand(value))).collect(),
             settings: rule.settings.clone(),
@@ -215,9 +215,9 @@ impl Mappings {
 
 impl Rule {
     fn new(config: &RuleConfig, defaults: &Options) -> Result<Self, String> {
-        let either =
+        let or_default =
             |value: &str, default: &str| if value.is_empty() { default.to_owned() } else { value.to_owned() };
-        let match_type = either(&config.options.match_type, &defaults.match_type);
+        let match_type = or_default(&config.options.match_type, &defaults.match_type);
         let is_glob = match &*match_type {
             "" | "glob" => true,
             "regex" => false,
@@ -235,12 +235,12 @@ impl Rule {
         if !["", "map", "drop"].contains(&&*config.action) {
             return Err(format!("unknown action {:?}; expected map or drop", config.action));
         }
-        let drops = config.action == "drop";
+        let is_drop = config.action == "drop";
         if config.name.is_empty() {
             return Err("name is required".to_owned());
         }
         let is_label = |name: &&String| {
-            !name.starts_with(|letter: char| letter.is_ascii_digit()) && sanitize_name(name) == **name
+            !name.starts_with(|character: char| character.is_ascii_digit()) && sanitize_name(name) == **name
         };
         if let Some(name) = config.labels.keys().find(|name| !is_label(name)) {
             return Err(format!("invalid label name {name:?}"));
@@ -251,12 +251,12 @@ impl Rule {
         let ttl = if config.options.ttl.is_zero() { defaults.ttl } else { config.options.ttl };
         Ok(Self {
             pattern: pattern.compile().map_err(|error| error.to_string())?,
-            stars: config.pattern.split('.').map(|part| part == "*").collect(),
+            wildcards: config.pattern.split('.').map(|part| part == "*").collect(),
             is_glob,
             kind: kind.to_owned(),
             name: template(&config.name),
             labels: config.labels.iter().map(|(name, text)| (name.clone(), template(text))).collect(),
-            drops,
+            is_drop,
             settings: MetricSettings {
                 help: if config.help.is_empty() {
                     "Metric created by a mapping.".into()
@@ -274,12 +274,12 @@ impl Rule {
 
 /// Converts a glob such as `test.*.count` to a regular expression. `*` matches one dot-separated segment.
 fn glob(pattern: &str) -> Result<String, String> {
-    let is_part = |part: &str| {
+    let is_valid_segment = |part: &str| {
         part == "*"
             || !part.is_empty()
-                && part.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-".contains(letter))
+                && part.chars().all(|character| character.is_ascii_alphanumeric() || "_-".contains(character))
     };
-    if !pattern.split('.').all(is_part) {
+    if !pattern.split('.').all(is_valid_segment) {
         return Err(
             "a glob segment must be * or contain only letters, digits, _ and -; use match_type: regex for \
              other patterns"
@@ -298,14 +298,17 @@ fn observer(options: &Options, defaults: &Options) -> Result<Observer, String> {
     const MAX_AGE: Duration = Duration::from_secs(600);
     const AGE_BUCKETS: usize = 5;
     let kinds = [&options.observer_type, &options.timer_type, &defaults.observer_type, &defaults.timer_type];
-    let first = |lists: [&Vec<f64>; 4], default: &[f64]| -> Vec<f64> {
+    let first_non_empty = |lists: [&Vec<f64>; 4], default: &[f64]| -> Vec<f64> {
         lists.into_iter().find(|list| !list.is_empty()).cloned().unwrap_or_else(|| default.to_vec())
     };
     match kinds.into_iter().find(|kind| !kind.is_empty()).map_or("summary", |kind| kind) {
         "histogram" => {
-            let (rule_options, new) =
+            let (rule_options, default_options) =
                 (&options.histogram_options.buckets, &defaults.histogram_options.buckets);
-            let buckets = first([rule_options, &options.buckets, new, &defaults.buckets], &BUCKETS);
+            let buckets = first_non_empty(
+                [rule_options, &options.buckets, default_options, &defaults.buckets],
+                &BUCKETS,
+            );
             if !buckets.is_sorted() {
                 return Err("buckets must be in increasing order".to_owned());
             }
@@ -313,17 +316,24 @@ fn observer(options: &Options, defaults: &Options) -> Result<Observer, String> {
         }
         "summary" => {
             let list =
-                |quantiles: &Vec<Quantile>| quantiles.iter().map(|one| one.quantile).collect::<Vec<_>>();
-            let (rule_options, new) = (&options.summary_options, &defaults.summary_options);
-            let lists =
-                [&rule_options.quantiles, &options.quantiles, &new.quantiles, &defaults.quantiles].map(list);
-            let quantiles = first(lists.each_ref(), &QUANTILES);
+                |quantiles: &Vec<Quantile>| quantiles.iter().map(|entry| entry.quantile).collect::<Vec<_>>();
+            let (rule_options, default_options) = (&options.summary_options, &defaults.summary_options);
+            let lists = [
+                &rule_options.quantiles,
+                &options.quantiles,
+                &default_options.quantiles,
+                &defaults.quantiles,
+            ]
+            .map(list);
+            let quantiles = first_non_empty(lists.each_ref(), &QUANTILES);
             if quantiles.iter().any(|quantile| !(0.0..=1.0).contains(quantile)) {
                 return Err("quantiles must be between 0 and 1".to_owned());
             }
-            let max_age = [rule_options.max_age, new.max_age].into_iter().find(|age| !age.is_zero());
-            let age_buckets =
-                [rule_options.age_buckets, new.age_buckets].into_iter().find(|age_buckets| *age_buckets > 0);
+            let max_age =
+                [rule_options.max_age, default_options.max_age].into_iter().find(|age| !age.is_zero());
+            let age_buckets = [rule_options.age_buckets, default_options.age_buckets]
+                .into_iter()
+                .find(|age_buckets| *age_buckets > 0);
             Ok(Observer::Summary {
                 quantiles: quantiles.into(),
                 max_age: max_age.unwrap_or(MAX_AGE),

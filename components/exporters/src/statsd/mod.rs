@@ -3,11 +3,11 @@
 //! Lines and mappings are interpreted as in `statsd_exporter` 0.28
 //! (<https://github.com/prometheus/statsd_exporter>).
 
-mod counts;
 mod line;
 mod mapping;
 mod relay;
 mod sockets;
+mod stats;
 mod store;
 mod summary;
 
@@ -16,12 +16,12 @@ use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
-use counts::ExporterStats;
 use line::Dialects;
 use mapping::Mappings;
 use parking_lot::Mutex;
 use relay::Relay;
 use sockets::{SocketInput, Sockets};
+use stats::ExporterStats;
 use store::Store;
 use syntax::Block;
 
@@ -117,7 +117,7 @@ struct State {
     dialects: Dialects,
     mappings: Mappings,
     store: Store,
-    counts: ExporterStats,
+    stats: ExporterStats,
 }
 
 impl State {
@@ -125,15 +125,15 @@ impl State {
     fn process(&mut self, text: &[u8], relay: Option<&Relay>) {
         for line in text.split(|byte| *byte == b'\n') {
             let line = line.strip_suffix(b"\r").unwrap_or(line);
-            self.counts.add("lines_total");
+            self.stats.increment("lines_total");
             if line.is_empty() {
                 continue;
             }
             if let Some(relay) = relay {
-                relay.enqueue(line, &mut self.counts);
+                relay.enqueue(line, &mut self.stats);
             }
-            for event in line::parse(line, self.dialects, &mut self.counts) {
-                self.store.record(event, &mut self.mappings, &mut self.counts);
+            for event in line::parse(line, self.dialects, &mut self.stats) {
+                self.store.record(event, &mut self.mappings, &mut self.stats);
             }
         }
     }
@@ -153,7 +153,7 @@ impl Exporter for Statsd {
             dialects: arguments.dialects(),
             mappings,
             store: Store::default(),
-            counts: ExporterStats::default(),
+            stats: ExporterStats::default(),
         };
         let relay = (!arguments.relay_addr.is_empty())
             .then(|| Relay::new(&arguments.relay_addr, arguments.relay_packet_length));
@@ -165,11 +165,11 @@ impl Exporter for Statsd {
             let mut state = self.state.lock();
             match input {
                 SocketInput::Datagram(text, counter_name) => {
-                    state.counts.add(counter_name);
+                    state.stats.increment(counter_name);
                     state.process(text, self.relay.as_ref());
                 }
                 SocketInput::Line(line) => state.process(line, self.relay.as_ref()),
-                SocketInput::Event(counter_name) => state.counts.add(counter_name),
+                SocketInput::Event(counter_name) => state.stats.increment(counter_name),
             }
         };
         let sockets = Sockets::open(&self.arguments)?;
@@ -187,9 +187,9 @@ impl Exporter for Statsd {
 
     async fn collect(&self, _: &Scrape, out: &mut Families) -> Result<(), String> {
         let mut state = self.state.lock();
-        let State { mappings, store, counts, .. } = &mut *state;
+        let State { mappings, store, stats, .. } = &mut *state;
         store.write_metrics(out);
-        counts.write_metrics(mappings, out);
+        stats.write_metrics(mappings, out);
         component::exporter::build_info("statsd_exporter", out);
         Ok(())
     }

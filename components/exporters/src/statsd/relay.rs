@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
-use super::counts::ExporterStats;
+use super::stats::ExporterStats;
 
 /// The longest interval between flushes while lines are collected into datagrams.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
@@ -18,7 +18,7 @@ pub struct Relay {
     /// The maximum size of a datagram.
     max_datagram_bytes: usize,
     queued: Mutex<Vec<Vec<u8>>>,
-    full: Notify,
+    datagram_started: Notify,
 }
 
 impl Relay {
@@ -27,13 +27,13 @@ impl Relay {
             address: address.to_owned(),
             max_datagram_bytes,
             queued: Mutex::default(),
-            full: Notify::new(),
+            datagram_started: Notify::new(),
         }
     }
 
-    pub fn enqueue(&self, line: &[u8], counts: &mut ExporterStats) {
+    pub fn enqueue(&self, line: &[u8], stats: &mut ExporterStats) {
         if line.len() + 1 > self.max_datagram_bytes {
-            return counts.add("relay_long_lines_total");
+            return stats.increment("relay_long_lines_total");
         }
         let mut queued = self.queued.lock();
         let fits = |last: &&mut Vec<u8>| last.len() + line.len() < self.max_datagram_bytes;
@@ -43,29 +43,29 @@ impl Relay {
             None if is_full => return,
             None => {
                 queued.push(line.to_vec());
-                counts.add("relay_packets_total");
-                self.full.notify_one();
+                stats.increment("relay_packets_total");
+                self.datagram_started.notify_one();
             }
         }
         if let Some(last) = queued.last_mut() {
             last.push(b'\n');
         }
-        counts.add("relay_lines_relayed_total");
+        stats.increment("relay_lines_relayed_total");
     }
 
     /// Sends the queued datagrams indefinitely. Returns an error message only if no socket can be opened.
     pub async fn run(&self) -> String {
-        let failed = |error: std::io::Error| format!("relay_addr {}: {error}", self.address);
+        let to_message = |error: std::io::Error| format!("relay_addr {}: {error}", self.address);
         let socket = match UdpSocket::bind("[::]:0").await {
             Ok(socket) => Ok(socket),
             Err(_) => UdpSocket::bind("0.0.0.0:0").await, // IPv6 is unavailable.
         };
         let socket = match socket {
             Ok(socket) => socket,
-            Err(error) => return failed(error),
+            Err(error) => return to_message(error),
         };
         loop {
-            let _ = tokio::time::timeout(FLUSH_INTERVAL, self.full.notified()).await;
+            let _ = tokio::time::timeout(FLUSH_INTERVAL, self.datagram_started.notified()).await;
             tokio::time::sleep(FLUSH_INTERVAL / 10).await;
             let queued = std::mem::take(&mut *self.queued.lock());
             for datagram in queued {

@@ -43,22 +43,24 @@ impl Sockets {
     pub fn open(arguments: &Arguments) -> Result<Self, String> {
         let Arguments { listen_udp, listen_tcp, listen_unixgram, read_buffer, .. } = arguments;
         let buffer = if *read_buffer == 0 { DEFAULT_RECV_BUFFER } else { *read_buffer };
-        let failed = |argument: &str, address: &str, error: io::Error| {
+        let listen_error = |argument: &str, address: &str, error: io::Error| {
             format!("{argument}: failed to listen on {address}: {error}")
         };
         let is_enabled = |address: &String| !address.is_empty();
         let udp = Some(listen_udp).filter(|address| is_enabled(address)).map(|address| {
             bind_udp(address, buffer)
                 .and_then(UdpSocket::from_std)
-                .map_err(|e| failed("listen_udp", address, e))
+                .map_err(|e| listen_error("listen_udp", address, e))
         });
         let tcp = Some(listen_tcp).filter(|address| is_enabled(address)).map(|address| {
-            listen(address).and_then(TcpListener::from_std).map_err(|e| failed("listen_tcp", address, e))
+            listen(address)
+                .and_then(TcpListener::from_std)
+                .map_err(|e| listen_error("listen_tcp", address, e))
         });
         let mode = u32::from_str_radix(&arguments.unix_socket_mode, 8).unwrap_or(0o755);
         let unix = Some(listen_unixgram).filter(|address| is_enabled(address)).map(|path| {
             OwnedUnixSocket::open(Path::new(path), mode)
-                .map_err(|error| failed("listen_unixgram", path, error))
+                .map_err(|error| listen_error("listen_unixgram", path, error))
         });
         Ok(Self { udp: udp.transpose()?, tcp: tcp.transpose()?, unix: unix.transpose()? })
     }
@@ -98,7 +100,7 @@ impl Sockets {
             tokio::select! {
                 (connection, _) = acceptor.accept(MAX_CONNECTIONS) => {
                     handler(SocketInput::Event("tcp_connections_total"));
-                    connections.push(read(connection, handler));
+                    connections.push(read_lines(connection, handler));
                 }
                 Some(()) = connections.next() => {}
             }
@@ -106,7 +108,7 @@ impl Sockets {
     }
 }
 
-async fn read(connection: AdmittedStream, handler: &InputHandler<'_>) {
+async fn read_lines(connection: AdmittedStream, handler: &InputHandler<'_>) {
     let mut reader = BufReader::new(connection);
     let mut line = Vec::new();
     loop {

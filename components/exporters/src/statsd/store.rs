@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use component::exporter::{Families, Family, Kind, Metric, Points};
 
-use super::counts::ExporterStats;
 use super::line::{Event, EventKind};
-use super::mapping::{Mapped, Mappings, MetricSettings, Observer};
+use super::mapping::{MappingResult, Mappings, MetricSettings, Observer};
+use super::stats::ExporterStats;
 use super::summary::SlidingQuantiles;
 
 /// The maximum number of series. Further series are rejected and counted; they usually indicate IDs in metric
@@ -38,40 +38,40 @@ struct Series {
 
 enum Value {
     Number(f64),
-    Summary { recent: SlidingQuantiles, quantiles: Arc<[f64]>, sum: f64, count: f64 },
-    Histogram { buckets: Arc<[f64]>, counts: Vec<f64>, sum: f64, count: f64 },
+    Summary { window: SlidingQuantiles, quantiles: Arc<[f64]>, sum: f64, count: f64 },
+    Histogram { buckets: Arc<[f64]>, bucket_counts: Vec<f64>, sum: f64, count: f64 },
 }
 
 impl Store {
     pub fn record(&mut self, mut event: Event, mappings: &mut Mappings, counts: &mut ExporterStats) {
         let mapped = mappings.find(&event);
         let (name, settings) = match &*mapped {
-            Mapped::Dropped => return counts.add_with("events_actions_total", "drop"),
-            Mapped::Unmapped(settings) => {
-                counts.add("events_unmapped_total");
+            MappingResult::Dropped => return counts.increment_labeled("events_actions_total", "drop"),
+            MappingResult::Unmapped(settings) => {
+                counts.increment("events_unmapped_total");
                 (super::line::sanitize_name(&event.name), settings)
             }
-            Mapped::Metric { name, labels, settings } => {
+            MappingResult::Metric { name, labels, settings } => {
                 for (label, value) in labels {
                     if !settings.honors_labels || !event.labels.contains_key(label) {
                         event.labels.insert(label.clone(), value.clone());
                     }
                 }
-                counts.add_times("events_actions_total", "map", event.times);
+                counts.increment_labeled_by("events_actions_total", "map", event.weight);
                 (name.clone(), settings)
             }
         };
         event.value *= settings.scale;
         if name.is_empty() {
-            return counts.add_with("events_error_total", "empty_metric_name");
+            return counts.increment_labeled("events_error_total", "empty_metric_name");
         }
         if event.kind == EventKind::Counter && event.value < 0.0 {
-            return counts.add_with("events_error_total", "illegal_negative_counter");
+            return counts.increment_labeled("events_error_total", "illegal_negative_counter");
         }
         self.add(name, event, settings, counts);
     }
 
-    fn add(&mut self, name: String, event: Event, settings: &MetricSettings, counts: &mut ExporterStats) {
+    fn add(&mut self, name: String, event: Event, settings: &MetricSettings, stats: &mut ExporterStats) {
         let (kind, label, event_type) = match (event.kind, &settings.observer) {
             (EventKind::Counter, _) => (Kind::Counter, "counter", "counter"),
             (EventKind::Gauge { .. }, _) => (Kind::Gauge, "gauge", "gauge"),
@@ -79,15 +79,15 @@ impl Store {
             (EventKind::Observer, Observer::Summary { .. }) => (Kind::Summary, "summary", "observer"),
         };
         if self.conflicts(&name, kind) {
-            return counts.add_with("events_conflict_total", event_type);
+            return stats.increment_labeled("events_conflict_total", event_type);
         }
         let family = self.families.entry(name).or_insert_with(|| {
-            counts.add_with("metrics_total", label);
+            stats.increment_labeled("metrics_total", label);
             StoredFamily { kind, help: settings.help.clone(), series: HashMap::new() }
         });
         let is_new = !family.series.contains_key(&event.labels);
         if is_new && self.len >= MAX_SERIES {
-            return counts.add_with("events_error_total", "too_many_metrics");
+            return stats.increment_labeled("events_error_total", "too_many_metrics");
         }
         self.len += usize::from(is_new);
         let series = family.series.entry(event.labels).or_insert_with(|| Series {
@@ -96,8 +96,8 @@ impl Store {
             ttl: settings.ttl,
         });
         series.updated_at = Instant::now();
-        series.value.record(event.kind, event.value, event.times);
-        counts.add_times("events_total", event_type, event.times);
+        series.value.record(event.kind, event.value, event.weight);
+        stats.increment_labeled_by("events_total", event_type, event.weight);
     }
 
     /// Returns whether the name is in use with another type, or collides with the `_bucket`, `_count` or
@@ -148,7 +148,7 @@ impl Value {
         match observer {
             Observer::Summary { quantiles, max_age, age_buckets: parts } if kind == Kind::Summary => {
                 Self::Summary {
-                    recent: SlidingQuantiles::new(*max_age, *parts),
+                    window: SlidingQuantiles::new(*max_age, *parts),
                     quantiles: quantiles.clone(),
                     sum: 0.0,
                     count: 0.0,
@@ -156,7 +156,7 @@ impl Value {
             }
             Observer::Histogram { buckets } if kind == Kind::Histogram => Self::Histogram {
                 buckets: buckets.clone(),
-                counts: vec![0.0; buckets.len()],
+                bucket_counts: vec![0.0; buckets.len()],
                 sum: 0.0,
                 count: 0.0,
             },
@@ -171,11 +171,11 @@ impl Value {
                 *number = value
             }
             Self::Number(number) => *number += value,
-            Self::Summary { recent, sum, count, .. } => {
-                recent.observe(value, times);
+            Self::Summary { window, sum, count, .. } => {
+                window.observe(value, times);
                 (*sum, *count) = (*sum + value * weight, *count + weight);
             }
-            Self::Histogram { buckets, counts, sum, count } => {
+            Self::Histogram { buckets, bucket_counts: counts, sum, count } => {
                 if let Some(bucket_count) = counts.get_mut(buckets.partition_point(|bound| *bound < value)) {
                     *bucket_count += weight;
                 }
@@ -187,15 +187,15 @@ impl Value {
     fn points(&mut self) -> Points {
         match self {
             Self::Number(number) => Points::Single(*number),
-            Self::Summary { recent, quantiles, sum, count } => {
-                let values = recent.quantiles(quantiles);
+            Self::Summary { window, quantiles, sum, count } => {
+                let values = window.quantiles(quantiles);
                 Points::Distribution {
                     parts: quantiles.iter().copied().zip(values).collect(),
                     sum: *sum,
                     count: *count,
                 }
             }
-            Self::Histogram { buckets, counts, sum, count } => {
+            Self::Histogram { buckets, bucket_counts: counts, sum, count } => {
                 let cumulative = counts.iter().scan(0.0, |total, bucket_count| {
                     *total += bucket_count;
                     Some(*total)

@@ -10,7 +10,7 @@ const ALL: Dialects = Dialects { dogstatsd: true, influxdb: true, librato: true,
 fn exposed_samples(mappings: &str, lines: &str) -> Vec<String> {
     let mappings = Mappings::parse(mappings, 10).unwrap();
     let mut state =
-        State { dialects: ALL, mappings, store: Store::default(), counts: ExporterStats::default() };
+        State { dialects: ALL, mappings, store: Store::default(), stats: ExporterStats::default() };
     state.process(lines.as_bytes(), None);
     let mut out = Families::default();
     state.store.write_metrics(&mut out);

@@ -22,15 +22,15 @@ pub(super) fn parse(text: &str) -> Result<Vec<Family>, ParseError> {
     let mut families = Families::default();
     for (number, line) in text.split('\n').enumerate() {
         let rest = trim_blanks(line);
-        let outcome = match rest.strip_prefix('#') {
-            Some(comment) => families.comment(trim_blanks(comment)),
+        let result = match rest.strip_prefix('#') {
+            Some(comment) => families.parse_comment(trim_blanks(comment)),
             None if rest.is_empty() => Ok(()),
-            None => families.sample(rest),
+            None => families.parse_sample(rest),
         };
-        outcome.map_err(|message| ParseError { line: number + 1, message })?;
+        result.map_err(|message| ParseError { line: number + 1, message })?;
     }
-    families.all.retain(|family| !family.metrics.is_empty());
-    Ok(families.all)
+    families.families.retain(|family| !family.metrics.is_empty());
+    Ok(families.families)
 }
 
 /// The role of a sample within a summary or histogram, according to its name suffix.
@@ -43,15 +43,15 @@ enum SampleRole {
 
 #[derive(Default)]
 struct Families {
-    all: Vec<Family>,
+    families: Vec<Family>,
     by_name: HashMap<String, usize>,
     /// The index of each summary or histogram, keyed by family and sorted labels.
     composite_indexes: HashMap<(usize, Vec<(CowStr, String)>), usize>,
 }
 
 impl Families {
-    fn comment(&mut self, comment: &str) -> Result<(), String> {
-        let (keyword, rest) = split_word(comment);
+    fn parse_comment(&mut self, parse_comment: &str) -> Result<(), String> {
+        let (keyword, rest) = split_word(parse_comment);
         if !["HELP", "TYPE"].contains(&keyword) || trim_blanks(rest).is_empty() {
             return Ok(());
         }
@@ -62,8 +62,8 @@ impl Families {
         if !rest.starts_with([' ', '\t']) {
             return Err("invalid metric name in comment".to_owned());
         }
-        let (index, _) = self.family_of(&name)?;
-        let family = &mut self.all[index];
+        let (index, _) = self.resolve_family(&name)?;
+        let family = &mut self.families[index];
         let text = trim_blanks(rest);
         match keyword {
             _ if text.is_empty() => {}
@@ -85,7 +85,7 @@ impl Families {
         Ok(())
     }
 
-    fn sample(&mut self, line: &str) -> Result<(), String> {
+    fn parse_sample(&mut self, line: &str) -> Result<(), String> {
         let mut labels = Vec::new();
         let mut rest = line;
         let mut metric = None;
@@ -111,14 +111,14 @@ impl Families {
     }
 
     /// Returns the family of a name and the sample's role in it. Creates the family if needed.
-    fn family_of(&mut self, name: &str) -> Result<(usize, SampleRole), String> {
-        if !is_legacy(name, true) {
+    fn resolve_family(&mut self, name: &str) -> Result<(usize, SampleRole), String> {
+        if !is_valid_legacy_name(name, true) {
             return Err(format!("invalid metric name {name:?}"));
         }
         if let Some(index) = self.by_name.get(name) {
             return Ok((*index, SampleRole::Value));
         }
-        for (suffix, part) in
+        for (suffix, role) in
             [("_count", SampleRole::Count), ("_sum", SampleRole::Sum), ("_bucket", SampleRole::Value)]
         {
             let Some(index) = name
@@ -128,14 +128,19 @@ impl Families {
             else {
                 continue;
             };
-            match self.all[*index].kind {
-                Some(Kind::Histogram | Kind::GaugeHistogram) => return Ok((*index, part)),
-                Some(Kind::Summary) if suffix != "_bucket" => return Ok((*index, part)),
+            match self.families[*index].kind {
+                Some(Kind::Histogram | Kind::GaugeHistogram) => return Ok((*index, role)),
+                Some(Kind::Summary) if suffix != "_bucket" => return Ok((*index, role)),
                 _ => {}
             }
         }
-        let index = self.all.len();
-        self.all.push(Family { name: name.to_owned().into(), help: None, kind: None, metrics: Vec::new() });
+        let index = self.families.len();
+        self.families.push(Family {
+            name: name.to_owned().into(),
+            help: None,
+            kind: None,
+            metrics: Vec::new(),
+        });
         self.by_name.insert(name.to_owned(), index);
         Ok((index, SampleRole::Value))
     }
@@ -147,8 +152,8 @@ impl Families {
         value: f64,
         timestamp: Option<i64>,
     ) -> Result<(), String> {
-        let (index, part) = self.family_of(name)?;
-        let family = &mut self.all[index];
+        let (index, role) = self.resolve_family(name)?;
+        let family = &mut self.families[index];
         let kind = *family.kind.get_or_insert(Kind::Untyped);
         let Some(bound_label) = kind.distribution_label() else {
             family.metrics.push(Metric { labels, timestamp, points: Points::Single(value) });
@@ -178,10 +183,10 @@ impl Families {
         let metric = &mut metrics[metric];
         metric.timestamp = timestamp.or(metric.timestamp);
         let Points::Distribution { parts, sum, count } = &mut metric.points else { return Ok(()) };
-        if kind != Kind::Summary && part != SampleRole::Sum && value < 0.0 {
+        if kind != Kind::Summary && role != SampleRole::Sum && value < 0.0 {
             return Err(format!("negative bucket population or count for histogram {:?}", family.name));
         }
-        match (part, bound) {
+        match (role, bound) {
             (SampleRole::Sum, _) => *sum = value,
             (SampleRole::Count, _) => *count = if kind == Kind::Summary { value.trunc() } else { value },
             (SampleRole::Value, Some(bound)) if !bound.is_nan() => parts.push((bound, value)),
@@ -210,7 +215,7 @@ fn read_labels<'a>(
                 if label == "__name__" {
                     return Err("label name \"__name__\" is reserved".to_owned());
                 }
-                if !is_legacy(&label, false) {
+                if !is_valid_legacy_name(&label, false) {
                     return Err(format!("invalid label name {label:?}"));
                 }
                 if labels.iter().any(|(other, _)| *other == label) {
@@ -266,8 +271,8 @@ fn name(text: &str) -> Option<(String, &str)> {
 }
 
 /// Returns whether a name is valid in the legacy scheme. Only metric names may contain colons.
-fn is_legacy(name: &str, metric: bool) -> bool {
-    let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '_' || (metric && c == ':');
+fn is_valid_legacy_name(name: &str, is_metric_name: bool) -> bool {
+    let is_valid = |c: char| c.is_ascii_alphanumeric() || c == '_' || (is_metric_name && c == ':');
     !name.is_empty() && name.chars().all(is_valid) && !name.starts_with(|c: char| c.is_ascii_digit())
 }
 
@@ -301,7 +306,7 @@ fn split_word(text: &str) -> (&str, &str) {
 mod tests {
     use super::*;
 
-    fn one(text: &str) -> Family {
+    fn parse_single_family(text: &str) -> Family {
         let mut families = parse(text).unwrap();
         assert_eq!(families.len(), 1, "{families:?}");
         families.remove(0)
@@ -317,7 +322,7 @@ mod tests {
 
     #[test]
     fn samples_keep_labels_values_and_timestamps() {
-        let family = one(
+        let family = parse_single_family(
             "\n  # HELP m It \\\\ helps.\\nReally.\n\t# TYPE m CoUnTeR\n m{ b = \"x\\\"y\\\\\\n\" , a=\"1\", } 3 1395066363000\nm 1e2\n",
         );
         assert_eq!((&*family.name, family.kind), ("m", Some(Kind::Counter)));
@@ -336,7 +341,10 @@ mod tests {
     #[test]
     fn type_defaults_to_untyped_and_empty_families_are_omitted() {
         assert_eq!(
-            one("# TYPE lonely gauge\nsomething_weird{problem=\"division by zero\"} +Inf -3982045").kind,
+            parse_single_family(
+                "# TYPE lonely gauge\nsomething_weird{problem=\"division by zero\"} +Inf -3982045"
+            )
+            .kind,
             Some(Kind::Untyped)
         );
         assert!(parse("# just a comment\n#\n# HELP\n# TYPE m\n").unwrap().is_empty());
@@ -346,7 +354,7 @@ mod tests {
     fn histogram_samples_are_grouped_regardless_of_label_order() {
         let text = "# TYPE h histogram\nh_bucket{a=\"1\",le=\"0.5\",b=\"2\"} 3\nh_bucket{b=\"2\",a=\"1\",le=\"+Inf\"} 4\nh_sum{a=\"1\",b=\"2\"} 9.5\n\
                     h_count{b=\"2\",a=\"1\"} 4\nh_count 1\n";
-        let family = one(text);
+        let family = parse_single_family(text);
         assert_eq!(family.metrics.len(), 2);
         let points =
             Points::Distribution { parts: vec![(0.5, 3.0), (f64::INFINITY, 4.0)], sum: 9.5, count: 4.0 };
@@ -368,8 +376,8 @@ mod tests {
 
     #[test]
     fn quoted_metric_name_is_allowed_inside_braces() {
-        assert_eq!(one("{\"m\", a=\"1\"} 2").name, "m");
-        assert_eq!(one("{a=\"1\", \"m\"} 2").metrics[0].labels, labels(&[("a", "1")]));
+        assert_eq!(parse_single_family("{\"m\", a=\"1\"} 2").name, "m");
+        assert_eq!(parse_single_family("{a=\"1\", \"m\"} 2").metrics[0].labels, labels(&[("a", "1")]));
     }
 
     #[test]

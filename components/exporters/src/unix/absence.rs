@@ -41,7 +41,7 @@ pub struct AbsenceCache {
 impl AbsenceCache {
     pub fn for_collector(collector: &str, host: &Host) -> Self {
         let find_path =
-            |all: &[(&str, &'static str)]| Some(all.iter().find(|(name, _)| *name == collector)?.1);
+            |paths: &[(&str, &'static str)]| Some(paths.iter().find(|(name, _)| *name == collector)?.1);
         let sysfs_path = find_path(&SYSFS_PATHS).map(|path| host.sys.join(path));
         let required_path = sysfs_path.or_else(|| find_path(&PROCFS_PATHS).map(|path| host.proc.join(path)));
         Self { required_path, last_check: (None, None) }

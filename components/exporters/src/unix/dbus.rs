@@ -42,7 +42,7 @@ pub struct Object<'a> {
 }
 
 /// The return values of a method, or the message of its error reply.
-pub type MethodReply = Result<Reader, String>;
+pub type MethodReply = Result<MessageReader, String>;
 
 impl Connection {
     /// Connects to a bus at an address such as `unix:path=/run/dbus/system_bus_socket`.
@@ -62,9 +62,12 @@ impl Connection {
         // `connect` can block too, if the peer does not accept the connection.
         connection.apply_deadline()?;
         rustix::net::connect(connection.stream.get_ref(), &socket_address(address)?)?;
-        let user: String =
+        let hex_uid: String =
             rustix::process::geteuid().as_raw().to_string().chars().flat_map(|digit| ['3', digit]).collect();
-        connection.stream.get_mut().write_all(format!("\0AUTH EXTERNAL {user}\r\nBEGIN\r\n").as_bytes())?;
+        connection
+            .stream
+            .get_mut()
+            .write_all(format!("\0AUTH EXTERNAL {hex_uid}\r\nBEGIN\r\n").as_bytes())?;
         let mut auth_response = Vec::new();
         while !auth_response.ends_with(b"\r\n") && auth_response.len() < MAX_AUTH_RESPONSE {
             connection.read(&mut auth_response, 1)?;
@@ -92,31 +95,33 @@ impl Connection {
         self.stream.get_mut().write_all(&call(self.serial, fields, arguments))?;
         // Skip unsolicited signals.
         loop {
-            let (is_error, serial, mut body) = self.message()?;
+            let (is_error, serial, mut body) = self.read_message()?;
             if serial == Some(self.serial) {
-                return Ok(if is_error { Err(body.text().unwrap_or_default()) } else { Ok(body) });
+                return Ok(if is_error { Err(body.read_text().unwrap_or_default()) } else { Ok(body) });
             }
         }
     }
 
     /// Reads the next message. Returns whether it is an error, the serial that it replies to, and its body.
-    fn message(&mut self) -> io::Result<(bool, Option<u32>, Reader)> {
+    fn read_message(&mut self) -> io::Result<(bool, Option<u32>, MessageReader)> {
         let invalid = || invalid_data("the response is not a valid D-Bus message");
-        let mut message = Reader { bytes: Vec::new(), offset: 4 };
-        self.read(&mut message.bytes, FIXED_HEADER_LEN)?;
-        let [body, _serial, fields] = [(); 3].map(|()| message.number().unwrap_or_default() as usize);
-        if !b"lB".contains(&message.bytes[0]) || body.saturating_add(fields) > MAX_MESSAGE {
+        let mut read_message = MessageReader { bytes: Vec::new(), offset: 4 };
+        self.read(&mut read_message.bytes, FIXED_HEADER_LEN)?;
+        let [body, _serial, fields] = [(); 3].map(|()| read_message.read_u32().unwrap_or_default() as usize);
+        if !b"lB".contains(&read_message.bytes[0]) || body.saturating_add(fields) > MAX_MESSAGE {
             return Err(invalid());
         }
-        self.read(&mut message.bytes, fields.next_multiple_of(8) + body)?;
+        self.read(&mut read_message.bytes, fields.next_multiple_of(8) + body)?;
         let mut serial = None;
-        while message.next_before(FIXED_HEADER_LEN + fields) {
-            let [field] = message.fixed().ok_or_else(invalid)?;
-            if let (REPLY_SERIAL, Value::Number(number)) = (field, message.variant().ok_or_else(invalid)?) {
+        while read_message.has_struct_before(FIXED_HEADER_LEN + fields) {
+            let [field] = read_message.read_fixed().ok_or_else(invalid)?;
+            if let (REPLY_SERIAL, Value::Number(number)) =
+                (field, read_message.read_variant().ok_or_else(invalid)?)
+            {
                 serial = u32::try_from(number).ok();
             }
         }
-        Ok((message.bytes[1] == ERROR, serial, message))
+        Ok((read_message.bytes[1] == ERROR, serial, read_message))
     }
 
     fn read(&mut self, bytes: &mut Vec<u8>, length_to_read: usize) -> io::Result<()> {
@@ -199,14 +204,14 @@ pub enum Value {
 }
 
 /// Reads the values of a message in order. Its methods return `None` if the message is truncated.
-pub struct Reader {
+pub struct MessageReader {
     bytes: Vec<u8>,
     offset: usize,
 }
 
-impl Reader {
+impl MessageReader {
     /// Reads `N` aligned bytes and returns them in little-endian order.
-    fn fixed<const N: usize>(&mut self) -> Option<[u8; N]> {
+    fn read_fixed<const N: usize>(&mut self) -> Option<[u8; N]> {
         self.offset = self.offset.next_multiple_of(N);
         let mut bytes: [u8; N] = *self.bytes.get(self.offset..)?.first_chunk()?;
         self.offset += N;
@@ -217,50 +222,50 @@ impl Reader {
     }
 
     fn read_string(&mut self, length: usize) -> Option<String> {
-        let text = String::from_utf8_lossy(self.bytes.get(self.offset..)?.get(..length)?).into_owned();
+        let read_text = String::from_utf8_lossy(self.bytes.get(self.offset..)?.get(..length)?).into_owned();
         self.offset += length + 1;
-        Some(text)
+        Some(read_text)
     }
 
-    fn signature(&mut self) -> Option<String> {
-        let [length] = self.fixed()?;
+    fn read_signature(&mut self) -> Option<String> {
+        let [length] = self.read_fixed()?;
         self.read_string(length.into())
     }
 
-    pub fn number(&mut self) -> Option<u32> {
-        self.fixed().map(u32::from_le_bytes)
+    pub fn read_u32(&mut self) -> Option<u32> {
+        self.read_fixed().map(u32::from_le_bytes)
     }
 
     /// Reads a string or an object path.
-    pub fn text(&mut self) -> Option<String> {
-        let length = self.number()?;
+    pub fn read_text(&mut self) -> Option<String> {
+        let length = self.read_u32()?;
         self.read_string(length as usize)
     }
 
     /// Reads a variant. Also returns `None` for types that this client does not need.
-    pub fn variant(&mut self) -> Option<Value> {
-        match &*self.signature()? {
-            "s" | "o" => self.text().map(Value::Text),
-            "g" => self.signature().map(Value::Text),
-            "u" => self.number().map(|number| Value::Number(number.into())),
-            "t" => self.fixed().map(|bytes| Value::Number(u64::from_le_bytes(bytes))),
+    pub fn read_variant(&mut self) -> Option<Value> {
+        match &*self.read_signature()? {
+            "s" | "o" => self.read_text().map(Value::Text),
+            "g" => self.read_signature().map(Value::Text),
+            "u" => self.read_u32().map(|read_u32| Value::Number(read_u32.into())),
+            "t" => self.read_fixed().map(|bytes| Value::Number(u64::from_le_bytes(bytes))),
             _ => None,
         }
     }
 
     /// Reads an array of structs, using `read_element` for each element.
     pub fn read_structs<T>(&mut self, read_element: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
-        let length = self.number()? as usize;
+        let length = self.read_u32()? as usize;
         let end = self.offset.next_multiple_of(8).checked_add(length)?;
         let mut elements = Vec::new();
-        while self.next_before(end) {
+        while self.has_struct_before(end) {
             elements.push(read_element(self)?);
         }
         Some(elements)
     }
 
     /// Aligns to the start of the next struct, and returns whether that is before `end`.
-    fn next_before(&mut self, end: usize) -> bool {
+    fn has_struct_before(&mut self, end: usize) -> bool {
         self.offset = self.offset.next_multiple_of(8);
         self.offset < end
     }

@@ -18,7 +18,7 @@ const MAX_OPEN: usize = 256;
 /// The maximum number of directories kept open.
 const MAX_DIRS: usize = 32;
 /// The minimum page size of the kernel.
-const PAGE: usize = 4096;
+const PAGE_SIZE: usize = 4096;
 /// An upper bound on the line length of [`ReadMode::Lines`] files.
 const MAX_LINE: usize = 512;
 /// The maximum file size, far above that of any real file.
@@ -45,7 +45,7 @@ pub struct Host {
     constants: HashMap<String, Option<f64>>,
     dirs: HashMap<String, DirListing>,
     /// The contents of files that several collectors need, cached for one scrape.
-    shared: Vec<(&'static str, Arc<str>)>,
+    proc_cached: Vec<(&'static str, Arc<str>)>,
     buffer: Vec<u8>,
 }
 
@@ -63,8 +63,8 @@ struct DirListing {
 impl Host {
     pub fn new(proc: &str, sys: &str, root: &str, udev: &str) -> Self {
         let [proc, sys, root, udev] = [proc, sys, root, udev].map(PathBuf::from);
-        let (uevent_seqnum, open_proc, open_sys, constants, dirs, shared) = Default::default();
-        let (deadline, buffer) = (Instant::now(), vec![0; 4 * PAGE]);
+        let (uevent_seqnum, open_proc, open_sys, constants, dirs, proc_cached) = Default::default();
+        let (deadline, buffer) = (Instant::now(), vec![0; 4 * PAGE_SIZE]);
         Self {
             proc,
             sys,
@@ -76,7 +76,7 @@ impl Host {
             open_sys,
             constants,
             dirs,
-            shared,
+            proc_cached,
             buffer,
         }
     }
@@ -84,18 +84,18 @@ impl Host {
     /// Starts a scrape.
     pub fn begin_scrape(&mut self, deadline: Instant) {
         self.deadline = deadline;
-        self.shared.clear();
+        self.proc_cached.clear();
         self.uevent_seqnum = self.sys_number("kernel/uevent_seqnum").ok().map(|count| count as u64);
     }
 
     /// Reads a procfs file.
     pub fn proc(&mut self, path: &str) -> io::Result<String> {
-        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, ReadMode::Any).map(text)
+        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, ReadMode::UntilEof).map(text)
     }
 
     /// Reads a procfs file that the kernel generates in one piece, which is any file that is not a list.
     pub fn proc_whole(&mut self, path: &str) -> io::Result<String> {
-        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, ReadMode::One).map(text)
+        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, ReadMode::Single).map(text)
     }
 
     /// Reads a procfs table with short lines. The kernel returns as many lines as fit in a page, so a read
@@ -106,30 +106,30 @@ impl Host {
 
     /// Reads a procfs file without keeping it open, for files that may disappear permanently.
     pub fn proc_once(&mut self, path: &str) -> io::Result<String> {
-        let length = read_to_end(&File::open(self.proc.join(path))?, &mut self.buffer, ReadMode::Any)?;
+        let length = read_to_end(&File::open(self.proc.join(path))?, &mut self.buffer, ReadMode::UntilEof)?;
         Ok(text(&self.buffer[..length]))
     }
 
     /// Like [`Self::proc_whole`], but reads once per scrape. Used for files that the kernel sums over all
     /// CPUs.
-    pub fn shared(&mut self, path: &'static str) -> io::Result<Arc<str>> {
-        if let Some((_, text)) = self.shared.iter().find(|(cached, _)| *cached == path) {
+    pub fn proc_cached(&mut self, path: &'static str) -> io::Result<Arc<str>> {
+        if let Some((_, text)) = self.proc_cached.iter().find(|(cached, _)| *cached == path) {
             return Ok(text.clone());
         }
         let text: Arc<str> = self.proc_whole(path)?.into();
-        self.shared.push((path, text.clone()));
+        self.proc_cached.push((path, text.clone()));
         Ok(text)
     }
 
     /// Reads a sysfs file, without trailing whitespace.
     pub fn sys(&mut self, path: &str) -> io::Result<String> {
-        let bytes = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, ReadMode::One)?;
+        let bytes = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, ReadMode::Single)?;
         Ok(text(bytes.trim_ascii_end()))
     }
 
     /// Reads a number from a sysfs file.
     pub fn sys_number(&mut self, path: &str) -> io::Result<f64> {
-        let bytes = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, ReadMode::One)?;
+        let bytes = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, ReadMode::Single)?;
         parse_unsigned(bytes).map_or_else(|| number(&text(bytes)), Ok)
     }
 
@@ -138,12 +138,12 @@ impl Host {
         if let Some(cached) = self.constants.get(path) {
             return *cached;
         }
-        let read = self.sys_number(path);
+        let result = self.sys_number(path);
         self.open_sys.remove(path);
-        if is_definitive(&read) {
-            self.constants.insert(path.to_owned(), read.as_ref().ok().copied());
+        if is_definitive(&result) {
+            self.constants.insert(path.to_owned(), result.as_ref().ok().copied());
         }
-        read.ok()
+        result.ok()
     }
 
     /// Lists a sysfs directory, sorted by name. Drops the cached data of devices that were removed or
@@ -158,7 +158,7 @@ impl Host {
             *uevent_seqnum = self.uevent_seqnum;
             let mut cached = entries.iter();
             let mut is_same = true;
-            let listed = list(open, &mut |name, inode| {
+            let listed = list_dir(open, &mut |name, inode| {
                 is_same &=
                     cached.next().is_some_and(|cached| cached.0.as_bytes() == name && cached.1 == inode);
             });
@@ -169,7 +169,7 @@ impl Host {
         let previous = self.dirs.remove(path).unwrap_or_default();
         let mut entries = Vec::new();
         let open = File::open(self.sys.join(path)).and_then(|open| {
-            list(&open, &mut |name, inode| entries.push((text(name), inode))).map(|()| open)
+            list_dir(&open, &mut |name, inode| entries.push((text(name), inode))).map(|()| open)
         });
         if previous.entries != entries {
             let present: HashMap<&str, u64> = entries.iter().map(|(name, inode)| (&**name, *inode)).collect();
@@ -204,9 +204,9 @@ impl Host {
 }
 
 /// Lists an open directory from its start.
-fn list(dir: &File, visit: &mut dyn FnMut(&[u8], u64)) -> io::Result<()> {
+fn list_dir(dir: &File, visit: &mut dyn FnMut(&[u8], u64)) -> io::Result<()> {
     rustix::fs::seek(dir, SeekFrom::Start(0))?;
-    let mut buffer = [MaybeUninit::uninit(); PAGE];
+    let mut buffer = [MaybeUninit::uninit(); PAGE_SIZE];
     let mut entries = RawDir::new(dir, &mut buffer);
     while let Some(entry) = entries.next() {
         let entry = entry?;
@@ -222,11 +222,11 @@ fn list(dir: &File, visit: &mut dyn FnMut(&[u8], u64)) -> io::Result<()> {
 #[derive(Clone, Copy)]
 enum ReadMode {
     /// In one read, like every sysfs file.
-    One,
+    Single,
     /// As many whole lines per read as fit in a page.
     Lines,
     /// In any number of reads, until end of file.
-    Any,
+    UntilEof,
 }
 
 fn read<'a>(
@@ -254,8 +254,8 @@ fn read<'a>(
 
 /// Returns whether a read succeeded or failed with `EINVAL`. That error is a valid, repeatable result, for
 /// example for the speed of a device that has none.
-fn is_definitive<T>(read: &io::Result<T>) -> bool {
-    read.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::InvalidInput)
+fn is_definitive<T>(result: &io::Result<T>) -> bool {
+    result.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::InvalidInput)
 }
 
 /// Reads a file from offset 0, which makes the kernel regenerate it. Returns its length.
@@ -269,13 +269,13 @@ fn read_to_end(file: &File, buffer: &mut Vec<u8>, mode: ReadMode) -> io::Result<
             buffer.resize(length * 2, 0);
         }
         // Start with one page, because for `/proc/sys` the kernel zeroes a buffer of the requested size.
-        let end = if length == 0 { PAGE } else { buffer.len() };
+        let end = if length == 0 { PAGE_SIZE } else { buffer.len() };
         let bytes_read = file.read_at(&mut buffer[length..end], length as u64)?;
         length += bytes_read;
         let is_last = match mode {
-            ReadMode::One => length < end,
-            ReadMode::Lines => bytes_read + MAX_LINE < PAGE && length + MAX_LINE < end,
-            ReadMode::Any => false,
+            ReadMode::Single => length < end,
+            ReadMode::Lines => bytes_read + MAX_LINE < PAGE_SIZE && length + MAX_LINE < end,
+            ReadMode::UntilEof => false,
         };
         if bytes_read == 0 || is_last {
             return Ok(length);
@@ -301,11 +301,11 @@ pub fn number(text: &str) -> io::Result<f64> {
         return Ok(number);
     }
     let text = text.trim();
-    let read = match text.strip_prefix("0x") {
+    let parsed = match text.strip_prefix("0x") {
         Some(hex) => u64::from_str_radix(hex, 16).ok().map(|number| number as f64),
         None => text.parse().ok(),
     };
-    read.ok_or_else(|| invalid_data(&format!("{text:?} is not a number")))
+    parsed.ok_or_else(|| invalid_data(&format!("{text:?} is not a number")))
 }
 
 /// A fast path for unsigned integers, which are the common case and slow to parse as floats.

@@ -42,10 +42,10 @@ mod tests {
 
     #[test]
     fn changed_line_gets_its_own_metric_name() {
-        let mut named = KeyValueParser::default();
+        let mut parser = KeyValueParser::default();
         let mut read = |text| {
             let mut metric = |name: &str, _: &str| (name != "hidden").then(|| name.to_uppercase());
-            named.read(text, &mut metric).map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>()
+            parser.read(text, &mut metric).map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>()
         };
         assert_eq!(read("a 1\nhidden 2\n\nb:3\n"), ["A=1", "B=3"]);
         assert_eq!(read("ab 4\na 5\nhidden 6\n"), ["AB=4", "A=5"]);

@@ -28,14 +28,14 @@ pub struct Unix {
     id: Box<str>,
     machine: Arc<Mutex<Machine>>,
     names: Vec<&'static str>,
-    missing: Vec<String>,
+    unavailable_collectors: Vec<String>,
 }
 
 struct Machine {
     host: Host,
     collectors: Vec<Collector>,
     /// The size of the previous scrape's output, used to preallocate the next.
-    length: usize,
+    last_output_len: usize,
 }
 
 struct Collector {
@@ -75,12 +75,12 @@ impl Exporter for Unix {
         // Disabling an unimplemented collector is harmless, but an unknown name is reported as a likely typo.
         let disabled = arguments.disable_collectors.iter().filter(|name| !UNIMPLEMENTED.contains(&&***name));
         let is_unknown = |name: &&String| !COLLECTORS.iter().any(|(key, ..)| key == name);
-        let missing = requested.chain(disabled).filter(is_unknown).cloned().collect();
+        let unavailable_collectors = requested.chain(disabled).filter(is_unknown).cloned().collect();
         Ok(Self {
             id: setup.id().into(),
-            machine: Arc::new(Mutex::new(Machine { host, collectors, length: 0 })),
+            machine: Arc::new(Mutex::new(Machine { host, collectors, last_output_len: 0 })),
             names,
-            missing,
+            unavailable_collectors,
         })
     }
 
@@ -89,15 +89,19 @@ impl Exporter for Unix {
     }
 
     fn degradation(&self) -> Option<String> {
-        let (missing, unknown): (Vec<_>, Vec<_>) =
-            self.missing.iter().map(|name| &**name).partition(|name| UNIMPLEMENTED.contains(name));
-        let missing = (!missing.is_empty()).then(|| {
+        let (unavailable_collectors, unknown): (Vec<_>, Vec<_>) = self
+            .unavailable_collectors
+            .iter()
+            .map(|name| &**name)
+            .partition(|name| UNIMPLEMENTED.contains(name));
+        let unavailable_collectors = (!unavailable_collectors.is_empty()).then(|| {
             let remedy = "run node_exporter with only these collectors and scrape it";
-            format!("not supported yet: {} ({remedy})", missing.join(", "))
+            format!("not supported yet: {} ({remedy})", unavailable_collectors.join(", "))
         });
         let unknown = (!unknown.is_empty()).then(|| format!("unknown collectors: {}", unknown.join(", ")));
-        let all: Vec<String> = missing.into_iter().chain(unknown).collect();
-        (!all.is_empty()).then(|| format!("{}; the other collectors are unaffected", all.join("; ")))
+        let problems: Vec<String> = unavailable_collectors.into_iter().chain(unknown).collect();
+        (!problems.is_empty())
+            .then(|| format!("{}; the other collectors are unaffected", problems.join("; ")))
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
@@ -105,11 +109,11 @@ impl Exporter for Unix {
         let machine = self.machine.clone();
         // The lock serialises concurrent scrapes.
         let span = tracing::error_span!("component", component_id = &*self.id);
-        let work = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             let _entered = span.enter();
             machine.try_lock_until(deadline).map(|mut machine| machine.collect(deadline))
         });
-        let families = match tokio::time::timeout_at(deadline.into(), work).await {
+        let families = match tokio::time::timeout_at(deadline.into(), task).await {
             Ok(Ok(Some(families))) => families,
             Ok(Err(error)) => return Err(error.to_string()),
             Ok(Ok(None)) | Err(_) => {
@@ -137,7 +141,7 @@ impl Machine {
     fn collect(&mut self, deadline: Instant) -> Families {
         let mut out = Families::default();
         component::exporter::build_info("node_exporter", &mut out);
-        let mut page = Page::with_capacity(self.length + self.length / 16);
+        let mut page = Page::with_capacity(self.last_output_len + self.last_output_len / 16);
         let mut results = Vec::with_capacity(self.collectors.len());
         self.host.begin_scrape(deadline);
         for collector in &mut self.collectors {
@@ -145,14 +149,14 @@ impl Machine {
                 results.push((collector.name, Duration::ZERO, collector.was_ok));
                 continue;
             }
-            let (start, mark) = (Instant::now(), page.mark());
+            let (start, checkpoint) = (Instant::now(), page.mark());
             let result = (collector.collect)(&mut self.host, &mut page);
             collector.was_ok = result.is_ok();
             results.push((collector.name, start.elapsed(), collector.was_ok));
             match result {
                 Ok(()) => collector.last_error.clear(),
                 Err(error) => {
-                    page.roll_back_to(mark);
+                    page.roll_back_to(checkpoint);
                     collector.report_failure(&error, &mut out);
                 }
             }
@@ -169,7 +173,7 @@ impl Machine {
             .iter()
             .for_each(|(name, _, is_ok)| family.add(&[("collector", name)], f64::from(u8::from(*is_ok))));
         let text = page.finish();
-        self.length = text.len();
+        self.last_output_len = text.len();
         out.set_text(text);
         out
     }

@@ -8,7 +8,7 @@ use rustix::net::{AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, So
 use super::host::invalid_data;
 
 /// The size of `nlmsghdr`.
-const HEADER: usize = 16;
+const HEADER_LEN: usize = 16;
 const DUMP_REQUEST_FLAGS: u16 = 0x301;
 /// `NLMSG_ERROR` and `NLMSG_DONE`. Both carry an error number, or 0.
 const TERMINAL_TYPES: [u16; 2] = [2, 3];
@@ -40,16 +40,16 @@ impl Netlink {
         request: &[u8],
         on_message: &mut dyn FnMut(&[u8]) -> Option<()>,
     ) -> io::Result<()> {
-        let length = HEADER + request.len();
+        let length = HEADER_LEN + request.len();
         self.packet[..4].copy_from_slice(&(length as u32).to_ne_bytes());
         self.packet[4..6].copy_from_slice(&kind.to_ne_bytes());
         self.packet[6..8].copy_from_slice(&DUMP_REQUEST_FLAGS.to_ne_bytes());
-        self.packet[8..HEADER].fill(0);
-        self.packet[HEADER..length].copy_from_slice(request);
+        self.packet[8..HEADER_LEN].fill(0);
+        self.packet[HEADER_LEN..length].copy_from_slice(request);
         rustix::net::send(&self.socket, &self.packet[..length], SendFlags::empty())?;
         loop {
             let (length, _) = rustix::net::recv(&self.socket, &mut self.packet[..], RecvFlags::empty())?;
-            match read(&self.packet[..length], on_message)
+            match process_packet(&self.packet[..length], on_message)
                 .ok_or_else(|| invalid_data("the netlink response is truncated"))?
             {
                 None => {}
@@ -62,10 +62,10 @@ impl Netlink {
 
 /// Processes one packet. Returns the error number (0 for success) if the packet ends the dump, and `None` if
 /// it is truncated.
-fn read(mut packet: &[u8], on_message: &mut dyn FnMut(&[u8]) -> Option<()>) -> Option<Option<i32>> {
+fn process_packet(mut packet: &[u8], on_message: &mut dyn FnMut(&[u8]) -> Option<()>) -> Option<Option<i32>> {
     while !packet.is_empty() {
         let length = read_u32(packet, 0)? as usize;
-        let payload = packet.get(HEADER..length)?;
+        let payload = packet.get(HEADER_LEN..length)?;
         if TERMINAL_TYPES.contains(&read_u16(packet, 4)?) {
             return Some(Some(read_u32(payload, 0)?.cast_signed()));
         }

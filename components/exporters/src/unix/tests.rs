@@ -25,7 +25,7 @@ async fn page(exporter: &Unix) -> String {
 #[tokio::test]
 async fn local_machine_exposes_common_dashboard_metrics() {
     let page = page(&exporter("").unwrap()).await;
-    for start in [
+    for prefix in [
         "node_cpu_seconds_total{cpu=\"0\",mode=\"idle\"} ",
         "node_memory_MemAvailable_bytes ",
         "node_load1 ",
@@ -36,7 +36,7 @@ async fn local_machine_exposes_common_dashboard_metrics() {
         "node_scrape_collector_success{collector=\"cpu\"} 1",
         "node_textfile_scrape_error 0",
     ] {
-        assert!(page.lines().any(|line| line.starts_with(start)), "{start} is not in\n{page}");
+        assert!(page.lines().any(|line| line.starts_with(prefix)), "{prefix} is not in\n{page}");
     }
     let names: Vec<&str> =
         page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();

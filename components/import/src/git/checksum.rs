@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     /// Returns whether a checkout still exists after `change` and a checksum verification.
-    fn survives(change: fn(&Path) -> io::Result<()>) -> bool {
+    fn is_kept_after(change: fn(&Path) -> io::Result<()>) -> bool {
         let root = tempfile::tempdir().unwrap();
         let checkout = root.path().join("commit");
         fs::create_dir_all(checkout.join("lib")).unwrap();
@@ -63,13 +63,13 @@ mod tests {
 
     #[test]
     fn only_modified_checkout_is_removed() {
-        assert!(survives(|_| Ok(())));
+        assert!(is_kept_after(|_| Ok(())));
         assert!(
-            survives(|checkout| fs::remove_dir_all(checkout.join(DIRECTORY))),
+            is_kept_after(|checkout| fs::remove_dir_all(checkout.join(DIRECTORY))),
             "a checkout without a checksum must be trusted"
         );
-        assert!(!survives(|checkout| fs::write(checkout.join("lib/a.alloy"), "value = 16")));
-        assert!(!survives(|checkout| fs::write(checkout.join("lib/b.alloy"), "")));
-        assert!(!survives(|checkout| fs::remove_file(checkout.join("lib/a.alloy"))));
+        assert!(!is_kept_after(|checkout| fs::write(checkout.join("lib/a.alloy"), "value = 16")));
+        assert!(!is_kept_after(|checkout| fs::write(checkout.join("lib/b.alloy"), "")));
+        assert!(!is_kept_after(|checkout| fs::remove_file(checkout.join("lib/a.alloy"))));
     }
 }

@@ -78,10 +78,10 @@ impl Repository {
         }
         let is_fetchable = references.iter().any(|(id, _)| *id == revision)
             || server_capabilities.split(' ').any(|capability| ANY_COMMIT.contains(&capability));
-        let mut all: Vec<String> = references.iter().map(|(id, _)| (*id).to_owned()).collect();
-        all.sort();
-        all.dedup();
-        let wants = if is_fetchable { vec![revision.to_owned()] } else { all };
+        let mut all_ids: Vec<String> = references.iter().map(|(id, _)| (*id).to_owned()).collect();
+        all_ids.sort();
+        all_ids.dedup();
+        let wants = if is_fetchable { vec![revision.to_owned()] } else { all_ids };
         Ok(ResolvedRevision { commit: revision.to_owned(), wants, is_shallow: is_fetchable })
     }
 
@@ -166,16 +166,16 @@ mod tests {
     #[test]
     fn pkt_lines_are_split_by_length() {
         let text = packet("want x\n") + "0000" + &packet("") + "00zz";
-        let resolved: Vec<Option<&[u8]>> = packets(text.as_bytes()).collect();
-        assert_eq!(resolved, [Some(&b"want x\n"[..]), None, Some(&b""[..])]);
+        let parsed: Vec<Option<&[u8]>> = packets(text.as_bytes()).collect();
+        assert_eq!(parsed, [Some(&b"want x\n"[..]), None, Some(&b""[..])]);
         assert_eq!(packets(b"00ffshort").count(), 0);
     }
 
     #[test]
     fn responses_without_references_are_reported() {
-        let head = packet("# service=git-upload-pack\n") + "0000";
-        assert_eq!(check_references(head.as_bytes()), Ok(()));
-        let rejected = head + &packet("ERR access denied\n");
+        let service_header = packet("# service=git-upload-pack\n") + "0000";
+        assert_eq!(check_references(service_header.as_bytes()), Ok(()));
+        let rejected = service_header + &packet("ERR access denied\n");
         assert_eq!(check_references(rejected.as_bytes()), Err("access denied".to_owned()));
         for other in ["", "<!DOCTYPE html><title>Sign in</title>", "95dcfa36\trefs/heads/main\n"] {
             assert!(

@@ -22,9 +22,9 @@ pub(super) struct Http {
 
 impl Http {
     /// Creates a client. Credentials in the URL are used if `credentials` is `None`.
-    pub fn new(configured_url: &Url, login: Option<(String, Secret)>) -> Result<Self, String> {
+    pub fn new(configured_url: &Url, credentials: Option<(String, Secret)>) -> Result<Self, String> {
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let in_url = (!configured_url.username().is_empty()).then(|| {
+        let url_credentials = (!configured_url.username().is_empty()).then(|| {
             (
                 decoded(configured_url.username()),
                 Secret::new(decoded(configured_url.password().unwrap_or_default())),
@@ -33,7 +33,7 @@ impl Http {
         let mut url = configured_url.clone();
         // This cannot fail, because the URL has a host.
         let _ = (url.set_username(""), url.set_password(None));
-        let basic_auth = login.or(in_url);
+        let basic_auth = credentials.or(url_credentials);
         let basic_auth =
             basic_auth.map(|(username, password)| BasicAuth { username, password, ..BasicAuth::default() });
         let proxy = net::ProxyConfig::from_environment();
@@ -75,8 +75,8 @@ impl Http {
     /// Sends a request to `git-upload-pack`.
     pub async fn upload_pack(&self, body: String, limit: usize) -> Result<Bytes, String> {
         let mut request = self.request("POST", "git-upload-pack", body.into())?;
-        let kind = header::HeaderValue::from_static("application/x-git-upload-pack-request");
-        request.headers_mut().insert(header::CONTENT_TYPE, kind);
+        let content_type = header::HeaderValue::from_static("application/x-git-upload-pack-request");
+        request.headers_mut().insert(header::CONTENT_TYPE, content_type);
         read(self.client.send(request).await.map_err(|error| error.to_string())?, limit).await
     }
 

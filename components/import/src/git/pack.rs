@@ -36,13 +36,19 @@ const CORRUPT: &str = "the server sent a corrupt packfile";
 
 /// Reads all objects of a pack.
 pub(super) fn read(pack: &[u8]) -> Result<Objects, String> {
-    Reader { pack, at: 12, remaining: MAX_BYTES, ids_by_offset: HashMap::new(), objects: Objects::default() }
-        .read()
+    Reader {
+        pack,
+        position: 12,
+        remaining: MAX_BYTES,
+        ids_by_offset: HashMap::new(),
+        objects: Objects::default(),
+    }
+    .read()
 }
 
 struct Reader<'a> {
     pack: &'a [u8],
-    at: usize,
+    position: usize,
     /// The remaining size budget for objects.
     remaining: usize,
     /// Object IDs by their offset in the pack.
@@ -64,8 +70,8 @@ impl Reader<'_> {
         // Deltas whose base appears later in the pack.
         let mut pending: Vec<(usize, Id, Vec<u8>)> = Vec::new();
         for _ in 0..count {
-            let start = self.at;
-            let (base, size) = self.head().ok_or(CORRUPT)?;
+            let start = self.position;
+            let (base, size) = self.entry_header().ok_or(CORRUPT)?;
             let data = self.inflate(size)?;
             let base = match base {
                 Base::None(kind) => {
@@ -81,14 +87,14 @@ impl Reader<'_> {
             }
         }
         while !pending.is_empty() {
-            let before = pending.len();
+            let pending_before = pending.len();
             for (start, base, data) in std::mem::take(&mut pending) {
                 match self.objects.0.contains_key(&base) {
                     true => self.add_delta(start, &base, &data)?,
                     false => pending.push((start, base, data)),
                 }
             }
-            if pending.len() == before {
+            if pending.len() == pending_before {
                 return Err(CORRUPT.to_owned());
             }
         }
@@ -96,14 +102,14 @@ impl Reader<'_> {
     }
 
     fn byte(&mut self) -> Option<u8> {
-        let byte = *self.pack.get(self.at)?;
-        self.at += 1;
+        let byte = *self.pack.get(self.position)?;
+        self.position += 1;
         Some(byte)
     }
 
     /// Reads the type and size of the next entry.
-    fn head(&mut self) -> Option<(Base, usize)> {
-        let start = self.at;
+    fn entry_header(&mut self) -> Option<(Base, usize)> {
+        let start = self.position;
         let first = self.byte()?;
         let (mut size, mut shift, mut byte) = (usize::from(first & 15), 4, first);
         while byte & 128 != 0 {
@@ -118,16 +124,16 @@ impl Reader<'_> {
             4 => Base::None(Kind::Tag),
             6 => {
                 let mut byte = self.byte()?;
-                let mut back = usize::from(byte & 127);
+                let mut distance = usize::from(byte & 127);
                 while byte & 128 != 0 {
                     byte = self.byte()?;
-                    back = (back + 1).checked_mul(128)? | usize::from(byte & 127);
+                    distance = (distance + 1).checked_mul(128)? | usize::from(byte & 127);
                 }
-                Base::Offset(start.checked_sub(back)?)
+                Base::Offset(start.checked_sub(distance)?)
             }
             7 => {
-                let id = self.pack.get(self.at..self.at + 20)?.try_into().ok()?;
-                self.at += 20;
+                let id = self.pack.get(self.position..self.position + 20)?.try_into().ok()?;
+                self.position += 20;
                 Base::Object(id)
             }
             _ => return None,
@@ -139,11 +145,11 @@ impl Reader<'_> {
         self.reserve(size)?;
         let mut data = Vec::with_capacity(size);
         let mut stream = Decompress::new(true);
-        let rest = self.pack.get(self.at..).ok_or(CORRUPT)?;
+        let rest = self.pack.get(self.position..).ok_or(CORRUPT)?;
         // Reserve one extra byte, so that the decompressor can reach the end of the stream.
         data.reserve(1);
         let status = stream.decompress_vec(rest, &mut data, FlushDecompress::Finish);
-        self.at += usize::try_from(stream.total_in()).unwrap_or(usize::MAX);
+        self.position += usize::try_from(stream.total_in()).unwrap_or(usize::MAX);
         match status {
             Ok(Status::StreamEnd) if data.len() == size => Ok(data),
             _ => Err(CORRUPT.to_owned()),
@@ -175,7 +181,7 @@ impl Reader<'_> {
 
     fn add_delta(&mut self, start: usize, base: &Id, delta: &[u8]) -> Result<(), String> {
         let (kind, data) = self.objects.0.get(base).ok_or(CORRUPT)?;
-        let (kind, size) = (*kind, sizes(delta).ok_or(CORRUPT)?.1);
+        let (kind, size) = (*kind, parse_delta_header(delta).ok_or(CORRUPT)?.1);
         let data = apply_delta(data, delta).ok_or(CORRUPT)?;
         self.reserve(size)?;
         self.add(start, kind, data);
@@ -184,7 +190,7 @@ impl Reader<'_> {
 }
 
 /// Reads a delta's header. Returns the base size, the result size and the offset of the instructions.
-fn sizes(delta: &[u8]) -> Option<(usize, usize, usize)> {
+fn parse_delta_header(delta: &[u8]) -> Option<(usize, usize, usize)> {
     let mut at = 0;
     let mut size = || {
         let (mut size, mut shift) = (0, 0);
@@ -198,22 +204,22 @@ fn sizes(delta: &[u8]) -> Option<(usize, usize, usize)> {
             }
         }
     };
-    let (before, after) = (size()?, size()?);
-    Some((before, after, at))
+    let (base_size, result_size) = (size()?, size()?);
+    Some((base_size, result_size, at))
 }
 
 /// Applies a delta, whose instructions copy ranges from `base` or insert new data.
-fn apply_delta(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
-    let (before, after, mut at) = sizes(delta)?;
-    if before != old.len() || after > MAX_BYTES {
+fn apply_delta(base: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
+    let (base_size, result_size, mut at) = parse_delta_header(delta)?;
+    if base_size != base.len() || result_size > MAX_BYTES {
         return None;
     }
-    let mut new = Vec::with_capacity(after);
+    let mut result = Vec::with_capacity(result_size);
     while let Some(instruction) = delta.get(at) {
         at += 1;
         if instruction & 128 == 0 {
             let length = usize::from(*instruction);
-            new.extend_from_slice(delta.get(at..at + length).filter(|_| length > 0)?);
+            result.extend_from_slice(delta.get(at..at + length).filter(|_| length > 0)?);
             at += length;
             continue;
         }
@@ -233,12 +239,12 @@ fn apply_delta(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
             0 => 0x10000,
             length => length,
         };
-        new.extend_from_slice(old.get(offset..offset.checked_add(length)?)?);
-        if new.len() > after {
+        result.extend_from_slice(base.get(offset..offset.checked_add(length)?)?);
+        if result.len() > result_size {
             return None;
         }
     }
-    (new.len() == after).then_some(new)
+    (result.len() == result_size).then_some(result)
 }
 
 #[cfg(test)]

@@ -99,10 +99,10 @@ pub(super) fn is_user(text: &str) -> bool {
 }
 
 /// Returns whether a string has only letters, digits and `extra_chars`, and does not start with `-`.
-fn is_name(text: &str, others: &str) -> bool {
+fn is_name(text: &str, extra_chars: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('-')
-        && text.chars().all(|character| character.is_ascii_alphanumeric() || others.contains(character))
+        && text.chars().all(|character| character.is_ascii_alphanumeric() || extra_chars.contains(character))
 }
 
 /// An SSH client for one repository.
@@ -115,16 +115,16 @@ pub(super) struct Ssh {
 }
 
 /// A directory that is removed on drop.
-struct Scratch(PathBuf);
+struct ScratchDir(PathBuf);
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         // If this fails, the directory is removed before its next use.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-impl Scratch {
+impl ScratchDir {
     fn new(dir: &Path) -> io::Result<Self> {
         drop(Self(dir.to_owned()));
         fs::create_dir_all(dir.parent().unwrap_or(dir))?;
@@ -196,7 +196,7 @@ impl Ssh {
 
     /// Passes the key to `ssh`. A key file is copied too, because `ssh` rejects files that others can read,
     /// which mounted secrets usually are.
-    async fn configure_auth(&self, command: &mut Command) -> Result<Option<Scratch>, String> {
+    async fn configure_auth(&self, command: &mut Command) -> Result<Option<ScratchDir>, String> {
         let key = self.key.as_ref().filter(|key| !key.key.is_empty() || !key.key_file.is_empty());
         let Some(SshKey { key, key_file, passphrase, .. }) = key else {
             command.args(["-o", "BatchMode=yes"]);
@@ -208,8 +208,8 @@ impl Ssh {
         } else {
             key.expose().to_owned()
         };
-        let write = || -> io::Result<Scratch> {
-            let scratch = Scratch::new(&self.dir)?;
+        let write = || -> io::Result<ScratchDir> {
+            let scratch = ScratchDir::new(&self.dir)?;
             // OpenSSH rejects a key without a final newline.
             scratch.write("key", 0o600, format!("{}\n", key.trim().replace('\r', "")).as_bytes())?;
             scratch.write("askpass", 0o700, ASKPASS.as_bytes())?;
@@ -295,9 +295,9 @@ async fn run(mut command: Command, input: &str, limit: usize) -> Result<Result<B
     })
 }
 
-async fn read(from: impl AsyncRead + Unpin, limit: usize) -> Result<Vec<u8>, String> {
+async fn read(reader: impl AsyncRead + Unpin, limit: usize) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
-    from.take(limit as u64 + 1).read_to_end(&mut bytes).await.map_err(|error| error.to_string())?;
+    reader.take(limit as u64 + 1).read_to_end(&mut bytes).await.map_err(|error| error.to_string())?;
     if bytes.len() > limit { Err(format!("the response exceeds {limit} bytes")) } else { Ok(bytes) }
 }
 

@@ -24,17 +24,17 @@ pub(super) fn check_out(
         text.strip_prefix(b"tree ").and_then(|rest| parse_id(std::str::from_utf8(rest.get(..40)?).ok()?));
     let parent = dir.parent().unwrap_or(dir);
     fs::create_dir_all(parent).map_err(with_path)?;
-    for old in fs::read_dir(parent).map_err(with_path)?.flatten() {
-        let name = old.file_name().to_string_lossy().into_owned();
+    for existing in fs::read_dir(parent).map_err(with_path)?.flatten() {
+        let name = existing.file_name().to_string_lossy().into_owned();
         let is_commit = parse_id(name.trim_end_matches(".next")).is_some();
         if is_commit && keep.as_ref().is_some_and(|keep| !keep.contains(&name)) {
-            fs::remove_dir_all(old.path()).map_err(with_path)?;
+            fs::remove_dir_all(existing.path()).map_err(with_path)?;
         }
     }
-    let next = dir.with_extension("next");
-    write(objects, &tree.ok_or("the commit has no tree")?, &next, 0)?;
-    super::checksum::write(&next).map_err(with_path)?;
-    fs::rename(next, dir).map_err(with_path)
+    let staging_dir = dir.with_extension("next");
+    write(objects, &tree.ok_or("the commit has no tree")?, &staging_dir, 0)?;
+    super::checksum::write(&staging_dir).map_err(with_path)?;
+    fs::rename(staging_dir, dir).map_err(with_path)
 }
 
 fn write(objects: &Objects, tree: &Id, dir: &Path, depth: usize) -> Result<(), String> {

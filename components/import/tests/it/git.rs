@@ -43,8 +43,8 @@ fn backend(root: &Path, request: &Request<Bytes>) -> Response<Bytes> {
     backend.stdin.take().unwrap().write_all(request.body()).unwrap();
     let output = backend.wait_with_output().unwrap().stdout;
     let end = output.windows(4).position(|bytes| bytes == b"\r\n\r\n").unwrap();
-    let head = String::from_utf8_lossy(&output[..end]);
-    let status = head
+    let headers = String::from_utf8_lossy(&output[..end]);
+    let status = headers
         .lines()
         .find_map(|line| line.strip_prefix("Status: "))
         .map_or(200, |status| status[..3].parse().unwrap());
@@ -66,9 +66,9 @@ async fn branches_are_followed_and_tags_and_commits_are_pinned() {
     let repository = root.join("r");
     std::fs::create_dir_all(repository.join("lib/deep")).unwrap();
     git(&repository, &["init", "-q"]);
-    let long: String = (0..2000).map(|n| format!("// line {n}\n")).collect();
+    let padding: String = (0..2000).map(|n| format!("// line {n}\n")).collect();
     let commit = |text: &str| {
-        std::fs::write(repository.join("lib/a.alloy"), format!("{long}{text}")).unwrap();
+        std::fs::write(repository.join("lib/a.alloy"), format!("{padding}{text}")).unwrap();
         std::fs::write(repository.join("lib/deep/b.alloy"), text).unwrap();
         git(&repository, &["add", "."]);
         git(&repository, &["commit", "-qm", text]);
@@ -92,10 +92,13 @@ async fn branches_are_followed_and_tags_and_commits_are_pinned() {
 
     let mut branch = start(&server, "path = \"lib\"\nrevision = \"main\"");
     branch.next().await;
-    let two = exported_definitions(&branch);
-    assert_eq!(two.files.len(), 1, "only the directory's own files must be imported");
-    assert!(two.files[0].0 == "lib/a.alloy" && two.files[0].1.ends_with("line 1999\ntwo"));
-    assert_eq!(std::fs::read_to_string(Path::new(&two.directory).join("lib/deep/b.alloy")).unwrap(), "two");
+    let definitions = exported_definitions(&branch);
+    assert_eq!(definitions.files.len(), 1, "only the directory's own files must be imported");
+    assert!(definitions.files[0].0 == "lib/a.alloy" && definitions.files[0].1.ends_with("line 1999\ntwo"));
+    assert_eq!(
+        std::fs::read_to_string(Path::new(&definitions.directory).join("lib/deep/b.alloy")).unwrap(),
+        "two"
+    );
     for revision in ["v1", &first] {
         let mut pinned = start(&server, &format!("path = \"lib/deep/b.alloy\"\nrevision = {revision:?}"));
         pinned.next().await;

@@ -47,7 +47,7 @@ async fn definitions_are_exported_once_per_change() {
         server.take().iter().any(|request| request.headers()["x-me"] == "1")
     })
     .await;
-    assert!(running.is_quiet());
+    assert!(running.has_no_new_exports());
     *text.lock() = Some("two");
     running.next().await;
     assert!(exported_definitions(&running).files[0].1.ends_with("two\r\n"));

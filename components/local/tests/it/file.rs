@@ -69,7 +69,7 @@ async fn read_error_keeps_content_and_is_reported() {
     fs::write(dir.path().join("b"), [0xff]).unwrap();
     fs::rename(dir.path().join("b"), &path).unwrap();
     running.wait_for_health("unhealthy", "the file is neither UTF-8 nor UTF-16 text").await;
-    assert!(running.is_quiet(), "the previous content is kept");
+    assert!(running.has_no_new_exports(), "the previous content is kept");
     replace(&path, "back");
     assert_eq!(next_content(&mut running).await.expose(), "back");
     running.wait_for_health("healthy", "read file").await;

@@ -95,13 +95,13 @@ impl<'a> SecretRanges<'a> {
     fn add(&mut self, rule: &'a Rule, range: Range<usize>) {
         let from = self.0.partition_point(|(existing, _)| existing.end <= range.start);
         let to = self.0.partition_point(|(existing, _)| existing.start < range.end);
-        let (start, end, first) = match &self.0[from..to] {
+        let (start, end, first_rule) = match &self.0[from..to] {
             [] => (range.start, range.end, rule),
             [(head, head_rule), .., (last, _)] => (head.start, last.end, *head_rule),
             [(only, only_rule)] => (only.start, only.end, *only_rule),
         };
         let merged = start.min(range.start)..end.max(range.end);
-        self.0.splice(from..to, [(merged, first)]);
+        self.0.splice(from..to, [(merged, first_rule)]);
     }
 }
 
@@ -173,18 +173,18 @@ impl Transform for SecretFilter {
     }
 }
 
-/// Returns the index of the stream's copy with the timed-out label. It is never one of the first `original`
+/// Returns the index of the stream's copy with the timed-out label. It is never one of the first `original_count`
 /// streams, because each of those may have its own receipt.
-fn timed_out_stream(streams: &mut Vec<Labels>, original: usize, stream: u32) -> u32 {
+fn timed_out_stream(streams: &mut Vec<Labels>, original_count: usize, stream: u32) -> u32 {
     let Some(labels) = streams.get(stream as usize) else { return stream };
     let mut labels = labels.to_builder();
     labels.set("secretfilter", "timed-out");
     let labels = labels.build();
-    let existing = (original..streams.len()).find(|at| streams[*at] == labels).unwrap_or_else(|| {
+    let index = (original_count..streams.len()).find(|at| streams[*at] == labels).unwrap_or_else(|| {
         streams.push(labels);
         streams.len() - 1
     });
-    existing as u32
+    index as u32
 }
 
 impl SecretFilter {
@@ -241,11 +241,11 @@ impl SecretFilter {
                 let hash = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
                 hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<String>()
             };
-            let named = redact_with.replace("$SECRET_NAME", name);
-            return if named.contains("$SECRET_HASH") {
-                named.replace("$SECRET_HASH", &hash())
+            let replacement = redact_with.replace("$SECRET_NAME", name);
+            return if replacement.contains("$SECRET_HASH") {
+                replacement.replace("$SECRET_HASH", &hash())
             } else {
-                named
+                replacement
             };
         }
         match redact_percent {

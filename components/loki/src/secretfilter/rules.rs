@@ -17,7 +17,7 @@ const MAX_DEPTH: usize = 2;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct File {
+struct GitleaksConfig {
     extend: Extend,
     rules: Vec<RuleConfig>,
     allowlist: Option<AllowlistConfig>,
@@ -73,14 +73,14 @@ pub(super) struct Rule {
     regex: Regex,
     group: usize,
     entropy: f64,
-    allowed: Vec<Allowlist>,
+    allowlists: Vec<Allowlist>,
 }
 
 /// An allowlist of matches that are not secrets.
 #[derive(Clone)]
 struct Allowlist {
     /// Whether all criteria must match, rather than any.
-    is_all: bool,
+    requires_all: bool,
     target: Target,
     regexes: Vec<Regex>,
     stopwords: Vec<String>,
@@ -113,10 +113,10 @@ pub(super) fn load(path: &str) -> Result<Vec<Rule>, String> {
     Ok(rules)
 }
 
-fn read(path: &Path, depth: usize) -> Result<File, String> {
+fn read(path: &Path, depth: usize) -> Result<GitleaksConfig, String> {
     let with_context = |error: String| format!("{}: {error}", path.display());
     let text = fs::read_to_string(path).map_err(|error| with_context(error.to_string()))?;
-    let mut file: File = parse(text.trim_start_matches('\u{feff}')).map_err(with_context)?;
+    let mut file: GitleaksConfig = parse(text.trim_start_matches('\u{feff}')).map_err(with_context)?;
     let base = match &file.extend {
         _ if depth >= MAX_DEPTH => None,
         extend if extend.use_default => Some(parse(BUILTIN)?),
@@ -156,13 +156,13 @@ fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 impl RuleConfig {
     /// Fills unset fields from the base rule with the same ID, and appends its keywords and allowlists.
     fn merge_base(&mut self, base: Self) {
-        let text = |existing: &mut String, base: String| {
+        let fill_if_empty = |existing: &mut String, base: String| {
             if existing.is_empty() {
                 *existing = base;
             }
         };
-        text(&mut self.regex, base.regex);
-        text(&mut self.path, base.path);
+        fill_if_empty(&mut self.regex, base.regex);
+        fill_if_empty(&mut self.path, base.path);
         if self.group == 0 {
             self.group = base.group;
         }
@@ -174,18 +174,19 @@ impl RuleConfig {
     }
 
     fn build(&self, global_allowlists: &[&AllowlistConfig]) -> Result<Rule, String> {
-        let existing = self.allowlist.iter().chain(&self.allowlists);
-        let others = global_allowlists.iter().copied();
-        let others = others.filter(|allow| allow.rules.is_empty() || allow.rules.contains(&self.id));
+        let own_allowlists = self.allowlist.iter().chain(&self.allowlists);
+        let applicable_globals = global_allowlists.iter().copied();
+        let applicable_globals = applicable_globals
+            .filter(|allowlist| allowlist.rules.is_empty() || allowlist.rules.contains(&self.id));
         Ok(Rule {
             id: self.id.as_str().into(),
             keywords: self.keywords.iter().map(|keyword| keyword.to_lowercase()).collect(),
             regex: compile(&self.regex)?,
             group: self.group,
             entropy: self.entropy,
-            allowed: existing
-                .chain(others)
-                .filter(|allow| allow.can_match_lines())
+            allowlists: own_allowlists
+                .chain(applicable_globals)
+                .filter(|allowlist| allowlist.can_match_lines())
                 .map(AllowlistConfig::build)
                 .collect::<Result<_, _>>()?,
         })
@@ -195,12 +196,12 @@ impl RuleConfig {
 impl AllowlistConfig {
     /// Whether the allowlist can match a log line, which has neither a path nor a commit.
     fn can_match_lines(&self) -> bool {
-        let is_all = matches!(&*self.condition.to_lowercase(), "and" | "&&");
-        !is_all || (self.paths.is_empty() && self.commits.is_empty())
+        let requires_all = matches!(&*self.condition.to_lowercase(), "and" | "&&");
+        !requires_all || (self.paths.is_empty() && self.commits.is_empty())
     }
 
     fn build(&self) -> Result<Allowlist, String> {
-        let is_all = match &*self.condition.to_lowercase() {
+        let requires_all = match &*self.condition.to_lowercase() {
             "" | "or" | "||" => false,
             "and" | "&&" => true,
             other => return Err(format!("unknown condition {other:?}; expected OR or AND")),
@@ -213,7 +214,7 @@ impl AllowlistConfig {
         };
         let regexes = self.regexes.iter().map(|regex| compile(regex)).collect::<Result<_, _>>()?;
         let stopwords = self.stopwords.iter().map(|word| word.to_lowercase()).collect();
-        Ok(Allowlist { is_all, target, regexes, stopwords })
+        Ok(Allowlist { requires_all, target, regexes, stopwords })
     }
 }
 
@@ -222,16 +223,16 @@ impl Rule {
     pub fn find(&self, line: &str) -> Vec<Range<usize>> {
         let mut ranges = Vec::new();
         for captures in self.regex.captures_iter(line) {
-            let Some(whole) = captures.get(0) else { continue };
+            let Some(full_match) = captures.get(0) else { continue };
             let secret = match self.group {
-                0 => captures.iter().skip(1).flatten().find(|group| !group.is_empty()).unwrap_or(whole),
-                group => captures.get(group).unwrap_or(whole),
+                0 => captures.iter().skip(1).flatten().find(|group| !group.is_empty()).unwrap_or(full_match),
+                group => captures.get(group).unwrap_or(full_match),
             };
             let (range, secret) = (secret.range(), secret.as_str());
-            let is_allowed = |allowed: &Allowlist| allowed.allows(secret, whole.as_str(), line);
+            let is_allowed = |allowlists: &Allowlist| allowlists.allows(secret, full_match.as_str(), line);
             if !secret.is_empty()
                 && (self.entropy == 0.0 || entropy(secret) > self.entropy)
-                && !self.allowed.iter().any(is_allowed)
+                && !self.allowlists.iter().any(is_allowed)
             {
                 ranges.push(range);
             }
@@ -241,19 +242,19 @@ impl Rule {
 }
 
 impl Allowlist {
-    fn allows(&self, secret: &str, whole: &str, line: &str) -> bool {
+    fn allows(&self, secret: &str, full_match: &str, line: &str) -> bool {
         let text = match self.target {
             Target::Secret => secret,
-            Target::Match => whole,
+            Target::Match => full_match,
             Target::Line => line,
         };
         let by_regex = self.regexes.iter().any(|regex| regex.is_match(text));
         let secret = secret.to_lowercase();
-        let by_word = self.stopwords.iter().any(|word| secret.contains(word));
-        if self.is_all && !self.regexes.is_empty() && !self.stopwords.is_empty() {
-            return by_regex && by_word;
+        let by_stopword = self.stopwords.iter().any(|word| secret.contains(word));
+        if self.requires_all && !self.regexes.is_empty() && !self.stopwords.is_empty() {
+            return by_regex && by_stopword;
         }
-        by_regex || by_word
+        by_regex || by_stopword
     }
 }
 
@@ -262,6 +263,10 @@ fn entropy(text: &str) -> f64 {
     let mut counts = [0_u32; 256];
     text.bytes().for_each(|byte| counts[usize::from(byte)] += 1);
     let length = text.len() as f64;
-    let share = |count: &u32| f64::from(*count) / length;
-    counts.iter().filter(|count| **count > 0).map(|count| -share(count) * share(count).log2()).sum()
+    let probability = |count: &u32| f64::from(*count) / length;
+    counts
+        .iter()
+        .filter(|count| **count > 0)
+        .map(|count| -probability(count) * probability(count).log2())
+        .sum()
 }

@@ -73,11 +73,14 @@ fn gitleaks_config_is_interpreted_as_in_gitleaks() {
     };
     let custom = "\u{feff}[[rules]]\r\nid = \"own\"\r\nregex = '''own-(\\d+)-(\\d+)'''\r\nsecretGroup = 2\r\n\
                [[rules.allowlists]]\r\ncondition = \"AND\"\r\nregexes = ['9$']\r\nstopwords = [\"1\"]\r\n";
-    let (only, _) = load(custom).unwrap();
+    let (custom_filter, _) = load(custom).unwrap();
     let github = format!("ghp_{}", "aB3d".repeat(9));
     let redacted = "own-1-<own:12c6fc06c99a462375eeb3f43dfd832b08ca9e17>";
-    assert_eq!(only.filter(&format!("own-1-22x {github}"), "").line, format!("{redacted}x {github}"));
-    assert_eq!(only.filter("own-1-19 own-1-29", "").line.matches("<own:").count(), 1);
+    assert_eq!(
+        custom_filter.filter(&format!("own-1-22x {github}"), "").line,
+        format!("{redacted}x {github}")
+    );
+    assert_eq!(custom_filter.filter("own-1-19 own-1-29", "").line.matches("<own:").count(), 1);
     let extended = format!("[extend]\nuseDefault = true\ndisabledRules = [\"jwt\"]\n{}", &custom[3..]);
     assert!(load(&extended).unwrap().0.filter(&github, "").line.starts_with("<github-pat:"));
     for (text, expected) in [

@@ -11,7 +11,7 @@ use prometheus::IntCounter;
 use syntax::Block;
 use tokio::time::{Instant, timeout};
 
-use super::remote::{Batch, Cursor, Line, Log, LogTarget, Remote};
+use super::remote::{Batch, Cursor, Line, LogTarget, Remote, RemoteLog};
 use crate::LogsReceiver;
 use crate::labels::apply_relabel_rules;
 use stages::{Warning, rfc3339};
@@ -80,7 +80,7 @@ impl Remote for Docker {
     const NAME: &'static str = "loki.source.docker";
     const LINES_METRIC: &'static str = "loki_source_docker_target_entries_total";
     type Arguments = Arguments;
-    type Log = ContainerLog;
+    type RemoteLog = ContainerLog;
 
     fn new(_: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let errors = setup.metrics().counter(
@@ -98,8 +98,8 @@ impl Remote for Docker {
         })
     }
 
-    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
-        (&before.host, &before.http_client_config) == (&now.host, &now.http_client_config)
+    fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {
+        (&previous.host, &previous.http_client_config) == (&current.host, &current.http_client_config)
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {
@@ -120,21 +120,21 @@ impl Remote for Docker {
                 *selected = (*selected).min(labels);
             }
         }
-        let wanted = |(id, labels): (&str, &Labels)| {
+        let to_log_target = |(id, labels): (&str, &Labels)| {
             let streams = ["stdout", "stderr"].map(|name| arguments.stream(labels, name));
             let log = ContainerLog {
                 engine: engine.clone(),
                 id: id.to_owned(),
                 last_state: State::default(),
-                has_terminal: false,
-                drops: streams.each_ref().map(Option::is_none),
+                has_tty: false,
+                is_stream_dropped: streams.each_ref().map(Option::is_none),
                 errors: self.errors.clone(),
                 incomplete: self.incomplete.clone(),
             };
             let streams = streams.into_iter().map(Option::unwrap_or_default).collect();
             LogTarget { key: id.to_owned(), streams, log }
         };
-        Ok(containers.into_iter().map(wanted).collect())
+        Ok(containers.into_iter().map(to_log_target).collect())
     }
 
     fn import_cursor(_: &Arguments, key: &str, imported: &HashMap<String, String>) -> Option<Cursor> {
@@ -149,19 +149,19 @@ pub struct ContainerLog {
     id: String,
     /// The container's state when the log was opened.
     last_state: State,
-    has_terminal: bool,
+    has_tty: bool,
     /// Whether to drop the lines of stdout and of stderr.
-    drops: [bool; 2],
+    is_stream_dropped: [bool; 2],
     errors: IntCounter,
     incomplete: Warning,
 }
 
-impl Log for ContainerLog {
+impl RemoteLog for ContainerLog {
     type Open = OpenLog;
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<OpenLog>, String> {
         let Some(container) = self.engine.container(&self.id).await? else { return Ok(None) };
-        (self.last_state, self.has_terminal) = (container.state, container.config.tty);
+        (self.last_state, self.has_tty) = (container.state, container.config.tty);
         let frames = match self.engine.logs(&self.id, container.config.tty, from.since()).await {
             Err(error) if error.contains(LOGS_UNSUPPORTED) => {
                 let name = container.name.trim_start_matches('/');
@@ -175,7 +175,7 @@ impl Log for ContainerLog {
         };
         let assembler = LineAssembler::new(
             container.config.tty,
-            self.drops,
+            self.is_stream_dropped,
             self.errors.clone(),
             self.incomplete.clone(),
         );
@@ -191,26 +191,26 @@ impl Log for ContainerLog {
                 let rest = open.assembler.flush();
                 return Ok(if rest.is_empty() { None } else { Some(rest.into()) });
             };
-            let lines = open.assembler.lines(&pieces);
+            let lines = open.assembler.assemble(&pieces);
             if !lines.is_empty() {
                 return Ok(Some(lines.into()));
             }
         }
     }
 
-    fn received(open: &OpenLog) -> Option<i64> {
-        open.assembler.received
+    fn newest_received_time(open: &OpenLog) -> Option<i64> {
+        open.assembler.newest_time
     }
 
-    async fn newest(&mut self) -> Result<Option<i64>, String> {
-        let Some(frames) = self.engine.last_log_line(&self.id, self.has_terminal).await? else {
+    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, String> {
+        let Some(frames) = self.engine.last_log_line(&self.id, self.has_tty).await? else {
             return Ok(None);
         };
         // Both streams are dropped, because only the time is needed.
         let assembler =
-            LineAssembler::new(self.has_terminal, [true; 2], self.errors.clone(), self.incomplete.clone());
+            LineAssembler::new(self.has_tty, [true; 2], self.errors.clone(), self.incomplete.clone());
         let mut last = OpenLog { frames, assembler };
-        Ok(Self::read(&mut last).await.ok().and(last.assembler.received))
+        Ok(Self::read(&mut last).await.ok().and(last.assembler.newest_time))
     }
 
     async fn wait_for_more(&mut self) -> bool {
@@ -239,14 +239,14 @@ pub struct OpenLog {
 
 /// Reassembles lines from the pieces of a log.
 struct LineAssembler {
-    has_terminal: bool,
+    has_tty: bool,
     /// The partial line of each stream, with its timestamp. It may end inside a character.
     partial: [Option<(i64, Vec<u8>)>; 2],
     /// For a container with a terminal, the bytes after the last newline.
-    rest: Vec<u8>,
+    tty_buffer: Vec<u8>,
     /// The time of the newest line, including empty and dropped ones.
-    received: Option<i64>,
-    drops: [bool; 2],
+    newest_time: Option<i64>,
+    is_stream_dropped: [bool; 2],
     errors: IntCounter,
     incomplete: Warning,
     /// The timestamp of the oldest partial line, and how long the reader has waited for its remainder.
@@ -254,14 +254,14 @@ struct LineAssembler {
 }
 
 impl LineAssembler {
-    fn new(has_terminal: bool, drops: [bool; 2], errors: IntCounter, incomplete: Warning) -> Self {
+    fn new(has_tty: bool, is_stream_dropped: [bool; 2], errors: IntCounter, incomplete: Warning) -> Self {
         let waited = (0, Duration::ZERO);
         Self {
-            has_terminal,
+            has_tty,
             partial: [None, None],
-            rest: Vec::new(),
-            received: None,
-            drops,
+            tty_buffer: Vec::new(),
+            newest_time: None,
+            is_stream_dropped,
             errors,
             incomplete,
             waited,
@@ -269,18 +269,19 @@ impl LineAssembler {
     }
 
     /// The timestamp of the oldest partial line.
-    fn oldest(&self) -> Option<i64> {
-        let head = memchr::memchr(b' ', &self.rest).map(|at| &self.rest[..at]);
-        let rest_time = head.and_then(|head| rfc3339(std::str::from_utf8(head).ok()?));
+    fn oldest_partial_time(&self) -> Option<i64> {
+        let timestamp_prefix = memchr::memchr(b' ', &self.tty_buffer).map(|at| &self.tty_buffer[..at]);
+        let rest_time = timestamp_prefix
+            .and_then(|timestamp_prefix| rfc3339(std::str::from_utf8(timestamp_prefix).ok()?));
         self.partial.iter().flatten().map(|(time, _)| *time).chain(rest_time).min()
     }
 
     /// Awaits more of the log; `None` once a partial line has waited for [`MAX_WAIT`]. Only the time spent
     /// here counts, so backpressure does not split lines.
     async fn wait<T>(&mut self, more: impl Future<Output = T>) -> Option<T> {
-        let Some(oldest) = self.oldest() else { return Some(more.await) };
-        if self.waited.0 != oldest {
-            self.waited = (oldest, Duration::ZERO);
+        let Some(oldest_partial_time) = self.oldest_partial_time() else { return Some(more.await) };
+        if self.waited.0 != oldest_partial_time {
+            self.waited = (oldest_partial_time, Duration::ZERO);
         }
         let mut more = std::pin::pin!(more);
         // The caller may cancel a read, so the time is recorded in short steps.
@@ -298,54 +299,56 @@ impl LineAssembler {
     /// Gives up waiting for the remainder of partial lines.
     fn expire(&mut self) -> Vec<Line> {
         self.waited.1 = Duration::ZERO;
-        let lines = self.flush();
-        self.incomplete.add(lines.len() as u64);
-        lines
+        let assemble = self.flush();
+        self.incomplete.add(assemble.len() as u64);
+        assemble
     }
 
-    fn lines(&mut self, pieces: &[LogChunk]) -> Vec<Line> {
-        let mut lines = Vec::new();
+    fn assemble(&mut self, pieces: &[LogChunk]) -> Vec<Line> {
+        let mut assemble = Vec::new();
         for piece in pieces {
-            if !self.has_terminal {
+            if !self.has_tty {
                 let is_partial = piece.text.len() >= PIECE_BYTES && !piece.text.ends_with(b"\n");
-                lines.extend(self.add(usize::from(piece.is_stderr), &piece.text, is_partial));
+                assemble.extend(self.add(usize::from(piece.is_stderr), &piece.text, is_partial));
                 continue;
             }
-            self.rest.extend_from_slice(&piece.text);
-            let rest = std::mem::take(&mut self.rest);
-            let complete_len = memchr::memrchr(b'\n', &rest).map_or(0, |at| at + 1);
-            for line in rest[..complete_len].split_inclusive(|byte| *byte == b'\n') {
-                lines.extend(self.add(0, line, false));
+            self.tty_buffer.extend_from_slice(&piece.text);
+            let tty_buffer = std::mem::take(&mut self.tty_buffer);
+            let complete_len = memchr::memrchr(b'\n', &tty_buffer).map_or(0, |at| at + 1);
+            for line in tty_buffer[..complete_len].split_inclusive(|byte| *byte == b'\n') {
+                assemble.extend(self.add(0, line, false));
             }
-            self.rest = rest[complete_len..].to_vec();
-            if self.rest.len() >= MAX_LINE {
+            self.tty_buffer = tty_buffer[complete_len..].to_vec();
+            if self.tty_buffer.len() >= MAX_LINE {
                 self.incomplete.add(1);
                 // The remainder keeps the same timestamp.
-                let rest = std::mem::take(&mut self.rest);
-                let time = memchr::memchr(b' ', &rest).map_or(0, |at| at + 1);
-                self.rest = rest[..time].to_vec();
-                lines.extend(self.add(0, &rest, false));
+                let tty_buffer = std::mem::take(&mut self.tty_buffer);
+                let time = memchr::memchr(b' ', &tty_buffer).map_or(0, |at| at + 1);
+                self.tty_buffer = tty_buffer[..time].to_vec();
+                assemble.extend(self.add(0, &tty_buffer, false));
             }
         }
-        lines
+        assemble
     }
 
     /// Adds a timestamp-prefixed line or part of one. Returns the line once it is complete.
     fn add(&mut self, stream: usize, text: &[u8], is_partial: bool) -> Option<Line> {
-        let (head, text) = text.split_at(memchr::memchr(b' ', text).map_or(text.len(), |at| at + 1));
-        let start_line = || Some((rfc3339(std::str::from_utf8(head).ok()?.trim_end())?, Vec::new()));
+        let (timestamp_prefix, text) =
+            text.split_at(memchr::memchr(b' ', text).map_or(text.len(), |at| at + 1));
+        let start_line =
+            || Some((rfc3339(std::str::from_utf8(timestamp_prefix).ok()?.trim_end())?, Vec::new()));
         // Text without a timestamp is not container output.
         let Some((time, mut bytes)) = self.partial[stream].take().or_else(start_line) else {
-            self.errors.inc_by(u64::from(!head.is_empty()));
+            self.errors.inc_by(u64::from(!timestamp_prefix.is_empty()));
             return None;
         };
-        self.received = self.received.max(Some(time));
+        self.newest_time = self.newest_time.max(Some(time));
         let mut from = 0;
-        if self.has_terminal && text.len() > PIECE_BYTES {
+        if self.has_tty && text.len() > PIECE_BYTES {
             // A terminal log has no frames, but each part repeats the first part's timestamp.
-            for at in memchr::memmem::find_iter(text, head) {
+            for at in memchr::memmem::find_iter(text, timestamp_prefix) {
                 bytes.extend_from_slice(&text[from..at]);
-                from = at + head.len();
+                from = at + timestamp_prefix.len();
             }
         }
         bytes.extend_from_slice(&text[from..]);
@@ -359,13 +362,13 @@ impl LineAssembler {
         }
         let text = String::from_utf8(bytes)
             .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
-        (!text.is_empty() && !self.drops[stream]).then_some(Line { time, text, stream })
+        (!text.is_empty() && !self.is_stream_dropped[stream]).then_some(Line { time, text, stream })
     }
 
     /// Flushes the partial lines.
     fn flush(&mut self) -> Vec<Line> {
-        let rest = std::mem::take(&mut self.rest);
-        [self.add(0, &rest, false), self.add(1, &[], false)].into_iter().flatten().collect()
+        let tty_buffer = std::mem::take(&mut self.tty_buffer);
+        [self.add(0, &tty_buffer, false), self.add(1, &[], false)].into_iter().flatten().collect()
     }
 }
 
@@ -388,45 +391,45 @@ mod tests {
             engine: Engine::new(&server.url(""), &HttpClientConfig::default()).unwrap(),
             id: "a".to_owned(),
             last_state: State::default(),
-            has_terminal: false,
-            drops: [true; 2],
+            has_tty: false,
+            is_stream_dropped: [true; 2],
             errors: IntCounter::new("a", "a").unwrap(),
             incomplete: assembler(false).incomplete,
         };
         let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
         ContainerLog::read(&mut open).await.unwrap();
-        assert_eq!(ContainerLog::received(&open), Some(1_000_000_000), "dropped lines count too");
-        assert_eq!(log.newest().await, Ok(Some(2_000_000_000)));
+        assert_eq!(ContainerLog::newest_received_time(&open), Some(1_000_000_000), "dropped lines count too");
+        assert_eq!(log.fetch_newest_time().await, Ok(Some(2_000_000_000)));
     }
 
-    fn assembler(has_terminal: bool) -> LineAssembler {
+    fn assembler(has_tty: bool) -> LineAssembler {
         let counter = || IntCounter::new("a", "a").unwrap();
-        LineAssembler::new(has_terminal, [false; 2], counter(), Warning::new(counter(), "x", "incomplete"))
+        LineAssembler::new(has_tty, [false; 2], counter(), Warning::new(counter(), "x", "incomplete"))
     }
 
     #[test]
     fn split_lines_are_reassembled() {
         let long = "€".repeat(14_000);
-        for (has_terminal, end) in [(false, "\n"), (true, "\r\n")] {
+        for (has_tty, end) in [(false, "\n"), (true, "\r\n")] {
             let written = format!("{long}{end}");
             let parts = written.as_bytes().chunks(PIECE_BYTES).chain([&b"last"[..]]);
             let texts = parts.map(|part| [&b"2026-01-01T00:00:00.000000001Z "[..], part].concat());
             let pieces: Vec<LogChunk> =
                 texts.map(|text| LogChunk { is_stderr: false, text: text.into() }).collect();
-            let mut assembler = assembler(has_terminal);
-            let mut lines = assembler.lines(&pieces);
+            let mut assembler = assembler(has_tty);
+            let mut lines = assembler.assemble(&pieces);
             lines.extend(assembler.flush());
             let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
-            assert_eq!(texts, [long.as_str(), "last"], "with a terminal: {has_terminal}");
+            assert_eq!(texts, [long.as_str(), "last"], "with a terminal: {has_tty}");
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn partial_line_is_released_while_the_container_runs() {
-        for has_terminal in [false, true] {
-            let mut assembler = assembler(has_terminal);
+        for has_tty in [false, true] {
+            let mut assembler = assembler(has_tty);
             let text = format!("2026-01-01T00:00:00Z {}", "x".repeat(PIECE_BYTES));
-            assert!(assembler.lines(&[LogChunk { is_stderr: false, text: text.into() }]).is_empty());
+            assert!(assembler.assemble(&[LogChunk { is_stderr: false, text: text.into() }]).is_empty());
             // Backpressure does not count, and output on the other stream does not restart the wait.
             tokio::time::sleep(MAX_WAIT * 2).await;
             for is_in_time in [true, true, false] {
@@ -434,7 +437,7 @@ mod tests {
                 assert_eq!(more.is_some(), is_in_time);
             }
             assert_eq!(assembler.expire()[0].text.len(), PIECE_BYTES);
-            assert_eq!(assembler.oldest(), None);
+            assert_eq!(assembler.oldest_partial_time(), None);
         }
     }
 }

@@ -60,7 +60,7 @@ pub struct Gelf {
     arguments: Arguments,
     outputs: Fanout<Logs>,
     socket: DatagramSocket,
-    partial: ChunkAssembler,
+    assembler: ChunkAssembler,
     entries: IntCounter,
     errors: Warning,
     dropped: Warning,
@@ -94,7 +94,7 @@ impl Component for Gelf {
             socket: listen(&arguments.listen_address).map_err(BuildError::new)?,
             arguments,
             is_rejected: false,
-            partial: ChunkAssembler::new(warning(
+            assembler: ChunkAssembler::new(warning(
                 "collector_source_gelf_dropped_chunks_total",
                 "Chunks that were invalid, did not fit the buffer, or whose message stayed incomplete.",
                 "dropped GELF chunks that were invalid or whose message could not be completed",
@@ -129,14 +129,14 @@ impl Component for Gelf {
                                                 if let Err(error) = result {
                                                     context.health().reject_update(error);
                                                 }
-                        self.report(context.setup());
+                        self.report_health(context.setup());
                     }
                     Event::Debug(reply) => reply.send(&NoExports {}),
                     Event::Stop(_) => break,
                 },
                 _ = ticks.tick() => {
-                    self.partial.expire(Instant::now());
-                    self.report(context.setup());
+                    self.assembler.expire(Instant::now());
+                    self.report_health(context.setup());
                 }
                 received = self.socket.next() => self.process(received.into_iter().map(|(_, datagram)| datagram)),
             }
@@ -165,7 +165,7 @@ impl Gelf {
         Ok(())
     }
 
-    fn report(&self, setup: &Setup) {
+    fn report_health(&self, setup: &Setup) {
         if self.is_rejected {
             return;
         }
@@ -183,7 +183,7 @@ impl Gelf {
         }
         let (mut batch, mut bytes) = (Batch::default(), 0);
         for message in datagrams {
-            let Some(message) = self.partial.add(message) else { continue };
+            let Some(message) = self.assembler.add(message) else { continue };
             match self.add(&message, &mut batch) {
                 Ok(added) => bytes += added,
                 Err(error) => {
@@ -226,10 +226,11 @@ impl Gelf {
             rules => apply_relabel_rules(labels, rules.as_ref()),
         };
         let Some(labels) = labels else { return Ok(0) };
-        let stream = batch.stream(labels.build());
-        let sent = message.timestamp.filter(|time| self.arguments.use_incoming_timestamp && *time > 0.0);
+        let stream = batch.stream_index(labels.build());
+        let sender_time =
+            message.timestamp.filter(|time| self.arguments.use_incoming_timestamp && *time > 0.0);
         let now = crate::now() + batch.lines.len() as i64;
-        let time = sent.map_or(now, |seconds| (seconds * 1e9) as i64);
+        let time = sender_time.map_or(now, |seconds| (seconds * 1e9) as i64);
         batch.lines.push(Line { time, text: text.to_owned(), stream });
         Ok(text.len())
     }
@@ -251,15 +252,15 @@ fn decompress(message: &[u8]) -> std::io::Result<Vec<u8>> {
 
 /// Reassembles chunked messages.
 struct ChunkAssembler {
-    messages: HashMap<[u8; 8], Chunks>,
+    messages: HashMap<[u8; 8], PartialMessage>,
     /// The size of all buffered chunks.
     bytes: usize,
     dropped: Warning,
 }
 
 /// The chunks of a message received so far, in order.
-struct Chunks {
-    since: Instant,
+struct PartialMessage {
+    started_at: Instant,
     chunks: Vec<Option<Vec<u8>>>,
 }
 
@@ -296,8 +297,9 @@ impl ChunkAssembler {
         if is_full || self.bytes + text.len() > MAX_PARTIAL_BYTES {
             return None;
         }
-        let new = || Chunks { since: Instant::now(), chunks: vec![None; count] };
-        let duplicate = self.messages.entry(id).or_insert_with(new).chunks[number].replace(text.to_vec());
+        let new_message = || PartialMessage { started_at: Instant::now(), chunks: vec![None; count] };
+        let duplicate =
+            self.messages.entry(id).or_insert_with(new_message).chunks[number].replace(text.to_vec());
         self.bytes = self.bytes + text.len() - duplicate.map_or(0, |duplicate| duplicate.len());
         Some(id)
     }
@@ -316,7 +318,7 @@ impl ChunkAssembler {
 
     /// Drops the messages that were not completed in time.
     fn expire(&mut self, now: Instant) {
-        let expired = self.messages.iter().filter(|(_, message)| message.since + CHUNK_TIMEOUT <= now);
+        let expired = self.messages.iter().filter(|(_, message)| message.started_at + CHUNK_TIMEOUT <= now);
         let expired: Vec<[u8; 8]> = expired.map(|(id, _)| *id).collect();
         expired.into_iter().for_each(|id| self.discard(id));
     }
@@ -396,7 +398,7 @@ mod tests {
         let (mut gelf, setup) = gelf(lines.clone());
         lines.queue().set_capacity(Capacity::Full);
         gelf.process([compressed(1)].into_iter());
-        gelf.report(&setup);
+        gelf.report_health(&setup);
         assert!(setup.metrics().text().contains("collector_source_gelf_dropped_datagrams_total 1\n"));
         assert_eq!(setup.health().get().state, HealthState::Unhealthy);
     }

@@ -12,7 +12,7 @@ use kubernetes::{Api, ClientArguments, Lines, RequestError, StreamEnd, Watches};
 use model::Labels;
 use syntax::Block;
 
-use super::remote::{Batch, Cursor, Line, Log, LogTarget, Remote};
+use super::remote::{Batch, Cursor, Line, LogTarget, Remote, RemoteLog};
 use crate::LogsReceiver;
 use stages::rfc3339;
 
@@ -25,9 +25,9 @@ const MAX_LINE: usize = 1 << 20;
 const MAX_BATCH_LINES: usize = 1000;
 /// What a kubelet sends in place of the log of a container that it has removed (`GetContainerLogs` in
 /// `pkg/kubelet/kuberuntime/kuberuntime_container.go`).
-const REMOVED: &[u8] = b"unable to retrieve container logs";
+const CONTAINER_REMOVED_MESSAGE: &[u8] = b"unable to retrieve container logs";
 /// The error of a response that ended early.
-const BROKEN: &str = "the connection was interrupted";
+const CONNECTION_INTERRUPTED: &str = "the connection was interrupted";
 /// The delay before checking a container whose log has ended.
 const RECHECK_DELAY: Duration = Duration::from_secs(2);
 
@@ -67,7 +67,7 @@ impl Remote for Kubernetes {
     const NAME: &'static str = "loki.source.kubernetes";
     const LINES_METRIC: &'static str = "collector_source_kubernetes_entries_total";
     type Arguments = Arguments;
-    type Log = ContainerLog;
+    type RemoteLog = ContainerLog;
 
     fn permissions(_: Option<&Arguments>) -> Vec<Permission> {
         let get = |resource| Permission {
@@ -85,8 +85,8 @@ impl Remote for Kubernetes {
         arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
-    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
-        before.client == now.client
+    fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {
+        previous.client == current.client
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {
@@ -124,7 +124,7 @@ pub struct ContainerLog {
     container: String,
     uid: String,
     /// The ID of the container's current run, if the target has it.
-    run: String,
+    container_id: String,
     /// Whether the container was last seen to have terminated for good.
     has_terminated: bool,
 }
@@ -145,7 +145,7 @@ impl ContainerLog {
             pod: label("__pod_name__", "__meta_kubernetes_pod_name")?,
             container: label("__pod_container_name__", "__meta_kubernetes_pod_container_name")?,
             uid: label("__pod_uid__", "__meta_kubernetes_pod_uid")?,
-            run: labels.get("__meta_kubernetes_pod_container_id").unwrap_or_default().to_owned(),
+            container_id: labels.get("__meta_kubernetes_pod_container_id").unwrap_or_default().to_owned(),
             has_terminated: false,
         })
     }
@@ -179,7 +179,7 @@ impl ContainerLog {
         let response = self.api.get(&path, &parameters, "*/*").await?;
         let lifetime = Duration::from_secs(rand::random_range(STREAM_LIFETIME_SECS));
         let lines = Lines::new(response.into_body(), lifetime).split_at(MAX_LINE);
-        Ok(RunStream { lines, continued_at: None, received: None, first: None })
+        Ok(RunStream { lines, continued_at: None, newest_time: None, first_time: None })
     }
 
     /// Requests the lines from the second `since`, or all lines if it is zero.
@@ -197,24 +197,24 @@ impl ContainerLog {
         match self.request_since(("follow", "true"), since).await {
             Ok(stream) => Ok(Some(stream)),
             // The pod has no node yet, or the container has not started.
-            Err(rejection)
-                if rejection.status == Some(400)
+            Err(error)
+                if error.status == Some(400)
                     && ["is waiting to start", "does not have a host assigned"]
                         .iter()
-                        .any(|text| rejection.message.contains(text)) =>
+                        .any(|text| error.message.contains(text)) =>
             {
                 Err(String::new())
             }
             // A kubelet that has just started or does not know the pod yet also responds with 404. For an
             // evicted container, 400 is permanent (`getContainerLogs` in `pkg/kubelet/server/server.go`).
-            Err(rejection) if matches!(rejection.status, Some(400 | 404)) => {
+            Err(error) if matches!(error.status, Some(400 | 404)) => {
                 if self.is_alive().await? {
-                    Err(rejection.to_string())
+                    Err(error.to_string())
                 } else {
                     Ok(None)
                 }
             }
-            Err(rejection) => Err(rejection.to_string()),
+            Err(error) => Err(error.to_string()),
         }
     }
 
@@ -222,8 +222,8 @@ impl ContainerLog {
     async fn pod(&self) -> Result<Option<Pod>, String> {
         match self.api.object::<Pod>(&self.namespace, &self.pod).await {
             Ok(pod) => Ok(Some(pod).filter(|pod| *pod.meta().uid == *self.uid)),
-            Err(rejection) if rejection.status == Some(404) => Ok(None),
-            Err(rejection) => Err(rejection.to_string()),
+            Err(error) if error.status == Some(404) => Ok(None),
+            Err(error) => Err(error.to_string()),
         }
     }
 
@@ -234,8 +234,8 @@ impl ContainerLog {
         if matches!(&*pod.status.phase, "Succeeded" | "Failed") {
             return Ok(false);
         }
-        let all = pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
-        let mut matching = all.filter(|status| *status.name == *self.container);
+        let statuses = pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
+        let mut matching = statuses.filter(|status| *status.name == *self.container);
         let Some(code) = matching.find_map(|status| status.exit_code) else { return Ok(true) };
         let init_container = pod.spec.init_containers.iter().find(|init| *init.name == *self.container);
         Ok(match (init_container, &*pod.spec.restart_policy) {
@@ -247,7 +247,7 @@ impl ContainerLog {
     }
 }
 
-impl Log for ContainerLog {
+impl RemoteLog for ContainerLog {
     type Open = ContainerRuns;
 
     /// The kubelet serves each run of a container separately, and keeps the last two. The previous run comes
@@ -257,33 +257,33 @@ impl Log for ContainerLog {
         let current = Box::pin(self.clone().follow(from.since()));
         match self.request_since(("previous", "true"), from.since()).await {
             Ok(previous) => Ok(Some(ContainerRuns::new(previous, Some(current)))),
-            Err(rejection) if matches!(rejection.status, None | Some(429)) => Err(rejection.to_string()),
+            Err(error) if matches!(error.status, None | Some(429)) => Err(error.to_string()),
             // Usually 400: the container has not restarted.
             Err(_) => Ok(current.await?.map(|current| ContainerRuns::new(current, None))),
         }
     }
 
     async fn read(open: &mut ContainerRuns) -> Result<Option<Batch>, String> {
-        open.batch().await
+        open.next_batch().await
     }
 
     fn revision(&self) -> &str {
-        &self.run
+        &self.container_id
     }
 
-    fn received(open: &ContainerRuns) -> Option<i64> {
-        open.stream.received.max(open.previous.map(|previous| previous.newest))
+    fn newest_received_time(open: &ContainerRuns) -> Option<i64> {
+        open.stream.newest_time.max(open.previous.map(|previous| previous.newest_time))
     }
 
-    async fn newest(&mut self) -> Result<Option<i64>, String> {
+    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, String> {
         let mut last = match self.request(&[("tailLines", "1")]).await {
             Ok(last) => last,
             // A rejection, such as a rate limit, is no reason to close a stream that may work.
-            Err(rejection) if rejection.status.is_some() => return Ok(None),
-            Err(rejection) => return Err(rejection.to_string()),
+            Err(error) if error.status.is_some() => return Ok(None),
+            Err(error) => return Err(error.to_string()),
         };
-        while let Ok(Some(_)) = last.batch().await {}
-        Ok(last.received)
+        while let Ok(Some(_)) = last.next_batch().await {}
+        Ok(last.newest_time)
     }
 
     async fn wait_for_more(&mut self) -> bool {
@@ -315,8 +315,8 @@ pub struct ContainerRuns {
 #[derive(Clone, Copy)]
 struct PreviousRun {
     /// The time of its first line, which identifies the run.
-    first: i64,
-    newest: i64,
+    first_time: i64,
+    newest_time: i64,
     /// How many lines to skip if the run is served again.
     lines: usize,
 }
@@ -330,17 +330,22 @@ impl ContainerRuns {
     }
 
     /// Waits for lines; `None` at the end of the current run. Cancel-safe.
-    async fn batch(&mut self) -> Result<Option<Batch>, String> {
+    async fn next_batch(&mut self) -> Result<Option<Batch>, String> {
         if let Some(current) = &mut self.current {
             if !self.is_switching {
-                match self.stream.batch().await {
-                    Ok(Some(batch)) => {
-                        let lines = batch.lines.len() + self.previous.map_or(0, |previous| previous.lines);
-                        let times = self.stream.first.zip(self.stream.received);
-                        self.previous = times.map(|(first, newest)| PreviousRun { first, newest, lines });
-                        return Ok(Some(batch));
+                match self.stream.next_batch().await {
+                    Ok(Some(next_batch)) => {
+                        let lines =
+                            next_batch.lines.len() + self.previous.map_or(0, |previous| previous.lines);
+                        let times = self.stream.first_time.zip(self.stream.newest_time);
+                        self.previous = times.map(|(first, newest)| PreviousRun {
+                            first_time: first,
+                            newest_time: newest,
+                            lines,
+                        });
+                        return Ok(Some(next_batch));
                     }
-                    Err(error) if error == BROKEN => return Err(error),
+                    Err(error) if error == CONNECTION_INTERRUPTED => return Err(error),
                     // A previous run that the kubelet cannot read must not block the current one.
                     Ok(None) | Err(_) => self.is_switching = true,
                 }
@@ -350,13 +355,15 @@ impl ContainerRuns {
             let Some(stream) = opened? else { return Ok(None) };
             self.stream = stream;
         }
-        let Some(mut batch) = self.stream.batch().await? else { return Ok(None) };
-        if let Some(same) = self.previous.as_mut().filter(|run| Some(run.first) == self.stream.first) {
-            let duplicates = same.lines.min(batch.lines.len());
-            batch.lines.drain(..duplicates);
-            same.lines -= duplicates;
+        let Some(mut next_batch) = self.stream.next_batch().await? else { return Ok(None) };
+        if let Some(repeated_run) =
+            self.previous.as_mut().filter(|run| Some(run.first_time) == self.stream.first_time)
+        {
+            let duplicates = repeated_run.lines.min(next_batch.lines.len());
+            next_batch.lines.drain(..duplicates);
+            repeated_run.lines -= duplicates;
         }
-        Ok(Some(batch))
+        Ok(Some(next_batch))
     }
 }
 
@@ -366,34 +373,36 @@ struct RunStream {
     /// The timestamp of a split line that continues.
     continued_at: Option<i64>,
     /// The time of the newest line.
-    received: Option<i64>,
+    newest_time: Option<i64>,
     /// The time of the first line.
-    first: Option<i64>,
+    first_time: Option<i64>,
 }
 
 impl RunStream {
     /// Waits for lines; `None` at the end. Cancel-safe.
-    async fn batch(&mut self) -> Result<Option<Batch>, String> {
-        let first = match self.lines.next().await {
-            Ok(line) => line,
+    async fn next_batch(&mut self) -> Result<Option<Batch>, String> {
+        let first_time = match self.lines.next().await {
+            Ok(parse_line) => parse_line,
             Err(StreamEnd::Closed | StreamEnd::TimedOut) => return Ok(None),
-            Err(StreamEnd::Disconnected | StreamEnd::TooLong) => return Err(BROKEN.to_owned()),
+            Err(StreamEnd::Disconnected | StreamEnd::TooLong) => {
+                return Err(CONNECTION_INTERRUPTED.to_owned());
+            }
         };
-        if self.continued_at.is_none() && first.starts_with(REMOVED) {
+        if self.continued_at.is_none() && first_time.starts_with(CONTAINER_REMOVED_MESSAGE) {
             return Ok(None);
         }
-        let mut lines = vec![self.line(&first)?];
+        let mut lines = vec![self.parse_line(&first_time)?];
         while lines.len() < MAX_BATCH_LINES
             && let Some(next) = self.lines.next_buffered()
         {
-            lines.push(self.line(&next)?);
+            lines.push(self.parse_line(&next)?);
         }
         Ok(Some(lines.into()))
     }
 
     /// Parses a line. Text without a timestamp is a kubelet error, such as `failed to create fsnotify
     /// watcher`.
-    fn line(&mut self, bytes: &BytesMut) -> Result<Line, String> {
+    fn parse_line(&mut self, bytes: &BytesMut) -> Result<Line, String> {
         let text = String::from_utf8_lossy(bytes);
         let (time, rest) = match self.continued_at {
             Some(time) => (Some(time + 1), &*text),
@@ -409,8 +418,8 @@ impl RunStream {
             ));
         };
         self.continued_at = self.lines.is_split().then_some(time);
-        self.received = self.received.max(Some(time));
-        self.first.get_or_insert(time);
+        self.newest_time = self.newest_time.max(Some(time));
+        self.first_time.get_or_insert(time);
         Ok(Line { time, text: rest.strip_suffix('\r').unwrap_or(rest).to_owned(), stream: 0 })
     }
 }
@@ -425,7 +434,15 @@ mod tests {
 
     fn container_log(api: &Arc<Api>, pod: &str) -> ContainerLog {
         let [namespace, pod, container, uid, run] = ["x", pod, "x", "x", ""].map(str::to_owned);
-        ContainerLog { api: api.clone(), namespace, pod, container, uid, run, has_terminated: false }
+        ContainerLog {
+            api: api.clone(),
+            namespace,
+            pod,
+            container,
+            uid,
+            container_id: run,
+            has_terminated: false,
+        }
     }
 
     #[tokio::test]
@@ -509,10 +526,10 @@ mod tests {
         let mut log = container_log(&api, "x");
         let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
         ContainerLog::read(&mut open).await.unwrap();
-        assert_eq!(ContainerLog::received(&open), Some(1_000_000_000));
-        assert_eq!(log.newest().await, Ok(Some(2_000_000_000)));
+        assert_eq!(ContainerLog::newest_received_time(&open), Some(1_000_000_000));
+        assert_eq!(log.fetch_newest_time().await, Ok(Some(2_000_000_000)));
         log.pod = "limited".to_owned();
-        assert_eq!(log.newest().await, Ok(None));
+        assert_eq!(log.fetch_newest_time().await, Ok(None));
     }
 
     #[tokio::test]

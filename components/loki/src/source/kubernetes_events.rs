@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use syntax::{Block, quoted};
 
 use super::kubernetes::Clustering;
-use super::remote::{Batch, Cursor, Line, Log, LogTarget, Remote};
+use super::remote::{Batch, Cursor, Line, LogTarget, Remote, RemoteLog};
 use crate::LogsReceiver;
 use stages::rfc3339;
 
@@ -65,7 +65,7 @@ impl Remote for Events {
     const NAME: &'static str = "loki.source.kubernetes_events";
     const LINES_METRIC: &'static str = "collector_source_kubernetes_events_entries_total";
     type Arguments = Arguments;
-    type Log = EventLog;
+    type RemoteLog = EventLog;
 
     fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
         let namespaces = arguments.map(|arguments| arguments.namespaces.as_slice()).unwrap_or_default();
@@ -86,8 +86,9 @@ impl Remote for Events {
         arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
-    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
-        (&before.client, &before.job_name, before.log_format) == (&now.client, &now.job_name, now.log_format)
+    fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {
+        (&previous.client, &previous.job_name, previous.log_format)
+            == (&current.client, &current.job_name, current.log_format)
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {
@@ -152,28 +153,28 @@ pub struct EventWatch {
     since: i64,
 }
 
-impl Log for EventLog {
+impl RemoteLog for EventLog {
     type Open = EventWatch;
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<EventWatch>, String> {
-        let changes = Changes::open(self.api.clone(), self.query.clone(), &from.mark).await;
-        let changes = changes.map_err(|rejection| rejection.to_string())?;
-        let since = if from.mark.is_empty() { from.since() } else { 0 };
+        let changes = Changes::open(self.api.clone(), self.query.clone(), &from.token).await;
+        let changes = changes.map_err(|error| error.to_string())?;
+        let since = if from.token.is_empty() { from.since() } else { 0 };
         Ok(Some(EventWatch { changes, formatter: self.formatter.clone(), since }))
     }
 
     async fn read(open: &mut EventWatch) -> Result<Option<Batch>, String> {
         let ChangeBatch { objects, version } =
-            open.changes.next().await.map_err(|rejection| rejection.to_string())?;
-        let mut batch = Batch { mark: version, ..Batch::default() };
+            open.changes.next().await.map_err(|error| error.to_string())?;
+        let mut batch = Batch { token: version, ..Batch::default() };
         for event in &objects {
             let time = time(event);
             if time >= open.since * 1_000_000_000 && !event.involved_object.name.is_empty() {
-                let stream = batch.stream(open.formatter.labels(event));
-                batch.lines.push(Line { time, text: open.formatter.text(event), stream });
+                let stream = batch.stream_index(open.formatter.labels(event));
+                batch.lines.push(Line { time, text: open.formatter.format_line(event), stream });
             }
         }
-        if batch.mark.is_some() {
+        if batch.token.is_some() {
             open.since = 0; // later events are new, whatever their timestamp
         }
         Ok(Some(batch))
@@ -189,12 +190,12 @@ fn time(event: &Event) -> i64 {
 impl EventFormatter {
     fn labels(&mut self, event: &Event) -> Labels {
         let namespace = &event.involved_object.namespace;
-        let make = || labels(&self.arguments, &self.id, namespace);
-        self.labels_by_namespace.entry(namespace.clone()).or_insert_with(make).clone()
+        let build_labels = || labels(&self.arguments, &self.id, namespace);
+        self.labels_by_namespace.entry(namespace.clone()).or_insert_with(build_labels).clone()
     }
 
     /// Formats an event with Alloy's field names and order, so that existing queries keep working.
-    fn text(&self, event: &Event) -> String {
+    fn format_line(&self, event: &Event) -> String {
         let object = &event.involved_object;
         let count = if event.count == 0 { String::new() } else { event.count.to_string() };
         let fields: [(&str, &str); 13] = [
@@ -222,12 +223,12 @@ impl EventFormatter {
             object.insert("msg".to_owned(), (&*event.message).into());
             return Value::Object(object).to_string();
         }
-        let mut text = String::new();
+        let mut format_line = String::new();
         for (name, value) in fields {
-            let _ = write!(text, "{name}={value} "); // writing to a string cannot fail
+            let _ = write!(format_line, "{name}={value} "); // writing to a string cannot fail
         }
-        let _ = write!(text, "msg={} ", quoted(&event.message));
-        text
+        let _ = write!(format_line, "msg={} ", quoted(&event.message));
+        format_line
     }
 }
 
@@ -248,7 +249,7 @@ mod tests {
         assert_eq!(time(&event), 1_767_323_045_000_000_000);
         let arguments: Arguments = syntax::decode_str("forward_to = []", &syntax::Scope::new()).unwrap();
         let arguments = Arguments { log_format, ..arguments };
-        EventFormatter { arguments, id: "x".into(), labels_by_namespace: HashMap::new() }.text(&event)
+        EventFormatter { arguments, id: "x".into(), labels_by_namespace: HashMap::new() }.format_line(&event)
     }
 
     #[test]

@@ -62,7 +62,7 @@ pub struct NodeFilter {
 
 impl NodeFilter {
     /// Returns the field selector, which is empty for all nodes.
-    fn fields(&self) -> String {
+    fn field_selector(&self) -> String {
         let from_env = || std::env::var("NODE_NAME").unwrap_or_default();
         let node = if self.node_name.is_empty() { from_env() } else { self.node_name.clone() };
         if self.enabled && !node.is_empty() { format!("spec.nodeName={node}") } else { String::new() }
@@ -126,7 +126,7 @@ impl Views {
     fn new(arguments: &Arguments) -> Self {
         let access = arguments.client.access();
         let labels = |labels: String| Query { labels, ..Query::default() };
-        let fields = arguments.node_filter.fields();
+        let fields = arguments.node_filter.field_selector();
         Self {
             pod_logs: Watches::shared().view(&access, labels(arguments.selector.text())),
             selected_namespaces: Watches::shared().view(&access, labels(arguments.namespace_selector.text())),
@@ -140,7 +140,7 @@ impl Remote for PodLogsSource {
     const NAME: &'static str = "loki.source.podlogs";
     const LINES_METRIC: &'static str = "collector_source_podlogs_entries_total";
     type Arguments = Arguments;
-    type Log = ContainerLog;
+    type RemoteLog = ContainerLog;
 
     fn permissions(_: Option<&Arguments>) -> Vec<Permission> {
         let watch = |group, resource| Permission::watch(group, resource, PermissionScope::Cluster);
@@ -171,8 +171,8 @@ impl Remote for PodLogsSource {
         arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
-    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
-        before.client == now.client
+    fn can_reuse_followers(previous: &Arguments, now: &Arguments) -> bool {
+        previous.client == now.client
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {
@@ -294,8 +294,9 @@ impl PodLogsRule {
     }
 
     fn selects(&self, pod: &Pod, namespaces: &Objects<Namespace>) -> bool {
-        let all_match =
-            |requirements: &[Requirement], labels: &Pairs| requirements.iter().all(|one| one.matches(labels));
+        let all_match = |requirements: &[Requirement], labels: &Pairs| {
+            requirements.iter().all(|requirement| requirement.matches(labels))
+        };
         let namespace = namespaces.get(&pod.meta().namespace);
         all_match(&self.selector, &pod.meta().labels)
             && namespace.is_some_and(|namespace| all_match(&self.namespaces, &namespace.meta().labels))

@@ -133,13 +133,13 @@ impl Arguments {
 impl Endpoint {
     /// Runs the checks that do not depend on the host.
     fn validate(&self) -> Result<(), String> {
-        let zeros = [
+        let zero_checks = [
             (self.batch_size.0 == 0, "batch_size"),
             (self.remote_timeout.is_zero(), "remote_timeout"),
             (self.min_backoff_period.is_zero(), "min_backoff_period"),
             (self.queue_config.min_shards == 0, "min_shards"),
         ];
-        if let Some((_, name)) = zeros.iter().find(|(zero, _)| *zero) {
+        if let Some((_, name)) = zero_checks.iter().find(|(is_zero, _)| *is_zero) {
             return Err(format!("{name} must be greater than zero"));
         }
         if self.min_backoff_period > self.max_backoff_period {

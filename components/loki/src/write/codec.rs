@@ -39,24 +39,24 @@ impl Codec for BlockCodec {
     }
 
     fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
-        let (record, block, _) = split(content)?;
+        let (record, block, _) = split_record(content)?;
         Ok(Some(RecordHeader { record, source: block.shard, time: block.newest, rows: block.entries }))
     }
 
     fn decode(&self, content: &[u8]) -> Result<Block, MalformedRecord> {
-        let (_, block, compressed) = split(content)?;
+        let (_, block, compressed) = split_record(content)?;
         Ok(BlockContent { compressed: Bytes::copy_from_slice(compressed), ..block }.into())
     }
 }
 
 /// Splits a record into its number, the block's metadata and the compressed lines.
-fn split(mut content: &[u8]) -> Result<(u64, BlockContent, &[u8]), MalformedRecord> {
+fn split_record(mut content: &[u8]) -> Result<(u64, BlockContent, &[u8]), MalformedRecord> {
     if content.len() < HEADER_LEN || content.get_u8() != KIND {
         return Err(MalformedRecord);
     }
     let (record, shard, newest) = (content.get_u64_le(), content.get_u64_le(), content.get_i64_le());
-    let [entries, streams, uncompressed_len, len] = [(); 4].map(|()| content.get_u32_le());
-    let (tenant, compressed) = content.split_at_checked(len as usize).ok_or(MalformedRecord)?;
+    let [entries, streams, uncompressed_len, tenant_len] = [(); 4].map(|()| content.get_u32_le());
+    let (tenant, compressed) = content.split_at_checked(tenant_len as usize).ok_or(MalformedRecord)?;
     let tenant = std::str::from_utf8(tenant).map_err(|_| MalformedRecord)?.into();
     Ok((
         record,
@@ -108,8 +108,8 @@ mod tests {
     proptest! {
         #[test]
         fn arbitrary_bytes_do_not_panic(content in proptest::collection::vec(any::<u8>(), 0..100)) {
-            let _ = split(&content);
-            let _ = split(&[&[KIND], &*content].concat());
+            let _ = split_record(&content);
+            let _ = split_record(&[&[KIND], &*content].concat());
         }
     }
 }

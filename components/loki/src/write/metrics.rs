@@ -6,13 +6,13 @@ use net::HttpUrl;
 use prometheus::{HistogramVec, IntCounterVec};
 
 /// Buckets of request sizes, as in Alloy.
-const SIZES: [f64; 12] = [
+const SIZE_BUCKETS: [f64; 12] = [
     1024.0, 4096.0, 16384.0, 65536.0, 262144.0, 524288.0, 1048576.0, 2097152.0, 4194304.0, 8388608.0,
     16777216.0, 20971520.0,
 ];
 
 /// Buckets of propagation latency in seconds.
-const LATENCIES: [f64; 10] = [0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
+const LATENCY_BUCKETS: [f64; 10] = [0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
 
 /// The metrics of an endpoint.
 #[derive(Clone)]
@@ -67,13 +67,13 @@ impl Metrics {
                 "loki_write_request_size_bytes",
                 "Number of bytes for requests.",
                 &labels,
-                &SIZES,
+                &SIZE_BUCKETS,
             )?,
             latency: metrics.histograms(
                 "loki_write_entry_propagation_latency_seconds",
                 "Time from receiving a log entry until it was sent or dropped.",
                 &labels,
-                &LATENCIES,
+                &LATENCY_BUCKETS,
             )?,
             duration: metrics.histograms(
                 "loki_write_request_duration_seconds",
@@ -92,14 +92,14 @@ impl Metrics {
 impl TenantMetrics<'_> {
     /// Initializes the counters to zero, so that they are exposed before the first event.
     pub fn initialize(&self) {
-        self.sent(0, 0);
+        self.record_sent(0, 0);
         self.endpoint.retries.with_label_values(&[&*self.endpoint.host, self.tenant]).inc_by(0);
         for reason in ["ingester_error", "rate_limited", "stream_limited", "queue_is_full"] {
-            self.dropped(reason, 0, 0);
+            self.record_dropped(reason, 0, 0);
         }
     }
 
-    pub fn sent(&self, entries: usize, bytes: usize) {
+    pub fn record_sent(&self, entries: usize, bytes: usize) {
         let labels = [&*self.endpoint.host, self.tenant];
         self.endpoint.sent_entries.with_label_values(&labels).inc_by(entries as u64);
         self.endpoint.sent_bytes.with_label_values(&labels).inc_by(bytes as u64);
@@ -108,7 +108,7 @@ impl TenantMetrics<'_> {
         }
     }
 
-    pub fn dropped(&self, reason: &str, entries: usize, bytes: usize) {
+    pub fn record_dropped(&self, reason: &str, entries: usize, bytes: usize) {
         let labels = [&*self.endpoint.host, self.tenant, reason];
         self.endpoint.dropped_entries.with_label_values(&labels).inc_by(entries as u64);
         self.endpoint.dropped_bytes.with_label_values(&labels).inc_by(bytes as u64);
@@ -116,7 +116,7 @@ impl TenantMetrics<'_> {
 
     /// Records the latency of finished blocks, each given as its receive time in Unix milliseconds and its
     /// line count.
-    pub fn propagated(&self, blocks: &[(i64, u32)]) {
+    pub fn record_latency(&self, blocks: &[(i64, u32)]) {
         let now = stages::now() / 1_000_000;
         // Use a local histogram, because each line is an observation.
         let latency = self.endpoint.latency.with_label_values(&[&*self.endpoint.host, self.tenant]).local();
@@ -127,14 +127,14 @@ impl TenantMetrics<'_> {
         latency.flush();
     }
 
-    pub fn retried(&self) {
+    pub fn record_retry(&self) {
         self.endpoint.retries.with_label_values(&[&*self.endpoint.host, self.tenant]).inc();
     }
 
     /// Records a request's duration. A `status` of 0 means no response, and is exposed as -1 as in Alloy.
-    pub fn duration(&self, status: u16, duration: Duration) {
+    pub fn record_duration(&self, status: u16, record_duration: Duration) {
         let status = if status == 0 { "-1".to_owned() } else { status.to_string() };
         let labels = [&*status, &*self.endpoint.host, self.tenant];
-        self.endpoint.duration.with_label_values(&labels).observe(duration.as_secs_f64());
+        self.endpoint.duration.with_label_values(&labels).observe(record_duration.as_secs_f64());
     }
 }

@@ -3,10 +3,10 @@
 
 mod arguments;
 mod block;
+mod block_slice;
 mod codec;
 mod metrics;
-mod open;
-mod part;
+mod open_blocks;
 mod protocol;
 mod rejection;
 
@@ -24,8 +24,8 @@ use model::flow::{Consume, QueueControl, TransientBuffer};
 use model::logs::{Lines, Logs};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
-    Addressed, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint, Transfer,
-    Writer,
+    EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint,
+    Transfer, Writer,
 };
 use syntax::ByteSize;
 use tokio::runtime::Handle;
@@ -35,7 +35,7 @@ pub use arguments::Arguments;
 use arguments::Endpoint;
 pub use block::{Block, Blocks, SealedBlock};
 use metrics::Metrics;
-use open::{MAX_OPEN_TIME, OpenBlocks, SHARDS};
+use open_blocks::{MAX_OPEN_TIME, OpenBlocks, SHARDS};
 use protocol::{Loki, ORG_ID, Options};
 
 /// Exports of `loki.write`.
@@ -53,12 +53,12 @@ pub struct Write {
 
 /// The configuration of an endpoint.
 #[derive(Clone, PartialEq)]
-pub struct Target {
+pub struct EndpointConfig {
     endpoint: Endpoint,
     max_streams: usize,
 }
 
-impl Addressed for Target {
+impl EndpointIdentity for EndpointConfig {
     fn name(&self) -> &str {
         &self.endpoint.name
     }
@@ -70,7 +70,7 @@ impl Addressed for Target {
 
 impl Writer for Write {
     const NAME: &'static str = "loki.write";
-    const TICK: Duration = MAX_OPEN_TIME;
+    const TICK_INTERVAL: Duration = MAX_OPEN_TIME;
     const MAX_BUFFERED_ROWS: usize = 500_000;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -78,7 +78,7 @@ impl Writer for Write {
     type Input = Logs;
     type Output = Blocks;
     type Payload = Block;
-    type Endpoint = Target;
+    type Endpoint = EndpointConfig;
     type Delivery = QueuedEndpoint<Block>;
 
     fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
@@ -100,19 +100,23 @@ impl Writer for Write {
         Exports { receiver }
     }
 
-    fn endpoints(arguments: &Arguments) -> Vec<Target> {
+    fn endpoints(arguments: &Arguments) -> Vec<EndpointConfig> {
         let max_streams = max_streams(arguments);
-        arguments.endpoint.iter().map(|endpoint| Target { endpoint: endpoint.clone(), max_streams }).collect()
+        arguments
+            .endpoint
+            .iter()
+            .map(|endpoint| EndpointConfig { endpoint: endpoint.clone(), max_streams })
+            .collect()
     }
 
-    fn client(target: &Target) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
+    fn client(target: &EndpointConfig) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
         (&target.endpoint.http_client, None)
     }
 
     fn start(
         &self,
         name: &str,
-        target: &Target,
+        target: &EndpointConfig,
         dir: &Path,
         setup: &Setup,
     ) -> Result<StartedEndpoint<Self>, BuildError> {
@@ -121,7 +125,7 @@ impl Writer for Write {
         let counters = sink::queue_counters(&metrics, Block::ROW_NAME).map_err(BuildError::new)?;
         let mut headers = sink::headers(&endpoint.headers).map_err(BuildError::new)?;
         let options = options(target, headers.remove(ORG_ID));
-        let address = PosterConfig {
+        let poster_config = PosterConfig {
             url: &endpoint.url,
             http_client: &endpoint.http_client,
             cloud_auth: &CloudAuthConfig::default(),
@@ -131,7 +135,7 @@ impl Writer for Write {
             http2: Http2Use::Offered,
             round_robin_dns: false,
         };
-        let poster = Poster::new(address, setup)?;
+        let poster = Poster::new(poster_config, setup)?;
         let opened =
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
@@ -174,7 +178,7 @@ fn max_streams(arguments: &Arguments) -> usize {
 }
 
 /// Builds the request options. `header` is the tenant from `headers`, used if `tenant_id` is empty.
-fn options(target: &Target, header: Option<HeaderValue>) -> Options {
+fn options(target: &EndpointConfig, header: Option<HeaderValue>) -> Options {
     let endpoint = &target.endpoint;
     let tenant = HeaderValue::from_str(&endpoint.tenant_id).ok().filter(|tenant| !tenant.is_empty());
     Options {
@@ -235,7 +239,7 @@ impl Consume<Blocks> for QueueInput {
         let (tenant, entries, bytes) =
             (block.content.tenant.clone(), block.content.entries as usize, block.content.compressed.len());
         if !self.0.enqueue(block.into()) {
-            self.1.tenant(&tenant).dropped("queue_is_full", entries, bytes);
+            self.1.tenant(&tenant).record_dropped("queue_is_full", entries, bytes);
         }
     }
 

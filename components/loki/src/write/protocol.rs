@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::block::Block;
 use super::metrics::{Metrics, TenantMetrics};
-use super::{part, rejection};
+use super::{block_slice, rejection};
 
 /// The header that names the tenant.
 pub(super) const ORG_ID: HeaderName = HeaderName::from_static("x-scope-orgid");
@@ -71,11 +71,16 @@ impl Protocol for Loki {
         let limit = self.options.batch_size.min(max_bytes);
         let mut request = Request::default();
         let mut blocks = Vec::new();
-        for (block, from) in payloads {
-            let (entries, plain) = (block.content.entries as usize, block.content.uncompressed_len as usize);
+        for (block, first_row) in payloads {
+            let (entries, uncompressed_len) =
+                (block.content.entries as usize, block.content.uncompressed_len as usize);
             // Only a limit of the receiver cuts a block. Lines are assumed to have similar sizes.
-            let fitting = if plain > max_bytes { (entries * max_bytes / plain).max(1) } else { entries };
-            let rows = from..entries.min(from + fitting);
+            let max_rows = if uncompressed_len > max_bytes {
+                (entries * max_bytes / uncompressed_len).max(1)
+            } else {
+                entries
+            };
+            let rows = first_row..entries.min(first_row + max_rows);
             let is_partial = rows.end < entries;
             let block = if rows.len() < entries { self.slice(&block, rows) } else { block };
             let content = &*block.content;
@@ -104,11 +109,11 @@ impl Protocol for Loki {
     }
 
     fn slice(&self, block: &Block, rows: Range<usize>) -> Block {
-        part::slice(&block.content, rows).into()
+        block_slice::slice(&block.content, rows).into()
     }
 
     async fn send(&self, request: &Request, _: u32) -> Response {
-        let metrics = self.metrics_of(request);
+        let metrics = self.tenant_metrics(request);
         metrics.initialize();
         // Without the header, the lines would be stored under another tenant.
         let Ok(tenant) = HeaderValue::from_str(&request.tenant) else {
@@ -116,21 +121,21 @@ impl Protocol for Loki {
         };
         let started = Instant::now();
         let http_response = self.post(tenant, request.body.clone()).await;
-        metrics.duration(
+        metrics.record_duration(
             http_response.as_ref().map_or(0, |http_response| http_response.status),
             started.elapsed(),
         );
-        let response =
-            http_response.map_or_else(Response::missing, |http_response| classify(&http_response, request));
+        let response = http_response
+            .map_or_else(Response::transport_error, |http_response| classify(&http_response, request));
         match response.outcome {
-            Outcome::Accepted => metrics.sent(request.entries, request.body.len()),
+            Outcome::Accepted => metrics.record_sent(request.entries, request.body.len()),
             Outcome::Partial(rejected) => {
                 let (lost, unconfirmed) = rejected.split_counts(request.entries);
                 let bytes = |entries: usize| request.body.len() * entries / request.entries.max(1);
                 let reason = if response.status == 429 { "stream_limited" } else { "ingester_error" };
-                metrics.dropped(reason, lost, bytes(lost));
+                metrics.record_dropped(reason, lost, bytes(lost));
                 let stored = request.entries - lost - unconfirmed;
-                metrics.sent(stored, bytes(stored));
+                metrics.record_sent(stored, bytes(stored));
             }
             _ => {}
         }
@@ -138,16 +143,16 @@ impl Protocol for Loki {
     }
 
     fn count_retry(&self, request: &Request) {
-        self.metrics_of(request).retried();
+        self.tenant_metrics(request).record_retry();
     }
 
     fn count_drop(&self, request: &Request, response: &Response) {
         let reason = if response.status == 429 { "rate_limited" } else { "ingester_error" };
-        self.metrics_of(request).dropped(reason, request.entries, request.body.len());
+        self.tenant_metrics(request).record_dropped(reason, request.entries, request.body.len());
     }
 
     fn on_complete(&self, request: &Request) {
-        self.metrics_of(request).propagated(&request.blocks);
+        self.tenant_metrics(request).record_latency(&request.blocks);
     }
 }
 
@@ -169,7 +174,7 @@ impl Loki {
         configured.and_then(|tenant| tenant.to_str().ok()).unwrap_or_default()
     }
 
-    fn metrics_of<'a>(&'a self, request: &'a Request) -> TenantMetrics<'a> {
+    fn tenant_metrics<'a>(&'a self, request: &'a Request) -> TenantMetrics<'a> {
         self.metrics.tenant(if request.tenant.is_empty() { self.default_tenant() } else { &request.tenant })
     }
 }
@@ -181,7 +186,7 @@ fn classify(http_response: &HttpResponse, request: &Request) -> Response {
     match response.outcome {
         Outcome::Partial(_) => {
             let whole_stream =
-                (request.streams == 1 && rejection::is_about_stream(&text())).then_some(request.entries);
+                (request.streams == 1 && rejection::is_stream_error(&text())).then_some(request.entries);
             if let Some(lines) = whole_stream.or_else(|| rejection::rejected_lines(&text(), request.entries))
             {
                 response.outcome = Outcome::Partial(RejectedRows::Exactly(lines));

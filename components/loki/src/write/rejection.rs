@@ -19,28 +19,28 @@ pub(super) fn rejected_lines(text: &str, entries: usize) -> Option<usize> {
     }
     let parts: Vec<&str> = text.split(GROUP_SEPARATOR).collect();
     if parts.len() == 1 {
-        return is_about_one_line(text).then_some(1);
+        return is_line_error(text).then_some(1);
     }
     let mut count = 0_usize;
     for (before, error) in parts.iter().zip(&parts[1..]) {
-        let times: usize = before.rsplit(' ').next()?.parse().ok()?;
-        if !is_about_one_line(error) {
+        let repetitions: usize = before.rsplit(' ').next()?.parse().ok()?;
+        if !is_line_error(error) {
             return None;
         }
-        count = count.checked_add(times)?;
+        count = count.checked_add(repetitions)?;
     }
     (count <= entries).then_some(count)
 }
 
 /// Whether an error refers to one line. Others are reported once per stream (`pkg/validation/validate.go`).
-fn is_about_one_line(error: &str) -> bool {
+fn is_line_error(error: &str) -> bool {
     ["' has timestamp too ", "' while adding an entry with length '"]
         .iter()
         .any(|pattern| error.contains(pattern))
 }
 
 /// Returns whether the text rejects a whole stream, not single lines of it.
-pub(super) fn is_about_stream(text: &str) -> bool {
+pub(super) fn is_stream_error(text: &str) -> bool {
     let errors = [
         "' has label ",
         "' has duplicate label",

@@ -35,22 +35,22 @@ fn write(dir: &Path, url: &str, extra_arguments: &str) -> (WriterComponent<Write
 }
 
 /// Sends lines of one stream.
-fn send(to: &LogsReceiver, labels: &[(&str, &str)], texts: &[&str], receipt: &Receipt) {
+fn send(input: &LogsReceiver, labels: &[(&str, &str)], texts: &[&str], receipt: &Receipt) {
     let metadata: [Pairs<'_>; 1] = [&[("trace_id", "7")]];
     let entries: Vec<Entry<'_>> = (0..)
         .zip(texts)
         .map(|(n, line)| Entry { time: n, line, stream: 0, metadata: u32::from(n == 0) })
         .collect();
     let streams = [labels.iter().copied().collect()];
-    to.consume(Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt });
+    input.consume(Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt });
 }
 
 #[tokio::test]
 async fn lines_arrive_as_they_were_sent() {
     let lines = CollectedLines::default();
-    let to = LogsReceiver::new("to");
-    to.fill(lines.clone());
-    let scope = Scope::new().with("to", vec![to.to_value()].to_value());
+    let input = LogsReceiver::new("to");
+    input.fill(lines.clone());
+    let scope = Scope::new().with("to", vec![input.to_value()].to_value());
     let source = "forward_to = to\nuse_incoming_timestamp = true\nhttp {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
     let api_setup = setup("loki.source.api.x", Path::new("/nowhere"));
     let (api, _) =
@@ -61,28 +61,30 @@ async fn lines_arrive_as_they_were_sent() {
     send(&receiver, &[("app", "we\"b"), ("__path__", "/x")], &["first", "zweite: ü"], &Receipt::default());
     send(&receiver, &[("app", "db"), ("__tenant_id__", "one")], &["third"], &Receipt::default());
     assert_eq!(shut_down(component).await, (0, 0));
-    let mut got = lines.take();
-    got.sort_by(|a, b| a.labels.cmp(&b.labels));
+    let mut received = lines.take();
+    received.sort_by(|a, b| a.labels.cmp(&b.labels));
     let line = |labels: &str, time, text: &str, metadata: &[(&str, &str)]| Line {
         labels: labels.to_owned(),
         time,
         text: text.to_owned(),
         metadata: metadata.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
     };
-    let all = r#"{__tenant_id__="all", app="we\"b"}"#;
+    let default_tenant_labels = r#"{__tenant_id__="all", app="we\"b"}"#;
     let expected = [
-        line(all, 0, "first", &[("trace_id", "7")]),
-        line(all, 1, "zweite: ü", &[]),
+        line(default_tenant_labels, 0, "first", &[("trace_id", "7")]),
+        line(default_tenant_labels, 1, "zweite: ü", &[]),
         line(r#"{__tenant_id__="one", app="db"}"#, 0, "third", &[("trace_id", "7")]),
     ];
-    assert_eq!(got, expected);
+    assert_eq!(received, expected);
     assert!(api_setup.metrics().text().contains("loki_source_api_entries_written 3\n"));
 }
 
 /// Shuts a component down, and returns the numbers of lines lost and left on disk.
 async fn shut_down(component: WriterComponent<Write>) -> (u64, u64) {
-    let ended = component.shutdown(Duration::from_secs(10)).await;
-    ended.iter().fold((0, 0), |(lost, on_disk), (_, left)| (lost + left.lost, on_disk + left.on_disk))
+    let results = component.shutdown(Duration::from_secs(10)).await;
+    results
+        .iter()
+        .fold((0, 0), |(lost, on_disk), (_, remaining)| (lost + remaining.lost, on_disk + remaining.on_disk))
 }
 
 /// A mock server that responds with these statuses in order, then with 204.
@@ -102,8 +104,8 @@ impl Handler for MockLoki {
             let tenant =
                 request.headers().get("x-scope-orgid").map(|tenant| tenant.to_str().unwrap().to_owned());
             let (_, body) = RequestBody::read(request, 1 << 20, &MemoryBudget::new(1 << 20)).await.unwrap();
-            let plain = snap::raw::Decoder::new().decompress_vec(&body).unwrap();
-            self.requests.lock().push((tenant, plain.len()));
+            let decompressed = snap::raw::Decoder::new().decompress_vec(&body).unwrap();
+            self.requests.lock().push((tenant, decompressed.len()));
             let at = self.request_count.fetch_add(1, Ordering::SeqCst);
             let mut reply = Response::new(Bytes::from_static(b"no org id").into());
             *reply.status_mut() =
@@ -129,17 +131,17 @@ fn receiver(statuses: &[u16]) -> (Server, Arc<MockLoki>, String) {
 /// Returns a receipt and its eventual outcome.
 fn receipt() -> (Receipt, Arc<Mutex<Option<bool>>>) {
     let outcome = Arc::new(Mutex::new(None));
-    let to = outcome.clone();
-    (Receipt::new(move |safe| *to.lock() = Some(safe)), outcome)
+    let input = outcome.clone();
+    (Receipt::new(move |is_acked| *input.lock() = Some(is_acked)), outcome)
 }
 
 #[tokio::test]
 async fn retryable_failures_are_retried_and_rejections_are_not() {
     let (_server, receiver, url) = receiver(&[500, 429, 401, 400]);
     let dir = tempfile::tempdir().unwrap();
-    let (component, to, setup) = write(dir.path(), &url, "");
+    let (component, input, setup) = write(dir.path(), &url, "");
     let (receipt, outcome) = receipt();
-    send(&to, &[("app", "web")], &["x"], &receipt);
+    send(&input, &[("app", "web")], &["x"], &receipt);
     receipt.acknowledge();
     assert_eq!(*outcome.lock(), None, "the block still holds the receipt");
     assert_eq!(shut_down(component).await, (0, 0));
@@ -151,8 +153,8 @@ async fn retryable_failures_are_retried_and_rejections_are_not() {
 async fn latency_is_measured_from_receipt_of_each_line() {
     let (_server, _, url) = receiver(&[]);
     let dir = tempfile::tempdir().unwrap();
-    let (component, to, setup) = write(dir.path(), &url, "");
-    send(&to, &[("app", "web")], &["of 1970", "too"], &Receipt::default());
+    let (component, input, setup) = write(dir.path(), &url, "");
+    send(&input, &[("app", "web")], &["of 1970", "too"], &Receipt::default());
     component.flush();
     let is_counted = |line: &str| {
         line.starts_with("loki_write_entry_propagation_latency_seconds_bucket")
@@ -165,9 +167,9 @@ async fn latency_is_measured_from_receipt_of_each_line() {
 async fn oversized_request_is_split() {
     let (_server, receiver, url) = receiver(&[413]);
     let dir = tempfile::tempdir().unwrap();
-    let (component, to, _) = write(dir.path(), &url, "headers = { \"X-Scope-OrgID\" = \"header\" }");
+    let (component, input, _) = write(dir.path(), &url, "headers = { \"X-Scope-OrgID\" = \"header\" }");
     // Enough streams to use all shards.
-    (0..50).for_each(|n| send(&to, &[("app", &*n.to_string())], &["x"], &Receipt::default()));
+    (0..50).for_each(|n| send(&input, &[("app", &*n.to_string())], &["x"], &Receipt::default()));
     assert_eq!(shut_down(component).await, (0, 0));
     let requests = receiver.requests.lock().clone();
     let sent: usize = requests[1..].iter().map(|(_, len)| len).sum();
@@ -184,34 +186,34 @@ async fn oversized_line_does_not_drop_the_rest_of_its_block() {
     .await;
     let url = server.url("/");
     let dir = tempfile::tempdir().unwrap();
-    let (component, to, setup) = write(dir.path(), &url, "");
-    send(&to, &[("app", "web")], &["a", &"b".repeat(20_000), "c", "d"], &Receipt::default());
+    let (component, input, setup) = write(dir.path(), &url, "");
+    send(&input, &[("app", "web")], &["a", &"b".repeat(20_000), "c", "d"], &Receipt::default());
     component.flush();
-    let counted = |name: &str, shut_down: &str| {
-        setup.metrics().text().lines().any(|line| line.starts_with(name) && line.ends_with(shut_down))
+    let has_metric = |name: &str, suffix: &str| {
+        setup.metrics().text().lines().any(|line| line.starts_with(name) && line.ends_with(suffix))
     };
-    testkit::until("three lines are sent", || counted("loki_write_sent_entries_total", "} 3")).await;
-    assert!(counted("loki_write_dropped_entries_total", "} 1"));
+    testkit::until("three lines are sent", || has_metric("loki_write_sent_entries_total", "} 3")).await;
+    assert!(has_metric("loki_write_dropped_entries_total", "} 1"));
 }
 
 #[tokio::test]
 async fn undelivered_lines_stay_on_disk_for_the_next_start() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut component, to, setup) = write(dir.path(), "http://127.0.0.1:1/push", "");
-    send(&to, &[("app", "web")], &["x", "y"], &Receipt::default());
+    let (mut component, input, setup) = write(dir.path(), "http://127.0.0.1:1/push", "");
+    send(&input, &[("app", "web")], &["x", "y"], &Receipt::default());
     let (_server, receiver, url) = receiver(&[]);
     let corrected = format!("endpoint {{\nurl = {url:?}\n}}");
     component.update(syntax::decode_str(&corrected, &Scope::new()).unwrap(), &setup).await;
     assert_eq!(shut_down(component).await, (0, 0));
     assert_eq!(receiver.requests.lock().len(), 1, "queued lines must be sent to the updated endpoint");
-    let (component, to, _) = write(dir.path(), "http://127.0.0.1:1/push", "");
-    send(&to, &[("app", "web")], &["z"], &Receipt::default());
-    let left = component.shutdown(Duration::ZERO).await;
-    assert_eq!((left[0].1.lost, left[0].1.on_disk), (0, 1));
+    let (component, input, _) = write(dir.path(), "http://127.0.0.1:1/push", "");
+    send(&input, &[("app", "web")], &["z"], &Receipt::default());
+    let remaining = component.shutdown(Duration::ZERO).await;
+    assert_eq!((remaining[0].1.lost, remaining[0].1.on_disk), (0, 1));
 }
 
 /// Lines that can't be compressed.
-fn noise(seed: &mut u64, bytes: usize) -> String {
+fn incompressible_text(seed: &mut u64, bytes: usize) -> String {
     let mut next = || {
         *seed ^= *seed << 13;
         *seed ^= *seed >> 7;
@@ -225,12 +227,12 @@ fn noise(seed: &mut u64, bytes: usize) -> String {
 async fn flush_seals_open_blocks_immediately() {
     let dir = tempfile::tempdir().unwrap();
     // The component is not running, so no tick seals the block. The endpoint is down, so it goes to disk.
-    let (_component, to, _) = write(dir.path(), "http://127.0.0.1:1/push", "");
+    let (_component, input, _) = write(dir.path(), "http://127.0.0.1:1/push", "");
     let (sender, outcome) = tokio::sync::oneshot::channel();
     let receipt = Receipt::replayable(move |is_acked| _ = sender.send(is_acked));
-    send(&to, &[("app", "web")], &["last"], &receipt);
+    send(&input, &[("app", "web")], &["last"], &receipt);
     receipt.acknowledge();
-    to.for_each_queue((), |queue| queue.flush());
+    input.for_each_queue((), |queue| queue.flush());
     assert_eq!(tokio::time::timeout(Duration::from_secs(20), outcome).await, Ok(Ok(true)));
 }
 
@@ -241,15 +243,20 @@ async fn full_disk_queue_applies_backpressure() {
     {
         let dir = tempfile::tempdir().unwrap();
         let disk = format!("{block}\ndisk_queue {{\nmax_bytes = 8388608\n}}");
-        let (component, to, setup) = write(dir.path(), "http://127.0.0.1:1/push", &disk);
+        let (component, input, setup) = write(dir.path(), "http://127.0.0.1:1/push", &disk);
         let (mut seed, mut sent) = (1, 0);
-        while to.capacity(()) == Capacity::Available {
+        while input.capacity(()) == Capacity::Available {
             assert!(sent < 1000, "backpressure was never applied");
-            send(&to, &[("app", "web")], &[&noise(&mut seed, 64 << 10)], &Receipt::default());
+            send(
+                &input,
+                &[("app", "web")],
+                &[&incompressible_text(&mut seed, 64 << 10)],
+                &Receipt::default(),
+            );
             sent += 1;
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        assert_eq!(to.capacity(()), capacity);
+        assert_eq!(input.capacity(()), capacity);
         assert_eq!(component.shutdown(Duration::ZERO).await[0].1.lost, 0);
         assert!(
             setup
@@ -264,17 +271,17 @@ async fn full_disk_queue_applies_backpressure() {
 #[tokio::test]
 async fn burst_is_stopped_before_it_exceeds_the_disk_queue() {
     let dir = tempfile::tempdir().unwrap();
-    let (component, to, _) =
+    let (component, input, _) =
         write(dir.path(), "http://127.0.0.1:1/push", "disk_queue {\nmax_bytes = 2097152\n}");
     let (mut seed, mut sent) = (1, 0);
     // Do not yield, so that nothing is written in the meantime.
-    while to.capacity(()) == Capacity::Available {
+    while input.capacity(()) == Capacity::Available {
         assert!(sent < 32, "the queue accepted more than the disk can hold");
-        send(&to, &[("app", "web")], &[&noise(&mut seed, 64 << 10)], &Receipt::default());
+        send(&input, &[("app", "web")], &[&incompressible_text(&mut seed, 64 << 10)], &Receipt::default());
         sent += 1;
     }
-    let left = component.shutdown(Duration::ZERO).await;
-    assert_eq!((left[0].1.lost, left[0].1.on_disk), (0, sent));
+    let remaining = component.shutdown(Duration::ZERO).await;
+    assert_eq!((remaining[0].1.lost, remaining[0].1.on_disk), (0, sent));
 }
 
 /// Returns the value of the first series of a metric whose labels contain `label`.
@@ -289,8 +296,8 @@ async fn tenant_lines_survive_rate_limits_and_denials() {
     for status in [403, 429] {
         let (_server, _, url) = receiver(&[status; 25]);
         let dir = tempfile::tempdir().unwrap();
-        let (component, to, setup) = write(dir.path(), &url, "max_backoff_period = \"10ms\"");
-        send(&to, &[("app", "web"), ("__tenant_id__", "a")], &["first", "next"], &Receipt::default());
+        let (component, input, setup) = write(dir.path(), &url, "max_backoff_period = \"10ms\"");
+        send(&input, &[("app", "web"), ("__tenant_id__", "a")], &["first", "next"], &Receipt::default());
         component.flush();
         let sent = || value(&setup, "loki_write_sent_entries_total", "tenant=\"a\"");
         testkit::until("the lines are sent", || sent() == 2).await;
@@ -322,11 +329,11 @@ async fn a_request_above_the_burst_size_is_split() {
 async fn a_metadata_name_without_ascii_letters_gets_a_prefix() {
     let server = testkit::server::Server::start(|_| testkit::server::build_response(204, "")).await;
     let dir = tempfile::tempdir().unwrap();
-    let (component, to, _) = write(dir.path(), &server.url("/"), "");
+    let (component, input, _) = write(dir.path(), &server.url("/"), "");
     let metadata: [Pairs<'_>; 1] = [&[("用户", "a"), ("größe", "b")]];
     let entries = [Entry { time: 1, line: "x", stream: 0, metadata: 1 }];
     let streams = [[("app", "web")].into_iter().collect()];
-    to.consume(Lines {
+    input.consume(Lines {
         entries: &entries,
         streams: &streams,
         metadata: &metadata,
@@ -342,8 +349,8 @@ async fn a_metadata_name_without_ascii_letters_gets_a_prefix() {
 async fn lines_are_retried_while_the_tenant_is_unauthorized() {
     let (_server, receiver, url) = receiver(&[401; 15]);
     let dir = tempfile::tempdir().unwrap();
-    let (component, to, _) = write(dir.path(), &url, "max_backoff_period = \"10ms\"");
-    send(&to, &[("app", "web")], &["x"], &Receipt::default());
+    let (component, input, _) = write(dir.path(), &url, "max_backoff_period = \"10ms\"");
+    send(&input, &[("app", "web")], &["x"], &Receipt::default());
     assert_eq!(shut_down(component).await, (0, 0));
     assert_eq!(
         receiver.request_count.load(Ordering::SeqCst),
@@ -364,14 +371,14 @@ async fn endpoint_keeps_running_if_new_client_cannot_be_built() {
     let error = decode("tls_config {\nca_pem = \"x\"\n}").unwrap_err().to_string();
     assert!(error.contains("tls_config.ca_pem: contains no PEM certificate"), "{error}");
     let dir = tempfile::tempdir().unwrap();
-    let (mut component, to, setup) = write(dir.path(), &url, "");
+    let (mut component, input, setup) = write(dir.path(), &url, "");
     // Simulates a host-specific error that decoding cannot detect.
     let mut arguments = decode("").unwrap();
     arguments.endpoint[0].http_client.tls_config.ca_pem = "x".to_owned();
     component.update(arguments, &setup).await;
     let message = setup.health().get().message;
     assert!(message.starts_with("keeping the last valid arguments: endpoint "), "{message}");
-    send(&to, &[("app", "a")], &["line"], &Receipt::default());
+    send(&input, &[("app", "a")], &["line"], &Receipt::default());
     assert_eq!(shut_down(component).await, (0, 0));
     assert_eq!(receiver.request_count.load(Ordering::SeqCst), 1);
 }

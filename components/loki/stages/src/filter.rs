@@ -8,7 +8,7 @@ use prometheus::IntCounter;
 use syntax::{Block, ByteSize};
 
 use super::regex::compile;
-use super::release::Release;
+use super::release::ReleaseScope;
 use super::row::Row;
 use super::selector::Selector;
 use super::stage::{BuildContext, Edit, Pipeline, Stage, StageBlock};
@@ -64,7 +64,7 @@ impl Match {
                 let reason = Some(self.drop_counter_reason.as_str()).filter(|reason| !reason.is_empty());
                 Box::new(MatchDropStage {
                     selector,
-                    dropped: context.dropped(reason.unwrap_or("match_stage"))?,
+                    dropped: context.dropped_counter(reason.unwrap_or("match_stage"))?,
                 })
             }
         })
@@ -81,20 +81,20 @@ impl Stage for MatchStage {
         if self.selector.selects(&row) { self.stages.run(row, next) } else { next(row) }
     }
 
-    fn release<'a>(&'a self, scope: Release, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
         self.stages.release(scope, next);
     }
 
-    fn is_timed(&self) -> bool {
-        self.stages.is_timed()
+    fn needs_timer(&self) -> bool {
+        self.stages.needs_timer()
     }
 
     fn has_buffered(&self) -> bool {
         self.stages.has_buffered()
     }
 
-    fn is_exhausted(&self) -> bool {
-        self.stages.is_exhausted()
+    fn is_buffer_full(&self) -> bool {
+        self.stages.is_buffer_full()
     }
 }
 
@@ -162,7 +162,7 @@ impl Drop {
             block: self.clone(),
             sources: self.source.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect(),
             expression: expression.map_err(BuildError::new)?,
-            dropped: context.dropped(reason.unwrap_or("drop_stage"))?,
+            dropped: context.dropped_counter(reason.unwrap_or("drop_stage"))?,
         })
     }
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use syntax::{Block, ByteSize};
 
-use super::release::Release;
+use super::release::ReleaseScope;
 use super::row::{Origin, Row, Text};
 use super::stage::{BuildContext, Edit, Stage};
 use super::timestamp::rfc3339;
@@ -60,14 +60,17 @@ impl Cri {
         Ok(CriStage {
             max_lines: self.max_partial_lines,
             max_size: self.max_partial_line_size_truncate.then_some(max),
-            extracts: context.has_readers,
+            extracts_values: context.has_later_stages,
             partials: Mutex::default(),
             flushed: context
                 .warning(flushed, "stage.cri forwarded incomplete lines; raise max_partial_lines"),
             truncated: context.warning(truncated, "stage.cri truncated a line to max_partial_line_size"),
-            too_long: context.limit("cri_line_size", "stage.cri split a line that is longer than 1 MiB")?,
-            timed_out: context
-                .limit("cri_wait_time", "stage.cri forwarded a line that was still incomplete after 10s")?,
+            too_long: context
+                .limit_warning("cri_line_size", "stage.cri split a line that is longer than 1 MiB")?,
+            timed_out: context.limit_warning(
+                "cri_wait_time",
+                "stage.cri forwarded a line that was still incomplete after 10s",
+            )?,
         })
     }
 }
@@ -76,9 +79,9 @@ pub(super) struct CriStage {
     max_lines: usize,
     max_size: Option<usize>,
     /// Whether a later stage may read the extracted values.
-    extracts: bool,
+    extracts_values: bool,
     /// Partial lines, keyed by the hash of their labels.
-    partials: Mutex<HashMap<u64, Partial>>,
+    partials: Mutex<HashMap<u64, PartialLine>>,
     flushed: Warning,
     truncated: Warning,
     too_long: Warning,
@@ -86,10 +89,10 @@ pub(super) struct CriStage {
 }
 
 /// The parts of a line that have arrived so far.
-struct Partial {
+struct PartialLine {
     row: Row<'static>,
     /// When the first part arrived.
-    since: Instant,
+    started_at: Instant,
 }
 
 /// The positions of the fields in a CRI line.
@@ -125,7 +128,7 @@ impl Stage for CriStage {
         let [time, text] = [time, text].map(|range| substring(&row.line, range));
         row.time = rfc3339(&time).unwrap_or(row.time);
         row.labels.set("stream", stream);
-        if self.extracts {
+        if self.extracts_values {
             row.extract("stream", stream);
             row.extract("flags", if is_partial { "P" } else { "F" });
             row.extract("time", time);
@@ -140,16 +143,16 @@ impl Stage for CriStage {
         let key = stream_key(&row);
         if is_partial && partials.len() >= self.max_lines && !partials.contains_key(&key) {
             self.flushed.add(partials.len() as u64);
-            let all = std::mem::take(&mut *partials);
+            let flushed_partials = std::mem::take(&mut *partials);
             drop(partials);
-            all.into_values().for_each(|partial| next(partial.row));
+            flushed_partials.into_values().for_each(|partial| next(partial.row));
             partials = self.partials.lock();
         }
         let mut started_at = None;
-        if let Some(Partial { row: before, since }) = partials.remove(&key) {
+        if let Some(PartialLine { row: previous, started_at: since }) = partials.remove(&key) {
             started_at = Some(since);
-            row.line = (before.line.into_owned() + &row.line).into();
-            let mut held = before.origin.into_held();
+            row.line = (previous.line.into_owned() + &row.line).into();
+            let mut held = previous.origin.into_held();
             held.add(row.origin.into_held());
             row.origin = Origin::Held(held);
             self.truncate(&mut row);
@@ -157,7 +160,7 @@ impl Stage for CriStage {
         if is_partial && row.line.len() < MAX_LINE {
             partials.insert(
                 key,
-                Partial { row: row.into_owned(), since: started_at.unwrap_or_else(Instant::now) },
+                PartialLine { row: row.into_owned(), started_at: started_at.unwrap_or_else(Instant::now) },
             );
             return;
         }
@@ -166,18 +169,18 @@ impl Stage for CriStage {
         next(row);
     }
 
-    fn release<'a>(&'a self, scope: Release, next: &mut dyn FnMut(Row<'a>)) {
-        let is_due = |_: &u64, Partial { row, since }: &mut Partial| {
-            scope.includes(since, MAX_WAIT, row.origin.receipts())
+    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
+        let is_due = |_: &u64, PartialLine { row, started_at }: &mut PartialLine| {
+            scope.includes(started_at, MAX_WAIT, row.origin.receipts())
         };
         let due: Vec<_> = self.partials.lock().extract_if(is_due).collect();
-        if matches!(scope, Release::Due(_)) {
+        if matches!(scope, ReleaseScope::Due(_)) {
             self.timed_out.add(due.len() as u64);
         }
         due.into_iter().for_each(|(_, partial)| next(partial.row));
     }
 
-    fn is_timed(&self) -> bool {
+    fn needs_timer(&self) -> bool {
         true
     }
 

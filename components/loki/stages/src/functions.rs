@@ -20,7 +20,7 @@ const MAX_TEXT: usize = 1 << 20;
 
 /// Returns all functions by name.
 pub(super) fn functions() -> FuncMap {
-    static ALL: LazyLock<FuncMap> = LazyLock::new(all);
+    static ALL: LazyLock<FuncMap> = LazyLock::new(build_functions);
     ALL.clone()
 }
 
@@ -35,7 +35,7 @@ pub(super) fn is_function(name: &str) -> bool {
         || OTHER_FUNCTIONS.iter().any(|(candidate, _)| *candidate == name)
 }
 
-fn all() -> FuncMap {
+fn build_functions() -> FuncMap {
     let mut by_name = FuncMap::new();
     for (name, function) in STRING_FUNCTIONS {
         by_name.insert(
@@ -112,7 +112,7 @@ fn exec_error(error: impl ToString) -> TemplateError {
     TemplateError::Exec(error.to_string())
 }
 
-fn trimmed(text: &str, characters: &str) -> String {
+fn trim_chars(text: &str, characters: &str) -> String {
     text.trim_matches(|char| characters.contains(char)).to_owned()
 }
 
@@ -130,27 +130,27 @@ fn substring(text: &str, from: i64, to: i64) -> String {
     text.chars().skip(from).take(length).collect()
 }
 
-fn truncated(text: &str, length: i64) -> String {
+fn truncate(text: &str, length: i64) -> String {
     let count = text.chars().count() as i64;
     if length >= 0 { substring(text, 0, length) } else { substring(text, (count + length).max(0), -1) }
 }
 
-fn indented(text: &str, spaces: i64) -> String {
+fn indent(text: &str, spaces: i64) -> String {
     let space = " ".repeat(spaces.clamp(0, 1000) as usize);
     text.split('\n').map(|line| format!("{space}{line}")).collect::<Vec<_>>().join("\n")
 }
 
 fn title_case(text: &str) -> String {
     let mut is_start = true;
-    let letter = |char: char| {
+    let capitalize = |char: char| {
         let upper = if is_start { char.to_uppercase().to_string() } else { char.to_string() };
         is_start = !char.is_alphanumeric() && char != '_';
         upper
     };
-    text.chars().map(letter).collect()
+    text.chars().map(capitalize).collect()
 }
 
-fn replaced(text: &str, old: &str, new: &str, count: i64) -> String {
+fn replace_n(text: &str, old: &str, new: &str, count: i64) -> String {
     if count < 0 { text.replace(old, new) } else { text.replacen(old, new, count as usize) }
 }
 
@@ -161,8 +161,8 @@ const STRING_FUNCTIONS: &[(&str, TextFunction)] = &[
     // Promtail's functions take the string as the first argument.
     ("ToLower", |a| a.text(0).to_lowercase()),
     ("ToUpper", |a| a.text(0).to_uppercase()),
-    ("Replace", |a| replaced(&a.text(0), &a.text(1), &a.text(2), a.number(3))),
-    ("Trim", |a| trimmed(&a.text(0), &a.text(1))),
+    ("Replace", |a| replace_n(&a.text(0), &a.text(1), &a.text(2), a.number(3))),
+    ("Trim", |a| trim_chars(&a.text(0), &a.text(1))),
     ("TrimLeft", |a| a.text(0).trim_start_matches(|char| a.text(1).contains(char)).to_owned()),
     ("TrimRight", |a| a.text(0).trim_end_matches(|char| a.text(1).contains(char)).to_owned()),
     ("TrimPrefix", |a| a.text(0).strip_prefix(&*a.text(1)).map_or_else(|| a.text(0), str::to_owned)),
@@ -175,29 +175,29 @@ const STRING_FUNCTIONS: &[(&str, TextFunction)] = &[
     ("upper", |a| a.text(0).to_uppercase()),
     ("title", |a| title_case(&a.text(0))),
     ("trim", |a| a.text(0).trim().to_owned()),
-    ("trimAll", |a| trimmed(&a.text(1), &a.text(0))),
+    ("trimAll", |a| trim_chars(&a.text(1), &a.text(0))),
     ("trimPrefix", |a| a.text(1).strip_prefix(&*a.text(0)).map_or_else(|| a.text(1), str::to_owned)),
     ("trimSuffix", |a| a.text(1).strip_suffix(&*a.text(0)).map_or_else(|| a.text(1), str::to_owned)),
     ("replace", |a| a.text(2).replace(&*a.text(0), &a.text(1))),
     ("nospace", |a| a.text(0).split_whitespace().collect()),
     ("substr", |a| substring(&a.text(2), a.number(0), a.number(1))),
-    ("trunc", |a| truncated(&a.text(1), a.number(0))),
+    ("trunc", |a| truncate(&a.text(1), a.number(0))),
     ("repeat", |a| {
         let text = a.text(1);
         let count_limit = (MAX_TEXT / text.len().max(1)) as i64;
         text.repeat(a.number(0).clamp(0, count_limit) as usize)
     }),
-    ("indent", |a| indented(&a.text(1), a.number(0))),
-    ("nindent", |a| format!("\n{}", indented(&a.text(1), a.number(0)))),
+    ("indent", |a| indent(&a.text(1), a.number(0))),
+    ("nindent", |a| format!("\n{}", indent(&a.text(1), a.number(0)))),
     ("quote", |a| a.0.iter().map(|value| syntax::quoted(&value.to_string())).collect::<Vec<_>>().join(" ")),
     ("squote", |a| a.0.iter().map(|value| format!("'{value}'")).collect::<Vec<_>>().join(" ")),
     ("cat", |a| a.0.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")),
-    ("snakecase", |a| words::joined_by(&a.text(0), "_")),
-    ("kebabcase", |a| words::joined_by(&a.text(0), "-")),
-    ("camelcase", |a| words::camel(&a.text(0))),
-    ("swapcase", |a| words::swapped(&a.text(0))),
+    ("snakecase", |a| words::join_lowercase(&a.text(0), "_")),
+    ("kebabcase", |a| words::join_lowercase(&a.text(0), "-")),
+    ("camelcase", |a| words::camel_case(&a.text(0))),
+    ("swapcase", |a| words::swap_case(&a.text(0))),
     ("initials", |a| words::initials(&a.text(0))),
-    ("abbrev", |a| words::abbreviated(&a.text(1), a.number(0))),
+    ("abbrev", |a| words::abbreviate(&a.text(1), a.number(0))),
     ("toString", |a| a.text(0)),
     ("sha256sum", |a| to_hex(&Sha256::digest(a.text(0)))),
     ("b64enc", |a| base64::Engine::encode(&base64::engine::general_purpose::STANDARD, a.text(0))),

@@ -20,7 +20,7 @@ use super::warning::Warning;
 
 /// Returns whether the expression consists of identifiers joined by hyphens.
 fn is_subtraction(expression: &str) -> bool {
-    expression.contains('-') && expression.split('-').all(is_name)
+    expression.contains('-') && expression.split('-').all(is_field_name)
 }
 
 /// The limit up to which an `f64` represents every integer. Larger integers, such as IDs, are kept as strings
@@ -57,7 +57,7 @@ impl Json {
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<JsonStage, BuildError> {
-        let malformed = self.drop_malformed.then(|| context.dropped("malformed_json")).transpose()?;
+        let malformed = self.drop_malformed.then(|| context.dropped_counter("malformed_json")).transpose()?;
         Ok(JsonStage { malformed, ..self.compile().map_err(BuildError::new)? })
     }
 
@@ -71,7 +71,7 @@ impl Json {
         let (mut fields, mut searches) = (Vec::new(), Vec::new());
         for (name, expression) in &self.expressions {
             let expression = expression.as_deref().filter(|text| !text.is_empty()).unwrap_or(name);
-            if is_name(expression) {
+            if is_field_name(expression) {
                 fields.push((name.clone(), expression.to_owned()));
             } else {
                 // Alloy's JMESPath treats the hyphen as a subtraction, which yields null for strings.
@@ -97,7 +97,7 @@ fn first_line(error: &impl fmt::Display) -> String {
 }
 
 /// Returns whether the expression is a plain field name, which is the common case.
-fn is_name(text: &str) -> bool {
+fn is_field_name(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
         && !text.starts_with(|first: char| first.is_ascii_digit())
 }
@@ -116,8 +116,8 @@ impl Edit for JsonStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let Some(input) = row.input(self.source.as_deref()) else { return true };
         let extracted = match &input {
-            Text::Borrowed(text) => self.read(text),
-            Text::Owned(text) => self.read(text).map(owned),
+            Text::Borrowed(text) => self.extract_values(text),
+            Text::Owned(text) => self.extract_values(text).map(owned),
         };
         let extracted = extracted.or_else(|error| {
             if !input.contains("\\ud") {
@@ -125,7 +125,7 @@ impl Edit for JsonStage {
             }
             let repaired = model::repair_json(input.as_bytes());
             let repaired = String::from_utf8_lossy(&repaired);
-            self.read(&repaired).map(owned)
+            self.extract_values(&repaired).map(owned)
         });
         let Ok(extracted) = extracted else {
             let Some(dropped) = &self.malformed else { return true };
@@ -153,7 +153,7 @@ fn owned<'s>(extracted: Extracted<'s, '_>) -> Extracted<'s, 's> {
 }
 
 impl JsonStage {
-    fn read<'s, 'd>(&'s self, text: &'d str) -> Result<Extracted<'s, 'd>, serde_json::Error> {
+    fn extract_values<'s, 'd>(&'s self, text: &'d str) -> Result<Extracted<'s, 'd>, serde_json::Error> {
         let mut extracted = Vec::with_capacity(self.fields.len());
         // A missing field is extracted as null, which shadows a label of the same name.
         extracted.extend(self.fields.iter().map(|(name, _)| (Text::from(name), Value::Null)));
@@ -189,8 +189,8 @@ impl<'d> Visitor<'d> for FieldsVisitor<'_, '_, 'd> {
     fn visit_map<M: MapAccess<'d>>(self, mut map: M) -> Result<(), M::Error> {
         while let Some(Name(name)) = map.next_key()? {
             let is_matched = self.stage.regex.as_ref().is_some_and(|regex| regex.is_match(&name));
-            let is_wanted = self.stage.fields.iter().any(|(_, field)| *field == name);
-            if !is_wanted && !is_matched {
+            let is_configured = self.stage.fields.iter().any(|(_, field)| *field == name);
+            if !is_configured && !is_matched {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             }
@@ -303,8 +303,8 @@ impl SplitJson {
         let message = "stage.split_json forwarded an array unsplit because its elements would be too large";
         Ok(Splitter {
             source: self.source.clone(),
-            empty: context.dropped("empty_json_array")?,
-            too_large: context.limit("split_json_size", message)?,
+            empty: context.dropped_counter("empty_json_array")?,
+            too_large: context.limit_warning("split_json_size", message)?,
         })
     }
 }

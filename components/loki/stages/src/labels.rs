@@ -38,12 +38,12 @@ pub(super) fn source<'a>(name: &'a str, source: &'a Option<String>) -> &'a str {
 
 impl Edit for Labels {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        for (name, from) in &self.values {
-            let from = source(name, from);
+        for (name, source_name) in &self.values {
+            let source_name = source(name, source_name);
             let value = match self.source_type {
-                ValueSource::Extracted => row.text(from),
+                ValueSource::Extracted => row.text(source_name),
                 ValueSource::StructuredMetadata => {
-                    row.metadata.iter().find(|(key, _)| key == from).map(|(_, value)| value.clone())
+                    row.metadata.iter().find(|(key, _)| key == source_name).map(|(_, value)| value.clone())
                 }
             };
             if let Some(value) = value {
@@ -135,7 +135,7 @@ impl LabelKeep {
 impl Edit for LabelKeep {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         for (name, _) in row.labels.all() {
-            if !self.values.iter().any(|kept| *kept == name) {
+            if !self.values.iter().any(|kept_name| *kept_name == name) {
                 row.labels.remove(name);
             }
         }

@@ -141,7 +141,7 @@ impl Layout {
                 None => (Element::Text(first.into()), first.len_utf8()),
             };
             match (parts.last_mut(), &part) {
-                (Some(Element::Text(text)), Element::Text(more)) => text.push_str(more),
+                (Some(Element::Text(text)), Element::Text(extra)) => text.push_str(extra),
                 _ => parts.push(part),
             }
             rest = &rest[length..];
@@ -150,24 +150,24 @@ impl Layout {
     }
 
     /// Returns whether the layout contains only literal text.
-    pub fn is_text(&self) -> bool {
+    pub fn is_literal(&self) -> bool {
         self.parts.iter().all(|part| matches!(part, Element::Text(_)))
     }
 
     /// Parses `text` into nanoseconds since the epoch. If the layout has no year, it is inferred from `now`.
     pub fn parse(&self, text: &str, zone: &TimeZone, now: i64) -> Option<i64> {
-        let mut read = Parser {
+        let mut parser = Parser {
             rest: text,
             civil: CivilTime { day: 1, month: 1, ..CivilTime::default() },
             ..Parser::default()
         };
         for (number, part) in self.parts.iter().enumerate() {
-            read.part(part, self.parts.get(number + 1))?;
+            parser.parse_element(part, self.parts.get(number + 1))?;
         }
-        if !read.rest.is_empty() {
+        if !parser.rest.is_empty() {
             return None;
         }
-        read.finish(self.has_year, zone, now)
+        parser.finish(self.has_year, zone, now)
     }
 }
 
@@ -207,9 +207,9 @@ struct Parser<'t> {
 }
 
 impl<'t> Parser<'t> {
-    fn part(&mut self, part: &Element, next: Option<&Element>) -> Option<()> {
+    fn parse_element(&mut self, part: &Element, next: Option<&Element>) -> Option<()> {
         match part {
-            Element::Text(text) => self.text(text)?,
+            Element::Text(text) => self.literal(text)?,
             Element::LongYear => self.civil.year = self.digits(4, 4)?,
             Element::Year => {
                 let year = self.digits(2, 2)?;
@@ -255,14 +255,14 @@ impl<'t> Parser<'t> {
                     return None;
                 });
             }
-            Element::Zone => self.name()?,
+            Element::Zone => self.zone_name()?,
             Element::Offset { allows_z, colon, length } => self.offset(*allows_z, *colon, *length)?,
         }
         Some(())
     }
 
     /// Consumes literal text. A space matches a run of spaces.
-    fn text(&mut self, text: &str) -> Option<()> {
+    fn literal(&mut self, text: &str) -> Option<()> {
         let mut chars = text.chars().peekable();
         while let Some(char) = chars.next() {
             if char != ' ' {
@@ -280,9 +280,9 @@ impl<'t> Parser<'t> {
     }
 
     fn take(&mut self, length: usize) -> Option<&'t str> {
-        let (taken, rest) = self.rest.split_at_checked(length)?;
+        let (consumed, rest) = self.rest.split_at_checked(length)?;
         self.rest = rest;
-        Some(taken)
+        Some(consumed)
     }
 
     fn digits(&mut self, min: usize, max: usize) -> Option<i64> {
@@ -321,7 +321,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Consumes a zone abbreviation such as `CEST` or `GMT+3`, or `+03` for a zone without one.
-    fn name(&mut self) -> Option<()> {
+    fn zone_name(&mut self) -> Option<()> {
         if let Some(digits) = self.rest.strip_prefix(['+', '-']) {
             let count = digits.bytes().take_while(u8::is_ascii_digit).count();
             let zone = self.take(1 + count)?;
@@ -425,12 +425,12 @@ fn offset_in(zone: &TimeZone, civil: &CivilTime, name: &str) -> Option<i64> {
     let timestamp = zone.to_ambiguous_timestamp(date.ok()?).compatible().ok()?;
     // The abbreviation may belong to another season, for example in the repeated hour when daylight saving
     // time ends. Go accepts any abbreviation of the zone (`Location.lookupName`).
-    let named = [0, 1, -91, 91, -182, 182].into_iter().find_map(|days: i64| {
-        let near = timestamp.checked_add(SignedDuration::from_hours(days * 24)).ok()?;
-        let info = zone.to_offset_info(near);
+    let offset_seconds = [0, 1, -91, 91, -182, 182].into_iter().find_map(|days: i64| {
+        let nearby_time = timestamp.checked_add(SignedDuration::from_hours(days * 24)).ok()?;
+        let info = zone.to_offset_info(nearby_time);
         (name.is_empty() || info.abbreviation() == name).then_some(info.offset().seconds())
     });
-    Some(named.map_or(0, i64::from))
+    Some(offset_seconds.map_or(0, i64::from))
 }
 
 #[cfg(test)]

@@ -45,7 +45,7 @@ use parking_lot::Mutex;
 use syntax::{Block, BlockEnum as _};
 
 pub use self::regex::compile;
-use release::{Release, Tick};
+use release::{ReleaseScope, Tick};
 use row::Row;
 pub use stage::StageBlock;
 use stage::{BuildContext, Pipeline};
@@ -82,7 +82,7 @@ pub struct Exports {
     pub receiver: LogsReceiver,
 }
 
-fn rows_of<'a>(lines: Lines<'a>) -> impl Iterator<Item = Row<'a>> {
+fn to_rows<'a>(lines: Lines<'a>) -> impl Iterator<Item = Row<'a>> {
     lines.entries.iter().filter_map(move |entry| {
         let labels = lines.streams.get(entry.stream as usize)?;
         let receipt = lines.receipt.for_stream(entry.stream);
@@ -94,7 +94,7 @@ fn rows_of<'a>(lines: Lines<'a>) -> impl Iterator<Item = Row<'a>> {
 pub struct Process {
     pipeline: Pipeline,
     /// The block name of each stage.
-    names: Vec<&'static str>,
+    stage_names: Vec<&'static str>,
     streams: LabelSetCache,
     id: Box<str>,
     /// When the timer last ran.
@@ -109,12 +109,12 @@ impl Process {
             now,
             elapsed: now.saturating_duration_since(previous),
             has_capacity: next.capacity(()) == Capacity::Available,
-            is_exhausted: self.pipeline.is_exhausted(),
+            is_buffer_full: self.pipeline.is_buffer_full(),
         };
-        self.forward(Release::Due(tick), next);
+        self.forward(ReleaseScope::Due(tick), next);
     }
 
-    fn forward(&self, scope: Release, next: &Fanout<Logs>) {
+    fn forward(&self, scope: ReleaseScope, next: &Fanout<Logs>) {
         let mut rows = Batch::new(&self.streams, 0);
         self.pipeline.release(scope, &mut |row| rows.push(row));
         rows.forward(next);
@@ -128,7 +128,7 @@ impl Drop for Process {
             return; // `Held` does not acknowledge during a panic
         }
         let mut lines = 0_u64;
-        self.pipeline.release(Release::All, &mut |row| {
+        self.pipeline.release(ReleaseScope::All, &mut |row| {
             lines += 1;
             drop(row.origin.into_held().take());
         });
@@ -151,11 +151,12 @@ impl Transform for Process {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let context = BuildContext { component_id: setup.id(), metrics: setup.metrics(), has_readers: false };
-        let names = arguments.stage.iter().map(|stage| stage.to_named_value().0).collect();
+        let context =
+            BuildContext { component_id: setup.id(), metrics: setup.metrics(), has_later_stages: false };
+        let stage_names = arguments.stage.iter().map(|stage| stage.to_named_value().0).collect();
         Ok(Self {
             pipeline: Pipeline::new(&arguments.stage, &context)?,
-            names,
+            stage_names,
             streams: LabelSetCache::default(),
             id: setup.id().into(),
             last_tick: Mutex::new(Instant::now()),
@@ -172,28 +173,28 @@ impl Transform for Process {
 
     fn apply(&self, lines: Lines<'_>, next: &Fanout<Logs>) {
         let mut rows = Batch::new(&self.streams, lines.entries.len());
-        for mut row in rows_of(lines) {
-            row.labels.changes = std::mem::take(&mut rows.spare);
+        for mut row in to_rows(lines) {
+            row.labels.changes = std::mem::take(&mut rows.spare_changes);
             self.pipeline.run(row, &mut |row| rows.push(row));
         }
         rows.forward(next);
     }
 
     fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
-        let (mut rows, mut passed) = (Batch::new(&self.streams, 1), 0);
-        for row in rows_of(lines) {
-            passed = self.pipeline.trace(row, &mut |row| rows.push(row));
+        let (mut rows, mut stages_passed) = (Batch::new(&self.streams, 1), 0);
+        for row in to_rows(lines) {
+            stages_passed = self.pipeline.trace(row, &mut |row| rows.push(row));
         }
         rows.forward(next);
-        self.names.get(passed).map(|name| format!("stage {} ({name})", passed + 1))
+        self.stage_names.get(stages_passed).map(|name| format!("stage {} ({name})", stages_passed + 1))
     }
 
     fn tick(&self) -> Option<Duration> {
-        if self.pipeline.is_timed() { Self::TICK } else { None }
+        if self.pipeline.needs_timer() { Self::TICK } else { None }
     }
 
     fn release(&self, all: bool, next: &Fanout<Logs>) {
-        if all { self.forward(Release::All, next) } else { self.release_due(Instant::now(), next) }
+        if all { self.forward(ReleaseScope::All, next) } else { self.release_due(Instant::now(), next) }
     }
 
     fn has_buffered_data(&self) -> bool {
@@ -201,6 +202,6 @@ impl Transform for Process {
     }
 
     fn capacity(&self) -> Capacity {
-        if self.pipeline.is_exhausted() { Capacity::Blocked } else { Capacity::Available }
+        if self.pipeline.is_buffer_full() { Capacity::Blocked } else { Capacity::Available }
     }
 }

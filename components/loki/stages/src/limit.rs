@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
 use syntax::Block;
 
-use super::release::Release;
+use super::release::ReleaseScope;
 use super::row::Row;
 use super::stage::{BuildContext, Stage};
 use super::warning::Warning;
@@ -55,7 +55,7 @@ impl Limit {
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Box<dyn Stage>, BuildError> {
-        let dropped = context.dropped("ratelimit_drop_stage")?;
+        let dropped = context.dropped_counter("ratelimit_drop_stage")?;
         if !self.drop {
             return Ok(Box::new(DelayingLimiter::new(self, context)?));
         }
@@ -66,11 +66,11 @@ impl Limit {
         let reset = "stage.limit reset its per-label limits; raise max_distinct_labels";
         Ok(Box::new(DroppingLimiter {
             block: self.clone(),
-            bucket: Mutex::new(Bucket::new(self)),
+            bucket: Mutex::new(TokenBucket::new(self)),
             buckets: Mutex::default(),
             dropped,
             by_label: by_label.transpose().map_err(BuildError::new)?,
-            reset: context.limit("limit_distinct_labels", reset)?,
+            reset: context.limit_warning("limit_distinct_labels", reset)?,
         }))
     }
 }
@@ -78,29 +78,29 @@ impl Limit {
 /// Drops the lines above the rate.
 struct DroppingLimiter {
     block: Limit,
-    bucket: Mutex<Bucket>,
-    buckets: Mutex<HashMap<String, Bucket>>,
+    bucket: Mutex<TokenBucket>,
+    buckets: Mutex<HashMap<String, TokenBucket>>,
     dropped: IntCounter,
     by_label: Option<IntCounterVec>,
     reset: Warning,
 }
 
 /// A token bucket.
-struct Bucket {
+struct TokenBucket {
     tokens: f64,
     updated_at: Instant,
 }
 
-impl Bucket {
+impl TokenBucket {
     fn new(limit: &Limit) -> Self {
         Self { tokens: f64::from(limit.burst), updated_at: Instant::now() }
     }
 
-    fn fill(&mut self, limit: &Limit) -> f64 {
-        self.fill_to(f64::from(limit.burst), limit.rate, Instant::now())
+    fn refill(&mut self, limit: &Limit) -> f64 {
+        self.refill_to(f64::from(limit.burst), limit.rate, Instant::now())
     }
 
-    fn fill_to(&mut self, capacity: f64, rate: f64, now: Instant) -> f64 {
+    fn refill_to(&mut self, capacity: f64, rate: f64, now: Instant) -> f64 {
         let refill = now.saturating_duration_since(self.updated_at).as_secs_f64() * rate;
         self.tokens = (self.tokens + refill).min(capacity);
         self.updated_at = self.updated_at.max(now);
@@ -108,8 +108,8 @@ impl Bucket {
     }
 
     /// Takes a token and returns whether one was available.
-    fn take(&mut self, limit: &Limit) -> bool {
-        let has_token = self.fill(limit) >= 1.0;
+    fn try_take(&mut self, limit: &Limit) -> bool {
+        let has_token = self.refill(limit) >= 1.0;
         self.tokens -= f64::from(u8::from(has_token));
         has_token
     }
@@ -119,7 +119,7 @@ impl Stage for DroppingLimiter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let limit = &self.block;
         let Some(by_label) = &self.by_label else {
-            if self.bucket.lock().take(limit) {
+            if self.bucket.lock().try_take(limit) {
                 next(row)
             } else {
                 self.dropped.inc()
@@ -130,7 +130,7 @@ impl Stage for DroppingLimiter {
         let mut buckets = self.buckets.lock();
         let max = limit.max_distinct_labels.max(MIN_VALUES);
         if buckets.len() >= max && !buckets.contains_key(&*value) {
-            buckets.retain(|_, bucket| bucket.fill(limit) < f64::from(limit.burst));
+            buckets.retain(|_, bucket| bucket.refill(limit) < f64::from(limit.burst));
             // If most values are active, every new one would otherwise scan the map and then grow it.
             if buckets.len() > max / 4 * 3 {
                 buckets.clear();
@@ -138,12 +138,14 @@ impl Stage for DroppingLimiter {
             }
             by_label.reset();
         }
-        let passes = match buckets.get_mut(&*value) {
-            Some(bucket) => bucket.take(limit),
-            None => buckets.entry(value.to_string()).or_insert_with(|| Bucket::new(limit)).take(limit),
+        let is_allowed = match buckets.get_mut(&*value) {
+            Some(bucket) => bucket.try_take(limit),
+            None => {
+                buckets.entry(value.to_string()).or_insert_with(|| TokenBucket::new(limit)).try_take(limit)
+            }
         };
         drop(buckets);
-        if passes {
+        if is_allowed {
             return next(row);
         }
         self.dropped.inc();
@@ -154,13 +156,13 @@ impl Stage for DroppingLimiter {
 /// Delays the lines above the rate.
 struct DelayingLimiter {
     block: Limit,
-    queue: Mutex<Queue>,
+    queue: Mutex<DelayQueue>,
     delayed: IntCounter,
     full: Warning,
 }
 
-struct Queue {
-    bucket: Bucket,
+struct DelayQueue {
+    bucket: TokenBucket,
     /// The delayed rows with their sizes, oldest first.
     rows: VecDeque<(Row<'static>, usize)>,
     bytes: usize,
@@ -172,8 +174,8 @@ struct Queue {
 
 impl DelayingLimiter {
     fn new(block: &Limit, context: &BuildContext<'_>) -> Result<Self, BuildError> {
-        let queue = Queue {
-            bucket: Bucket::new(block),
+        let queue = DelayQueue {
+            bucket: TokenBucket::new(block),
             rows: VecDeque::new(),
             bytes: 0,
             released: 0,
@@ -184,7 +186,7 @@ impl DelayingLimiter {
             queue: Mutex::new(queue),
             delayed: context
                 .counter("collector_process_delayed_lines_total", "Lines that stage.limit has delayed.")?,
-            full: context.limit(
+            full: context.limit_warning(
                 "limit_buffer_size",
                 "the buffer of stage.limit is full and blocks all sources; raise rate or set drop = true",
             )?,
@@ -195,17 +197,17 @@ impl DelayingLimiter {
 impl Stage for DelayingLimiter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let mut queue = self.queue.lock();
-        if queue.rows.is_empty() && queue.bucket.take(&self.block) {
+        if queue.rows.is_empty() && queue.bucket.try_take(&self.block) {
             drop(queue);
             return next(row);
         }
         let excess = queue.rows.len().saturating_sub((self.block.rate * LEAD_SECONDS) as usize);
         if excess > 0 {
-            let resume = queue.released + excess as u64;
+            let resume_at = queue.released + excess as u64;
             let pauses = row.origin.receipts().iter().flat_map(Receipt::pause_sources);
-            queue.pauses.extend(pauses.map(|pause| (resume, pause)));
+            queue.pauses.extend(pauses.map(|pause| (resume_at, pause)));
         }
-        let bytes = row.bytes();
+        let bytes = row.memory_size();
         let becomes_full = queue.bytes < MAX_DELAYED_BYTES && queue.bytes + bytes >= MAX_DELAYED_BYTES;
         queue.bytes += bytes;
         queue.rows.push_back((row.into_owned(), bytes));
@@ -214,15 +216,15 @@ impl Stage for DelayingLimiter {
         self.full.add(u64::from(becomes_full));
     }
 
-    fn release<'a>(&'a self, scope: Release, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
         let Limit { rate, burst, .. } = self.block;
         let mut queue = self.queue.lock();
         let count = match scope {
-            Release::All => queue.rows.len(),
-            Release::Due(tick) if !tick.has_capacity || queue.rows.is_empty() => return,
-            Release::Due(tick) => {
+            ReleaseScope::All => queue.rows.len(),
+            ReleaseScope::Due(tick) if !tick.has_capacity || queue.rows.is_empty() => return,
+            ReleaseScope::Due(tick) => {
                 // Tokens that accrue between two ticks count even if they exceed `burst`.
-                let tokens = queue.bucket.fill_to(f64::from(burst) + rate * LEAD_SECONDS, rate, tick.now);
+                let tokens = queue.bucket.refill_to(f64::from(burst) + rate * LEAD_SECONDS, rate, tick.now);
                 let count = queue.rows.len().min(tokens as usize);
                 queue.bucket.tokens -= count as f64;
                 count
@@ -232,7 +234,7 @@ impl Stage for DelayingLimiter {
         queue.bytes -= due.iter().map(|(_, bytes)| bytes).sum::<usize>();
         queue.released += count as u64;
         let released = queue.released;
-        while queue.pauses.pop_front_if(|(resume, _)| *resume <= released).is_some() {}
+        while queue.pauses.pop_front_if(|(resume_at, _)| *resume_at <= released).is_some() {}
         if queue.rows.is_empty() {
             queue.rows.shrink_to_fit();
             queue.pauses.shrink_to_fit();
@@ -241,7 +243,7 @@ impl Stage for DelayingLimiter {
         due.into_iter().for_each(|(row, _)| next(row));
     }
 
-    fn is_timed(&self) -> bool {
+    fn needs_timer(&self) -> bool {
         true
     }
 
@@ -249,7 +251,7 @@ impl Stage for DelayingLimiter {
         !self.queue.lock().rows.is_empty()
     }
 
-    fn is_exhausted(&self) -> bool {
+    fn is_buffer_full(&self) -> bool {
         self.queue.lock().bytes >= MAX_DELAYED_BYTES
     }
 }

@@ -97,12 +97,12 @@ pub struct CommonMetricArguments {
 const DEFAULT_MAX_IDLE: Duration = Duration::from_secs(300);
 
 impl CommonMetricArguments {
-    const fn idle(&self) -> Duration {
+    const fn max_idle(&self) -> Duration {
         if self.max_idle_duration.is_zero() { DEFAULT_MAX_IDLE } else { self.max_idle_duration }
     }
 
     fn check(&self) -> Result<(), String> {
-        if self.idle() < Duration::from_secs(1) {
+        if self.max_idle() < Duration::from_secs(1) {
             return Err("max_idle_duration must be at least 1s".to_owned());
         }
         Desc::new(self.full_name(), "x".to_owned(), Vec::new(), HashMap::new())
@@ -195,7 +195,7 @@ impl MetricsBlock {
                        remove high-cardinality labels before the stage";
         Ok(MetricsStage {
             metrics: self.metric.iter().map(metric).collect::<Result<_, BuildError>>()?,
-            too_many_series: context.limit("metrics_series", message)?,
+            too_many_series: context.limit_warning("metrics_series", message)?,
         })
     }
 }
@@ -211,9 +211,9 @@ struct MetricHandle(CustomMetric);
 impl Drop for MetricHandle {
     fn drop(&mut self) {
         let mut state = self.0.state.lock();
-        state.users -= 1;
-        if state.users == 0 {
-            *state = State::default();
+        state.handle_count -= 1;
+        if state.handle_count == 0 {
+            *state = MetricState::default();
         }
     }
 }
@@ -222,9 +222,9 @@ impl Edit for MetricsStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         for (block, custom_metric) in &self.metrics {
             if let Some(change) = change(block, row)
-                && !custom_metric.0.change(row, change)
+                && !custom_metric.0.apply(row, change)
             {
-                self.too_many_series.add_with(&custom_metric.0.desc.fq_name);
+                self.too_many_series.add_with_detail(&custom_metric.0.desc.fq_name);
             }
         }
         true
@@ -233,18 +233,18 @@ impl Edit for MetricsStage {
 
 /// The update that a line applies to a metric.
 #[derive(Clone, Copy)]
-enum Change {
+enum MetricUpdate {
     Add(f64),
     Set(f64),
     Observe(f64),
 }
 
-fn change(block: &MetricBlock, row: &Row<'_>) -> Option<Change> {
+fn change(block: &MetricBlock, row: &Row<'_>) -> Option<MetricUpdate> {
     let common = block.common();
     if let MetricBlock::Counter(CounterBlock { match_all: true, count_entry_bytes, action, .. }) = block {
         return match (count_entry_bytes, action) {
-            (true, _) => Some(Change::Add(row.line.len() as f64)),
-            (false, CounterAction::Inc) => Some(Change::Add(1.0)),
+            (true, _) => Some(MetricUpdate::Add(row.line.len() as f64)),
+            (false, CounterAction::Inc) => Some(MetricUpdate::Add(1.0)),
             (false, CounterAction::Add) => None,
         };
     }
@@ -254,15 +254,15 @@ fn change(block: &MetricBlock, row: &Row<'_>) -> Option<Change> {
         return None;
     }
     Some(match block {
-        MetricBlock::Counter(CounterBlock { action: CounterAction::Inc, .. }) => Change::Add(1.0),
-        MetricBlock::Counter(_) => Change::Add(number(&value).filter(|number| *number >= 0.0)?),
-        MetricBlock::Histogram(_) => Change::Observe(number(&value)?),
+        MetricBlock::Counter(CounterBlock { action: CounterAction::Inc, .. }) => MetricUpdate::Add(1.0),
+        MetricBlock::Counter(_) => MetricUpdate::Add(number(&value).filter(|number| *number >= 0.0)?),
+        MetricBlock::Histogram(_) => MetricUpdate::Observe(number(&value)?),
         MetricBlock::Gauge(GaugeBlock { action, .. }) => match action {
-            GaugeAction::Set => Change::Set(number(&value)?),
-            GaugeAction::Inc => Change::Add(1.0),
-            GaugeAction::Dec => Change::Add(-1.0),
-            GaugeAction::Add => Change::Add(number(&value)?),
-            GaugeAction::Sub => Change::Add(-number(&value)?),
+            GaugeAction::Set => MetricUpdate::Set(number(&value)?),
+            GaugeAction::Inc => MetricUpdate::Add(1.0),
+            GaugeAction::Dec => MetricUpdate::Add(-1.0),
+            GaugeAction::Add => MetricUpdate::Add(number(&value)?),
+            GaugeAction::Sub => MetricUpdate::Add(-number(&value)?),
         },
     })
 }
@@ -286,15 +286,15 @@ fn number(value: &Value<'_>) -> Option<f64> {
 #[derive(Clone)]
 struct CustomMetric {
     desc: Desc,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<MetricState>>,
 }
 
 #[derive(Default)]
-struct State {
+struct MetricState {
     /// The number of stages that use the metric. During a reload, the old and new stages overlap.
-    users: usize,
+    handle_count: usize,
     block: Option<MetricBlock>,
-    streams: HashMap<u64, Series>,
+    series_by_key: HashMap<u64, Series>,
 }
 
 struct Series {
@@ -318,27 +318,27 @@ impl CustomMetric {
         };
         let mut state = self.state.lock();
         if !state.block.as_ref().is_some_and(is_same) {
-            state.streams.clear();
+            state.series_by_key.clear();
         }
         state.block = Some(block.clone());
-        state.users += 1;
+        state.handle_count += 1;
         drop(state);
         MetricHandle(self)
     }
 
     /// Returns false if the row needs a new series and the metric is at its limit.
-    fn change(&self, row: &Row<'_>, change: Change) -> bool {
+    fn apply(&self, row: &Row<'_>, apply: MetricUpdate) -> bool {
         let mut state = self.state.lock();
-        let State { block, streams, .. } = &mut *state;
+        let MetricState { block, series_by_key, .. } = &mut *state;
         let key = stream_key(row);
-        if streams.len() >= MAX_SERIES && !streams.contains_key(&key) {
+        if series_by_key.len() >= MAX_SERIES && !series_by_key.contains_key(&key) {
             return false;
         }
         let bounds = match block {
             Some(MetricBlock::Histogram(block)) => &block.buckets[..],
             _ => &[],
         };
-        let stream = streams.entry(key).or_insert_with(|| {
+        let series = series_by_key.entry(key).or_insert_with(|| {
             let labels =
                 row.labels.all().into_iter().filter(|(name, _)| is_name(name) && !name.starts_with("__"));
             let mut labels: Vec<(String, String)> =
@@ -346,15 +346,15 @@ impl CustomMetric {
             labels.sort();
             Series { labels, value: 0.0, buckets: Vec::new(), count: 0, updated_at: Instant::now() }
         });
-        stream.updated_at = Instant::now();
-        match change {
-            Change::Add(number) => stream.value += number,
-            Change::Set(number) => stream.value = number,
-            Change::Observe(number) => {
-                stream.value += number;
-                stream.count += 1;
-                stream.buckets.resize(bounds.len(), 0);
-                for (bucket, bound) in stream.buckets.iter_mut().zip(bounds) {
+        series.updated_at = Instant::now();
+        match apply {
+            MetricUpdate::Add(number) => series.value += number,
+            MetricUpdate::Set(number) => series.value = number,
+            MetricUpdate::Observe(number) => {
+                series.value += number;
+                series.count += 1;
+                series.buckets.resize(bounds.len(), 0);
+                for (bucket, bound) in series.buckets.iter_mut().zip(bounds) {
                     *bucket += u64::from(number <= *bound);
                 }
             }
@@ -370,10 +370,11 @@ impl Collector for CustomMetric {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let mut state = self.state.lock();
-        let State { block: Some(block), streams, .. } = &mut *state else { return Vec::new() };
-        let idle = block.common().idle();
-        let metrics: Vec<Metric> = streams.values().map(|stream| stream.metric(block, &self.desc)).collect();
-        streams.retain(|_, stream| stream.updated_at.elapsed() < idle);
+        let MetricState { block: Some(block), series_by_key, .. } = &mut *state else { return Vec::new() };
+        let idle = block.common().max_idle();
+        let metrics: Vec<Metric> =
+            series_by_key.values().map(|series| series.metric(block, &self.desc)).collect();
+        series_by_key.retain(|_, series| series.updated_at.elapsed() < idle);
         if metrics.is_empty() {
             return Vec::new();
         }
@@ -441,18 +442,18 @@ mod tests {
             let arguments = syntax::decode_str(&stages, &syntax::Scope::new()).unwrap();
             <crate::Process as component::Transform>::new(&arguments, &setup).unwrap()
         };
-        let custom_metric = || setup.metrics().text().lines().filter(|line| line.contains("_x{")).count();
+        let series_count = || setup.metrics().text().lines().filter(|line| line.contains("_x{")).count();
         let counter = "metric.counter {\nname = \"x\"\naction = \"inc\"\nmatch_all = true\n}";
         let first = process(counter);
         crate::testing::send_lines(&first, &setup, &["a"]);
         let second = process(counter);
         drop(first);
-        assert_eq!(custom_metric(), 1, "the series must survive a reload");
+        assert_eq!(series_count(), 1, "the series must survive a reload");
         let gauge = process("metric.gauge {\nname = \"x\"\naction = \"inc\"\n}");
         drop(second);
-        assert_eq!(custom_metric(), 0);
+        assert_eq!(series_count(), 0);
         drop(gauge);
-        assert_eq!(custom_metric(), 0);
+        assert_eq!(series_count(), 0);
     }
 
     #[test]

@@ -72,7 +72,7 @@ impl Edit for LogfmtStage {
 
 impl LogfmtStage {
     fn extract_pair<'a>(&'a self, key: Text<'a>, value: Text<'a>, row: &mut Row<'a>) {
-        for (name, _) in self.names.iter().filter(|(_, wanted)| *wanted == key) {
+        for (name, _) in self.names.iter().filter(|(_, mapped_key)| *mapped_key == key) {
             row.extract(name, value.clone());
         }
         if self.regex.as_ref().is_some_and(|regex| regex.is_match(&key)) {
@@ -96,25 +96,25 @@ fn pairs(text: &str) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
             rest = after;
             return Some((key, Cow::Borrowed("")));
         };
-        let parsed = if value.starts_with('"') { quoted(value) } else { plain(value) };
+        let parsed = if value.starts_with('"') { parse_quoted(value) } else { parse_unquoted(value) };
         rest = parsed.as_ref().map_or("", |(_, after)| after);
         parsed.map(|(value, _)| (key, value))
     })
 }
 
-fn plain(text: &str) -> Option<(Cow<'_, str>, &str)> {
+fn parse_unquoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let end = text.find(|char: char| char <= ' ' || char == '=' || char == '"').unwrap_or(text.len());
     let (value, after) = text.split_at(end);
     (!after.starts_with(['=', '"'])).then_some((value.into(), after))
 }
 
 /// Parses a quoted string with JSON escapes, and returns it with the remaining input.
-fn quoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
+fn parse_quoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let mut escaped = false;
     let end = text.bytes().enumerate().skip(1).find(|(_, byte)| {
-        let ends = *byte == b'"' && !escaped;
+        let is_closing_quote = *byte == b'"' && !escaped;
         escaped = *byte == b'\\' && !escaped;
-        ends
+        is_closing_quote
     });
     let (literal, after) = text.split_at(end?.0 + 1);
     let inner = &literal[1..literal.len() - 1];

@@ -34,7 +34,7 @@ impl Luhn {
         if self.source.as_deref() == Some("") {
             return Err("source must not be empty".to_owned());
         }
-        let skipped = (!self.skip_regex.is_empty()).then(|| compile(&self.skip_regex)).transpose()?;
+        let skip_regex = (!self.skip_regex.is_empty()).then(|| compile(&self.skip_regex)).transpose()?;
         let mut block = self.clone();
         if block.replacement.is_empty() {
             "**REDACTED**".clone_into(&mut block.replacement);
@@ -42,13 +42,13 @@ impl Luhn {
         if block.min_length < 1 {
             block.min_length = 13;
         }
-        Ok(LuhnStage { block, skipped })
+        Ok(LuhnStage { block, skip_regex })
     }
 }
 
 pub(super) struct LuhnStage {
     block: Luhn,
-    skipped: Option<Regex>,
+    skip_regex: Option<Regex>,
 }
 
 impl Edit for LuhnStage {
@@ -67,7 +67,7 @@ impl LuhnStage {
     /// Returns the redacted text, or `None` if there is nothing to redact.
     fn redact(&self, text: &str) -> Option<String> {
         let mut redacted = String::new();
-        let mut copied = 0;
+        let mut copied_until = 0;
         let mut rest = text.char_indices().peekable();
         while let Some((start, first)) = rest.next() {
             if !first.is_ascii_digit() {
@@ -86,17 +86,17 @@ impl LuhnStage {
                 && is_valid(&digits)
                 && !self.is_skipped(text, start, end)
             {
-                redacted.push_str(&text[copied..start]);
+                redacted.push_str(&text[copied_until..start]);
                 redacted.push_str(&self.block.replacement);
-                copied = end;
+                copied_until = end;
             }
         }
-        (copied > 0).then(|| redacted + &text[copied..])
+        (copied_until > 0).then(|| redacted + &text[copied_until..])
     }
 
     fn is_skipped(&self, text: &str, start: usize, end: usize) -> bool {
-        let mut matches = self.skipped.iter().flat_map(|skipped| skipped.find_iter(text));
-        matches.any(|found| found.start() <= start && end <= found.end())
+        let mut matches = self.skip_regex.iter().flat_map(|skip_regex| skip_regex.find_iter(text));
+        matches.any(|matched| matched.start() <= start && end <= matched.end())
     }
 }
 

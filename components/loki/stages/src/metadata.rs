@@ -32,7 +32,10 @@ impl StructuredMetadata {
         if self.values.contains_key("") {
             return Err("a name must not be empty".to_owned());
         }
-        let values = self.values.iter().map(|(name, from)| (name.clone(), source(name, from).to_owned()));
+        let values = self
+            .values
+            .iter()
+            .map(|(name, source_name)| (name.clone(), source(name, source_name).to_owned()));
         let regex = (!self.regex.is_empty()).then(|| compile(&self.regex)).transpose()?;
         Ok(MetadataStage { values: values.collect(), regex })
     }
@@ -45,9 +48,9 @@ pub(super) struct MetadataStage {
 
 impl Edit for MetadataStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        for (name, from) in &self.values {
-            if let Some(value) = row.text(from) {
-                set(row, name.into(), value);
+        for (name, source_name) in &self.values {
+            if let Some(value) = row.text(source_name) {
+                set_metadata(row, name.into(), value);
             }
         }
         let matches = |name: &str| self.regex.as_ref().is_some_and(|regex| regex.is_match(name));
@@ -56,21 +59,21 @@ impl Edit for MetadataStage {
                 if let Some(value) = value.text()
                     && matches(&name)
                 {
-                    set(row, name, value);
+                    set_metadata(row, name, value);
                 }
             }
         }
-        let mut used: Vec<&str> = Vec::new();
-        for (name, from) in &self.values {
-            if let Some(value) = row.labels.get(from) {
-                set(row, name.into(), value);
-                used.push(from);
+        let mut moved_labels: Vec<&str> = Vec::new();
+        for (name, source_name) in &self.values {
+            if let Some(value) = row.labels.get(source_name) {
+                set_metadata(row, name.into(), value);
+                moved_labels.push(source_name);
             }
         }
-        used.into_iter().for_each(|name| row.labels.remove(name));
+        moved_labels.into_iter().for_each(|name| row.labels.remove(name));
         if self.regex.is_some() {
             for (name, value) in row.labels.all().into_iter().filter(|(name, _)| matches(name)) {
-                set(row, name.clone(), value);
+                set_metadata(row, name.clone(), value);
                 row.labels.remove(name);
             }
         }
@@ -78,7 +81,7 @@ impl Edit for MetadataStage {
     }
 }
 
-fn set<'a>(row: &mut Row<'a>, name: Text<'a>, value: Text<'a>) {
+fn set_metadata<'a>(row: &mut Row<'a>, name: Text<'a>, value: Text<'a>) {
     match row.metadata.iter_mut().find(|(existing, _)| *existing == name) {
         Some((_, existing)) => *existing = value,
         None => row.metadata.push((name, value)),

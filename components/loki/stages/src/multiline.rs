@@ -10,7 +10,7 @@ use syntax::Block;
 
 use super::formats::stream_key;
 use super::regex::compile;
-use super::release::Release;
+use super::release::ReleaseScope;
 use super::row::{HeldReceipts, Origin, Row};
 use super::stage::{BuildContext, Stage};
 use super::warning::Warning;
@@ -50,18 +50,18 @@ impl Multiline {
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<MultilineStage, BuildError> {
         Ok(MultilineStage {
             block: self.clone(),
-            first: compile(&self.firstline).map_err(BuildError::new)?,
+            first_line: compile(&self.firstline).map_err(BuildError::new)?,
             pending: Mutex::default(),
             too_many_lines: context
-                .limit("multiline_lines", "stage.multiline ended a record at max_lines")?,
-            too_long: context.limit("multiline_size", "stage.multiline ended a record at 1 MiB")?,
+                .limit_warning("multiline_lines", "stage.multiline ended a record at max_lines")?,
+            too_long: context.limit_warning("multiline_size", "stage.multiline ended a record at 1 MiB")?,
         })
     }
 }
 
 pub(super) struct MultilineStage {
     block: Multiline,
-    first: Regex,
+    first_line: Regex,
     /// Incomplete records, keyed by the hash of their labels.
     pending: Mutex<HashMap<u64, PendingRecord>>,
     too_many_lines: Warning,
@@ -93,8 +93,8 @@ impl PendingRecord {
 
 impl Stage for MultilineStage {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
-        let is_first = self.first.is_match(&row.line);
-        let mut done = Vec::new();
+        let is_first = self.first_line.is_match(&row.line);
+        let mut completed = Vec::new();
         let mut reached_limit = None;
         {
             let mut records = self.pending.lock();
@@ -104,43 +104,43 @@ impl Stage for MultilineStage {
                     drop(records);
                     return next(row);
                 }
-                records.insert(key, self.begin(row));
+                records.insert(key, self.start_record(row));
                 return;
             };
             if is_first || pending.last_line_at.elapsed() >= self.block.max_wait_time {
-                done.extend(pending.take());
+                completed.extend(pending.take());
             }
             if is_first {
-                *pending = self.begin(row);
+                *pending = self.start_record(row);
             } else {
-                self.join(pending, row);
+                self.append_line(pending, row);
             }
             if pending.lines >= self.block.max_lines.max(1) || pending.text.len() >= MAX_BYTES {
                 reached_limit =
                     Some(if pending.text.len() >= MAX_BYTES { &self.too_long } else { &self.too_many_lines });
-                done.extend(pending.take());
+                completed.extend(pending.take());
             }
         }
         if let Some(limit) = reached_limit {
             limit.add(1);
         }
-        done.into_iter().for_each(next);
+        completed.into_iter().for_each(next);
     }
 
-    fn release<'a>(&'a self, scope: Release, next: &mut dyn FnMut(Row<'a>)) {
-        let mut done = Vec::new();
+    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
+        let mut completed = Vec::new();
         self.pending.lock().retain(|_, pending| {
             let is_retained =
                 !scope.includes(&mut pending.last_line_at, self.block.max_wait_time, pending.held.receipts());
             if !is_retained {
-                done.extend(pending.take());
+                completed.extend(pending.take());
             }
             is_retained
         });
-        done.into_iter().for_each(next);
+        completed.into_iter().for_each(next);
     }
 
-    fn is_timed(&self) -> bool {
+    fn needs_timer(&self) -> bool {
         true
     }
 
@@ -150,14 +150,14 @@ impl Stage for MultilineStage {
 }
 
 impl MultilineStage {
-    fn begin(&self, row: Row<'_>) -> PendingRecord {
+    fn start_record(&self, row: Row<'_>) -> PendingRecord {
         let mut start = row.into_owned();
         let origin = std::mem::replace(&mut start.origin, Origin::Held(HeldReceipts::default()));
         let text = self.trimmed(&std::mem::take(&mut start.line)).to_owned();
         PendingRecord { start, text, lines: 1, held: origin.into_held(), last_line_at: Instant::now() }
     }
 
-    fn join(&self, pending: &mut PendingRecord, row: Row<'_>) {
+    fn append_line(&self, pending: &mut PendingRecord, row: Row<'_>) {
         if !pending.text.is_empty() {
             pending.text.push('\n');
         }

@@ -30,9 +30,9 @@ impl PatternStage {
         if self.source.as_deref() == Some("") {
             return Err("source must not be empty".to_owned());
         }
-        let (start, captures) = parse(&self.pattern)?;
+        let (prefix, captures) = parse(&self.pattern)?;
         Ok(PatternExtractor {
-            start,
+            prefix,
             captures,
             source: self.source.clone(),
             sets_labels: self.labels_from_groups,
@@ -44,7 +44,7 @@ impl PatternStage {
 type Capture = (String, String);
 
 fn parse(pattern: &str) -> Result<(String, Vec<Capture>), String> {
-    let mut start = String::new();
+    let mut prefix = String::new();
     let mut captures: Vec<Capture> = Vec::new();
     let mut rest = pattern;
     while let Some(first) = rest.chars().next() {
@@ -65,17 +65,17 @@ fn parse(pattern: &str) -> Result<(String, Vec<Capture>), String> {
             rest = after;
             continue;
         }
-        captures.last_mut().map_or(&mut start, |(_, text)| text).push(first);
+        captures.last_mut().map_or(&mut prefix, |(_, text)| text).push(first);
         rest = &rest[first.len_utf8()..];
     }
     if captures.iter().all(|(name, _)| name.is_empty()) {
         return Err(format!("pattern {pattern:?} extracts nothing; add a capture such as <name>"));
     }
-    Ok((start, captures))
+    Ok((prefix, captures))
 }
 
 pub(super) struct PatternExtractor {
-    start: String,
+    prefix: String,
     captures: Vec<Capture>,
     source: Option<String>,
     sets_labels: bool,
@@ -84,14 +84,14 @@ pub(super) struct PatternExtractor {
 impl Edit for PatternExtractor {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let Some(input) = row.input(self.source.as_deref()) else { return true };
-        if !input.starts_with(&self.start) {
+        if !input.starts_with(&self.prefix) {
             return true;
         }
-        let mut offset = self.start.len();
+        let mut offset = self.prefix.len();
         for (name, text) in &self.captures {
             // A capture extends to the end of the input if no literal follows it or the literal is not found.
-            let found = if text.is_empty() { None } else { input[offset..].find(text) };
-            let end = found.map_or(input.len(), |found| offset + found);
+            let literal_offset = if text.is_empty() { None } else { input[offset..].find(text) };
+            let end = literal_offset.map_or(input.len(), |literal_offset| offset + literal_offset);
             if !name.is_empty() {
                 let value = substring(&input, offset..end);
                 if self.sets_labels {
@@ -99,7 +99,7 @@ impl Edit for PatternExtractor {
                 }
                 row.extract(name, value);
             }
-            match found {
+            match literal_offset {
                 Some(_) => offset = end + text.len(),
                 None => break,
             }
@@ -130,10 +130,10 @@ mod tests {
     proptest! {
         #[test]
         fn arbitrary_patterns_do_not_panic(pattern in "[<>_a ü]{0,12}", line in "[a ü]{0,12}") {
-            if let Ok((start, captures)) = parse(&pattern) {
-                let matching = PatternExtractor { start, captures, source: None, sets_labels: false };
+            if let Ok((prefix, captures)) = parse(&pattern) {
+                let extractor = PatternExtractor { prefix, captures, source: None, sets_labels: false };
                 let (labels, receipt) = Default::default();
-                matching.edit(&mut Row::new(0, &line, &labels, &[], &receipt));
+                extractor.edit(&mut Row::new(0, &line, &labels, &[], &receipt));
             }
         }
     }

@@ -6,7 +6,7 @@ use model::Receipt;
 
 /// Which buffered lines a stage releases.
 #[derive(Clone, Copy)]
-pub(super) enum Release {
+pub(super) enum ReleaseScope {
     /// All of them, on shutdown or reload.
     All,
     /// Those that are due.
@@ -22,17 +22,17 @@ pub(super) struct Tick {
     /// Whether the downstream queues accept lines.
     pub has_capacity: bool,
     /// Whether a stage is full, which blocks all sources.
-    pub is_exhausted: bool,
+    pub is_buffer_full: bool,
 }
 
-impl Release {
+impl ReleaseScope {
     /// Whether an incomplete record, which has been waiting `since` then, is released.
     ///
     /// The rest of the record cannot arrive while its source is under backpressure. That time is added to
     /// `since`, so that backpressure does not split records.
     pub fn includes(self, since: &mut Instant, timeout: Duration, receipts: &[Receipt]) -> bool {
         let Self::Due(tick) = self else { return true };
-        if !tick.has_capacity || tick.is_exhausted || receipts.iter().any(Receipt::is_source_paused) {
+        if !tick.has_capacity || tick.is_buffer_full || receipts.iter().any(Receipt::is_source_paused) {
             *since = tick.now.min(*since + tick.elapsed);
             return false;
         }

@@ -160,7 +160,7 @@ impl<'a> Row<'a> {
     }
 
     /// The approximate memory that the row occupies while a stage buffers it.
-    pub fn bytes(&self) -> usize {
+    pub fn memory_size(&self) -> usize {
         size_of::<Self>()
             + self.line.len()
             + pair_bytes(&self.labels.changes)

@@ -25,7 +25,7 @@ impl Sampling {
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Sampler, BuildError> {
-        Ok(Sampler { rate: self.rate, dropped: context.dropped(&self.drop_counter_reason)? })
+        Ok(Sampler { rate: self.rate, dropped: context.dropped_counter(&self.drop_counter_reason)? })
     }
 }
 
@@ -36,9 +36,9 @@ pub(super) struct Sampler {
 
 impl Edit for Sampler {
     fn edit<'a>(&'a self, _: &mut Row<'a>) -> bool {
-        let passes = rand::random_bool(self.rate);
-        self.dropped.inc_by(u64::from(!passes));
-        passes
+        let is_sampled = rand::random_bool(self.rate);
+        self.dropped.inc_by(u64::from(!is_sampled));
+        is_sampled
     }
 }
 

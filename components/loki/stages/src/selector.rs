@@ -11,7 +11,7 @@ use super::row::Row;
 /// A parsed selector.
 pub(super) struct Selector {
     labels: Vec<(String, Matcher)>,
-    line: Vec<Matcher>,
+    line_filters: Vec<Matcher>,
 }
 
 struct Matcher {
@@ -55,7 +55,7 @@ impl Selector {
             let operator = ["=~", "!~", "!=", "="].into_iter().find(|operator| after.starts_with(operator));
             let operator = operator.ok_or_else(|| syntax_error(after, "=, !=, =~ or !~"))?;
             let value = after[operator.len()..].trim_start();
-            let (value, after) = quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
+            let (value, after) = parse_quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
             let kind = if operator.ends_with('~') {
                 let regex = re2::translate_anchored(&value).and_then(|translation| translation.compile());
                 MatchKind::Matches(regex.map_err(|error| format!("selector {text:?}: {error}"))?)
@@ -70,37 +70,37 @@ impl Selector {
             }
             rest = rest.strip_prefix(',').ok_or_else(|| syntax_error(rest, ", or }"))?.trim_start();
         }
-        let mut line = Vec::new();
+        let mut line_filters = Vec::new();
         while !rest.is_empty() {
             let operator = ["|=", "|~", "!=", "!~"].into_iter().find(|operator| rest.starts_with(operator));
             let operator = operator.ok_or_else(|| syntax_error(rest, "|=, |~, !=, !~ or the end"))?;
             let value = rest[operator.len()..].trim_start();
-            let (value, after) = quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
+            let (value, after) = parse_quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
             let kind = if operator.ends_with('~') {
                 MatchKind::Matches(compile(&value).map_err(|error| format!("selector {text:?}: {error}"))?)
             } else {
                 MatchKind::Contains(Box::new(Finder::new(&value).into_owned()))
             };
-            line.push(Matcher { kind, is_negated: operator.starts_with('!') });
+            line_filters.push(Matcher { kind, is_negated: operator.starts_with('!') });
             rest = after.trim_start();
         }
-        Ok(Self { labels, line })
+        Ok(Self { labels, line_filters })
     }
 
     pub fn selects(&self, row: &Row<'_>) -> bool {
         self.labels.iter().all(|(name, matcher)| matcher.matches(&row.labels.get(name).unwrap_or_default()))
-            && self.line.iter().all(|matcher| matcher.matches(&row.line))
+            && self.line_filters.iter().all(|matcher| matcher.matches(&row.line))
     }
 }
 
 /// Parses a string in double quotes or backquotes, and returns it with the remaining input.
-fn quoted(text: &str) -> Option<(String, &str)> {
+fn parse_quoted(text: &str) -> Option<(String, &str)> {
     let quote = text.chars().next().filter(|char| "\"`".contains(*char))?;
     let mut escaped = false;
     let end = text.char_indices().skip(1).find(|(_, char)| {
-        let ends = *char == quote && !escaped;
+        let is_closing_quote = *char == quote && !escaped;
         escaped = *char == '\\' && !escaped && quote == '"';
-        ends
+        is_closing_quote
     });
     let (literal, rest) = text.split_at(end?.0 + 1);
     Some((String::from_utf8_lossy(&syntax::string_value(literal)).into_owned(), rest))

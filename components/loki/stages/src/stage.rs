@@ -7,7 +7,7 @@ use prometheus::IntCounter;
 use self_metrics::Metrics;
 use syntax::BlockEnum;
 
-use super::release::Release;
+use super::release::ReleaseScope;
 use super::row::Row;
 use super::warning::Warning;
 use super::{
@@ -21,10 +21,10 @@ pub(super) trait Stage: Send + Sync {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>));
 
     /// Emits buffered rows: those that are due, or all of them.
-    fn release<'a>(&'a self, _scope: Release, _next: &mut dyn FnMut(Row<'a>)) {}
+    fn release<'a>(&'a self, _scope: ReleaseScope, _next: &mut dyn FnMut(Row<'a>)) {}
 
     /// Returns whether the stage needs the timer to release rows.
-    fn is_timed(&self) -> bool {
+    fn needs_timer(&self) -> bool {
         false
     }
 
@@ -34,7 +34,7 @@ pub(super) trait Stage: Send + Sync {
     }
 
     /// Returns whether the stage's buffer is full, which blocks all sources.
-    fn is_exhausted(&self) -> bool {
+    fn is_buffer_full(&self) -> bool {
         false
     }
 }
@@ -62,7 +62,8 @@ impl Pipeline {
             tracing::warn!("{warning}");
         }
         let last = blocks.len().saturating_sub(1);
-        let context = |index| BuildContext { has_readers: context.has_readers || index < last, ..*context };
+        let context =
+            |index| BuildContext { has_later_stages: context.has_later_stages || index < last, ..*context };
         let stages = blocks.iter().enumerate().map(|(index, block)| block.build(&context(index)));
         stages.collect::<Result<_, _>>().map(Self)
     }
@@ -96,15 +97,15 @@ impl Pipeline {
     }
 
     /// See [`Stage::release`].
-    pub fn release<'a>(&'a self, scope: Release, out: &mut dyn FnMut(Row<'a>)) {
-        for (number, stage) in self.0.iter().enumerate() {
-            stage.release(scope, &mut |row| run_stages(&self.0[number + 1..], row, out));
+    pub fn release<'a>(&'a self, scope: ReleaseScope, out: &mut dyn FnMut(Row<'a>)) {
+        for (index, stage) in self.0.iter().enumerate() {
+            stage.release(scope, &mut |row| run_stages(&self.0[index + 1..], row, out));
         }
     }
 
-    /// See [`Stage::is_timed`].
-    pub fn is_timed(&self) -> bool {
-        self.0.iter().any(|stage| stage.is_timed())
+    /// See [`Stage::needs_timer`].
+    pub fn needs_timer(&self) -> bool {
+        self.0.iter().any(|stage| stage.needs_timer())
     }
 
     /// See [`Stage::has_buffered`].
@@ -112,9 +113,9 @@ impl Pipeline {
         self.0.iter().any(|stage| stage.has_buffered())
     }
 
-    /// See [`Stage::is_exhausted`].
-    pub fn is_exhausted(&self) -> bool {
-        self.0.iter().any(|stage| stage.is_exhausted())
+    /// See [`Stage::is_buffer_full`].
+    pub fn is_buffer_full(&self) -> bool {
+        self.0.iter().any(|stage| stage.is_buffer_full())
     }
 }
 
@@ -142,22 +143,22 @@ pub(super) struct BuildContext<'a> {
     pub component_id: &'a str,
     pub metrics: &'a Metrics,
     /// Whether later stages may read what this one extracts.
-    pub has_readers: bool,
+    pub has_later_stages: bool,
 }
 
 impl BuildContext<'_> {
     /// Returns the counter of lines dropped for `reason`.
-    pub fn dropped(&self, reason: &str) -> Result<IntCounter, BuildError> {
+    pub fn dropped_counter(&self, reason: &str) -> Result<IntCounter, BuildError> {
         let help = "A count of all log lines dropped as a result of a pipeline stage";
-        let dropped = self.metrics.counters("loki_process_dropped_lines_total", help, &["reason"]);
-        Ok(dropped.map_err(BuildError::new)?.with_label_values(&[reason]))
+        let dropped_counter = self.metrics.counters("loki_process_dropped_lines_total", help, &["reason"]);
+        Ok(dropped_counter.map_err(BuildError::new)?.with_label_values(&[reason]))
     }
 
-    /// Counts and logs each time that a stage reaches `limit`.
-    pub fn limit(&self, limit: &str, message: &'static str) -> Result<Warning, BuildError> {
+    /// Counts and logs each time that a stage reaches `limit_warning`.
+    pub fn limit_warning(&self, limit_warning: &str, message: &'static str) -> Result<Warning, BuildError> {
         let help = "Number of times that a stage reached one of its size or time limits.";
         let counters = self.metrics.counters("collector_process_limit_reached_total", help, &["limit"]);
-        Ok(self.warning(counters.map_err(BuildError::new)?.with_label_values(&[limit]), message))
+        Ok(self.warning(counters.map_err(BuildError::new)?.with_label_values(&[limit_warning]), message))
     }
 
     /// Counts and logs the lines for which the template of `stage` fails.

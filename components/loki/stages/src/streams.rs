@@ -53,28 +53,28 @@ pub(super) struct Batch<'a> {
     recent: VecDeque<(RowLabels<'a>, u32)>,
     metadata: Vec<Vec<(Text<'a>, Text<'a>)>>,
     /// The receipts of the rows, by stream, so that a later component can buffer one stream by itself.
-    receipts: Vec<Receipts<'a>>,
+    receipts: Vec<StreamReceipts<'a>>,
     /// The previous row's buffer of label changes, for reuse by the next row.
-    pub spare: Vec<(Text<'a>, Text<'a>)>,
+    pub spare_changes: Vec<(Text<'a>, Text<'a>)>,
 }
 
 /// The receipts of the rows of one stream.
 #[derive(Default)]
-struct Receipts<'a> {
-    all: Vec<Receipt>,
+struct StreamReceipts<'a> {
+    receipts: Vec<Receipt>,
     /// The borrowed receipt that was added last. Consecutive rows usually share it.
     last: Option<&'a Receipt>,
 }
 
-impl<'a> Receipts<'a> {
+impl<'a> StreamReceipts<'a> {
     fn add(&mut self, origin: Origin<'a>) {
         match origin {
-            Origin::Held(mut held) => self.all.append(&mut held.take()),
+            Origin::Held(mut held) => self.receipts.append(&mut held.take()),
             Origin::Batch(receipt) => {
                 if !self.last.is_some_and(|last| std::ptr::eq(last, receipt)) {
                     self.last = Some(receipt);
                     if receipt.is_tracked() {
-                        self.all.push(receipt.clone());
+                        self.receipts.push(receipt.clone());
                     }
                 }
             }
@@ -101,7 +101,7 @@ impl<'a> Batch<'a> {
             recent: VecDeque::new(),
             metadata: Vec::new(),
             receipts: Vec::new(),
-            spare: Vec::new(),
+            spare_changes: Vec::new(),
         }
     }
 
@@ -118,14 +118,14 @@ impl<'a> Batch<'a> {
 
     fn stream_index(&mut self, row_labels: RowLabels<'a>) -> u32 {
         if let Some((_, index)) = self.recent.iter().find(|(recent, _)| recent.is_identical(&row_labels)) {
-            self.spare = row_labels.changes;
-            self.spare.clear();
+            self.spare_changes = row_labels.changes;
+            self.spare_changes.clear();
             return *index;
         }
         let labels = self.label_cache.labels(&row_labels);
         let index = *self.stream_indexes.entry_ref(&*labels).or_insert_with(|| {
             self.streams.push(labels.clone().into_owned());
-            self.receipts.push(Receipts::default());
+            self.receipts.push(StreamReceipts::default());
             self.streams.len() as u32 - 1
         });
         self.recent.truncate(RECENT_LABEL_SETS - 1);
@@ -138,7 +138,7 @@ impl<'a> Batch<'a> {
         if self.lines.is_empty() {
             return;
         }
-        let receipts = self.receipts.into_iter().map(|receipts| Receipt::combine(receipts.all));
+        let receipts = self.receipts.into_iter().map(|receipts| Receipt::combine(receipts.receipts));
         let receipt = Receipt::by_stream(receipts.collect());
         let metadata: Vec<Vec<(&str, &str)>> = self
             .metadata
@@ -183,8 +183,8 @@ impl LabelSetCache {
         }
         let labels = row.build();
         seen.resize(ADMISSION_SLOTS, 0);
-        let high = (hash >> 32) as u32;
-        if std::mem::replace(&mut seen[hash as usize % ADMISSION_SLOTS], high) != high {
+        let hash_high_bits = (hash >> 32) as u32;
+        if std::mem::replace(&mut seen[hash as usize % ADMISSION_SLOTS], hash_high_bits) != hash_high_bits {
             return Cow::Owned(labels);
         }
         if cached.len() >= MAX_CACHED {

@@ -97,7 +97,7 @@ fn data(row: &Row<'_>) -> BTreeMap<Arc<str>, Data> {
 }
 
 /// The error can quote the line, which may contain a secret, so only the debug log has it.
-fn report(errors: &Warning, error: &dyn std::fmt::Display) {
+fn report_template_error(errors: &Warning, error: &dyn std::fmt::Display) {
     errors.add(1);
     tracing::debug!(%error, "a template failed");
 }
@@ -112,7 +112,7 @@ impl Edit for TemplateStage {
         match self.template.execute_to_string(&Data::Map(Arc::new(data))) {
             Ok(text) if text.is_empty() => row.remove_value(&self.source),
             Ok(text) => row.extract(&self.source, text),
-            Err(error) => report(&self.errors, &error),
+            Err(error) => report_template_error(&self.errors, &error),
         }
         true
     }
@@ -147,7 +147,7 @@ impl Replace {
             regex,
             names: names.into_iter().map(|name| name.map(Into::into)).collect(),
             source: Some(self.source.clone()).filter(|source| !source.is_empty()),
-            is_plain: !self.replace.contains("{{"),
+            is_literal: !self.replace.contains("{{"),
             text: self.replace.clone(),
             template: parse(&self.replace, MissingKey::ZeroValue).map_err(BuildError::new)?,
             errors: context.template_errors("replace", message)?,
@@ -160,7 +160,7 @@ pub(super) struct ReplaceStage {
     names: Vec<Option<String>>,
     source: Option<String>,
     /// Whether the replacement is literal text, which is the common case.
-    is_plain: bool,
+    is_literal: bool,
     text: String,
     template: gotmpl::Template,
     errors: Warning,
@@ -172,12 +172,12 @@ impl Edit for ReplaceStage {
         if !self.regex.is_match(&input) {
             return true;
         }
-        let Some((text, first)) = self.replaced(&input, row) else { return true };
+        let Some((text, named_groups)) = self.replace_groups(&input, row) else { return true };
         match &self.source {
             Some(name) => row.extract(name, text),
             None => row.line = text.into(),
         }
-        for (name, value) in first {
+        for (name, value) in named_groups {
             row.extract(name, value);
         }
         true
@@ -185,41 +185,42 @@ impl Edit for ReplaceStage {
 }
 
 /// The new text, and the replacements of the named groups in the first match.
-type Replaced<'s> = (String, Vec<(&'s String, String)>);
+type ReplaceOutput<'s> = (String, Vec<(&'s String, String)>);
 
 impl ReplaceStage {
-    fn replaced(&self, input: &str, row: &Row<'_>) -> Option<Replaced<'_>> {
-        let mut data = if self.is_plain { BTreeMap::new() } else { data(row) };
-        let (mut text, mut copied) = (String::with_capacity(input.len()), 0);
-        let mut first = Vec::new();
-        for (number, captures) in self.regex.captures_iter(input).enumerate() {
+    fn replace_groups(&self, input: &str, row: &Row<'_>) -> Option<ReplaceOutput<'_>> {
+        let mut data = if self.is_literal { BTreeMap::new() } else { data(row) };
+        let (mut text, mut copied_until) = (String::with_capacity(input.len()), 0);
+        let mut named_groups = Vec::new();
+        for (match_index, captures) in self.regex.captures_iter(input).enumerate() {
             for (group, matched) in captures.iter().enumerate().skip(1) {
                 let Some(matched) = matched else { continue };
-                let new = if self.is_plain {
+                let replacement = if self.is_literal {
                     self.text.clone()
                 } else {
                     data.insert("Value".into(), Data::String(matched.as_str().into()));
-                    let new = self.template.execute_to_string(&Data::Map(Arc::new(data.clone())));
-                    new.inspect_err(|error| report(&self.errors, error)).ok()?
+                    let replacement = self.template.execute_to_string(&Data::Map(Arc::new(data.clone())));
+                    replacement.inspect_err(|error| report_template_error(&self.errors, error)).ok()?
                 };
-                if number == 0
+                if match_index == 0
                     && let Some(Some(name)) = self.names.get(group)
                 {
-                    first.push((name, new.clone()));
+                    named_groups.push((name, replacement.clone()));
                 }
                 // Skip groups that were replaced as part of an enclosing group, including an empty one at its
                 // end.
                 let match_start = captures.get(0).map_or(0, |whole| whole.start());
-                let is_at_end = matched.is_empty() && matched.start() == copied && copied > match_start;
-                if copied <= matched.start() && !is_at_end {
-                    text.push_str(&input[copied..matched.start()]);
-                    text.push_str(&new);
-                    copied = matched.end();
+                let is_at_end =
+                    matched.is_empty() && matched.start() == copied_until && copied_until > match_start;
+                if copied_until <= matched.start() && !is_at_end {
+                    text.push_str(&input[copied_until..matched.start()]);
+                    text.push_str(&replacement);
+                    copied_until = matched.end();
                 }
             }
         }
-        text.push_str(&input[copied..]);
-        Some((text, first))
+        text.push_str(&input[copied_until..]);
+        Some((text, named_groups))
     }
 }
 

@@ -89,12 +89,12 @@ impl Fixture {
     }
 
     #[track_caller]
-    fn assert_reached(&self, limit: &str, count: u64) {
-        assert_metric(&self.setup.metrics().text(), &reached(limit, count));
+    fn assert_limit_reached(&self, limit: &str, count: u64) {
+        assert_metric(&self.setup.metrics().text(), &limit_metric_line(limit, count));
     }
 }
 
-fn reached(limit: &str, count: u64) -> String {
+fn limit_metric_line(limit: &str, count: u64) -> String {
     format!("collector_process_limit_reached_total{{limit=\"{limit}\"}} {count}")
 }
 
@@ -113,7 +113,7 @@ fn a_trailing_partial_cri_line_is_released_after_a_timeout() {
     assert_eq!((fixture.sink.len(), job.outcome()), (0, None));
     fixture.advance(10);
     assert_eq!((fixture.take(), job.outcome()), (vec!["last words".to_owned()], Some(true)));
-    fixture.assert_reached("cri_wait_time", 1);
+    fixture.assert_limit_reached("cri_wait_time", 1);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn buffered_lines_are_not_acknowledged_after_an_unclean_stop() {
 #[test]
 fn backpressure_does_not_split_records() {
     let rest = "2026-01-02T03:04:05Z stdout F !";
-    for (stages, first, second, whole) in
+    for (stages, first, second, expected) in
         [(CRI, PARTIAL, rest, "last words!"), (MULTILINE, "START", "more", "START\nmore")]
     {
         let (mut fixture, job) = (Fixture::new(stages), Source::new("job"));
@@ -178,7 +178,7 @@ fn backpressure_does_not_split_records() {
         fixture.advance(1);
         fixture.send(&[(&job, &[second])]);
         fixture.process.release(true, &fixture.next);
-        assert_eq!(fixture.take(), [whole]);
+        assert_eq!(fixture.take(), [expected]);
     }
 }
 
@@ -237,7 +237,7 @@ fn a_full_limit_buffer_blocks_sources_and_drops_nothing() {
     let line = "x".repeat(8 << 20);
     fixture.send(&[(&job, &[line.as_str(); 9])]);
     assert_eq!(fixture.process.capacity(), Capacity::Blocked);
-    fixture.assert_reached("limit_buffer_size", 1);
+    fixture.assert_limit_reached("limit_buffer_size", 1);
     fixture.advance(90);
     assert_eq!((fixture.sink.len(), fixture.process.capacity()), (9, Capacity::Available));
 }
@@ -254,13 +254,13 @@ fn with_distinct_labels(stages: &str, count: usize) -> String {
 #[test]
 fn series_above_the_limit_of_a_metric_are_counted() {
     let stage = "stage.metrics {\nmetric.counter {\nname = \"x\"\naction = \"inc\"\nmatch_all = true\n}\n}";
-    assert_metric(&with_distinct_labels(stage, 50_007), &reached("metrics_series", 7));
+    assert_metric(&with_distinct_labels(stage, 50_007), &limit_metric_line("metrics_series", 7));
 }
 
 #[test]
 fn per_label_limits_are_bounded() {
     let stage = "stage.limit {\nrate = 0.0001\nburst = 1\ndrop = true\nby_label_name = \"n\"\n}";
-    assert_metric(&with_distinct_labels(stage, 10_007), &reached("limit_distinct_labels", 1));
+    assert_metric(&with_distinct_labels(stage, 10_007), &limit_metric_line("limit_distinct_labels", 1));
 }
 
 #[test]
@@ -273,15 +273,15 @@ fn size_limits_and_drops_are_counted() {
     let split = "stage.json { expressions = {m = \"\", a = \"\"} }\n\
                  stage.structured_metadata { values = {m = \"\"} }\nstage.split_json { source = \"a\" }";
     let cases: [(&str, &[&str], usize, String); 8] = [
-        (CRI, &[&long_part], 1, reached("cri_line_size", 1)),
-        (MULTILINE, &["START", &long], 1, reached("multiline_size", 1)),
+        (CRI, &[&long_part], 1, limit_metric_line("cri_line_size", 1)),
+        (MULTILINE, &["START", &long], 1, limit_metric_line("multiline_size", 1)),
         (
             "stage.multiline {\nfirstline = \"START\"\nmax_lines = 2\n}",
             &["START", "a", "b"],
             2,
-            reached("multiline_lines", 1),
+            limit_metric_line("multiline_lines", 1),
         ),
-        (split, &[&array], 1, reached("split_json_size", 1)),
+        (split, &[&array], 1, limit_metric_line("split_json_size", 1)),
         ("stage.split_json {}", &["[]"], 0, dropped("empty_json_array")),
         (
             "stage.json {\nexpressions = {a = \"\"}\ndrop_malformed = true\n}",

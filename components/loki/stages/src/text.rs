@@ -83,18 +83,18 @@ pub(super) struct Decolorizer(Option<Regex>);
 impl Decolorizer {
     pub fn new() -> Self {
         // Matches control sequences (ECMA-48, section 5.4) and BEL-terminated commands such as xterm titles.
-        let commands =
+        let escape_sequences =
             "[\u{1b}\u{9b}](?:\\[[0-?]*[ -/]*[@-~]|\\][^\u{7}\u{1b}]*(?:\u{7}|\u{1b}\\\\)|[0-?]*[@-~])";
-        Self(Regex::new(commands).ok())
+        Self(Regex::new(escape_sequences).ok())
     }
 }
 
 impl Edit for Decolorizer {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         if row.line.contains(['\u{1b}', '\u{9b}'])
-            && let Some(commands) = &self.0
+            && let Some(escape_sequences) = &self.0
         {
-            row.line = commands.replace_all(&row.line, "").into_owned().into();
+            row.line = escape_sequences.replace_all(&row.line, "").into_owned().into();
         }
         true
     }

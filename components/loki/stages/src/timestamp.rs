@@ -74,7 +74,7 @@ impl Timestamp {
     pub(super) fn lint(&self) -> Option<String> {
         let formats = std::iter::once(&self.format).chain(&self.fallback_formats);
         let suspicious = formats.into_iter().find(|format| match Format::new(format, &TimeZone::UTC) {
-            Format::Layout(layout, _) => layout.is_text(),
+            Format::Layout(layout, _) => layout.is_literal(),
             Format::Unix | Format::EpochUnits(_) => false,
         })?;
         Some(format!(
@@ -100,7 +100,7 @@ impl Timestamp {
             formats: formats.map(|format| Format::new(format, &zone)).collect(),
             on_failure: self.action_on_failure,
             on_duplicate: self.action_on_duplicate_timestamp,
-            last: Mutex::default(),
+            last_by_stream: Mutex::default(),
             format: self.format.clone(),
             has_warned: AtomicBool::new(false),
         })
@@ -140,14 +140,14 @@ impl Format {
 
     fn parse(&self, text: &str) -> Option<i64> {
         match self {
-            Self::Unix => unix(text),
+            Self::Unix => parse_unix(text),
             Self::EpochUnits(nanos) => text.parse::<i64>().ok()?.checked_mul(*nanos),
             Self::Layout(layout, zone) => layout.parse(text, zone, now()),
         }
     }
 }
 
-fn unix(text: &str) -> Option<i64> {
+fn parse_unix(text: &str) -> Option<i64> {
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     let is_digits = fraction.bytes().all(|byte| byte.is_ascii_digit());
     if !is_digits {
@@ -160,7 +160,7 @@ fn unix(text: &str) -> Option<i64> {
 thread_local! {
     /// The most recently parsed date and time with its seconds since the epoch. Consecutive lines usually
     /// share it.
-    static LAST: Cell<Option<([u8; 19], i64)>> = const { Cell::new(None) };
+    static LAST_PARSED: Cell<Option<([u8; 19], i64)>> = const { Cell::new(None) };
 }
 
 fn number(digits: &[u8]) -> Option<i64> {
@@ -169,13 +169,13 @@ fn number(digits: &[u8]) -> Option<i64> {
 
 /// Parses `2026-01-02T03:04:05` into seconds since the epoch.
 fn whole_seconds(text: &[u8; 19]) -> Option<i64> {
-    if let Some((_, seconds)) = LAST.get().filter(|(last, _)| last == text) {
+    if let Some((_, seconds)) = LAST_PARSED.get().filter(|(last, _)| last == text) {
         return Some(seconds);
     }
     let [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b't' | b' ', _, _, b':', _, _, b':', _, _] = text else {
         return None;
     };
-    let clock = CivilTime {
+    let civil = CivilTime {
         year: number(&text[0..4])?,
         month: number(&text[5..7])?,
         day: number(&text[8..10])?,
@@ -184,8 +184,8 @@ fn whole_seconds(text: &[u8; 19]) -> Option<i64> {
         second: number(&text[17..19])?,
         nanos: 0,
     };
-    let seconds = days(&clock)? * 86_400 + clock.hour * 3600 + clock.minute * 60 + clock.second;
-    LAST.set(Some((*text, seconds)));
+    let seconds = days(&civil)? * 86_400 + civil.hour * 3600 + civil.minute * 60 + civil.second;
+    LAST_PARSED.set(Some((*text, seconds)));
     Some(seconds)
 }
 
@@ -222,7 +222,7 @@ pub(super) struct TimestampStage {
     on_failure: OnFailure,
     on_duplicate: OnDuplicate,
     /// The last parsed timestamp and the last assigned timestamp, keyed by the hash of the labels.
-    last: Mutex<HashMap<u64, (i64, i64)>>,
+    last_by_stream: Mutex<HashMap<u64, (i64, i64)>>,
     /// The first format, as it was configured.
     format: String,
     has_warned: AtomicBool,
@@ -247,26 +247,28 @@ impl TimestampStage {
 impl Edit for TimestampStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let text = row.text(&self.source);
-        let read = text.and_then(|text| self.parse(&text));
+        let parsed = text.and_then(|text| self.parse(&text));
         let tracks_streams = self.on_failure == OnFailure::Fudge || self.on_duplicate == OnDuplicate::Fudge;
         if !tracks_streams {
-            row.time = read.unwrap_or(row.time);
+            row.time = parsed.unwrap_or(row.time);
             return true;
         }
         let key = stream_key(row);
-        let mut streams = self.last.lock();
-        let last = streams.get(&key).copied();
-        let entry = match (read, last) {
-            (Some(time), Some((last, assigned)))
-                if time == last && self.on_duplicate == OnDuplicate::Fudge =>
+        let mut streams = self.last_by_stream.lock();
+        let last_by_stream = streams.get(&key).copied();
+        let entry = match (parsed, last_by_stream) {
+            (Some(time), Some((last_by_stream, assigned)))
+                if time == last_by_stream && self.on_duplicate == OnDuplicate::Fudge =>
             {
                 (time, assigned + 1)
             }
             (Some(time), _) => (time, time),
-            (None, Some((last, assigned))) if self.on_failure == OnFailure::Fudge => (last, assigned + 1),
+            (None, Some((last_by_stream, assigned))) if self.on_failure == OnFailure::Fudge => {
+                (last_by_stream, assigned + 1)
+            }
             (None, _) => return true,
         };
-        if streams.len() >= MAX_STREAMS && last.is_none() {
+        if streams.len() >= MAX_STREAMS && last_by_stream.is_none() {
             streams.clear();
         }
         streams.insert(key, entry);
@@ -330,7 +332,7 @@ mod tests {
 
         #[test]
         fn arbitrary_text_does_not_panic(text in "[0-9TZ:.+-]{0,36}|.*") {
-            let _ = (rfc3339(&text), unix(&text));
+            let _ = (rfc3339(&text), parse_unix(&text));
         }
     }
 }

@@ -17,7 +17,7 @@ struct Inner {
     counter: IntCounter,
     component_id: Box<str>,
     message: &'static str,
-    logged: Mutex<Option<Instant>>,
+    last_logged: Mutex<Option<Instant>>,
 }
 
 impl Warning {
@@ -28,7 +28,7 @@ impl Warning {
             counter,
             component_id: component_id.into(),
             message,
-            logged: Mutex::default(),
+            last_logged: Mutex::default(),
         }))
     }
 
@@ -38,7 +38,7 @@ impl Warning {
     }
 
     /// Records one occurrence. `detail` becomes a field of the log line.
-    pub fn add_with(&self, detail: &str) {
+    pub fn add_with_detail(&self, detail: &str) {
         self.record(1, Some(detail));
     }
 
@@ -46,18 +46,18 @@ impl Warning {
         if count == 0 {
             return;
         }
-        let Inner { counter, component_id, message, logged } = &*self.0;
+        let Inner { counter, component_id, message, last_logged } = &*self.0;
         counter.inc_by(count);
-        if is_due(&mut logged.lock(), Instant::now()) {
+        if is_due(&mut last_logged.lock(), Instant::now()) {
             tracing::warn!(component_id = &**component_id, total = counter.get(), detail, "{message}");
         }
     }
 }
 
-fn is_due(logged: &mut Option<Instant>, now: Instant) -> bool {
-    let is_due = logged.is_none_or(|logged| now.saturating_duration_since(logged) >= INTERVAL);
+fn is_due(last_logged: &mut Option<Instant>, now: Instant) -> bool {
+    let is_due = last_logged.is_none_or(|last_logged| now.saturating_duration_since(last_logged) >= INTERVAL);
     if is_due {
-        *logged = Some(now);
+        *last_logged = Some(now);
     }
     is_due
 }
@@ -68,8 +68,9 @@ mod tests {
 
     #[test]
     fn warning_is_logged_immediately_then_once_per_minute() {
-        let (mut logged, start) = (None, Instant::now());
-        let due = [0, 1, 59, 60, 61].map(|seconds| is_due(&mut logged, start + Duration::from_secs(seconds)));
+        let (mut last_logged, start) = (None, Instant::now());
+        let due =
+            [0, 1, 59, 60, 61].map(|seconds| is_due(&mut last_logged, start + Duration::from_secs(seconds)));
         assert_eq!(due, [true, false, false, true, false]);
     }
 }

@@ -29,10 +29,13 @@ impl EventLogMessage {
 
 impl Edit for EventLogMessage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        let names = FieldNamer { drops: self.drop_invalid_labels, overwrites: self.overwrite_existing };
+        let namer = FieldNamer {
+            drop_invalid: self.drop_invalid_labels,
+            overwrite_existing: self.overwrite_existing,
+        };
         let Some(message) = row.text(&self.source) else { return row.value(&self.source).is_none() };
         for (name, value) in message.split("\r\n").filter_map(|line| line.split_once(':')) {
-            if let Some(name) = names.name_for(name, row) {
+            if let Some(name) = namer.name_for(name, row) {
                 row.extract(name, value.trim().to_owned());
             }
         }
@@ -63,15 +66,18 @@ impl WindowsEvent {
 
 impl Edit for WindowsEvent {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        let names = FieldNamer { drops: self.drop_invalid_labels, overwrites: self.overwrite_existing };
+        let namer = FieldNamer {
+            drop_invalid: self.drop_invalid_labels,
+            overwrite_existing: self.overwrite_existing,
+        };
         let Some(message) = row.text(&self.source) else { return row.value(&self.source).is_none() };
         let strip_whitespace = |text: &str| text.replace(['\t', '\r', '\n'], "").trim().to_owned();
         let mut sections = message.split("\r\n\r\n");
-        if let (Some(first), Some(name)) = (sections.next(), names.name_for("Description", row)) {
+        if let (Some(first), Some(name)) = (sections.next(), namer.name_for("Description", row)) {
             row.extract(name, strip_whitespace(first));
         }
         for (name, value) in sections.flat_map(fields) {
-            if let Some(name) = names.name_for(&name.replace(['\t', '\r', '\n', ' '], ""), row) {
+            if let Some(name) = namer.name_for(&name.replace(['\t', '\r', '\n', ' '], ""), row) {
                 row.extract(name, strip_whitespace(&value));
             }
         }
@@ -109,8 +115,8 @@ fn fields(section: &str) -> Vec<(String, String)> {
 }
 
 struct FieldNamer {
-    drops: bool,
-    overwrites: bool,
+    drop_invalid: bool,
+    overwrite_existing: bool,
 }
 
 impl FieldNamer {
@@ -118,7 +124,7 @@ impl FieldNamer {
     fn name_for(&self, name: &str, row: &Row<'_>) -> Option<String> {
         let mut field_name = name.to_owned();
         if !is_name(name) {
-            if self.drops {
+            if self.drop_invalid {
                 return None;
             }
             let is_valid_char = |(at, char): (usize, char)| {
@@ -132,7 +138,7 @@ impl FieldNamer {
                 field_name.push('_');
             }
         }
-        if !self.overwrites && row.value(&field_name).is_some() {
+        if !self.overwrite_existing && row.value(&field_name).is_some() {
             field_name.push_str("_extracted");
         }
         Some(field_name)

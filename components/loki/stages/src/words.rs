@@ -10,11 +10,11 @@ fn words(text: &str) -> Vec<String> {
             words.push(String::new());
             continue;
         }
-        let before = index.checked_sub(1).map(|index| chars[index]);
+        let previous = index.checked_sub(1).map(|index| chars[index]);
         let is_after_lowercase =
-            before.is_some_and(|before| before.is_lowercase() || before.is_ascii_digit());
+            previous.is_some_and(|previous| previous.is_lowercase() || previous.is_ascii_digit());
         // In `HTTPServer` the second word begins at the S.
-        let ends_capitals = before.is_some_and(char::is_uppercase)
+        let ends_capitals = previous.is_some_and(char::is_uppercase)
             && chars.get(index + 1).is_some_and(|next| next.is_lowercase());
         if char.is_uppercase() && (is_after_lowercase || ends_capitals) {
             words.push(String::new());
@@ -28,12 +28,12 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// `FirstName` → `first_name`, with `separator` as the separator.
-pub(super) fn joined_by(text: &str, separator: &str) -> String {
+pub(super) fn join_lowercase(text: &str, separator: &str) -> String {
     words(text).iter().map(|word| word.to_lowercase()).collect::<Vec<_>>().join(separator)
 }
 
 /// `http_server` → `HttpServer`
-pub(super) fn camel(text: &str) -> String {
+pub(super) fn camel_case(text: &str) -> String {
     let word = |word: &String| {
         let mut chars = word.chars();
         let first = chars.next().into_iter().flat_map(char::to_uppercase);
@@ -43,7 +43,7 @@ pub(super) fn camel(text: &str) -> String {
 }
 
 /// `Hello` → `hELLO`
-pub(super) fn swapped(text: &str) -> String {
+pub(super) fn swap_case(text: &str) -> String {
     let swap = |char: char| -> String {
         if char.is_uppercase() { char.to_lowercase().collect() } else { char.to_uppercase().collect() }
     };
@@ -56,7 +56,7 @@ pub(super) fn initials(text: &str) -> String {
 }
 
 /// Truncates a string to `length` characters, including a trailing ellipsis.
-pub(super) fn abbreviated(text: &str, length: i64) -> String {
+pub(super) fn abbreviate(text: &str, length: i64) -> String {
     let length = usize::try_from(length).unwrap_or_default();
     if length < 4 || text.chars().count() <= length {
         return text.to_owned();
@@ -71,14 +71,14 @@ mod tests {
     #[test]
     fn case_conversions_match_sprig() {
         assert_eq!(
-            ["FirstName", "HTTPServer", "a b-c"].map(|text| joined_by(text, "_")),
+            ["FirstName", "HTTPServer", "a b-c"].map(|text| join_lowercase(text, "_")),
             ["first_name", "http_server", "a_b_c"]
         );
         assert_eq!(
-            (joined_by("FirstName", "-"), camel("http_server")),
+            (join_lowercase("FirstName", "-"), camel_case("http_server")),
             ("first-name".into(), "HttpServer".into())
         );
-        assert_eq!((swapped("This Is"), initials("First Try")), ("tHIS iS".into(), "FT".into()));
-        assert_eq!([abbreviated("hello world", 5), abbreviated("hello", 5)], ["he...", "hello"]);
+        assert_eq!((swap_case("This Is"), initials("First Try")), ("tHIS iS".into(), "FT".into()));
+        assert_eq!([abbreviate("hello world", 5), abbreviate("hello", 5)], ["he...", "hello"]);
     }
 }

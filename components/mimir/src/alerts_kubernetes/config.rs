@@ -39,8 +39,8 @@ pub(super) fn merge(
         }
     }
     // The objects' routes go first, because a global route could otherwise consume their alerts.
-    if let Some(others) = global["route"]["routes"].as_array() {
-        routes.extend(others.iter().cloned());
+    if let Some(global_routes) = global["route"]["routes"].as_array() {
+        routes.extend(global_routes.iter().cloned());
     }
     global["route"]["routes"] = routes.into();
     (global, failures)
@@ -49,7 +49,7 @@ pub(super) fn merge(
 fn append(list: &mut Value, items: Vec<Value>) {
     match list {
         Value::Array(list) => list.extend(items),
-        none => *none = items.into(),
+        missing => *missing = items.into(),
     }
 }
 
@@ -59,12 +59,12 @@ fn part(
     references: &ReferencedData,
 ) -> Result<ConfigFragment, String> {
     let (namespace, spec) = (&*object.metadata.namespace, &object.spec);
-    let is_confined = match scope.strategy {
+    let is_namespace_scoped = match scope.strategy {
         Strategy::OnNamespace => true,
         Strategy::OnNamespaceExcept => namespace != scope.alertmanager_namespace,
         Strategy::None => false,
     };
-    let owner = ConfigOwner { namespace, name: &object.metadata.name, is_confined };
+    let owner = ConfigOwner { namespace, name: &object.metadata.name, is_namespace_scoped };
     let list = |field: &str| spec[field].as_array().map_or(&[][..], Vec::as_slice);
     let inhibitions = list("inhibitRules").iter().map(|rule| owner.inhibition(rule)).collect();
     if !spec["route"].is_object() {

@@ -174,8 +174,8 @@ impl Mirror for Alerts {
     type Debug = DebugInfo;
 
     fn new(arguments: &Arguments, metrics: &Metrics) -> Result<Self, String> {
-        let timing = "mimir_alerts_mimir_client_request_duration_seconds";
-        let service = Service::new(&arguments.address, &arguments.http_client, "", metrics, timing)?;
+        let duration_metric = "mimir_alerts_mimir_client_request_duration_seconds";
+        let service = Service::new(&arguments.address, &arguments.http_client, "", metrics, duration_metric)?;
         Ok(Self { service, trackers: Trackers::default() })
     }
 

@@ -80,11 +80,11 @@ fn to_snake_case(name: &str) -> String {
     let letters: Vec<char> = name.chars().collect();
     let mut out = String::with_capacity(name.len() + 4);
     for (at, letter) in letters.iter().enumerate() {
-        let begins = letter.is_uppercase()
+        let begins_word = letter.is_uppercase()
             && at > 0
             && (!letters[at - 1].is_uppercase()
                 || letters.get(at + 1).is_some_and(|next| next.is_lowercase()));
-        if begins {
+        if begins_word {
             out.push('_');
         }
         out.extend(letter.to_lowercase());

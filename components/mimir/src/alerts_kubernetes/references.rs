@@ -72,10 +72,10 @@ impl ReferencedData {
         trackers.retain(|reference, _| references.binary_search(reference).is_ok());
         let mut data = Self::default();
         for (kind, namespace, name) in references {
-            let holder = if kind == "secret" { DataKind::Secret } else { DataKind::ConfigMap };
+            let data_kind = if kind == "secret" { DataKind::Secret } else { DataKind::ConfigMap };
             let tracker = trackers.entry((kind, namespace.clone(), name.clone()));
             let values =
-                tracker.or_insert_with(|| Tracker::new(access, holder, &namespace, &name)).read().await;
+                tracker.or_insert_with(|| Tracker::new(access, data_kind, &namespace, &name)).read().await;
             if let Err(rejection) = &values
                 && rejection.is_transient()
             {

@@ -7,7 +7,7 @@ pub(super) struct ConfigOwner<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
     /// Whether it applies only to alerts from its own namespace.
-    pub is_confined: bool,
+    pub is_namespace_scoped: bool,
 }
 
 impl ConfigOwner<'_> {
@@ -21,8 +21,8 @@ impl ConfigOwner<'_> {
     pub fn top_level_route(&self, route: &Value, receivers: &[String]) -> Result<Value, String> {
         let mut converted = self.route(route, receivers)?;
         converted["continue"] = true.into();
-        if self.is_confined {
-            converted["matchers"] = self.confined_matchers(&route["matchers"]).into();
+        if self.is_namespace_scoped {
+            converted["matchers"] = self.scoped_matchers(&route["matchers"]).into();
         }
         Ok(converted)
     }
@@ -36,23 +36,23 @@ impl ConfigOwner<'_> {
             }
             converted.insert("receiver".to_owned(), self.qualify(receiver).into());
         }
-        for (from, to) in [
+        for (operator_name, alertmanager_name) in [
             ("groupBy", "group_by"),
             ("groupWait", "group_wait"),
             ("groupInterval", "group_interval"),
             ("repeatInterval", "repeat_interval"),
             ("continue", "continue"),
         ] {
-            if let Some(value) = route.get(from).filter(|value| !value.is_null()) {
-                converted.insert(to.to_owned(), value.clone());
+            if let Some(value) = route.get(operator_name).filter(|value| !value.is_null()) {
+                converted.insert(alertmanager_name.to_owned(), value.clone());
             }
         }
-        for (from, to) in
+        for (operator_name, alertmanager_name) in
             [("muteTimeIntervals", "mute_time_intervals"), ("activeTimeIntervals", "active_time_intervals")]
         {
-            let names: Vec<String> = texts(&route[from]).map(|name| self.qualify(name)).collect();
+            let names: Vec<String> = texts(&route[operator_name]).map(|name| self.qualify(name)).collect();
             if !names.is_empty() {
-                converted.insert(to.to_owned(), names.into());
+                converted.insert(alertmanager_name.to_owned(), names.into());
             }
         }
         let matchers = matchers(&route["matchers"]);
@@ -71,16 +71,16 @@ impl ConfigOwner<'_> {
     /// Converts an inhibition rule.
     pub fn inhibition(&self, rule: &Value) -> Value {
         json!({
-            "source_matchers": self.confined_matchers(&rule["sourceMatch"]),
-            "target_matchers": self.confined_matchers(&rule["targetMatch"]),
+            "source_matchers": self.scoped_matchers(&rule["sourceMatch"]),
+            "target_matchers": self.scoped_matchers(&rule["targetMatch"]),
             "equal": list(&rule["equal"]),
         })
     }
 
-    fn confined_matchers(&self, configured: &Value) -> Vec<String> {
+    fn scoped_matchers(&self, configured: &Value) -> Vec<String> {
         let mut matchers = matchers(configured);
         let namespace_matcher = format!("namespace={}", quoted(self.namespace));
-        if self.is_confined && !matchers.contains(&namespace_matcher) {
+        if self.is_namespace_scoped && !matchers.contains(&namespace_matcher) {
             matchers.push(namespace_matcher);
         }
         matchers
@@ -90,16 +90,16 @@ impl ConfigOwner<'_> {
     pub fn interval(&self, interval: &Value) -> Value {
         let times = |interval: &Value| {
             let mut converted = Map::new();
-            for (from, to) in [
+            for (operator_name, alertmanager_name) in [
                 ("times", "times"),
                 ("weekdays", "weekdays"),
                 ("daysOfMonth", "days_of_month"),
                 ("months", "months"),
                 ("years", "years"),
             ] {
-                let ranges: Vec<Value> = list(&interval[from]).iter().map(range).collect();
+                let ranges: Vec<Value> = list(&interval[operator_name]).iter().map(range).collect();
                 if !ranges.is_empty() {
-                    converted.insert(to.to_owned(), ranges.into());
+                    converted.insert(alertmanager_name.to_owned(), ranges.into());
                 }
             }
             Value::from(converted)

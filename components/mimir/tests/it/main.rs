@@ -31,8 +31,8 @@ fn install(api: &ApiServer, version: &str, plural: &str, kind: &str) {
     }));
 }
 
-fn down(for_: &str) -> Value {
-    json!([{"name": "g", "interval": "60s", "rules": [{"alert": "Down", "expr": "\n up == 0 # gone", "for": for_}]}])
+fn down_alert_group(for_duration: &str) -> Value {
+    json!([{"name": "g", "interval": "60s", "rules": [{"alert": "Down", "expr": "\n up == 0 # gone", "for": for_duration}]}])
 }
 
 fn start(api: &ApiServer, ruler: &Ruler, body: &str) -> RunningComponent {
@@ -52,7 +52,7 @@ async fn syncs_rules_and_keeps_unmanaged_groups() {
     ruler.put("by hand", json!({"name": "mine", "rules": []}));
     ruler.put(&format!("alloy/shop/old/{}", ruler::UID), json!({"name": "old", "rules": []}));
     install(&api, "v1", "prometheusrules", "PrometheusRule");
-    api.apply(rule("r", &json!({"team": "x"}), &down("2m")));
+    api.apply(rule("r", &json!({"team": "x"}), &down_alert_group("2m")));
     let running = start(
         &api,
         &ruler,
@@ -69,10 +69,10 @@ async fn syncs_rules_and_keeps_unmanaged_groups() {
     running.wait_for_health("healthy", "1 groups").await;
 
     let writes = ruler.writes();
-    api.apply(rule("r", &json!({"team": "x"}), &down("120s")));
+    api.apply(rule("r", &json!({"team": "x"}), &down_alert_group("120s")));
     tokio::time::sleep(std::time::Duration::from_millis(2500)).await;
     assert_eq!(ruler.writes(), writes, "an equivalent group must not be sent again");
-    api.apply(rule("r", &json!({"team": "x"}), &down("5m")));
+    api.apply(rule("r", &json!({"team": "x"}), &down_alert_group("5m")));
     until("the changed group to be synced", || {
         ruler.group("g").is_some_and(|group| group["rules"][0]["for"] == "5m")
     })

@@ -16,19 +16,19 @@ pub const UID: &str = "6fa0a6f4-39b5-4f1f-8f3a-0c1d2e3f4a5b";
 struct Rules {
     groups: BTreeMap<(String, String), Value>,
     writes: usize,
-    rejects: bool,
+    should_reject: bool,
 }
 
-type Shared = Arc<Mutex<Rules>>;
+type SharedRules = Arc<Mutex<Rules>>;
 
 pub struct Ruler {
     pub url: String,
-    rules: Shared,
+    rules: SharedRules,
 }
 
 impl Ruler {
     pub async fn start() -> Self {
-        let rules = Shared::default();
+        let rules = SharedRules::default();
         let routes = Router::new()
             .route("/prometheus/config/v1/rules", get(list))
             .route("/prometheus/config/v1/rules/{namespace}", axum::routing::post(set))
@@ -70,32 +70,32 @@ impl Ruler {
         self.rules.lock().writes
     }
 
-    pub fn reject_all(&self, rejects: bool) {
-        self.rules.lock().rejects = rejects;
+    pub fn reject_all(&self, should_reject: bool) {
+        self.rules.lock().should_reject = should_reject;
     }
 }
 
 type MockResponse = (StatusCode, String);
 
-async fn list(State(rules): State<Shared>, headers: HeaderMap) -> MockResponse {
+async fn list(State(rules): State<SharedRules>, headers: HeaderMap) -> MockResponse {
     let rules = rules.lock();
     if headers.get("x-scope-orgid").is_none_or(|tenant| tenant != "ops") {
         return (StatusCode::UNAUTHORIZED, "no org id".to_owned());
     }
-    if rules.rejects {
+    if rules.should_reject {
         return (StatusCode::INTERNAL_SERVER_ERROR, "the store is unavailable".to_owned());
     }
     if rules.groups.is_empty() {
         return (StatusCode::NOT_FOUND, "no rule groups found".to_owned());
     }
-    let mut all: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
+    let mut by_namespace: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
     for ((namespace, _), group) in &rules.groups {
-        all.entry(namespace).or_default().push(group);
+        by_namespace.entry(namespace).or_default().push(group);
     }
-    (StatusCode::OK, serde_json::to_string(&all).unwrap())
+    (StatusCode::OK, serde_json::to_string(&by_namespace).unwrap())
 }
 
-async fn set(State(rules): State<Shared>, Path(namespace): Path<String>, body: String) -> MockResponse {
+async fn set(State(rules): State<SharedRules>, Path(namespace): Path<String>, body: String) -> MockResponse {
     let group: Value = serde_json::from_str(&body).unwrap();
     if body.contains("invalid expression") {
         return (StatusCode::BAD_REQUEST, "cannot parse the expression".to_owned());
@@ -106,7 +106,7 @@ async fn set(State(rules): State<Shared>, Path(namespace): Path<String>, body: S
     (StatusCode::ACCEPTED, String::new())
 }
 
-async fn delete(State(rules): State<Shared>, Path(key): Path<(String, String)>) -> MockResponse {
+async fn delete(State(rules): State<SharedRules>, Path(key): Path<(String, String)>) -> MockResponse {
     match rules.lock().groups.remove(&key) {
         Some(_) => (StatusCode::ACCEPTED, String::new()),
         None => (StatusCode::NOT_FOUND, "group does not exist".to_owned()),

@@ -58,8 +58,8 @@ pub struct Htpasswd {
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        let has_any = !self.username.is_empty() || !self.password.is_empty();
-        if !has_any && self.client_auth.is_none() && self.htpasswd.is_none() {
+        let has_credentials = !self.username.is_empty() || !self.password.is_empty();
+        if !has_credentials && self.client_auth.is_none() && self.htpasswd.is_none() {
             return Err("no credential source provided: set username and password, client_auth or htpasswd"
                 .to_owned());
         }
@@ -184,11 +184,11 @@ mod tests {
         syntax::decode_str(source, &syntax::Scope::new()).unwrap()
     }
 
-    fn authenticate(check: &dyn RequestAuthenticator, credentials: &str) -> Result<(), &'static str> {
+    fn authenticate(authenticator: &dyn RequestAuthenticator, credentials: &str) -> Result<(), &'static str> {
         let mut headers = HeaderMap::new();
         let value = format!("Basic {}", STANDARD.encode(credentials));
         headers.insert(header::AUTHORIZATION, value.parse().unwrap());
-        check.check(&headers).map(drop)
+        authenticator.check(&headers).map(drop)
     }
 
     #[test]
@@ -197,12 +197,15 @@ mod tests {
         let bcrypt = bcrypt::hash("secret", 4).unwrap();
         let lines = format!("a:secret\\nb:{bcrypt}\\nc:{{SHA}}5en6G6MezRroT3XKqkdPOmY/BfQ=");
         let source = format!("username = \"d\"\npassword = \"secret\"\nhtpasswd {{ inline = \"{lines}\" }}");
-        let check = Basic::server(&arguments(&source)).unwrap();
+        let authenticator = Basic::server(&arguments(&source)).unwrap();
         for user in ["a", "b", "c", "d"] {
-            assert_eq!(authenticate(&*check, &format!("{user}:secret")), Ok(()), "{user}");
-            assert!(authenticate(&*check, &format!("{user}:wrong")).is_err(), "{user}");
+            assert_eq!(authenticate(&*authenticator, &format!("{user}:secret")), Ok(()), "{user}");
+            assert!(authenticate(&*authenticator, &format!("{user}:wrong")).is_err(), "{user}");
         }
-        assert!(authenticate(&*check, "e:secret").is_err() && check.check(&HeaderMap::new()).is_err());
+        assert!(
+            authenticate(&*authenticator, "e:secret").is_err()
+                && authenticator.check(&HeaderMap::new()).is_err()
+        );
     }
 
     #[test]
@@ -210,8 +213,10 @@ mod tests {
         let rejected =
             Basic::server(&arguments("htpasswd { inline = \"a:$apr1$salt$hash\" }")).err().unwrap();
         assert!(rejected.contains("htpasswd -B") && !rejected.contains("salt"), "{rejected}");
-        let check = Basic::server(&arguments("htpasswd { inline = \"a:b\\n#c:d\" }")).unwrap();
-        assert!(authenticate(&*check, "a:b").is_ok() && authenticate(&*check, "#c:d").is_err());
+        let authenticator = Basic::server(&arguments("htpasswd { inline = \"a:b\\n#c:d\" }")).unwrap();
+        assert!(
+            authenticate(&*authenticator, "a:b").is_ok() && authenticate(&*authenticator, "#c:d").is_err()
+        );
     }
 
     #[test]
@@ -229,9 +234,10 @@ mod tests {
         let utf16: Vec<u8> = "\u{feff}a:1\r\nb:2\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for content in [&b"# users\ra:1\rb:2\r"[..], b"a:1\r\n\r\nb:2", b"\xef\xbb\xbfa:1\nb:2\n", &utf16] {
             std::fs::write(&path, content).unwrap();
-            let check = Basic::server(&arguments(&format!("htpasswd {{ file = {path:?} }}"))).unwrap();
+            let authenticator =
+                Basic::server(&arguments(&format!("htpasswd {{ file = {path:?} }}"))).unwrap();
             assert_eq!(
-                [authenticate(&*check, "a:1"), authenticate(&*check, "b:2")],
+                [authenticate(&*authenticator, "a:1"), authenticate(&*authenticator, "b:2")],
                 [Ok(()); 2],
                 "{content:x?}"
             );

@@ -73,8 +73,8 @@ struct TokenAuthenticator {
 
 impl RequestAuthenticator for TokenAuthenticator {
     fn check(&self, headers: &HeaderMap) -> Result<NameValuePairs, &'static str> {
-        let given = headers.get(&self.header).ok_or("missing token header")?;
-        if !secrets_equal(self.value.expose(), given.as_bytes()) {
+        let provided = headers.get(&self.header).ok_or("missing token header")?;
+        if !secrets_equal(self.value.expose(), provided.as_bytes()) {
             return Err("invalid token");
         }
         Ok(Vec::new())
@@ -101,8 +101,11 @@ mod tests {
                 }
             };
             let headers = HeaderMap::from_iter([(name.parse().unwrap(), value.parse().unwrap())]);
-            let check = Bearer::server(&arguments).unwrap();
-            assert!(check.check(&headers).is_ok() && check.check(&HeaderMap::new()).is_err(), "{source}");
+            let authenticator = Bearer::server(&arguments).unwrap();
+            assert!(
+                authenticator.check(&headers).is_ok() && authenticator.check(&HeaderMap::new()).is_err(),
+                "{source}"
+            );
         }
     }
 }

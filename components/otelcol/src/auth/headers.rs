@@ -60,7 +60,7 @@ pub struct Header {
 impl Header {
     fn validate(&self) -> Result<(), String> {
         let sources = [self.value.is_some(), self.from_context.is_some(), self.from_attribute.is_some()];
-        match sources.into_iter().filter(|given| *given).count() {
+        match sources.into_iter().filter(|is_set| *is_set).count() {
             _ if self.key.is_empty() => Err("key must be set to a non-empty string".to_owned()),
             0 if self.action != Action::Delete => {
                 Err("one of value, from_context, or from_attribute must be provided".to_owned())
@@ -154,7 +154,7 @@ impl OriginHeader {
         }
         let (value, is_from_origin) = self.evaluate(origin);
         let value = value.filter(|value| is_from_origin || Some(value) != self.fallback().as_ref())?;
-        Some((self.name.clone(), net::without_line_end(&value).expose().into()))
+        Some((self.name.clone(), net::trim_if_newline_terminated(&value).expose().into()))
     }
 }
 
@@ -193,10 +193,11 @@ pub(crate) fn resolve(
 }
 
 /// Builds an origin whose telemetry is sent with the headers in `lines`, one `name: value` per line.
-pub(crate) fn origin_from_lines(from: &[OriginHeader], lines: &str) -> Origin {
+pub(crate) fn origin_from_lines(origin_headers: &[OriginHeader], lines: &str) -> Origin {
     // In reverse, because the last line with a name applies.
     let headers = lines.lines().rev().filter_map(|line| line.split_once(": "));
-    let configured_headers = headers.filter(|(name, _)| from.iter().any(|header| header.name() == *name));
+    let configured_headers =
+        headers.filter(|(name, _)| origin_headers.iter().any(|header| header.name() == *name));
     let attributes =
         configured_headers.map(|(name, value)| (format!("{RESOLVED}{name}").into(), value.into())).collect();
     Origin { attributes, ..Origin::default() }

@@ -219,7 +219,10 @@ pub(crate) fn secrets_equal(expected: &str, provided: &[u8]) -> bool {
 }
 
 /// Returns the headers to send with telemetry of this origin, in configuration order.
-pub(crate) fn headers_for_origin(from: &[headers::OriginHeader], origin: Option<&Origin>) -> NameValuePairs {
+pub(crate) fn headers_for_origin(
+    origin_headers: &[headers::OriginHeader],
+    origin: Option<&Origin>,
+) -> NameValuePairs {
     let Some(origin) = origin else { return Vec::new() };
-    from.iter().filter_map(|header| header.stored_value(origin)).collect()
+    origin_headers.iter().filter_map(|header| header.stored_value(origin)).collect()
 }

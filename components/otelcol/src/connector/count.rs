@@ -149,8 +149,8 @@ impl Transform for Count {
             let (mut table, mut scratch) = (CountTable::new(), Scratch::default());
             telemetry = telemetry.rewrite(context.level(), &mut |entry| {
                 if *context == Context::SpanEvent {
-                    entry.retain_events(|entry, number| {
-                        scratch.next_event(number);
+                    entry.retain_events(|entry, index| {
+                        scratch.next_event(index);
                         self.count(counts, entry, (&entry.event, 3), &scratch, &mut table);
                         true
                     });
@@ -185,7 +185,7 @@ impl Count {
         scratch: &Scratch,
         table: &mut CountTable,
     ) {
-        for (number, count_metric) in counts.iter().enumerate() {
+        for (index, count_metric) in counts.iter().enumerate() {
             let is_match = processor::any_matches(
                 &count_metric.conditions,
                 entry,
@@ -210,7 +210,7 @@ impl Count {
             if is_complete {
                 let mut resource = Vec::new();
                 entry.resource.write(&mut resource);
-                *table.entry((resource, number)).or_default().entry(pairs).or_default() += 1;
+                *table.entry((resource, index)).or_default().entry(pairs).or_default() += 1;
             }
         }
     }
@@ -218,8 +218,8 @@ impl Count {
 
 fn write(counts: &[CountMetric], table: &CountTable, out: &mut Vec<u8>) {
     let end = now();
-    for ((resource, number), by_attributes) in table {
-        let Metric { name, description, .. } = &counts[*number].metric;
+    for ((resource, metric_index), by_attributes) in table {
+        let Metric { name, description, .. } = &counts[*metric_index].metric;
         encode::resource(resource, "countconnector", out, |out| {
             encode::metric(name, [description, ""], (MetricKind::Sum, true), out, |out| {
                 by_attributes.iter().for_each(|(pairs, count)| {

@@ -51,8 +51,9 @@ impl Dimensions {
     pub fn write(&self, messages: &[(&Message<'_>, u32)], pairs: &mut EncodedAttributes) {
         for (dimension, glob) in &self.0 {
             if let Some(glob) = glob {
-                let all = messages.iter().rev().flat_map(|(message, field)| message.attributes(*field));
-                let found: std::collections::BTreeMap<_, _> = all
+                let attributes =
+                    messages.iter().rev().flat_map(|(message, field)| message.attributes(*field));
+                let found: std::collections::BTreeMap<_, _> = attributes
                     .filter(|(name, _)| glob.is_match(name))
                     .collect::<Vec<_>>()
                     .into_iter()

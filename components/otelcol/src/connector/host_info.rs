@@ -94,22 +94,22 @@ impl Transform for HostInfo {
         Otlp::acknowledge(telemetry);
     }
 
-    fn release(&self, all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         let (seen_hosts, last_flush) = &mut *state;
-        if seen_hosts.is_empty() || (!all && last_flush.elapsed() < self.flush_interval) {
+        if seen_hosts.is_empty() || (!flush_all && last_flush.elapsed() < self.flush_interval) {
             return;
         }
         let hosts = std::mem::take(seen_hosts);
         *last_flush = Instant::now();
         drop(state);
-        let (at, mut out) = (now(), Vec::new());
+        let (timestamp, mut out) = (now(), Vec::new());
         encode::resource(&[], "hostinfoconnector", &mut out, |out| {
             encode::metric("traces_host_info", ["", ""], (MetricKind::Gauge, false), out, |out| {
                 for host in &hosts {
                     let mut pairs = EncodedAttributes::default();
                     pairs.push("grafana.host.id", &(&**host).into());
-                    encode::count(&pairs, TimeRange { start: at, end: at }, 1, &[], out);
+                    encode::count(&pairs, TimeRange { start: timestamp, end: timestamp }, 1, &[], out);
                 }
             });
         });

@@ -94,9 +94,9 @@ impl Arguments {
 
     /// Returns the value of the first attribute in `names` that is present.
     fn first_attribute(names: &[String], span: &Message<'_>, resource: &Message<'_>) -> Option<String> {
-        let both = attribute_sources(span, resource);
+        let sources = attribute_sources(span, resource);
         let value =
-            |name: &String| both.iter().rev().find_map(|(message, field)| message.attribute(*field, name));
+            |name: &String| sources.iter().rev().find_map(|(message, field)| message.attribute(*field, name));
         names.iter().find_map(|name| value(name).map(|value| value.to_text().into_owned()))
     }
 }
@@ -190,18 +190,18 @@ impl Transform for ServiceGraph {
         for resource in telemetry.resources() {
             let resource_message = resource.header();
             let Some(service) = resource_message.attribute(1, "service.name") else { continue };
-            for record_span in resource.scopes().flat_map(|scope| scope.items()) {
-                self.record_span(&mut state, &service.to_text(), &resource_message, &record_span);
+            for span in resource.scopes().flat_map(|scope| scope.items()) {
+                self.record_span(&mut state, &service.to_text(), &resource_message, &span);
             }
         }
         drop(state);
         Otlp::acknowledge(telemetry);
     }
 
-    fn release(&self, all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         self.expire(&mut state);
-        if !all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
+        if !flush_all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
             return;
         }
         state.last_flush = Instant::now();
@@ -272,13 +272,15 @@ impl ServiceGraph {
     /// Expires unpaired spans and records the missing, uninstrumented side as a virtual node.
     fn expire(&self, state: &mut State) {
         let ttl = self.arguments.store.ttl;
-        for (_, (mut edge, _)) in state.pending_edges.extract_if(|_, (_, since)| since.elapsed() >= ttl) {
+        for (_, (mut edge, _)) in
+            state.pending_edges.extract_if(|_, (_, created_at)| created_at.elapsed() >= ttl)
+        {
             self.expired.inc();
             if self.arguments.virtual_node_peer_attributes.is_empty() {
                 continue;
             }
             edge.connection = "virtual_node";
-            let missing = match (&edge.client, &edge.server) {
+            let missing_side = match (&edge.client, &edge.server) {
                 (Some(_), None) => {
                     let peer = edge.peer.clone().unwrap_or_else(|| "unknown".to_owned());
                     edge.server = Some((peer, Duration::ZERO));
@@ -290,12 +292,13 @@ impl ServiceGraph {
                 }
                 _ => continue,
             };
-            self.record_edge(&mut state.series, edge, missing);
+            self.record_edge(&mut state.series, edge, missing_side);
         }
     }
 
-    fn record_edge(&self, series: &mut HashMap<EncodedAttributes, Series>, edge: Edge, missing: &str) {
-        let (Some((client, client_duration)), Some((server, elapsed))) = (edge.client, edge.server) else {
+    fn record_edge(&self, series: &mut HashMap<EncodedAttributes, Series>, edge: Edge, missing_side: &str) {
+        let (Some((client, client_duration)), Some((server, server_duration))) = (edge.client, edge.server)
+        else {
             return;
         };
         let mut pairs = EncodedAttributes::default();
@@ -303,8 +306,8 @@ impl ServiceGraph {
         pairs.push("server", &server.into());
         pairs.push("connection_type", &edge.connection.into());
         pairs.push("failed", &if edge.has_failed { "true" } else { "false" }.into());
-        if self.arguments.virtual_node_extra_label && !missing.is_empty() {
-            pairs.push("virtual_node", &missing.into());
+        if self.arguments.virtual_node_extra_label && !missing_side.is_empty() {
+            pairs.push("virtual_node", &missing_side.into());
         }
         let mut dimensions = edge.dimensions;
         dimensions.sort_by(|(item, _), (other, _)| item.cmp(other));
@@ -316,23 +319,23 @@ impl ServiceGraph {
             0 => Histogram::explicit(&self.bounds),
             size => Histogram::exponential(size),
         };
-        let new = || Series {
+        let new_series = || Series {
             requests: 0,
             failed: 0,
             client: histogram(),
             server: histogram(),
             last_used: Instant::now(),
         };
-        let series = series.entry(pairs).or_insert_with(new);
+        let series = series.entry(pairs).or_insert_with(new_series);
         series.requests += 1;
         series.failed += u64::from(edge.has_failed);
         series.client.observe(client_duration.as_secs_f64(), &self.bounds);
-        series.server.observe(elapsed.as_secs_f64(), &self.bounds);
+        series.server.observe(server_duration.as_secs_f64(), &self.bounds);
         series.last_used = Instant::now();
     }
 
     fn write(&self, series: &HashMap<EncodedAttributes, Series>, out: &mut Vec<u8>) {
-        let record_span = TimeRange { start: self.start, end: now() };
+        let time_range = TimeRange { start: self.start, end: now() };
         let metric_name = |name: &str| format!("traces_service_graph_request_{name}");
         encode::resource(&[], "traces_service_graph", out, |out| {
             for (name, select) in [
@@ -342,7 +345,7 @@ impl ServiceGraph {
                 encode::metric(&metric_name(name), ["", ""], (MetricKind::Sum, false), out, |out| {
                     series
                         .iter()
-                        .for_each(|(pairs, item)| encode::count(pairs, record_span, select(item), &[], out));
+                        .for_each(|(pairs, item)| encode::count(pairs, time_range, select(item), &[], out));
                 });
             }
             let shape = if self.arguments.exponential_histogram_max_size > 0 {
@@ -356,7 +359,7 @@ impl ServiceGraph {
             ] {
                 encode::metric(&metric_name(name), ["", "s"], (shape, false), out, |out| {
                     series.iter().for_each(|(pairs, item)| {
-                        select(item).write(pairs, record_span, &[], &self.bounds, out)
+                        select(item).write(pairs, time_range, &[], &self.bounds, out)
                     });
                 });
             }

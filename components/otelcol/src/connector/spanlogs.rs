@@ -107,10 +107,10 @@ impl Transform for SpanLogs {
             let mut records = Vec::new();
             for scope in resource.scopes() {
                 let mut last_trace = Vec::new();
-                for lines_for_span in scope.items() {
-                    let trace = lines_for_span.bytes(field::TRACE).into_owned();
-                    let is_new = trace != last_trace;
-                    self.lines_for_span(&resource_message, &lines_for_span, is_new, &mut |kind, pairs| {
+                for span in scope.items() {
+                    let trace = span.bytes(field::TRACE).into_owned();
+                    let is_new_trace = trace != last_trace;
+                    self.lines_for_span(&resource_message, &span, is_new_trace, &mut |kind, pairs| {
                         if out.len() + records.len() >= limit {
                             dropped += 1;
                             return;
@@ -150,7 +150,7 @@ impl SpanLogs {
         &self,
         resource: &Message<'_>,
         span: &Message<'_>,
-        is_new: bool,
+        is_new_trace: bool,
         write: &mut dyn FnMut(&str, &Pairs<'_>),
     ) {
         let Arguments { spans, roots, processes, events, overrides, .. } = &self.arguments;
@@ -162,7 +162,7 @@ impl SpanLogs {
         )];
         copy_attributes(resource, 1, &self.arguments.process_attributes, &mut process);
         process.push(trace);
-        if *processes && is_new {
+        if *processes && is_new_trace {
             write("process", &process);
         }
         if !(*spans || is_root || *events) {
@@ -210,8 +210,8 @@ impl SpanLogs {
     }
 }
 
-fn copy_attributes<'a>(from: &Message<'a>, field: u32, names: &'a [String], pairs: &mut Pairs<'a>) {
-    pairs.extend(names.iter().filter_map(|name| Some((&**name, from.attribute(field, name)?))));
+fn copy_attributes<'a>(source: &Message<'a>, field: u32, names: &'a [String], pairs: &mut Pairs<'a>) {
+    pairs.extend(names.iter().filter_map(|name| Some((&**name, source.attribute(field, name)?))));
 }
 
 /// Formats the pairs as logfmt.

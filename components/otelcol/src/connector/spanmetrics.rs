@@ -128,15 +128,15 @@ impl Transform for SpanMetrics {
         Otlp::acknowledge(telemetry);
     }
 
-    fn release(&self, all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        if !all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
+        if !flush_all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
             return;
         }
         self.expire(&mut state);
         let (mut out, mut points) = (Vec::new(), 0);
         for resource_series in state.resources.values() {
-            points += self.write(resource_series, !all && !self.is_delta(), &mut out);
+            points += self.write(resource_series, !flush_all && !self.is_delta(), &mut out);
         }
         self.series.set(points as i64);
         if self.is_delta() {
@@ -162,11 +162,12 @@ impl SpanMetrics {
         resource_message: &Message<'_>,
     ) -> &'s mut ResourceSeries {
         let mut key = EncodedAttributes::default();
-        let mut all = resource_message.attributes(1);
+        let mut attributes = resource_message.attributes(1);
         let key_names = &self.arguments.resource_metrics_key_attributes;
-        all.retain(|(name, _)| key_names.is_empty() || key_names.iter().any(|key_name| key_name == name));
-        all.sort_by(|(entry, _), (other, _)| entry.cmp(other));
-        all.iter().for_each(|(name, value)| key.push(name, value));
+        attributes
+            .retain(|(name, _)| key_names.is_empty() || key_names.iter().any(|key_name| key_name == name));
+        attributes.sort_by(|(entry, _), (other, _)| entry.cmp(other));
+        attributes.iter().for_each(|(name, value)| key.push(name, value));
         let mut bytes = Vec::new();
         key.write(1, &mut bytes);
         let resources = &mut state.resources;
@@ -322,7 +323,9 @@ impl SpanMetrics {
 
     /// Removes the resources and series that have expired.
     fn expire(&self, state: &mut State) {
-        let is_fresh = |last_used: Instant, after: Duration| after.is_zero() || last_used.elapsed() < after;
+        let is_fresh = |last_used: Instant, expiration: Duration| {
+            expiration.is_zero() || last_used.elapsed() < expiration
+        };
         let (resources, series) = (self.arguments.metrics_expiration, self.arguments.series_expiration);
         state.resources.retain(|_, resource| is_fresh(resource.last_used, resources));
         for resource in state.resources.values_mut() {

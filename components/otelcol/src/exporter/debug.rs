@@ -56,7 +56,7 @@ pub struct Debug {
     arguments: Arguments,
     id: String,
     window_start: Mutex<Instant>,
-    written: AtomicU64,
+    batches_in_window: AtomicU64,
 }
 
 impl Transform for Debug {
@@ -67,8 +67,8 @@ impl Transform for Debug {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let (window_start, written) = (Mutex::new(Instant::now()), AtomicU64::new(0));
-        Ok(Self { arguments: arguments.clone(), id: setup.id().to_owned(), window_start, written })
+        let (window_start, batches_in_window) = (Mutex::new(Instant::now()), AtomicU64::new(0));
+        Ok(Self { arguments: arguments.clone(), id: setup.id().to_owned(), window_start, batches_in_window })
     }
 
     fn outputs(_: &Arguments) -> Vec<Consumer> {
@@ -103,10 +103,10 @@ impl Debug {
         let mut window_start = self.window_start.lock();
         if window_start.elapsed().as_secs() >= 1 {
             *window_start = Instant::now();
-            self.written.store(0, Ordering::Relaxed);
+            self.batches_in_window.store(0, Ordering::Relaxed);
         }
         let Arguments { sampling_initial: first, sampling_thereafter: thereafter, .. } = self.arguments;
-        let number = self.written.fetch_add(1, Ordering::Relaxed);
+        let number = self.batches_in_window.fetch_add(1, Ordering::Relaxed);
         number < first || thereafter > 0 && (number - first).is_multiple_of(thereafter)
     }
 }

@@ -152,8 +152,8 @@ impl OtlpExporter for BalancedExporter {
     type Arguments = Backends;
 
     fn targets(arguments: &Backends) -> Vec<Target> {
-        let all = arguments.addresses.iter().chain(&arguments.former);
-        let pairs = all.flat_map(|address| Kind::ALL.map(|kind| (address, kind)));
+        let addresses = arguments.addresses.iter().chain(&arguments.former);
+        let pairs = addresses.flat_map(|address| Kind::ALL.map(|kind| (address, kind)));
         pairs.filter_map(|(address, kind)| target(&arguments.balancing, address, kind)).collect()
     }
 
@@ -168,7 +168,7 @@ fn target(arguments: &Arguments, address: &str, kind: Kind) -> Option<Target> {
     let queue = queue.as_ref().or(arguments.sending_queue.as_ref());
     let retry = retry.as_ref().or(arguments.retry_on_failure.as_ref());
     let has_port = address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    let clients = Client {
+    let backend_client = Client {
         endpoint: if has_port { address.to_owned() } else { format!("{address}:4317") },
         compression: client.compression,
         headers: client.headers.clone(),
@@ -182,8 +182,13 @@ fn target(arguments: &Arguments, address: &str, kind: Kind) -> Option<Target> {
         keepalive: client.keepalive.clone(),
     };
     let queue = queue.cloned().or_else(SendingQueue::defaults)?;
-    let target =
-        super::otlp::target(&clients, kind, *timeout, queue, retry.cloned().or_else(Retry::defaults)?)?;
+    let target = super::otlp::target(
+        &backend_client,
+        kind,
+        *timeout,
+        queue,
+        retry.cloned().or_else(Retry::defaults)?,
+    )?;
     Some(Target { address: address.to_owned(), name: endpoint_name(kind, address), ..target })
 }
 
@@ -268,10 +273,10 @@ impl LoadBalancing {
             running.control.update(Arc::new(backends));
             return Ok(());
         }
-        let first = Backends { former, ..backends.clone() };
+        let initial_backends = Backends { former, ..backends.clone() };
         let instance = setup.subcomponent::<WriterComponent<ExportWriter<BalancedExporter>>>(
             BACKENDS,
-            first,
+            initial_backends,
             setup.services().clone(),
         );
         let instance = instance.map_err(RunError::new)?;
@@ -327,9 +332,13 @@ fn persist_backends(dir: &Path, arguments: &Arguments, addresses: &[String]) -> 
     let persisted = fs::read_to_string(&file).unwrap_or_default();
     let removed = persisted.lines().map(str::to_owned).filter(|address| !addresses.contains(address));
     let former: Vec<String> = removed.filter(has_queue).collect();
-    let (new, all) = (file.with_extension("new"), [addresses, &former].concat().join("\n"));
+    let (temp_file, content) = (file.with_extension("new"), [addresses, &former].concat().join("\n"));
     // Errors are ignored: the queues are on the same disk and report its failures.
-    drop(fs::create_dir_all(dir).and_then(|()| fs::write(&new, all)).and_then(|()| fs::rename(&new, file)));
+    drop(
+        fs::create_dir_all(dir)
+            .and_then(|()| fs::write(&temp_file, content))
+            .and_then(|()| fs::rename(&temp_file, file)),
+    );
     former
 }
 

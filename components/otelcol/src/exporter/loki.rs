@@ -158,11 +158,12 @@ impl EntryBatch {
             !HINTS.contains(&&**key) && !promoted.iter().any(|(name, _)| name == key)
         };
         attributes.retain(stays_in_line);
-        let rest = resource.attributes.iter().filter(|pair| stays_in_line(pair)).cloned().collect::<Vec<_>>();
+        let resource_attributes =
+            resource.attributes.iter().filter(|pair| stays_in_line(pair)).cloned().collect::<Vec<_>>();
         let line = if is_logfmt {
-            logfmt(record, &attributes, &rest, scope)
+            logfmt(record, &attributes, &resource_attributes, scope)
         } else {
-            json(record, &attributes, &rest, scope)
+            json(record, &attributes, &resource_attributes, scope)
         };
         let mut labels = LabelsBuilder::default();
         for (name, value) in &promoted {
@@ -258,8 +259,8 @@ fn set(labels: &mut Vec<(String, String)>, name: &str, value: String) {
 
 /// Returns the record's timestamp in nanoseconds since the epoch.
 fn time(record: &Message<'_>) -> i64 {
-    let given = [TIME, OBSERVED].into_iter().map(|field| record.number(field)).find(|time| *time > 0);
-    given.unwrap_or_else(otlp::now) as i64
+    let timestamp = [TIME, OBSERVED].into_iter().map(|field| record.number(field)).find(|time| *time > 0);
+    timestamp.unwrap_or_else(otlp::now) as i64
 }
 
 /// Formats a record as a JSON object.
@@ -403,7 +404,9 @@ mod tests {
             types::ResourceLogs { resource: Some(resource), scope_logs: vec![scope], ..Default::default() };
         let bytes = types::Logs { resource_logs: vec![logs] }.encode_to_vec().into();
         let mut batch = EntryBatch::default();
-        EntryBatch::for_each_batch(Part { bytes, items: 1, ..Part::default() }, &mut |all| batch = all);
+        EntryBatch::for_each_batch(Part { bytes, items: 1, ..Part::default() }, &mut |converted| {
+            batch = converted
+        });
         (batch.streams[0].to_string(), batch.lines[0].1.clone())
     }
 
@@ -419,8 +422,8 @@ mod tests {
     #[test]
     fn acknowledging_lines_acknowledges_records() {
         let collected = testkit::CollectedLines::default();
-        let to = LogsReceiver::new("to");
-        to.fill(collected.clone());
+        let receiver = LogsReceiver::new("to");
+        receiver.fill(collected.clone());
         let setup =
             Setup::detached("otelcol.exporter.loki.x", std::path::Path::new("/"), Services::default());
         let bridge = Loki::new(&Arguments { forward_to: Vec::new() }, &setup).unwrap();
@@ -428,10 +431,10 @@ mod tests {
         let telemetry = Telemetry::validate(Kind::Logs, otlp::from_json(Kind::Logs, json).unwrap().into());
         let acknowledged = Arc::new(AtomicBool::new(false));
         let notify = acknowledged.clone();
-        let receipt = Receipt::new(move |all| notify.store(all, Ordering::Relaxed));
+        let receipt = Receipt::new(move |is_acknowledged| notify.store(is_acknowledged, Ordering::Relaxed));
         let telemetry = telemetry.unwrap().with_origin_and_receipt(None, &receipt);
         receipt.acknowledge();
-        bridge.convert(telemetry, &Fanout::new(vec![to], &setup).unwrap());
+        bridge.convert(telemetry, &Fanout::new(vec![receiver], &setup).unwrap());
         assert!(acknowledged.load(Ordering::Relaxed));
     }
 

@@ -30,8 +30,8 @@ use http::HeaderValue;
 use model::flow::{Capacity, Consume, QueueControl, Signal as _};
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
-    Addressed, EndpointState, NamedConsumer, Outputs, Poster, PosterConfig, RunningDelivery, StartedEndpoint,
-    Transfer, Writer,
+    EndpointIdentity, EndpointState, NamedConsumer, Outputs, Poster, PosterConfig, RunningDelivery,
+    StartedEndpoint, Transfer, Writer,
 };
 use syntax::Block;
 use tokio::runtime::Handle;
@@ -83,7 +83,7 @@ pub struct Target {
     retry: Retry,
 }
 
-impl Addressed for Target {
+impl EndpointIdentity for Target {
     fn name(&self) -> &str {
         &self.name
     }
@@ -167,7 +167,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let host = headers.remove(http::header::HOST);
         let tenant = headers.get("x-scope-orgid").cloned();
         let cloud = auth::sigv4::for_endpoint(&target.auth.cloud, &target.url);
-        let address = PosterConfig {
+        let poster_config = PosterConfig {
             url: &target.url,
             http_client: &target.http,
             cloud_auth: &cloud,
@@ -178,7 +178,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             round_robin_dns: false,
         };
         let per_request = target.auth.from_origin.iter().map(auth::headers::OriginHeader::name);
-        let poster = Poster::new(address, setup)?.with_overridable(per_request);
+        let poster = Poster::new(poster_config, setup)?.with_overridable(per_request);
         let memory = config.buffer.memory_bytes as u64;
         let opened = OpenedDelivery::new(&config, |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
@@ -271,7 +271,7 @@ impl Consume<Otlp> for QueueInput {
         if telemetry.kind() != self.target.kind {
             return Otlp::acknowledge(telemetry);
         }
-        let acknowledge = self.target.queue.acknowledge(&self.target.retry);
+        let acknowledge = self.target.queue.ack_mode(&self.target.retry);
         let (max_items, max_bytes) = self.target.queue.request_limits();
         for (headers, telemetry) in self.group_by_headers(telemetry) {
             for piece in telemetry.split(max_items, max_bytes) {
@@ -298,14 +298,14 @@ impl Consume<Otlp> for QueueInput {
 impl QueueInput {
     /// Groups telemetry by the headers that it must be sent with.
     fn group_by_headers(&self, telemetry: Telemetry) -> Vec<(Box<str>, Telemetry)> {
-        let from = &self.target.auth.from_origin;
-        if from.is_empty() {
+        let origin_headers = &self.target.auth.from_origin;
+        if origin_headers.is_empty() {
             return vec![(Box::default(), telemetry)];
         }
         let kind = telemetry.kind();
         let mut groups: Vec<(Box<str>, Telemetry)> = Vec::new();
         for part in telemetry.into_parts() {
-            let headers = auth::headers_for_origin(from, part.origin.as_deref());
+            let headers = auth::headers_for_origin(origin_headers, part.origin.as_deref());
             let lines: String = headers.iter().map(|(name, value)| format!("{name}: {value}\n")).collect();
             let at = groups.iter().position(|(other, _)| **other == *lines).unwrap_or_else(|| {
                 groups.push((lines.into(), Telemetry::empty(kind)));

@@ -24,8 +24,8 @@ pub struct Arguments {
     /// Full URL for logs. Defaults to the client's `endpoint` followed by `/v1/logs`.
     pub logs_endpoint: OptionalUrl,
     /// Encoding of request bodies: `proto` or `json`.
-    #[syntax(default = Writing::Proto)]
-    pub encoding: Writing,
+    #[syntax(default = RequestEncoding::Proto)]
+    pub encoding: RequestEncoding,
     /// The server's URL and the HTTP client settings.
     #[syntax(block, required)]
     pub client: Client,
@@ -42,7 +42,7 @@ pub struct Arguments {
 
 syntax::text_enum! {
     /// The encoding of request bodies.
-    pub enum Writing {
+    pub enum RequestEncoding {
         /// Binary protobuf.
         Proto = "proto",
         /// JSON.
@@ -193,7 +193,7 @@ fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
         name: kind.name().to_owned(),
         address: String::new(),
         url: arguments.url(kind)?,
-        wire_format: if arguments.encoding == Writing::Json {
+        wire_format: if arguments.encoding == RequestEncoding::Json {
             WireFormat::Json
         } else {
             WireFormat::Protobuf

@@ -95,12 +95,13 @@ impl QueuedTelemetry {
 
     /// Returns the telemetry, without receipts.
     pub fn telemetry(&self, kind: Kind) -> Telemetry {
-        let mut all = Telemetry::empty(kind);
+        let mut combined = Telemetry::empty(kind);
         for bytes in &self.content.parts {
             // The data was validated when it was received.
-            all.append(Telemetry::validate(kind, bytes.clone()).unwrap_or_else(|_| Telemetry::empty(kind)));
+            combined
+                .append(Telemetry::validate(kind, bytes.clone()).unwrap_or_else(|_| Telemetry::empty(kind)));
         }
-        all
+        combined
     }
 
     /// Returns the items in `rows`, without receipts.
@@ -199,8 +200,8 @@ impl Codec for TelemetryCodec {
     }
 
     fn decode(&self, content: &[u8]) -> Result<QueuedTelemetry, MalformedRecord> {
-        let (_, head, request) = split(content)?;
-        let content = Content { parts: vec![Bytes::copy_from_slice(request)], ..head };
+        let (_, metadata, request) = split(content)?;
+        let content = Content { parts: vec![Bytes::copy_from_slice(request)], ..metadata };
         Ok(QueuedTelemetry::without_receipts(content))
     }
 }

@@ -84,8 +84,9 @@ impl Protocol for Sender {
             (self.options.request_limits.0, self.options.request_limits.1.min(max_bytes));
         let (mut parts, mut len, mut items) = (Vec::new(), 0, 0);
         let mut headers: Option<Box<str>> = None;
-        for (payload, from) in payloads {
-            let payload = if from > 0 { self.slice(&payload, from..payload.rows()) } else { payload };
+        for (payload, first_row) in payloads {
+            let payload =
+                if first_row > 0 { self.slice(&payload, first_row..payload.rows()) } else { payload };
             let fits = len + payload.len() <= limit && items + payload.rows() <= max_items;
             if !fits && headers.is_some() {
                 break;
@@ -122,17 +123,17 @@ impl Protocol for Sender {
         let started = Instant::now();
         let response = self.post(request).await;
         // The numbers of lost and unconfirmed items, if the server accepted the request.
-        let stored = match response.outcome {
+        let undelivered_counts = match response.outcome {
             Outcome::Accepted => Some((0, 0)),
             Outcome::Partial(rejected) => Some(rejected.split_counts(request.items)),
             _ => None,
         };
-        if let Some((lost, unconfirmed)) = stored {
+        if let Some((lost, unconfirmed)) = undelivered_counts {
             self.metrics.sent.inc_by((request.items - lost - unconfirmed) as u64);
             self.metrics.failed.inc_by(lost as u64);
         }
         if let Some(backend) = &self.backend {
-            backend.observe(started.elapsed(), stored.is_some());
+            backend.observe(started.elapsed(), undelivered_counts.is_some());
         }
         response
     }
@@ -162,15 +163,15 @@ impl Sender {
             return Ok(uncompressed);
         }
         // Reserve the gRPC frame header: the compression flag and the message length.
-        let frame = if *wire_format == WireFormat::Grpc { grpc::HEADER_SIZE } else { 0 };
-        let mut body = Vec::with_capacity(frame + uncompressed.len());
-        body.resize(frame, 0);
+        let header_len = if *wire_format == WireFormat::Grpc { grpc::HEADER_SIZE } else { 0 };
+        let mut body = Vec::with_capacity(header_len + uncompressed.len());
+        body.resize(header_len, 0);
         encoding
             .compress(&uncompressed, *level, &mut body)
             .map_err(|error| format!("compression failed: {error}"))?;
         if *wire_format == WireFormat::Grpc {
-            let header = grpc::frame_header(encoding.header().is_some(), body.len() - frame);
-            body[..frame].copy_from_slice(&header);
+            let header = grpc::frame_header(encoding.header().is_some(), body.len() - header_len);
+            body[..header_len].copy_from_slice(&header);
         }
         Ok(body.into())
     }
@@ -182,9 +183,9 @@ impl Sender {
         };
         let request_timeout = self.options.timeout;
         let started = Instant::now();
-        let sent = timeout(request_timeout, self.poster.post(headers, body)).await;
+        let result = timeout(request_timeout, self.poster.post(headers, body)).await;
         if self.options.wire_format == WireFormat::Grpc {
-            let (code, response) = match &sent {
+            let (code, response) = match &result {
                 // Exclude the gRPC frame header from the size.
                 Ok(Ok(raw_response)) => (
                     response::code(raw_response).unwrap_or(UNAVAILABLE),
@@ -201,13 +202,17 @@ impl Sender {
                 sizes,
             });
         }
-        match sent {
+        match result {
             Ok(Ok(raw_response)) if self.options.wire_format == WireFormat::Grpc => {
                 response::grpc(&raw_response)
             }
             Ok(Ok(raw_response)) => response::http(&raw_response),
-            Ok(Err(error)) => Response::missing(format!("{error}{}", self.protocol_mismatch_hint(&error))),
-            Err(_) => Response::missing(format!("no response within {} s", request_timeout.as_secs_f64())),
+            Ok(Err(error)) => {
+                Response::transport_error(format!("{error}{}", self.protocol_mismatch_hint(&error)))
+            }
+            Err(_) => {
+                Response::transport_error(format!("no response within {} s", request_timeout.as_secs_f64()))
+            }
         }
     }
 
@@ -225,12 +230,12 @@ impl Sender {
 
     fn headers(&self, forwarded: &str) -> Result<HeaderMap, String> {
         let mut headers = HeaderMap::new();
-        let (media, encoding) = match self.options.wire_format {
+        let (content_type, encoding) = match self.options.wire_format {
             WireFormat::Grpc => ("application/grpc", HeaderName::from_static("grpc-encoding")),
             WireFormat::Protobuf => ("application/x-protobuf", header::CONTENT_ENCODING),
             WireFormat::Json => ("application/json", header::CONTENT_ENCODING),
         };
-        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media));
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
         if let Some(host) = &self.options.host {
             headers.insert(header::HOST, host.clone());
         }

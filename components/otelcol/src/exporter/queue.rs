@@ -112,7 +112,7 @@ impl SendingQueue {
     }
 
     /// Returns when senders are acknowledged.
-    pub(super) fn acknowledge(&self, retry: &Retry) -> AckMode {
+    pub(super) fn ack_mode(&self, retry: &Retry) -> AckMode {
         if !retry.enabled && (!self.enabled || self.wait_for_result) {
             AckMode::Sent
         } else if self.requires_ack() {
@@ -138,7 +138,7 @@ impl SendingQueue {
 
     /// Builds the queue configuration for one signal.
     pub fn config(&self, kind: Kind, url: &str, dir: &Path, retry: &Retry) -> Config {
-        let (min, wait) = match &self.batch {
+        let (min_batch_bytes, flush_timeout) = match &self.batch {
             Some(batch) if batch.sizer == "items" => {
                 (batch.min_size.saturating_mul(ITEM_BYTES), batch.flush_timeout)
             }
@@ -156,8 +156,8 @@ impl SendingQueue {
                 min_shards: 1,
                 // Data points must arrive in order.
                 max_shards: if kind == Kind::Metrics { 1 } else { self.num_consumers.max(1) },
-                max_samples_per_send: min.clamp(1, MAX_REQUEST_BYTES),
-                batch_send_deadline: wait.max(Duration::from_millis(1)),
+                max_samples_per_send: min_batch_bytes.clamp(1, MAX_REQUEST_BYTES),
+                batch_send_deadline: flush_timeout.max(Duration::from_millis(1)),
                 min_backoff: retry.initial_interval.max(Duration::from_millis(1)),
                 max_backoff: retry.max_interval.max(retry.initial_interval).max(Duration::from_millis(1)),
                 retry_on_http_429: true,

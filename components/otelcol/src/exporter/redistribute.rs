@@ -17,7 +17,7 @@ use super::route::Router;
 use crate::auth::headers::{OriginHeader, origin_from_lines};
 
 /// The number of bytes read from disk at a time, and therefore the most that a crash can duplicate.
-const WINDOW: usize = 16 << 20;
+const READ_WINDOW_BYTES: usize = 16 << 20;
 /// How long to wait for the other queues to free capacity, and again to acknowledge the data. Both may
 /// require writing to disk.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,12 +28,12 @@ pub(super) fn redistribute_log(log: &mut Log<QueuedTelemetry>, router: &Router, 
     log.rewind();
     // Data that the other queues do not accept stays on disk, for the next start or the backend's return.
     while wait_for_capacity(router, target.kind) {
-        let read = log.read_remaining(WINDOW, &mut Losses::default(), |_| true);
-        let (records, pieces): (Vec<u64>, Vec<QueuedTelemetry>) = read.into_iter().unzip();
-        if pieces.is_empty() || !reroute(router, target.kind, &target.auth.from_origin, &pieces) {
+        let read = log.read_remaining(READ_WINDOW_BYTES, &mut Losses::default(), |_| true);
+        let (records, payloads): (Vec<u64>, Vec<QueuedTelemetry>) = read.into_iter().unzip();
+        if payloads.is_empty() || !reroute(router, target.kind, &target.auth.from_origin, &payloads) {
             break;
         }
-        moved += pieces.iter().map(QueuedTelemetry::rows).sum::<usize>() as u64;
+        moved += payloads.iter().map(QueuedTelemetry::rows).sum::<usize>() as u64;
         log.acknowledge(&records);
         save(log);
     }
@@ -60,15 +60,20 @@ fn wait_for_capacity(router: &Router, kind: Kind) -> bool {
 }
 
 /// Routes `payloads` to the other backends and returns whether all of them were acknowledged.
-fn reroute(router: &Router, kind: Kind, from: &[OriginHeader], pieces: &[QueuedTelemetry]) -> bool {
+fn reroute(
+    router: &Router,
+    kind: Kind,
+    origin_headers: &[OriginHeader],
+    payloads: &[QueuedTelemetry],
+) -> bool {
     let (result_tx, result_rx) = mpsc::channel();
     let receipt = Receipt::reporting(move |is_acknowledged, rejection| {
         // A 503 rejection means that a queue was full and did not accept the data.
         let is_accepted = rejection.is_none_or(|rejection| rejection.status != 503);
         let _is_awaited = result_tx.send(is_acknowledged && is_accepted).is_ok();
     });
-    for payload in pieces {
-        let origin = origin_from_lines(from, &payload.content.headers);
+    for payload in payloads {
+        let origin = origin_from_lines(origin_headers, &payload.content.headers);
         router.consume(payload.telemetry(kind).with_origin_and_receipt(Some(Arc::new(origin)), &receipt));
     }
     receipt.acknowledge();
@@ -91,13 +96,14 @@ mod tests {
     /// A mock queue that acknowledges or loses telemetry, and records the headers that it would be sent with.
     struct MockQueue {
         is_acknowledged: bool,
-        from: Vec<OriginHeader>,
+        origin_headers: Vec<OriginHeader>,
         headers: Mutex<otlp::NameValuePairs>,
     }
 
     impl Consume<Otlp> for MockQueue {
         fn consume(&self, telemetry: Telemetry) {
-            *self.headers.lock() = headers_for_origin(&self.from, telemetry.parts()[0].origin.as_deref());
+            *self.headers.lock() =
+                headers_for_origin(&self.origin_headers, telemetry.parts()[0].origin.as_deref());
             if self.is_acknowledged { Otlp::acknowledge(telemetry) } else { Otlp::discard_as_lost(telemetry) }
         }
 
@@ -107,21 +113,24 @@ mod tests {
     #[test]
     fn reroute_keeps_headers_and_requires_acknowledgment() {
         let source = "header { key = \"a\"\nfrom_context = \"tenant\" }\nheader { key = \"b\"\nfrom_attribute = \"user\" }";
-        let from =
+        let origin_headers =
             Headers::client(&syntax::decode_str(source, &syntax::Scope::new()).unwrap()).unwrap().from_origin;
         let bytes = otlp::from_json(
             Kind::Traces,
             br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"s"}]}]}]}"#,
         );
         let telemetry = Telemetry::validate(Kind::Traces, bytes.unwrap().into()).unwrap();
-        let pieces = [QueuedTelemetry::new(telemetry, 0, "a: 1\nb: 2\n".into(), AckMode::Queued)];
+        let payloads = [QueuedTelemetry::new(telemetry, 0, "a: 1\nb: 2\n".into(), AckMode::Queued)];
         for is_acknowledged in [true, false] {
-            let queue =
-                Arc::new(MockQueue { is_acknowledged, from: from.clone(), headers: Mutex::default() });
+            let queue = Arc::new(MockQueue {
+                is_acknowledged,
+                origin_headers: origin_headers.clone(),
+                headers: Mutex::default(),
+            });
             let (router, name) = (Router::default(), endpoint_name(Kind::Traces, "other"));
             let input: Arc<dyn Consume<Otlp>> = queue.clone();
             router.set(RoutingKey::TraceId, &["other".to_owned()], &[(&*name, input)]);
-            assert_eq!(reroute(&router, Kind::Traces, &from, &pieces), is_acknowledged);
+            assert_eq!(reroute(&router, Kind::Traces, &origin_headers, &payloads), is_acknowledged);
             assert_eq!(*queue.headers.lock(), [("a".into(), "1".into()), ("b".into(), "2".into())]);
         }
     }

@@ -84,7 +84,9 @@ pub fn grpc(raw_response: &HttpResponse) -> Response {
         // the data but may limit its size.
         let mut response = http(raw_response);
         if (200..300).contains(&raw_response.status) {
-            return Response::missing("the response has no gRPC status; is this a gRPC server?".to_owned());
+            return Response::transport_error(
+                "the response has no gRPC status; is this a gRPC server?".to_owned(),
+            );
         } else if response.outcome != Outcome::TooLarge {
             response.outcome = Outcome::Failed;
         }
@@ -133,11 +135,11 @@ fn decompress(raw_response: &HttpResponse) -> Option<Vec<u8>> {
 fn percent_decode(text: &str) -> String {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
-    while let [byte, more @ ..] = rest {
-        let code = if *byte == b'%' { more.get(..2) } else { None };
+    while let [byte, tail @ ..] = rest {
+        let code = if *byte == b'%' { tail.get(..2) } else { None };
         let code = code.and_then(|code| u8::from_str_radix(std::str::from_utf8(code).ok()?, 16).ok());
         out.push(code.unwrap_or(*byte));
-        rest = if code.is_some() { &more[2..] } else { more };
+        rest = if code.is_some() { &tail[2..] } else { tail };
     }
     String::from_utf8_lossy(&out).into_owned()
 }
@@ -161,8 +163,8 @@ fn partial_success(body: &[u8]) -> (u64, String) {
 
 /// Like `partial_success`, for a JSON response.
 fn partial_success_in_json(body: &[u8]) -> Option<(u64, String)> {
-    let raw_response: serde_json::Value = serde_json::from_slice(body).ok()?;
-    let partial = &raw_response["partialSuccess"];
+    let json: serde_json::Value = serde_json::from_slice(body).ok()?;
+    let partial = &json["partialSuccess"];
     let count = ["rejectedSpans", "rejectedDataPoints", "rejectedLogRecords"]
         .iter()
         .find_map(|name| partial.get(name));

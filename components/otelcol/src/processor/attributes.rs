@@ -109,18 +109,20 @@ impl CompiledAction {
             action;
         let name = name.to_ascii_lowercase();
         let sources = [!value.is_null(), !from_attribute.is_empty(), !from_context.is_empty()];
-        let sources = sources.into_iter().filter(|given| *given).count();
+        let sources = sources.into_iter().filter(|is_set| *is_set).count();
         let has_pattern = !pattern.is_empty();
-        let compiled = || super::select::pattern(pattern);
-        let optional = || has_pattern.then(compiled).transpose();
-        let sets = ["insert", "update", "upsert"].contains(&&*name);
+        let compile_pattern = || super::select::pattern(pattern);
+        let optional_pattern = || has_pattern.then(compile_pattern).transpose();
+        let is_set_action = ["insert", "update", "upsert"].contains(&&*name);
         let problem = match &*name {
             "delete" | "hash" if key.is_empty() && !has_pattern => "key or pattern is required",
             "delete" | "hash" if sources > 0 => "a value is not allowed",
             "delete" | "hash" => "",
             _ if key.is_empty() => "key is required",
-            _ if sets && sources != 1 => "exactly one of value, from_attribute and from_context is required",
-            _ if sets && has_pattern => "pattern is not allowed",
+            _ if is_set_action && sources != 1 => {
+                "exactly one of value, from_attribute and from_context is required"
+            }
+            _ if is_set_action && has_pattern => "pattern is not allowed",
             "extract" | "convert" if sources > 0 => "a value is not allowed",
             "extract" if !has_pattern => "pattern is required",
             _ => "",
@@ -129,8 +131,8 @@ impl CompiledAction {
             return Err(format!("action {name:?}: {problem}"));
         }
         Ok(match &*name {
-            "delete" => Self::Delete(key.clone(), optional()?),
-            "hash" => Self::Hash(key.clone(), optional()?),
+            "delete" => Self::Delete(key.clone(), optional_pattern()?),
+            "hash" => Self::Hash(key.clone(), optional_pattern()?),
             "extract" => Self::Extract(
                 key.clone(),
                 ExtractPattern::new(pattern).map_err(|error| format!("pattern {error}"))?,
@@ -148,7 +150,7 @@ impl CompiledAction {
                     }
                 },
             ),
-            _ if sets => {
+            _ if is_set_action => {
                 let source = if !from_attribute.is_empty() {
                     Source::Attribute(from_attribute.clone())
                 } else if !from_context.is_empty() {
@@ -172,7 +174,7 @@ impl CompiledAction {
             Self::Set { overwrite, insert, key, source } => {
                 let found = match source {
                     Source::Fixed(value) => Some(value.clone()),
-                    Source::Attribute(from) => entry.item.attribute(field, from),
+                    Source::Attribute(source_key) => entry.item.attribute(field, source_key),
                     Source::Origin(name) => entry.origin.and_then(|origin| origin_value(origin, name)),
                 };
                 let Some(value) = found else { return };
@@ -201,9 +203,9 @@ impl CompiledAction {
                     entry.item.set_attribute(field, name, &part.into());
                 }
             }
-            Self::Convert(key, to) => {
+            Self::Convert(key, target_type) => {
                 let Some(value) = entry.item.attribute(field, key) else { return };
-                if let Some(value) = convert_value(&value, *to) {
+                if let Some(value) = convert_value(&value, *target_type) {
                     entry.item.set_attribute(field, key, &value);
                 }
             }
@@ -238,8 +240,8 @@ fn hash_value(value: &Value<'_>) -> Value<'static> {
 }
 
 /// Converts a value. Returns `None` if that is impossible, in which case the attribute is left unchanged.
-fn convert_value(value: &Value<'_>, to: TargetType) -> Option<Value<'static>> {
-    Some(match (to, value) {
+fn convert_value(value: &Value<'_>, target_type: TargetType) -> Option<Value<'static>> {
+    Some(match (target_type, value) {
         (TargetType::Text, value) => value.to_text().into_owned().into(),
         (TargetType::Int, Value::Double(number)) => Value::Int(*number as i64),
         (TargetType::Int, Value::Bool(flag)) => Value::Int((*flag).into()),
@@ -253,7 +255,7 @@ fn convert_value(value: &Value<'_>, to: TargetType) -> Option<Value<'static>> {
 
 /// The `otelcol.processor.attributes` component.
 pub struct Attributes {
-    select: Selector,
+    selector: Selector,
     actions: Vec<CompiledAction>,
 }
 
@@ -265,7 +267,7 @@ impl Transform for Attributes {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let select =
+        let selector =
             Selector::new(arguments.include.as_ref(), arguments.exclude.as_ref()).map_err(BuildError::new)?;
         let actions = arguments
             .action
@@ -273,7 +275,7 @@ impl Transform for Attributes {
             .map(CompiledAction::new)
             .collect::<Result<_, _>>()
             .map_err(BuildError::new)?;
-        Ok(Self { select, actions })
+        Ok(Self { selector, actions })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -286,7 +288,7 @@ impl Transform for Attributes {
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         next.consume(telemetry.rewrite(Level::Item, &mut |entry| {
-            if self.select.selects(entry) {
+            if self.selector.selects(entry) {
                 self.actions.iter().for_each(|action| action.run(entry));
             }
             true

@@ -14,11 +14,11 @@ use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
 /// Histogram buckets, as in the OpenTelemetry Collector (`processor/batchprocessor/metadata.yaml`).
-const SIZES: &[f64] = &[
+const ITEM_BUCKETS: &[f64] = &[
     10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2000.0, 3000.0, 4000.0, 5000.0, 6000.0,
     7000.0, 8000.0, 9000.0, 10_000.0, 20_000.0, 30_000.0, 50_000.0, 100_000.0,
 ];
-const BYTES: &[f64] = &[
+const BYTE_BUCKETS: &[f64] = &[
     10.0,
     25.0,
     50.0,
@@ -116,7 +116,7 @@ struct PendingBatch {
     items: usize,
     /// The values of `metadata_keys` for this batch.
     values: Vec<Box<str>>,
-    since: Instant,
+    created_at: Instant,
 }
 
 struct Metrics {
@@ -173,9 +173,11 @@ impl Transform for Batch {
         full.into_iter().for_each(|batch| self.send(batch, next));
     }
 
-    fn release(&self, all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
         let mut pending = self.pending.lock();
-        let is_due = |pending_batch: &mut PendingBatch| all || pending_batch.since.elapsed() >= self.timeout;
+        let is_due = |pending_batch: &mut PendingBatch| {
+            flush_all || pending_batch.created_at.elapsed() >= self.timeout
+        };
         let due: Vec<PendingBatch> = pending.extract_if(.., is_due).collect();
         for pending_batch in due.into_iter().filter(|pending_batch| pending_batch.items > 0) {
             self.metrics.by_time.inc();
@@ -211,8 +213,8 @@ impl Batch {
                 pending.iter().position(|pending_batch| pending_batch.telemetry.kind() == kind).unwrap_or(0)
             }
             None => {
-                let (telemetry, since) = (Telemetry::empty(kind), Instant::now());
-                pending.push(PendingBatch { telemetry, items: 0, values, since });
+                let (telemetry, created_at) = (Telemetry::empty(kind), Instant::now());
+                pending.push(PendingBatch { telemetry, items: 0, values, created_at });
                 self.metrics.cardinality.set(pending.len() as i64);
                 pending.len() - 1
             }
@@ -234,7 +236,7 @@ impl Batch {
         let mut batches = completed.split(self.max_size, usize::MAX);
         // The remainder of a large request starts the next batch.
         pending_batch.items = 0;
-        pending_batch.since = Instant::now();
+        pending_batch.created_at = Instant::now();
         if let Some(last) = batches.pop_if(|last| !sender_waits && last.items() < self.size) {
             pending_batch.items = last.items();
             pending_batch.telemetry = last;
@@ -265,8 +267,8 @@ impl Metrics {
                 .map(|sizes| sizes.with_label_values::<&str>(&[]))
         };
         Ok(Self {
-            size: sizes("batch_send_size", "Number of units in the batch", SIZES)?,
-            bytes: sizes("batch_send_size_bytes", "Number of bytes in batch that was sent", BYTES)?,
+            size: sizes("batch_send_size", "Number of units in the batch", ITEM_BUCKETS)?,
+            bytes: sizes("batch_send_size_bytes", "Number of bytes in batch that was sent", BYTE_BUCKETS)?,
             by_size: metrics.counter(
                 &name("batch_size_trigger_send_total"),
                 "Number of times the batch was sent due to a size trigger",

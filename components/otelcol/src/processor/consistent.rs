@@ -7,7 +7,7 @@
 /// A threshold above every randomness value, which rejects everything.
 pub const NEVER: u64 = 1 << 56;
 const DIGITS: i32 = 14;
-const STATE_LEN: usize = 512;
+const MAX_TRACE_STATE_LEN: usize = 512;
 
 /// The sampling state that a span or log record carries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,8 +56,8 @@ impl SamplingState {
         if !member.is_empty() {
             others.insert(0, format!("ot={member}"));
         }
-        let written = others.join(",");
-        if written.len() > STATE_LEN { state.to_owned() } else { written }
+        let encoded = others.join(",");
+        if encoded.len() > MAX_TRACE_STATE_LEN { state.to_owned() } else { encoded }
     }
 }
 
@@ -109,7 +109,7 @@ mod tests {
     fn thresholds_match_specification() {
         // Cases from the table "Converting sampling probability to threshold" and the tests of
         // `pkg/sampling`.
-        for (fraction, digits, written) in [
+        for (fraction, digits, encoded) in [
             (1.0, 4, "0"),
             (0.5, 4, "8"),
             (0.25, 4, "c"),
@@ -118,7 +118,7 @@ mod tests {
             (0.01, 4, "fd70a"),
             (0.99, 4, "028f6"),
         ] {
-            assert_eq!(encode_threshold(threshold(fraction, digits)), written, "{fraction}");
+            assert_eq!(encode_threshold(threshold(fraction, digits)), encoded, "{fraction}");
         }
         assert!((probability(threshold(0.1, 14)) - 0.1).abs() < 1e-12);
     }

@@ -95,7 +95,7 @@ impl MetricSelector {
     }
 
     /// Returns whether a metric matches. An empty selector returns `if_empty`.
-    fn matches(&self, name: &str, shape: MetricKind, otherwise: bool) -> bool {
+    fn matches(&self, name: &str, shape: MetricKind, if_empty: bool) -> bool {
         let kind = match shape {
             MetricKind::Histogram => "histogram",
             MetricKind::Exponential => "exponentialhistogram",
@@ -103,12 +103,12 @@ impl MetricSelector {
         };
         let Metrics { metrics, metric_types, .. } = &self.config;
         if metrics.is_empty() && metric_types.is_empty() {
-            return otherwise;
+            return if_empty;
         }
         let is_named = metrics.iter().any(|metric| metric == name) && self.patterns.is_empty();
         (metrics.is_empty() || is_named || self.patterns.iter().any(|pattern| pattern.is_match(name)))
             && (metric_types.is_empty()
-                || metric_types.iter().any(|wanted| wanted.eq_ignore_ascii_case(kind)))
+                || metric_types.iter().any(|metric_type| metric_type.eq_ignore_ascii_case(kind)))
     }
 }
 
@@ -201,16 +201,16 @@ impl CumulativeToDelta {
             };
         }
         let delta = current.delta_since(&previous.0);
-        let from = std::mem::replace(previous, (current, time)).1;
+        let previous_time = std::mem::replace(previous, (current, time)).1;
         match delta {
             Some(delta) => {
                 delta.write(&mut entry.item);
-                entry.item.set(START, Some(FieldValue::Fixed64(from)));
+                entry.item.set(START, Some(FieldValue::Fixed64(previous_time)));
                 true
             }
             // After a reset, the value is a valid delta only if the series restarted since the previous
             // point.
-            None => start >= from,
+            None => start >= previous_time,
         }
     }
 }

@@ -30,13 +30,13 @@ pub struct Arguments {
     pub logs: Logs,
     /// Conditions for dropping trace data in any context. Repeat the block for more contexts.
     #[syntax(block)]
-    pub trace_conditions: Vec<InContext>,
+    pub trace_conditions: Vec<ContextConditions>,
     /// Conditions for dropping metric data in any context. Repeat the block for more contexts.
     #[syntax(block)]
-    pub metric_conditions: Vec<InContext>,
+    pub metric_conditions: Vec<ContextConditions>,
     /// Conditions for dropping log data in any context. Repeat the block for more contexts.
     #[syntax(block)]
-    pub log_conditions: Vec<InContext>,
+    pub log_conditions: Vec<ContextConditions>,
     /// The components that receive the telemetry that is not dropped.
     #[syntax(block, required)]
     pub output: Output,
@@ -72,7 +72,7 @@ pub struct Logs {
 
 /// Conditions for one context.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct InContext {
+pub struct ContextConditions {
     /// OTTL context, which determines what is dropped: `resource`, `scope`, `span`, `spanevent`, `metric`,
     /// `datapoint` or `log`. If empty, it is inferred from the path prefixes in the conditions.
     pub context: String,
@@ -101,8 +101,8 @@ impl Arguments {
                 Some(ConditionGroup { context, conditions }).filter(|group| !group.conditions.is_empty()),
             )
         };
-        let compile_blocks = |name: &str, kind: Kind, blocks: &[InContext]| {
-            let group = |(at, block): (usize, &InContext)| {
+        let compile_blocks = |name: &str, kind: Kind, blocks: &[ContextConditions]| {
+            let group = |(at, block): (usize, &ContextConditions)| {
                 ConditionGroup::new(block, kind).map_err(|error| format!("{name} {}: {error}", at + 1))
             };
             blocks.iter().enumerate().map(group).collect::<Result<Vec<ConditionGroup>, String>>()
@@ -131,7 +131,7 @@ impl Arguments {
 }
 
 impl ConditionGroup {
-    fn new(block: &InContext, kind: Kind) -> Result<Self, String> {
+    fn new(block: &ContextConditions, kind: Kind) -> Result<Self, String> {
         let context = if block.context.is_empty() {
             ottl::infer([], block.conditions.iter().map(String::as_str), kind)
                 .map_err(|error| error.to_string())?

@@ -80,8 +80,8 @@ impl Transform for GroupByAttrs {
         let mut grouped = Telemetry::empty(kind);
         let mut parts = telemetry.into_parts();
         while let Some(origin) = parts.first().map(|first| first.origin.clone()) {
-            let same = parts.extract_if(.., |part| part.origin == origin).collect();
-            grouped.push(self.group(kind, same));
+            let same_origin = parts.extract_if(.., |part| part.origin == origin).collect();
+            grouped.push(self.group(kind, same_origin));
         }
         next.consume(grouped);
     }

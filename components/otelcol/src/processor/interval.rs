@@ -84,24 +84,24 @@ impl Transform for Interval {
             return next.consume(telemetry);
         }
         let mut state = self.state.lock();
-        let passing = telemetry.rewrite(Level::Item, &mut |entry| {
+        let passthrough = telemetry.rewrite(Level::Item, &mut |entry| {
             self.is_passthrough(entry) || !store_latest(&mut state.0, entry)
         });
         drop(state);
-        if passing.is_empty() { Otlp::acknowledge(passing) } else { next.consume(passing) }
+        if passthrough.is_empty() { Otlp::acknowledge(passthrough) } else { next.consume(passthrough) }
     }
 
-    fn release(&self, all: bool, next: &Fanout<Otlp>) {
+    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         let (streams, last_flush) = &mut *state;
-        if streams.len() == 0 || (!all && last_flush.elapsed() < self.arguments.interval) {
+        if streams.len() == 0 || (!flush_all && last_flush.elapsed() < self.arguments.interval) {
             return;
         }
         *last_flush = Instant::now();
-        let last: Vec<LatestPoint> = streams.take().collect();
+        let latest_points: Vec<LatestPoint> = streams.take().collect();
         drop(state);
         let mut builder = ExportBuilder::new(Kind::Metrics);
-        for LatestPoint { messages, shape, .. } in &last {
+        for LatestPoint { messages, shape, .. } in &latest_points {
             let [resource, scope, metric, data, item] =
                 messages.each_ref().map(|message| Message::new(message));
             let (kind, event) = (Kind::Metrics, Message::default());
@@ -117,7 +117,7 @@ impl Transform for Interval {
                 origin: None,
             });
         }
-        let part = Part { bytes: builder.finish(), items: last.len(), ..Part::default() };
+        let part = Part { bytes: builder.finish(), items: latest_points.len(), ..Part::default() };
         flush::forward(Telemetry::from_part(Kind::Metrics, part), next);
     }
 
@@ -139,7 +139,7 @@ impl Interval {
 /// Stores the point unless a newer one is already stored. Returns `false` if the series limit is reached.
 fn store_latest(streams: &mut Streams<LatestPoint>, entry: &Entry<'_>) -> bool {
     let time = entry.item.number(TIME);
-    let last = || {
+    let to_latest_point = || {
         let encode = |message: &Message<'_>| {
             let mut out = Vec::new();
             message.write(&mut out);
@@ -148,9 +148,9 @@ fn store_latest(streams: &mut Streams<LatestPoint>, entry: &Entry<'_>) -> bool {
         let messages = [&entry.resource, &entry.scope, &entry.metric, &entry.data, &entry.item].map(encode);
         LatestPoint { messages, shape: entry.shape, time }
     };
-    let Some(stored) = streams.get_or_insert(entry, usize::MAX, last) else { return false };
+    let Some(stored) = streams.get_or_insert(entry, usize::MAX, to_latest_point) else { return false };
     if time > stored.time {
-        *stored = last();
+        *stored = to_latest_point();
     }
     true
 }

@@ -157,8 +157,8 @@ fn total_memory() -> u64 {
     let machine =
         machine.split_whitespace().nth(1).and_then(|kibibytes| kibibytes.parse::<u64>().ok()).unwrap_or(0)
             << 10;
-    let groups = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    groups.into_iter().filter_map(limit).fold(machine, u64::min)
+    let cgroup_files = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+    cgroup_files.into_iter().filter_map(limit).fold(machine, u64::min)
 }
 
 #[cfg(test)]

@@ -39,12 +39,12 @@ fn context(name: &str, kind: Kind) -> Result<Context, String> {
 
 /// Parses conditions and keeps their source text for error messages.
 pub(crate) fn conditions(texts: &[String], context: Context) -> Result<Vec<(String, Condition)>, String> {
-    let read = |(at, text): (usize, &String)| {
+    let parse = |(at, text): (usize, &String)| {
         let condition =
             Condition::parse(text, context).map_err(|error| format!("condition {}: {error}", at + 1))?;
         Ok((text.clone(), condition))
     };
-    texts.iter().enumerate().map(read).collect()
+    texts.iter().enumerate().map(parse).collect()
 }
 
 /// Returns whether any condition is true, or `None` if an error requires dropping the whole batch.

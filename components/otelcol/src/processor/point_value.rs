@@ -97,11 +97,11 @@ impl PointValue {
     /// Adds two values. Returns `None` if they are incompatible or the sum overflows.
     pub fn checked_add(&self, other: &Self) -> Option<Self> {
         match (self, other) {
-            (Self::Int(one), Self::Int(other)) => one.checked_add(*other).map(Self::Int),
-            (Self::Double(one), Self::Double(other)) => Some(Self::Double(one + other)),
-            (Self::Histogram(one), Self::Histogram(other)) => {
-                let mut total = one.combine(other, u64::checked_add, 1.0)?;
-                let extreme = |at: usize| one.extremes[at].zip(other.extremes[at]);
+            (Self::Int(left), Self::Int(other)) => left.checked_add(*other).map(Self::Int),
+            (Self::Double(left), Self::Double(other)) => Some(Self::Double(left + other)),
+            (Self::Histogram(left), Self::Histogram(other)) => {
+                let mut total = left.combine(other, u64::checked_add, 1.0)?;
+                let extreme = |at: usize| left.extremes[at].zip(other.extremes[at]);
                 total.extremes = [extreme(0).map(|(a, b)| a.min(b)), extreme(1).map(|(a, b)| a.max(b))];
                 total.buckets.limit()?;
                 Some(Self::Histogram(Box::new(total)))
@@ -111,12 +111,16 @@ impl PointValue {
     }
 
     /// Returns the increase since `previous`, or `None` if the series was reset.
-    pub fn delta_since(&self, before: &Self) -> Option<Self> {
-        match (self, before) {
-            (Self::Int(now), Self::Int(before)) if now >= before => now.checked_sub(*before).map(Self::Int),
-            (Self::Double(now), Self::Double(before)) if now >= before => Some(Self::Double(now - before)),
-            (Self::Histogram(now), Self::Histogram(before)) => {
-                Some(Self::Histogram(Box::new(now.combine(before, u64::checked_sub, -1.0)?)))
+    pub fn delta_since(&self, previous: &Self) -> Option<Self> {
+        match (self, previous) {
+            (Self::Int(current), Self::Int(previous)) if current >= previous => {
+                current.checked_sub(*previous).map(Self::Int)
+            }
+            (Self::Double(current), Self::Double(previous)) if current >= previous => {
+                Some(Self::Double(current - previous))
+            }
+            (Self::Histogram(current), Self::Histogram(previous)) => {
+                Some(Self::Histogram(Box::new(current.combine(previous, u64::checked_sub, -1.0)?)))
             }
             _ => None,
         }
@@ -128,7 +132,7 @@ impl Histogram {
     fn combine(&self, other: &Self, operation: Operation, sign: f64) -> Option<Self> {
         Some(Self {
             count: operation(self.count, other.count)?,
-            sum: self.sum.zip(other.sum).map(|(one, other)| one + sign * other),
+            sum: self.sum.zip(other.sum).map(|(left, other)| left + sign * other),
             extremes: [None; 2],
             buckets: self.buckets.combine(&other.buckets, operation)?,
         })
@@ -168,24 +172,24 @@ impl Buckets {
                 Self::Explicit { counts, bounds },
                 Self::Explicit { counts: other_counts, bounds: other_bounds },
             ) if bounds == other_bounds && counts.len() == other_counts.len() => {
-                let counts = counts.iter().zip(other_counts).map(|(one, other)| operation(*one, *other));
+                let counts = counts.iter().zip(other_counts).map(|(left, other)| operation(*left, *other));
                 Some(Self::Explicit { counts: counts.collect::<Option<_>>()?, bounds: bounds.clone() })
             }
             (
                 Self::Exponential { scale, zero_threshold, zero_count, sides },
                 Self::Exponential {
-                    scale: their_scale,
-                    zero_threshold: theirs,
-                    zero_count: zeros,
-                    sides: others,
+                    scale: other_scale,
+                    zero_threshold: other_zero_threshold,
+                    zero_count: other_zero_count,
+                    sides: other_sides,
                 },
-            ) if zero_threshold == theirs => {
-                let common = *scale.min(their_scale);
+            ) if zero_threshold == other_zero_threshold => {
+                let common = *scale.min(other_scale);
                 let side = |at: usize| {
                     let rescaled = merge_side(Side::new(), &sides[at], scale - common, u64::checked_add)?;
-                    merge_side(rescaled, &others[at], their_scale - common, operation)
+                    merge_side(rescaled, &other_sides[at], other_scale - common, operation)
                 };
-                let (zero_count, sides) = (operation(*zero_count, *zeros)?, [side(0)?, side(1)?]);
+                let (zero_count, sides) = (operation(*zero_count, *other_zero_count)?, [side(0)?, side(1)?]);
                 Some(Self::Exponential { scale: common, zero_threshold: *zero_threshold, zero_count, sides })
             }
             _ => None,
@@ -209,13 +213,13 @@ impl Buckets {
 
 /// Merges `side` into `target`. The scale of `side` is higher by `steps`, and each step merges pairs of
 /// buckets.
-fn merge_side(mut into: Side, side: &Side, steps: i64, operation: Operation) -> Option<Side> {
+fn merge_side(mut target: Side, side: &Side, steps: i64, operation: Operation) -> Option<Side> {
     for (index, count) in side {
-        let total = into.entry(index >> steps.min(63)).or_default();
+        let total = target.entry(index >> steps.min(63)).or_default();
         *total = operation(*total, *count)?;
     }
-    into.retain(|_, count| *count > 0);
-    Some(into)
+    target.retain(|_, count| *count > 0);
+    Some(target)
 }
 
 fn range(side: &Side) -> Option<(i64, i64)> {

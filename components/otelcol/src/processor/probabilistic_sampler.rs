@@ -157,8 +157,8 @@ impl Sampler {
         let is_consistent =
             |randomness: &u64| sampling_state.threshold.is_none_or(|previous| previous <= *randomness);
         let by_hash = self.settings_for(kind).0 == Mode::HashSeed;
-        let decided = randomness.filter(|randomness| by_hash || is_consistent(randomness));
-        let mut threshold = match decided {
+        let valid_randomness = randomness.filter(|randomness| by_hash || is_consistent(randomness));
+        let mut threshold = match valid_randomness {
             Some(_) => self.threshold(kind, sampling_state),
             None if self.arguments.fail_closed => NEVER,
             None => 0,
@@ -171,7 +171,7 @@ impl Sampler {
         let keep = threshold <= randomness.unwrap_or(NEVER - 1);
         // In hash mode, upstream drops items that were sampled consistently before. This implementation only
         // leaves their sampling state unchanged.
-        if keep && decided.is_some() && !(by_hash && sampling_state != SamplingState::default()) {
+        if keep && valid_randomness.is_some() && !(by_hash && sampling_state != SamplingState::default()) {
             let randomness = if by_hash { randomness } else { sampling_state.randomness };
             // The recorded threshold never decreases.
             let threshold = sampling_state.threshold.unwrap_or(0).max(threshold);

@@ -198,8 +198,8 @@ impl Matcher {
         let texts = |items: &[String]| {
             items.iter().map(|item| text(item)).collect::<Result<Vec<TextMatcher>, String>>()
         };
-        let wanted = |items: &[Attribute]| {
-            let one = |Attribute { key, value }: &Attribute| {
+        let attribute_matchers = |items: &[Attribute]| {
+            let attribute_matcher = |Attribute { key, value }: &Attribute| {
                 let value = match value {
                     syntax::Value::Null => None,
                     value if is_pattern => Some(Err(text(&super::value(value)?.to_text())?)),
@@ -207,7 +207,7 @@ impl Matcher {
                 };
                 Ok((key.clone(), value))
             };
-            items.iter().map(one).collect::<Result<Vec<AttributeMatcher>, String>>()
+            items.iter().map(attribute_matcher).collect::<Result<Vec<AttributeMatcher>, String>>()
         };
         let library =
             |library: &Library| Ok((text(&library.name)?, library.version.as_deref().map(text).transpose()?));
@@ -221,8 +221,8 @@ impl Matcher {
                 .log_severity
                 .as_ref()
                 .map(|severity| (severity.number(), severity.match_undefined)),
-            attributes: wanted(&properties.attribute)?,
-            resource: wanted(&properties.resource)?,
+            attributes: attribute_matchers(&properties.attribute)?,
+            resource: attribute_matchers(&properties.resource)?,
             libraries: properties.library.iter().map(library).collect::<Result<_, String>>()?,
         })
     }
@@ -233,7 +233,7 @@ impl Matcher {
                 return true;
             }
             let text = text();
-            texts.iter().any(|wanted| wanted.matches(&text))
+            texts.iter().any(|matcher| matcher.matches(&text))
         };
         let service =
             || entry.resource.attribute(1, "service.name").unwrap_or_default().to_text().into_owned();
@@ -254,15 +254,15 @@ impl Matcher {
 
     fn matches_log(&self, record: &Message<'_>) -> bool {
         let any_matches = |texts: &[TextMatcher], text: Cow<'_, str>| {
-            texts.is_empty() || texts.iter().any(|wanted| wanted.matches(&text))
+            texts.is_empty() || texts.iter().any(|matcher| matcher.matches(&text))
         };
         let body = record.value(5).unwrap_or_default();
         let number = record.number(2);
         any_matches(&self.bodies, body.to_text())
             && any_matches(&self.severity_texts, record.text(3))
-            && self
-                .severity
-                .is_none_or(|(min, undefined)| if number == 0 { undefined } else { number >= min })
+            && self.severity.is_none_or(
+                |(min, match_undefined)| if number == 0 { match_undefined } else { number >= min },
+            )
     }
 }
 
@@ -272,8 +272,8 @@ fn kind_of(span: &Message<'_>) -> String {
     format!("SPAN_KIND_{}", kinds.get(span.number(6) as usize).unwrap_or(&"UNSPECIFIED"))
 }
 
-fn all_attributes_match(wanted: &[AttributeMatcher], message: &Message<'_>, field: u32) -> bool {
-    wanted.iter().all(|(key, value)| {
+fn all_attributes_match(matchers: &[AttributeMatcher], message: &Message<'_>, field: u32) -> bool {
+    matchers.iter().all(|(key, value)| {
         let Some(found) = message.attribute(field, key) else { return false };
         match value {
             None => true,

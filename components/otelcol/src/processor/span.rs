@@ -109,7 +109,7 @@ fn rules(config: Option<&ToAttributes>) -> Result<Vec<ExtractPattern>, String> {
 
 /// The `otelcol.processor.span` component.
 pub struct Span {
-    select: Selector,
+    selector: Selector,
     name: Name,
     rules: Vec<ExtractPattern>,
     status: Option<(u64, String)>,
@@ -164,19 +164,19 @@ fn set_name(span: &mut Message<'_>, name: String) {
 fn extract_attributes(span: &mut Message<'_>, rule: &ExtractPattern, keeps_name: bool) -> bool {
     let name = span.text(NAME).into_owned();
     let Some(captures) = rule.pattern.captures(&name) else { return false };
-    let (mut new_name, mut from) = (String::new(), 0);
+    let (mut new_name, mut copied_until) = (String::new(), 0);
     for (group, key) in rule.names.iter().enumerate() {
         let part = captures.get(group + 1);
         span.set_attribute(ATTRIBUTES, key, &part.map_or("", |part| part.as_str()).into());
         // A nested group has already been replaced with its outer group.
-        if let Some(part) = part.filter(|part| part.start() >= from) {
-            new_name.push_str(&name[from..part.start()]);
+        if let Some(part) = part.filter(|part| part.start() >= copied_until) {
+            new_name.push_str(&name[copied_until..part.start()]);
             let _infallible = write!(new_name, "{{{key}}}");
-            from = part.end();
+            copied_until = part.end();
         }
     }
     if !keeps_name {
-        new_name.push_str(&name[from..]);
+        new_name.push_str(&name[copied_until..]);
         set_name(span, new_name);
     }
     true
@@ -192,7 +192,7 @@ impl Transform for Span {
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let status = |status: &Status| Ok::<_, String>((status.number()?, status.description.clone()));
         Ok(Self {
-            select: Selector::new(arguments.include.as_ref(), arguments.exclude.as_ref())
+            selector: Selector::new(arguments.include.as_ref(), arguments.exclude.as_ref())
                 .map_err(BuildError::new)?,
             name: arguments.name.clone(),
             rules: rules(arguments.name.to_attributes.as_ref()).map_err(BuildError::new)?,
@@ -213,7 +213,7 @@ impl Transform for Span {
             return next.consume(telemetry);
         }
         next.consume(telemetry.rewrite(Level::Item, &mut |entry: &mut Entry<'_>| {
-            if self.select.selects(entry) {
+            if self.selector.selects(entry) {
                 self.edit(&mut entry.item);
             }
             true

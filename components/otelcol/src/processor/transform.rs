@@ -25,13 +25,13 @@ pub struct Arguments {
     pub statements: Statements,
     /// A group of statements for traces. Repeat the block for more groups; they run in order.
     #[syntax(block)]
-    pub trace_statements: Vec<InContext>,
+    pub trace_statements: Vec<ContextStatements>,
     /// A group of statements for metrics. Repeat the block for more groups; they run in order.
     #[syntax(block)]
-    pub metric_statements: Vec<InContext>,
+    pub metric_statements: Vec<ContextStatements>,
     /// A group of statements for logs. Repeat the block for more groups; they run in order.
     #[syntax(block)]
-    pub log_statements: Vec<InContext>,
+    pub log_statements: Vec<ContextStatements>,
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
@@ -54,7 +54,7 @@ pub struct Statements {
 
 /// Statements for one context.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct InContext {
+pub struct ContextStatements {
     /// OTTL context that the statements operate on: `resource`, `scope`, `span`, `spanevent`, `metric`,
     /// `datapoint` or `log`.
     #[syntax(required)]
@@ -75,7 +75,7 @@ impl Arguments {
 
     /// Compiles the statement groups, indexed by signal.
     fn groups(&self) -> Result<[Vec<StatementGroup>; 3], String> {
-        let compile_kind = |kind: Kind, blocks: &[InContext], inferred: &[String]| {
+        let compile_kind = |kind: Kind, blocks: &[ContextStatements], inferred: &[String]| {
             let name = |at: usize| match kind {
                 Kind::Traces => format!("trace_statements {}", at + 1),
                 Kind::Metrics => format!("metric_statements {}", at + 1),
@@ -112,7 +112,7 @@ struct StatementGroup {
 }
 
 impl StatementGroup {
-    fn new(block: &InContext, kind: Kind, mode: ErrorMode) -> Result<Self, String> {
+    fn new(block: &ContextStatements, kind: Kind, mode: ErrorMode) -> Result<Self, String> {
         let context = super::context(&block.context, kind)?;
         Self::compile(context, &block.conditions, &block.statements, block.error_mode.unwrap_or(mode))
     }

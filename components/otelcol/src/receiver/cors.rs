@@ -12,17 +12,17 @@ const HEADERS: &str = "Accept, Content-Type, Content-Encoding, X-Requested-With"
 impl Cors {
     /// Responds to a preflight request.
     pub(crate) fn preflight(&self, request: &HeaderMap) -> Reply {
-        let mut reply = Response::new(ReplyBody::default());
-        *reply.status_mut() = StatusCode::NO_CONTENT;
+        let mut response = Response::new(ReplyBody::default());
+        *response.status_mut() = StatusCode::NO_CONTENT;
         let origin = request.get(header::ORIGIN);
         if let Some(origin) = origin.filter(|origin| self.allows(origin)) {
-            self.allow(origin, reply.headers_mut());
+            self.allow(origin, response.headers_mut());
             let headers = [HEADERS].into_iter().chain(self.allowed_headers.iter().map(String::as_str));
             let requested = request.get(header::ACCESS_CONTROL_REQUEST_HEADERS).cloned();
             let requested = requested.filter(|_| self.allowed_headers.iter().any(|header| header == "*"));
             let headers =
                 requested.or_else(|| HeaderValue::from_str(&headers.collect::<Vec<_>>().join(", ")).ok());
-            let response_headers = reply.headers_mut();
+            let response_headers = response.headers_mut();
             response_headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
             if let Some(headers) = headers {
                 response_headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, headers);
@@ -31,7 +31,7 @@ impl Cors {
                 response_headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(self.max_age));
             }
         }
-        reply
+        response
     }
 
     /// Adds the CORS headers to a response if the origin is allowed.

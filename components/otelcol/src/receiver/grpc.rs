@@ -47,7 +47,9 @@ pub(super) fn reply(code: Code, message: &str) -> Reply {
         status.extend(encoded.map(|text| (GRPC_MESSAGE, text)));
     }
     if code == Code::Unavailable {
-        status.extend(HeaderValue::from_str(&retry_details(message)).map(|details| (DETAILS, details)));
+        status.extend(
+            HeaderValue::from_str(&retry_details(message)).map(|details| (GRPC_STATUS_DETAILS, details)),
+        );
     }
     let mut reply = if code == Code::Ok {
         Response::new(ReplyBody::from(net::grpc::frame(&[])).with_trailers(status))
@@ -61,7 +63,7 @@ pub(super) fn reply(code: Code, message: &str) -> Reply {
 }
 
 const GRPC_MESSAGE: http::HeaderName = http::HeaderName::from_static("grpc-message");
-const DETAILS: http::HeaderName = http::HeaderName::from_static("grpc-status-details-bin");
+const GRPC_STATUS_DETAILS: http::HeaderName = http::HeaderName::from_static("grpc-status-details-bin");
 
 fn percent_encode(message: &str) -> String {
     let escape = |byte: u8| match byte {

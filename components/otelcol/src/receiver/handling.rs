@@ -59,7 +59,7 @@ struct Port {
 }
 
 impl Port {
-    fn all<R: TelemetryReceiver>(arguments: &R::Arguments) -> Arc<Vec<Self>> {
+    fn from_arguments<R: TelemetryReceiver>(arguments: &R::Arguments) -> Arc<Vec<Self>> {
         let ports = R::servers(arguments).into_iter().zip(R::auth(arguments));
         Arc::new(ports.map(|(server, auth)| Self { address: server.address(), auth }).collect())
     }
@@ -79,12 +79,12 @@ impl ReceiverState {
             accepted: counters("accepted", "successfully pushed into the pipeline.")?,
             rejected: counters("refused", "that could not be pushed into the pipeline.")?,
             pending: PendingRequests::default(),
-            ports: ArcSwap::new(Port::all::<R>(arguments)),
+            ports: ArcSwap::new(Port::from_arguments::<R>(arguments)),
         })
     }
 
     pub fn update<R: TelemetryReceiver>(&self, arguments: &R::Arguments) {
-        self.ports.store(Port::all::<R>(arguments));
+        self.ports.store(Port::from_arguments::<R>(arguments));
     }
 
     /// Applies the authentication of the port that received the request, and returns the client's attributes.
@@ -117,27 +117,27 @@ impl ReceiverState {
     /// Forwards telemetry that arrived in a datagram, or drops it if there is no capacity downstream.
     pub fn forward_datagram<R: TelemetryReceiver>(
         &self,
-        intake: &PushState<R>,
+        push_state: &PushState<R>,
         transport: &str,
         telemetry: Telemetry,
     ) {
         let (kind, items) = (telemetry.kind(), telemetry.items());
-        let is_accepted = admit(intake, &telemetry).is_ok();
+        let is_accepted = admit(push_state, &telemetry).is_ok();
         if is_accepted {
-            intake.downstream().consume(telemetry);
+            push_state.downstream().consume(telemetry);
         }
         self.count(kind, transport, items, is_accepted);
     }
 }
 
 /// Checks that the downstream components can accept this telemetry.
-fn admit<R: TelemetryReceiver>(intake: &PushState<R>, telemetry: &Telemetry) -> Result<(), Rejection> {
+fn admit<R: TelemetryReceiver>(push_state: &PushState<R>, telemetry: &Telemetry) -> Result<(), Rejection> {
     expansion::check(telemetry)?;
     let kind = telemetry.kind();
     let count = |_: &Rejection| {
-        intake.downstream().for_each_queue(kind, |queue| queue.count_rejected(telemetry.items()))
+        push_state.downstream().for_each_queue(kind, |queue| queue.count_rejected(telemetry.items()))
     };
-    intake.check_capacity(kind).inspect_err(count)
+    push_state.check_capacity(kind).inspect_err(count)
 }
 
 /// The reason why a request failed.
@@ -159,9 +159,9 @@ impl From<Rejection> for RequestError {
 }
 
 impl RequestError {
-    pub fn text(&self) -> String {
+    pub fn message(&self) -> String {
         match self {
-            Self::Unauthenticated(text) => (*text).to_owned(),
+            Self::Unauthenticated(message) => (*message).to_owned(),
             Self::NotAccepted(rejection) => rejection.to_string(),
             Self::ExportFailed(rejection) => format!("export failed: {}", rejection.message),
             Self::Reloading => "the receiver is being reloaded; retry the request".to_owned(),
@@ -178,7 +178,7 @@ impl RequestError {
             Self::Unauthenticated(_) => (Code::Unauthenticated, StatusCode::UNAUTHORIZED),
             Self::Reloading => (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE),
             Self::NotAccepted(
-                Rejection::BodyRead(ReadError::TooLarge { .. }) | Rejection::ExpandsTooMuch(_),
+                Rejection::BodyRead(ReadError::TooLarge { .. }) | Rejection::ExpansionLimit(_),
             ) => (Code::ResourceExhausted, StatusCode::PAYLOAD_TOO_LARGE),
             Self::NotAccepted(Rejection::Downstream(_) | Rejection::BodyRead(_))
             | Self::AckTimeout
@@ -189,7 +189,9 @@ impl RequestError {
                 let status = status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
                 (Code::from_http_status(status), status)
             }
-            Self::NotAccepted(Rejection::Method) => (Code::InvalidArgument, StatusCode::METHOD_NOT_ALLOWED),
+            Self::NotAccepted(Rejection::MethodNotAllowed) => {
+                (Code::InvalidArgument, StatusCode::METHOD_NOT_ALLOWED)
+            }
             Self::NotAccepted(Rejection::Unsupported(_)) => {
                 (Code::InvalidArgument, StatusCode::UNSUPPORTED_MEDIA_TYPE)
             }
@@ -225,14 +227,14 @@ impl TransportOptions {
     /// Handles an export request. `read` decodes the decompressed body.
     pub async fn handle<R: TelemetryReceiver>(
         &self,
-        intake: &Arc<PushState<R>>,
+        push_state: &Arc<PushState<R>>,
         kind: Kind,
         request: Request<RequestBody>,
         read: impl FnOnce(&HeaderMap, Bytes) -> Result<Telemetry, Rejection> + Send + 'static,
     ) -> Result<(), RequestError> {
-        let state = intake.push.state();
+        let state = push_state.push.state();
         if request.method() != Method::POST {
-            return Err(Rejection::Method.into());
+            return Err(Rejection::MethodNotAllowed.into());
         }
         let attributes = state.authenticate(&request)?;
         let peer = request.extensions().get::<Peer>().map(|peer| peer.0.ip());
@@ -240,44 +242,44 @@ impl TransportOptions {
         let origin = Arc::new(Origin { peer, headers, attributes });
         // The body is read even without capacity downstream, because rejected items are counted. The server
         // limits the total memory of all bodies. The gRPC frame header adds five bytes.
-        let (parts, body) = intake.read(request, self.max_bytes.saturating_add(5)).await?;
+        let (parts, body) = push_state.read(request, self.max_bytes.saturating_add(5)).await?;
         let max = self.max_bytes;
         let ack_timeout =
             net::grpc::timeout(&parts.headers).map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout / 10 * 9);
         // A client that times out retries with the same bytes. The hash includes the signal, headers and
         // identity, so that equal bodies of different signals or tenants are distinct requests.
-        let hash = intake.downstream().is_durable(kind).then(|| {
+        let hash = push_state.downstream().is_durable(kind).then(|| {
             let headers = origin.headers.iter().filter(|(name, _)| !PER_ATTEMPT_HEADERS.contains(&&**name));
             let identity = format!("{kind:?}{:?}{:?}", headers.collect::<Vec<_>>(), origin.attributes);
             xxh3_64_with_seed(&body, xxh3_64(identity.as_bytes()))
         });
         let size =
             if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
-        let telemetry = intake
+        let telemetry = push_state
             .process(body, size, move |_, body| {
                 read(&parts.headers, decompress(&parts.headers, &body.bytes(), max)?)
             })
             .await?;
         let items = telemetry.items();
-        let outcome = Self::forward(intake, telemetry, origin, hash, ack_timeout).await;
+        let outcome = Self::forward(push_state, telemetry, origin, hash, ack_timeout).await;
         state.count(kind, self.transport, items, outcome.is_ok());
         outcome
     }
 
     /// Forwards a decoded request. With a `hash`, waits until its data is on disk or delivered.
     async fn forward<R: TelemetryReceiver>(
-        intake: &PushState<R>,
+        push_state: &PushState<R>,
         telemetry: Telemetry,
         origin: Arc<Origin>,
         hash: Option<u64>,
         ack_timeout: Duration,
     ) -> Result<(), RequestError> {
-        admit(intake, &telemetry)?;
+        admit(push_state, &telemetry)?;
         if telemetry.items() == 0 {
             return Ok(()); // SDKs send empty requests to check connectivity.
         }
-        let state = intake.push.state();
-        let next = intake.downstream().clone();
+        let state = push_state.push.state();
+        let next = push_state.downstream().clone();
         if let Some(hash) = hash {
             let (outcome, receipt) = state.pending.request(hash);
             if let Some(receipt) = receipt {

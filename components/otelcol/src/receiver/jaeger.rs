@@ -150,7 +150,7 @@ impl TelemetryReceiver for Jaeger {
 
 impl Push for Jaeger {
     const NAME: &'static str = "otelcol.receiver.jaeger";
-    const METRICS: &'static str = "collector_otelcol_receiver_jaeger";
+    const METRICS_PREFIX: &'static str = "collector_otelcol_receiver_jaeger";
     type Arguments = Arguments;
     type Debug = DebugInfo;
     type Signal = Otlp;
@@ -187,14 +187,14 @@ impl Push for Jaeger {
         }
     }
 
-    fn datagrams(arguments: &Arguments) -> Vec<String> {
+    fn udp_addresses(arguments: &Arguments) -> Vec<String> {
         let Protocols { thrift_binary, thrift_compact, .. } = &arguments.protocols;
         let binary = thrift_binary.iter().map(|binary| binary.endpoint.clone());
         binary.chain(thrift_compact.iter().map(|compact| compact.endpoint.clone())).collect()
     }
 
-    fn handle_datagram(intake: &Arc<PushState<Self>>, address: &str, _: IpAddr, datagram: &[u8]) {
-        let arguments = intake.push.arguments.load();
+    fn handle_datagram(push_state: &Arc<PushState<Self>>, address: &str, _: IpAddr, datagram: &[u8]) {
+        let arguments = push_state.push.arguments.load();
         let binary = arguments.protocols.thrift_binary.as_ref();
         let is_binary = binary.is_some_and(|binary| binary.endpoint == address);
         let (protocol, transport) = match is_binary {
@@ -202,24 +202,24 @@ impl Push for Jaeger {
             false => (Protocol::Compact, "udp_thrift_compact"),
         };
         match thrift::call(protocol, datagram) {
-            Ok(traces) => intake.push.state.forward_datagram(intake, transport, traces),
-            Err(error) if !intake.push.has_warned.swap(true, Ordering::Relaxed) => {
+            Ok(traces) => push_state.push.state.forward_datagram(push_state, transport, traces),
+            Err(error) if !push_state.push.has_warned.swap(true, Ordering::Relaxed) => {
                 let likely_protocol =
                     if is_binary { "compact (use thrift_compact)" } else { "binary (use thrift_binary)" };
-                tracing::warn!(component_id = %intake.id, address, %error, likely_protocol = %likely_protocol, "dropping datagrams that cannot be decoded as spans; the client may use the other \
+                tracing::warn!(component_id = %push_state.id, address, %error, likely_protocol = %likely_protocol, "dropping datagrams that cannot be decoded as spans; the client may use the other \
                      Thrift protocol");
             }
             Err(_) => {}
         }
     }
 
-    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(push_state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
-            let arguments = intake.push.arguments.load_full();
+            let arguments = push_state.push.arguments.load_full();
             if net::grpc::is_call(request.headers()) {
-                call(&intake, &arguments, request).await
+                handle_grpc(&push_state, &arguments, request).await
             } else {
-                post(&intake, &arguments, request).await
+                handle_http(&push_state, &arguments, request).await
             }
         })
     }
@@ -232,8 +232,8 @@ impl Push for Jaeger {
 /// <https://github.com/jaegertracing/jaeger-idl/blob/main/proto/api_v2/collector.proto>
 const POST_SPANS: &str = "/jaeger.api_v2.CollectorService/PostSpans";
 
-async fn call(
-    intake: &Arc<PushState<Jaeger>>,
+async fn handle_grpc(
+    push_state: &Arc<PushState<Jaeger>>,
     arguments: &Arguments,
     request: Request<RequestBody>,
 ) -> Reply {
@@ -247,16 +247,16 @@ async fn call(
         return grpc::reply(Code::Unimplemented, &format!("unknown gRPC method {}", request.uri().path()));
     }
     match TransportOptions::grpc(server)
-        .handle(intake, Kind::Traces, request, |_, body| protobuf::request(&body))
+        .handle(push_state, Kind::Traces, request, |_, body| protobuf::request(&body))
         .await
     {
         Ok(()) => grpc::reply(Code::Ok, ""),
-        Err(error) => grpc::reply(error.codes().0, &error.text()),
+        Err(error) => grpc::reply(error.codes().0, &error.message()),
     }
 }
 
-async fn post(
-    intake: &Arc<PushState<Jaeger>>,
+async fn handle_http(
+    push_state: &Arc<PushState<Jaeger>>,
     arguments: &Arguments,
     request: Request<RequestBody>,
 ) -> Reply {
@@ -273,23 +273,23 @@ async fn post(
         return text_response(StatusCode::NOT_FOUND, "spans are accepted at /api/traces");
     }
     let options = TransportOptions::http("collector_http", server);
-    let result = options.handle(intake, Kind::Traces, request, |headers, body| {
-        let media =
+    let result = options.handle(push_state, Kind::Traces, request, |headers, body| {
+        let media_type =
             headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let media = media.split(';').next().unwrap_or_default().trim();
-        if media != "application/x-thrift" && media != "application/vnd.apache.thrift.binary" {
+        let media_type = media_type.split(';').next().unwrap_or_default().trim();
+        if media_type != "application/x-thrift" && media_type != "application/vnd.apache.thrift.binary" {
             return Err(Rejection::Unsupported(format!(
-                "Content-Type {media:?} is not application/x-thrift"
+                "Content-Type {media_type:?} is not application/x-thrift"
             )));
         }
         thrift::batch(&body)
     });
     match result.await {
         Ok(()) => {
-            let mut reply = Response::new(net::server::ReplyBody::default());
-            *reply.status_mut() = StatusCode::ACCEPTED;
-            reply
+            let mut response = Response::new(net::server::ReplyBody::default());
+            *response.status_mut() = StatusCode::ACCEPTED;
+            response
         }
-        Err(error) => text_response(error.codes().1, &error.text()),
+        Err(error) => text_response(error.codes().1, &error.message()),
     }
 }

@@ -123,10 +123,10 @@ mod tests {
 
     #[test]
     fn entry_becomes_log_record_with_label_attributes() {
-        let (to, collected) = (Consumer::new("to"), CollectedTelemetry::default());
-        to.fill(collected.clone());
+        let (consumer, collected) = (Consumer::new("to"), CollectedTelemetry::default());
+        consumer.fill(collected.clone());
         let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
-        let next = Fanout::new(vec![to.only(Kind::Logs)], &setup).unwrap();
+        let next = Fanout::new(vec![consumer.only(Kind::Logs)], &setup).unwrap();
         let streams = [[("app", "web"), ("filename", "/var/log/a.log"), ("__b", "c")].into_iter().collect()];
         let entries = [Entry { time: 5, line: "hello", stream: 0, metadata: 1 }];
         let receipt = Receipt::default();
@@ -134,8 +134,8 @@ mod tests {
             Lines { entries: &entries, streams: &streams, metadata: &[&[("user", "1")]], receipt: &receipt };
         Loki.convert(lines, &next);
         let telemetry = collected.take().remove(0);
-        let checked = Telemetry::validate(Kind::Logs, telemetry.parts()[0].bytes.clone()).unwrap();
-        let scope = checked.resources().next().unwrap().scopes().next().unwrap();
+        let validated = Telemetry::validate(Kind::Logs, telemetry.parts()[0].bytes.clone()).unwrap();
+        let scope = validated.resources().next().unwrap().scopes().next().unwrap();
         let record = scope.items().next().unwrap();
         assert_eq!((record.number(1), record.value(5)), (5, Some("hello".into())));
         let text = |key| record.attribute(6, key).as_ref().and_then(Value::as_text).map(str::to_owned);

@@ -111,7 +111,7 @@ impl TelemetryReceiver for Receiver {
 
 impl Push for Receiver {
     const NAME: &'static str = "otelcol.receiver.otlp";
-    const METRICS: &'static str = "collector_otelcol_receiver_otlp";
+    const METRICS_PREFIX: &'static str = "collector_otelcol_receiver_otlp";
     type Arguments = Arguments;
     type Debug = DebugInfo;
     type Signal = Otlp;
@@ -147,18 +147,18 @@ impl Push for Receiver {
         }
     }
 
-    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(push_state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
-            let arguments = intake.push.arguments.load_full();
+            let arguments = push_state.push.arguments.load_full();
             if net::grpc::is_call(request.headers()) {
-                return call(&intake, &arguments, request).await;
+                return handle_grpc(&push_state, &arguments, request).await;
             }
             let origin = request.headers().get(header::ORIGIN).cloned();
-            let mut reply = post(&intake, &arguments, request).await;
+            let mut response = handle_http(&push_state, &arguments, request).await;
             if let (Some(http), Some(origin)) = (&arguments.http, origin) {
-                http.server.cors.allow(&origin, reply.headers_mut());
+                http.server.cors.allow(&origin, response.headers_mut());
             }
-            reply
+            response
         })
     }
 
@@ -174,8 +174,8 @@ pub struct DebugInfo {
 }
 
 /// Handles a gRPC call.
-async fn call(
-    intake: &Arc<PushState<Receiver>>,
+async fn handle_grpc(
+    push_state: &Arc<PushState<Receiver>>,
     arguments: &Arguments,
     request: Request<RequestBody>,
 ) -> Reply {
@@ -194,22 +194,22 @@ async fn call(
     let options = TransportOptions::grpc(&grpc.server);
     let started = Instant::now();
     let size = Arc::new(OnceLock::new());
-    let measured = size.clone();
+    let size_slot = size.clone();
     let read = move |_: &_, bytes: bytes::Bytes| {
-        measured.get_or_init(|| bytes.len());
+        size_slot.get_or_init(|| bytes.len());
         decode_request(kind, bytes, false)
     };
-    let result = options.handle(intake, kind, request, read).await;
+    let result = options.handle(push_state, kind, request, read).await;
     let (code, text) =
-        result.map_or_else(|error| (error.codes().0, error.text()), |()| (Code::Ok, String::new()));
+        result.map_or_else(|error| (error.codes().0, error.message()), |()| (Code::Ok, String::new()));
     let sizes = [size.get().copied(), (code == Code::Ok).then_some(0)];
-    intake.push.calls.observe(&Call { kind, code: code as u16, duration: started.elapsed(), sizes });
+    push_state.push.calls.observe(&Call { kind, code: code as u16, duration: started.elapsed(), sizes });
     grpc::reply(code, &text)
 }
 
 /// Handles an HTTP request.
-async fn post(
-    intake: &Arc<PushState<Receiver>>,
+async fn handle_http(
+    push_state: &Arc<PushState<Receiver>>,
     arguments: &Arguments,
     request: Request<RequestBody>,
 ) -> Reply {
@@ -237,17 +237,17 @@ async fn post(
     if !arguments.output.accepts(kind) {
         return push_source::text_response(StatusCode::NOT_FOUND, &no_output_message(kind));
     }
-    let media =
+    let media_type =
         request.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let media = media.to_ascii_lowercase();
-    let is_json = media.starts_with("application/json");
+    let media_type = media_type.to_ascii_lowercase();
+    let is_json = media_type.starts_with("application/json");
     let options = TransportOptions::http("http", &http.server);
     let result = if request.method() != Method::POST {
-        Err(Rejection::Method.into())
-    } else if is_json || media.starts_with("application/x-protobuf") {
-        options.handle(intake, kind, request, move |_, bytes| decode_request(kind, bytes, is_json)).await
+        Err(Rejection::MethodNotAllowed.into())
+    } else if is_json || media_type.starts_with("application/x-protobuf") {
+        options.handle(push_state, kind, request, move |_, bytes| decode_request(kind, bytes, is_json)).await
     } else {
-        let text = format!("Content-Type {media:?} is not application/x-protobuf or application/json");
+        let text = format!("Content-Type {media_type:?} is not application/x-protobuf or application/json");
         Err(Rejection::Unsupported(text).into())
     };
     match result {
@@ -258,11 +258,11 @@ async fn post(
         ),
         Err(error) => {
             let (code, status) = error.codes();
-            let mut reply = body(is_json, status, rpc_status(is_json, code, &error.text()));
+            let mut response = body(is_json, status, rpc_status(is_json, code, &error.message()));
             if status == StatusCode::SERVICE_UNAVAILABLE {
-                reply.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+                response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
             }
-            reply
+            response
         }
     }
 }
@@ -279,11 +279,11 @@ fn rpc_status(is_json: bool, code: Code, message: &str) -> Vec<u8> {
 }
 
 fn body(is_json: bool, status: StatusCode, body: Vec<u8>) -> Reply {
-    let mut reply = Response::new(body.into());
-    *reply.status_mut() = status;
-    let media = if is_json { "application/json" } else { "application/x-protobuf" };
-    reply.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(media));
-    reply
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
+    let media_type = if is_json { "application/json" } else { "application/x-protobuf" };
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(media_type));
+    response
 }
 
 fn decode_request(kind: Kind, bytes: bytes::Bytes, is_json: bool) -> Result<Telemetry, Rejection> {

@@ -43,7 +43,7 @@ impl PendingRequests {
             return (ResultHandle { pending: self, request, result_rx: result_rx.clone() }, None);
         }
         if requests.len() >= MAX_PENDING {
-            requests.retain(|_, (since, _)| since.elapsed() < EVICT_AFTER);
+            requests.retain(|_, (arrived_at, _)| arrived_at.elapsed() < EVICT_AFTER);
         }
         let (result_tx, result_rx) = watch::channel(None);
         if requests.len() < MAX_PENDING {
@@ -82,8 +82,8 @@ mod tests {
         let pending = PendingRequests::default();
         let (first, receipt) = pending.request(1);
         assert_eq!(first.wait(Duration::from_secs(1)).await, None, "the first attempt must time out");
-        let (second, none) = pending.request(1);
-        assert!(none.is_none());
+        let (second, retry_receipt) = pending.request(1);
+        assert!(retry_receipt.is_none());
         receipt.unwrap().acknowledge();
         assert_eq!(second.wait(Duration::from_secs(1)).await, Some(Ok(())));
         let (third, receipt) = pending.request(1);

@@ -162,10 +162,10 @@ impl<'a> Target<'a> {
         let is_merged = matches!(shape, MetricKind::Histogram | MetricKind::Summary);
         let family = metadata.filter(|_| is_merged).map_or(name, |metadata| &metadata.family);
         // The series of a family are adjacent, so search from the end.
-        let same = |existing: &Family<'_>| {
+        let is_same_family = |existing: &Family<'_>| {
             existing.name == family && existing.scope == scope && existing.shape == shape
         };
-        let at = self.families.iter().rposition(same).unwrap_or_else(|| {
+        let at = self.families.iter().rposition(is_same_family).unwrap_or_else(|| {
             let (help, unit) = metadata.map_or(("", ""), |metadata| (&*metadata.help, &*metadata.unit));
             let points = Points::new(shape);
             self.families.push(Family { scope, name: family, help, unit, shape, is_monotonic, points });
@@ -264,10 +264,10 @@ mod tests {
             layout.push_with_metadata(labels.iter(), Some(&metadata)).unwrap();
         }
         let values: Vec<f64> = samples.iter().map(|(_, _, _, value)| *value).collect();
-        let (to, collected) = (Consumer::new("to"), CollectedTelemetry::default());
-        to.fill(collected.clone());
+        let (consumer, collected) = (Consumer::new("to"), CollectedTelemetry::default());
+        consumer.fill(collected.clone());
         let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
-        let next = Fanout::new(vec![to.only(Kind::Metrics)], &setup).unwrap();
+        let next = Fanout::new(vec![consumer.only(Kind::Metrics)], &setup).unwrap();
         Prometheus.convert(Batch::new(1, layout.finish().into(), 5, values), &next);
         let telemetry = collected.take().remove(0);
         let bytes = telemetry.parts()[0].bytes.clone();

@@ -28,14 +28,14 @@ fn attributes(message: &Value) -> Vec<String> {
 
 #[test]
 fn all_formats_decode_to_the_same_spans() {
-    let all = [
+    let decoded = [
         ("thrift", jaeger::thrift::batch(include_bytes!("recorded/jaeger.thrift"))),
         ("compact", jaeger::thrift::call(Protocol::Compact, include_bytes!("recorded/jaeger.compact"))),
         ("gRPC", jaeger::protobuf::request(include_bytes!("recorded/jaeger.pb"))),
         ("JSON", zipkin::json::request(include_bytes!("recorded/zipkin.json"), true)),
         ("protobuf", zipkin::protobuf::request(include_bytes!("recorded/zipkin.pb"), true)),
     ];
-    for (name, traces) in all.map(|(name, telemetry)| (name, read(telemetry))) {
+    for (name, traces) in decoded.map(|(name, telemetry)| (name, read(telemetry))) {
         let resource = &traces["resourceSpans"][0];
         assert!(
             attributes(&resource["resource"]).contains(&"service.name=shop".to_owned()),

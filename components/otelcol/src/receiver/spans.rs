@@ -53,15 +53,15 @@ pub(super) struct SpanCollector {
     items: usize,
     bytes: usize,
     /// The size of the resources, which are encoded once per span, and its limit.
-    repeated: usize,
-    max_repeated: usize,
+    repeated_bytes: usize,
+    max_repeated_bytes: usize,
 }
 
 impl SpanCollector {
     /// Creates a collection for the spans of a request of `size` bytes.
     pub fn new(size: usize) -> Self {
-        let max_repeated = expansion::limit(size);
-        Self { resources: BTreeMap::new(), items: 0, bytes: 0, repeated: 0, max_repeated }
+        let max_repeated_bytes = expansion::limit(size);
+        Self { resources: BTreeMap::new(), items: 0, bytes: 0, repeated_bytes: 0, max_repeated_bytes }
     }
 
     /// Adds a span. `scope` holds the scope's name and version.
@@ -73,9 +73,9 @@ impl SpanCollector {
     ) -> Result<(), Rejection> {
         let (mut resource_bytes, mut scope_bytes) = (Vec::new(), Vec::new());
         write_attributes(1, resource, &mut resource_bytes);
-        self.repeated += resource_bytes.len();
-        if self.repeated > self.max_repeated {
-            return Err(expansion::exceeded(self.max_repeated));
+        self.repeated_bytes += resource_bytes.len();
+        if self.repeated_bytes > self.max_repeated_bytes {
+            return Err(expansion::exceeded(self.max_repeated_bytes));
         }
         for (field, text) in (1..).zip(scope).filter(|(_, text)| !text.is_empty()) {
             write::bytes(field, text.as_bytes(), &mut scope_bytes);

@@ -123,19 +123,19 @@ impl<'a> Reader<'a> {
         self.nested(|reader| {
             let mut number = 0;
             loop {
-                let head = reader.byte()?;
-                if head == 0 {
+                let header = reader.byte()?;
+                if header == 0 {
                     return Ok(());
                 }
                 let code = match reader.protocol {
                     Protocol::Binary => {
                         number = reader.fixed(2)?;
-                        head
+                        header
                     }
                     Protocol::Compact => {
-                        let step = i64::from(head >> 4);
-                        number = if step == 0 { reader.zigzag()? } else { number + step };
-                        head & 0xf
+                        let delta = i64::from(header >> 4);
+                        number = if delta == 0 { reader.zigzag()? } else { number + delta };
+                        header & 0xf
                     }
                 };
                 let kind = reader.type_of(code)?;
@@ -149,9 +149,9 @@ impl<'a> Reader<'a> {
         let (code, count) = match self.protocol {
             Protocol::Binary => (self.byte()?, self.length()?),
             Protocol::Compact => {
-                let head = self.byte()?;
-                let short = usize::from(head >> 4);
-                (head & 0xf, if short == 15 { self.length()? } else { short })
+                let header = self.byte()?;
+                let inline_count = usize::from(header >> 4);
+                (header & 0xf, if inline_count == 15 { self.length()? } else { inline_count })
             }
         };
         self.nested(|reader| {

@@ -67,7 +67,7 @@ impl TelemetryReceiver for Zipkin {
 
 impl Push for Zipkin {
     const NAME: &'static str = "otelcol.receiver.zipkin";
-    const METRICS: &'static str = "collector_otelcol_receiver_zipkin";
+    const METRICS_PREFIX: &'static str = "collector_otelcol_receiver_zipkin";
     type Arguments = Arguments;
     type Debug = DebugInfo;
     type Signal = Otlp;
@@ -96,19 +96,19 @@ impl Push for Zipkin {
         if path.ends_with("/spans") { "spans" } else { "other" }
     }
 
-    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+    fn handle(push_state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
-            let arguments = intake.push.arguments.load_full();
+            let arguments = push_state.push.arguments.load_full();
             let cors = &arguments.server.cors;
             if request.method() == http::Method::OPTIONS {
                 return cors.preflight(request.headers());
             }
             let origin = request.headers().get(header::ORIGIN).cloned();
-            let mut reply = post(&intake, &arguments, request).await;
+            let mut response = handle_http(&push_state, &arguments, request).await;
             if let Some(origin) = origin {
-                cors.allow(&origin, reply.headers_mut());
+                cors.allow(&origin, response.headers_mut());
             }
-            reply
+            response
         })
     }
 
@@ -117,14 +117,14 @@ impl Push for Zipkin {
     }
 }
 
-fn has_media_type(headers: &HeaderMap, media: &str) -> bool {
+fn has_media_type(headers: &HeaderMap, media_type: &str) -> bool {
     let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     content_type
-        .is_some_and(|content_type| content_type.split(';').next().unwrap_or_default().trim() == media)
+        .is_some_and(|content_type| content_type.split(';').next().unwrap_or_default().trim() == media_type)
 }
 
-async fn post(
-    intake: &Arc<PushState<Zipkin>>,
+async fn handle_http(
+    push_state: &Arc<PushState<Zipkin>>,
     arguments: &Arguments,
     request: Request<RequestBody>,
 ) -> Reply {
@@ -143,16 +143,16 @@ async fn post(
     }
     let parse_tags = arguments.parse_string_tags;
     let options = TransportOptions::http(transport, &arguments.server);
-    let result = options.handle(intake, Kind::Traces, request, move |_, body| {
+    let result = options.handle(push_state, Kind::Traces, request, move |_, body| {
         if is_protobuf { protobuf::request(&body, parse_tags) } else { json::request(&body, parse_tags) }
     });
     match result.await {
         // The API specifies status 202: <https://zipkin.io/zipkin-api/#/default/post_spans>.
         Ok(()) => {
-            let mut reply = Response::new(ReplyBody::default());
-            *reply.status_mut() = StatusCode::ACCEPTED;
-            reply
+            let mut response = Response::new(ReplyBody::default());
+            *response.status_mut() = StatusCode::ACCEPTED;
+            response
         }
-        Err(error) => text_response(error.codes().1, &error.text()),
+        Err(error) => text_response(error.codes().1, &error.message()),
     }
 }

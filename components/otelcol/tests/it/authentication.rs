@@ -12,7 +12,9 @@ use sink::WriterComponent;
 use syntax::Scope;
 use testkit::server::{Server, build_response};
 
-use crate::pipeline::{GRPC_JAEGER, GRPC_TRACES, JSON, MockQueue, PROTOBUF, Running, call, listen, post};
+use crate::pipeline::{
+    GRPC_JAEGER, GRPC_TRACES, JSON, MockQueue, PROTOBUF, RunningComponent, call, listen, post,
+};
 use crate::support::{request, scope, telemetry};
 
 const TOKEN: (&str, &str) = ("authorization", "Bearer secret");
@@ -21,7 +23,7 @@ const OUTPUT: &str = "output { traces = [to] }";
 
 /// A scope with a queue as `to` and a bearer token check as `token`.
 fn scope_with_token() -> Scope {
-    let bearer = Running::stateless::<Authentication<Bearer>>("token = \"secret\"", &Scope::new());
+    let bearer = RunningComponent::stateless::<Authentication<Bearer>>("token = \"secret\"", &Scope::new());
     scope(&MockQueue::default().input()).with("token", bearer.export("handler"))
 }
 
@@ -52,16 +54,16 @@ async fn otlp_ports_apply_their_own_authentication_to_both_protocols() {
 async fn jaeger_ports_apply_their_own_authentication_to_both_protocols() {
     let thrift = &include_bytes!("../../src/receiver/recorded/jaeger.thrift")[..];
     let protobuf = include_bytes!("../../src/receiver/recorded/jaeger.pb");
-    let media = ("content-type", "application/x-thrift");
+    let content_type = ("content-type", "application/x-thrift");
     for protected in [0, 1] {
         let source = format!("protocols {{\n{}}}\n{OUTPUT}", servers(["grpc", "thrift_http"], protected));
         let (receiver, _) = listen::<Jaeger>(&source, &scope_with_token());
         for (index, port) in receiver.addresses().into_iter().enumerate() {
-            let http = post(port, "/api/traces", &[media], thrift).await;
+            let http = post(port, "/api/traces", &[content_type], thrift).await;
             let grpc = call(port, GRPC_JAEGER, &[], protobuf).await;
             let expected = if index == protected { (401, UNAUTHENTICATED) } else { (202, 0) };
             assert_eq!((http, grpc), expected, "port {index} of {source}");
-            assert_eq!(post(port, "/api/traces", &[media, TOKEN], thrift).await, 202);
+            assert_eq!(post(port, "/api/traces", &[content_type, TOKEN], thrift).await, 202);
         }
     }
 }
@@ -70,8 +72,12 @@ async fn jaeger_ports_apply_their_own_authentication_to_both_protocols() {
 async fn zipkin_authenticates_every_content_type() {
     let source = format!("endpoint = \"127.0.0.1:0\"\nauth = token\n{OUTPUT}");
     let (receiver, _) = listen::<Zipkin>(&source, &scope_with_token());
-    for media in [JSON, PROTOBUF, ("content-type", "application/grpc")] {
-        assert_eq!(post(receiver.address(), "/api/v2/spans", &[media], "[]").await, 401, "{media:?}");
+    for content_type in [JSON, PROTOBUF, ("content-type", "application/grpc")] {
+        assert_eq!(
+            post(receiver.address(), "/api/v2/spans", &[content_type], "[]").await,
+            401,
+            "{content_type:?}"
+        );
     }
     assert_eq!(post(receiver.address(), "/api/v2/spans", &[JSON, TOKEN], "[]").await, 202);
 }
@@ -87,14 +93,15 @@ async fn sent_tenant(
         format!("header {{\nkey = \"X-Tenant\"\naction = \"{action}\"\n{source}\n}}\n")
     };
     let blocks: String = actions.iter().map(block).collect();
-    let auth = Running::stateless::<Authentication<Headers>>(&blocks, &Scope::new());
+    let auth = RunningComponent::stateless::<Authentication<Headers>>(&blocks, &Scope::new());
     let backend = Server::start(|_| build_response(200, "")).await;
     let headers = configured.map(|value| format!("headers = {{\"x-TENANT\" = \"{value}\"}}"));
     let (url, headers) = (backend.url(""), headers.unwrap_or_default());
     let source = format!("client {{\nendpoint = \"{url}\"\nauth = auth\n{headers}\n}}");
     let (scope, directory) =
         (Scope::new().with("auth", auth.export("handler")), tempfile::tempdir().unwrap());
-    let exporter = Running::start::<WriterComponent<ExportWriter<Http>>>(&source, &scope, directory.path());
+    let exporter =
+        RunningComponent::start::<WriterComponent<ExportWriter<Http>>>(&source, &scope, directory.path());
     let headers = team.map(|team| ("x-team".into(), team.into())).into_iter().collect();
     let origin = Arc::new(Origin { headers, ..Origin::default() });
     exporter

@@ -12,7 +12,7 @@ use otlp::{Kind, Telemetry, from_json};
 use syntax::{FromValue as _, Scope};
 use tokio::task::JoinHandle;
 
-use crate::support::{BOTH, TestReceiver, until};
+use crate::support::{GRPC_AND_HTTP, TestReceiver, until};
 
 const TRACES: usize = 64;
 
@@ -67,14 +67,14 @@ async fn trace_ids_by_backend(backends: &[TestReceiver]) -> Vec<BTreeSet<Vec<u8>
 
 /// Returns the trace IDs that a backend has received since the previous call.
 fn trace_ids(backend: &TestReceiver) -> BTreeSet<Vec<u8>> {
-    let all = backend.collected.take();
-    let scopes = all.iter().flat_map(Telemetry::resources).flat_map(|resource| resource.scopes());
+    let received = backend.collected.take();
+    let scopes = received.iter().flat_map(Telemetry::resources).flat_map(|resource| resource.scopes());
     scopes.flat_map(|scope| scope.items()).map(|span| span.bytes(1).into_owned()).collect()
 }
 
 /// Returns two backends that reject all data and two that accept it.
 fn old_and_new() -> ([TestReceiver; 2], [TestReceiver; 2]) {
-    let [old, new] = [(); 2].map(|()| [TestReceiver::new(BOTH), TestReceiver::new(BOTH)]);
+    let [old, new] = [(); 2].map(|()| [TestReceiver::new(GRPC_AND_HTTP), TestReceiver::new(GRPC_AND_HTTP)]);
     old.iter().for_each(|backend| backend.collected.queue().set_capacity(Capacity::Full));
     (old, new)
 }
@@ -121,11 +121,11 @@ async fn crash_during_redistribution_loses_no_traces() {
     let (path, mut replaced) = (dir.path().to_owned(), arguments(&new));
     replaced.sending_queue = Some(syntax::decode_str("wait_for_result = true", &Scope::new()).unwrap());
     // Dropping the runtime cancels its tasks without cleanup, which simulates a crash.
-    let killed = move || {
+    let run_and_crash = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         drop(runtime.block_on(Balancer::with_arguments(&path, replaced)));
     };
-    tokio::task::spawn_blocking(killed).await.unwrap();
+    tokio::task::spawn_blocking(run_and_crash).await.unwrap();
     let balancer = Balancer::start(dir.path(), &new).await;
     let mut traces = BTreeSet::new();
     testkit::until("all traces to arrive", || {

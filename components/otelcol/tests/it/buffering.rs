@@ -16,9 +16,10 @@ use syntax::ToValue as _;
 use tokio::sync::oneshot;
 
 use crate::pipeline::{
-    GRPC_TRACES, MockQueue, PROTOBUF, Running, attribute, call, export_request, field, listen, metric, post,
+    GRPC_TRACES, MockQueue, PROTOBUF, RunningComponent, attribute, call, export_request, field, listen,
+    metric, post,
 };
-use crate::support::{BOTH, request, scope, telemetry};
+use crate::support::{GRPC_AND_HTTP, request, scope, telemetry};
 
 pub const OUTPUT: &str = "output {\ntraces = [to]\nmetrics = [to]\n}";
 pub const SAMPLE_ALL: &str = "decision_wait = \"1h\"\npolicy {\nname = \"all\"\ntype = \"always_sample\"\n}";
@@ -53,7 +54,7 @@ fn large_points() -> Vec<Telemetry> {
 }
 
 /// Checks that a flush at shutdown and at a reload delivers `expected` items to a small queue.
-async fn flushes_everything<T: Transform<Signal = Otlp>>(
+async fn assert_flushes_everything<T: Transform<Signal = Otlp>>(
     settings: &str,
     input: &[Telemetry],
     expected: usize,
@@ -62,7 +63,7 @@ async fn flushes_everything<T: Transform<Signal = Otlp>>(
     for reloads in [false, true] {
         let queue = MockQueue::default();
         let scope = scope(&queue.input());
-        let processor = Running::stateless::<TransformComponent<T>>(&source, &scope);
+        let processor = RunningComponent::stateless::<TransformComponent<T>>(&source, &scope);
         input.iter().for_each(|telemetry| processor.input().consume(telemetry.clone()));
         if reloads {
             processor.reload::<TransformComponent<T>>(&source, &scope);
@@ -79,33 +80,33 @@ async fn flushes_everything<T: Transform<Signal = Otlp>>(
 
 #[tokio::test(start_paused = true)]
 async fn tail_sampling_waits_for_capacity_at_shutdown_and_reload() {
-    flushes_everything::<TailSampling>(SAMPLE_ALL, &large_spans(), ITEMS).await;
+    assert_flushes_everything::<TailSampling>(SAMPLE_ALL, &large_spans(), ITEMS).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn batch_waits_for_capacity_at_shutdown_and_reload() {
-    flushes_everything::<Batch>(HUGE_BATCH, &large_spans(), ITEMS).await;
+    assert_flushes_everything::<Batch>(HUGE_BATCH, &large_spans(), ITEMS).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn interval_waits_for_capacity_at_shutdown_and_reload() {
-    flushes_everything::<Interval>("interval = \"1h\"", &large_points(), ITEMS).await;
+    assert_flushes_everything::<Interval>("interval = \"1h\"", &large_points(), ITEMS).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn connectors_wait_for_capacity_at_shutdown_and_reload() {
     let (spans, hourly) = (large_spans(), "metrics_flush_interval = \"1h\"");
     let histogram = format!("{hourly}\nhistogram {{ explicit {{}} }}");
-    flushes_everything::<SpanMetrics>(&histogram, &spans, 2 * ITEMS).await;
-    flushes_everything::<ServiceGraph>(hourly, &spans, 4 * ITEMS).await;
-    flushes_everything::<HostInfo>(hourly, &spans, ITEMS).await;
+    assert_flushes_everything::<SpanMetrics>(&histogram, &spans, 2 * ITEMS).await;
+    assert_flushes_everything::<ServiceGraph>(hourly, &spans, 4 * ITEMS).await;
+    assert_flushes_everything::<HostInfo>(hourly, &spans, ITEMS).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn large_batch_waits_for_capacity_while_running() {
     let queue = MockQueue::default();
     let source = format!("timeout = \"1h\"\nsend_batch_size = {ITEMS}\n{OUTPUT}");
-    let batch = Running::stateless::<TransformComponent<Batch>>(&source, &scope(&queue.input()));
+    let batch = RunningComponent::stateless::<TransformComponent<Batch>>(&source, &scope(&queue.input()));
     large_spans().into_iter().for_each(|spans| batch.input().consume(spans));
     queue.drain(ITEMS).await;
 }
@@ -115,11 +116,12 @@ async fn flush_waits_for_slowest_queue_behind_another_processor() {
     let (slow, fast) = (MockQueue::default(), testkit::CollectedTelemetry::default());
     let other = otelcol_components::Consumer::new("other");
     other.fill(fast.clone());
-    let both = scope(&slow.input()).with("other", other.to_value());
+    let two_outputs = scope(&slow.input()).with("other", other.to_value());
     let source = "timeout = \"0s\"\noutput { traces = [to, other] }";
-    let batch = Running::stateless::<TransformComponent<Batch>>(source, &both);
+    let batch = RunningComponent::stateless::<TransformComponent<Batch>>(source, &two_outputs);
     let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
-    let sampler = Running::stateless::<TransformComponent<TailSampling>>(&source, &scope(&batch.input()));
+    let sampler =
+        RunningComponent::stateless::<TransformComponent<TailSampling>>(&source, &scope(&batch.input()));
     large_spans().into_iter().for_each(|spans| sampler.input().consume(spans));
     tokio::join!(sampler.stop(), slow.drain(ITEMS));
     assert_eq!(fast.items(), ITEMS);
@@ -129,9 +131,9 @@ async fn flush_waits_for_slowest_queue_behind_another_processor() {
 async fn stalled_queue_does_not_block_other_queue() {
     let (full, healthy) = (MockQueue::default(), MockQueue::default());
     full.0.lock().is_stalled = true;
-    let both = scope(&full.input()).with("other", healthy.input().to_value());
+    let two_outputs = scope(&full.input()).with("other", healthy.input().to_value());
     let source = format!("send_batch_size = {ITEMS}\noutput {{ traces = [to, other] }}");
-    let batch = Running::stateless::<TransformComponent<Batch>>(&source, &both);
+    let batch = RunningComponent::stateless::<TransformComponent<Batch>>(&source, &two_outputs);
     large_spans().into_iter().for_each(|spans| batch.input().consume(spans));
     healthy.drain(ITEMS).await;
 }
@@ -141,26 +143,27 @@ async fn shutdown_forwards_remaining_data_to_stalled_queue() {
     let queue = MockQueue::default();
     queue.0.lock().is_stalled = true;
     let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
-    let sampler = Running::stateless::<TransformComponent<TailSampling>>(&source, &scope(&queue.input()));
+    let sampler =
+        RunningComponent::stateless::<TransformComponent<TailSampling>>(&source, &scope(&queue.input()));
     large_spans().into_iter().for_each(|spans| sampler.input().consume(spans));
     tokio::join!(sampler.stop(), queue.drain(ITEMS));
 }
 
 /// Sends one item with a receipt. Returns whether it was acknowledged immediately, and how many items had
 /// reached a durable queue by then.
-fn acknowledged_at_once<T: Transform<Signal = Otlp>>(
+fn send_with_receipt<T: Transform<Signal = Otlp>>(
     settings: &str,
     kind: Kind,
     is_file: bool,
 ) -> (bool, usize) {
     let queue = MockQueue::durable();
     let source = format!("{settings}\n{OUTPUT}");
-    let processor = Running::stateless::<TransformComponent<T>>(&source, &scope(&queue.input()));
+    let processor = RunningComponent::stateless::<TransformComponent<T>>(&source, &scope(&queue.input()));
     let (sender, mut outcome) = oneshot::channel();
-    let done = move |is_acknowledged: bool| {
+    let on_result = move |is_acknowledged: bool| {
         let _is_awaited = sender.send(is_acknowledged).is_ok();
     };
-    let receipt = if is_file { Receipt::replayable(done) } else { Receipt::new(done) };
+    let receipt = if is_file { Receipt::replayable(on_result) } else { Receipt::new(on_result) };
     processor.input().consume(telemetry(kind, 1).with_origin_and_receipt(None, &receipt));
     receipt.acknowledge();
     let accepted = queue.0.lock().accepted;
@@ -169,31 +172,33 @@ fn acknowledged_at_once<T: Transform<Signal = Otlp>>(
 
 #[tokio::test]
 async fn batch_does_not_delay_waiting_client() {
-    assert_eq!(acknowledged_at_once::<Batch>(HUGE_BATCH, Kind::Traces, false), (true, 1));
+    assert_eq!(send_with_receipt::<Batch>(HUGE_BATCH, Kind::Traces, false), (true, 1));
 }
 
 #[tokio::test]
 async fn batch_holds_the_acknowledgment_of_a_file_source() {
-    assert_eq!(acknowledged_at_once::<Batch>(HUGE_BATCH, Kind::Traces, true), (false, 0));
+    assert_eq!(send_with_receipt::<Batch>(HUGE_BATCH, Kind::Traces, true), (false, 0));
 }
 
 #[tokio::test]
 async fn sampling_and_aggregation_acknowledge_from_memory() {
-    assert_eq!(acknowledged_at_once::<TailSampling>(SAMPLE_ALL, Kind::Traces, false), (true, 0));
-    assert_eq!(acknowledged_at_once::<Interval>("", Kind::Metrics, false), (true, 0));
+    assert_eq!(send_with_receipt::<TailSampling>(SAMPLE_ALL, Kind::Traces, false), (true, 0));
+    assert_eq!(send_with_receipt::<Interval>("", Kind::Metrics, false), (true, 0));
     let histogram = "histogram { explicit {} }";
-    assert_eq!(acknowledged_at_once::<SpanMetrics>(histogram, Kind::Traces, false), (true, 0));
-    assert_eq!(acknowledged_at_once::<ServiceGraph>("", Kind::Traces, false), (true, 0));
-    assert_eq!(acknowledged_at_once::<HostInfo>("", Kind::Traces, false), (true, 0));
+    assert_eq!(send_with_receipt::<SpanMetrics>(histogram, Kind::Traces, false), (true, 0));
+    assert_eq!(send_with_receipt::<ServiceGraph>("", Kind::Traces, false), (true, 0));
+    assert_eq!(send_with_receipt::<HostInfo>("", Kind::Traces, false), (true, 0));
 }
 
 #[tokio::test]
 async fn count_and_spanlogs_do_not_wait_for_the_exporter() {
     let queue = MockQueue::durable();
     let (scope, output) = (scope(&queue.input()), "output {\nmetrics = [to]\nlogs = [to]\n}");
-    let count = Running::stateless::<TransformComponent<Count>>(output, &scope);
-    let spanlogs =
-        Running::stateless::<TransformComponent<SpanLogs>>(&format!("spans = true\n{output}"), &scope);
+    let count = RunningComponent::stateless::<TransformComponent<Count>>(output, &scope);
+    let spanlogs = RunningComponent::stateless::<TransformComponent<SpanLogs>>(
+        &format!("spans = true\n{output}"),
+        &scope,
+    );
     for connector in [count, spanlogs] {
         assert!(!connector.input().is_durable(Kind::Traces));
         connector.input().consume(telemetry(Kind::Traces, 1));
@@ -204,11 +209,12 @@ async fn count_and_spanlogs_do_not_wait_for_the_exporter() {
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_rejected_by_the_memory_limiter_are_counted() {
     let source = format!("check_interval = \"1s\"\nlimit = \"1KiB\"\n{OUTPUT}");
-    let limiter = Running::stateless::<TransformComponent<MemoryLimiter>>(
+    let limiter = RunningComponent::stateless::<TransformComponent<MemoryLimiter>>(
         &source,
         &scope(&MockQueue::default().input()),
     );
-    let (receiver, setup) = listen::<Receiver>(&format!("{BOTH}\n{OUTPUT}"), &scope(&limiter.input()));
+    let (receiver, setup) =
+        listen::<Receiver>(&format!("{GRPC_AND_HTTP}\n{OUTPUT}"), &scope(&limiter.input()));
     testkit::until("the limit applies", || limiter.input().capacity(Kind::Traces) == Capacity::Blocked).await;
     let [grpc, http] = receiver.addresses()[..] else { panic!("expected a gRPC and an HTTP server") };
     assert_eq!(post(http, "/v1/traces", &[PROTOBUF], request(Kind::Traces, 3)).await, 503);

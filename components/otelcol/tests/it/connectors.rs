@@ -16,13 +16,13 @@ use crate::support::scope;
 
 /// Passes spans through a connector and returns its output as JSON.
 fn run_connector<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans: &[(&str, Value)]) -> Value {
-    let to: Consumer = Receiver::new("to");
+    let consumer: Consumer = Receiver::new("to");
     let collected = CollectedTelemetry::default();
-    to.fill(collected.clone());
+    consumer.fill(collected.clone());
     let source = format!("{settings}\noutput {{ metrics = [to]\nlogs = [to] }}");
-    let arguments: T::Arguments = syntax::decode_str(&source, &scope(&to)).unwrap();
+    let arguments: T::Arguments = syntax::decode_str(&source, &scope(&consumer)).unwrap();
     let setup = Setup::detached(&format!("{}.x", T::NAME), Path::new("/nowhere"), Services::default());
-    let next = Fanout::new(vec![to.only(kind)], &setup).unwrap();
+    let next = Fanout::new(vec![consumer.only(kind)], &setup).unwrap();
     let connector = T::new(&arguments, &setup).unwrap();
     let resource = |(service, span): &(&str, Value)| {
         let attributes = json!([
@@ -36,11 +36,11 @@ fn run_connector<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans:
     connector.apply(Telemetry::validate(Kind::Traces, bytes.into()).unwrap(), &next);
     connector.release(true, &next);
     let telemetry = collected.take();
-    let all: Vec<u8> =
+    let output: Vec<u8> =
         telemetry.iter().flat_map(Telemetry::parts).flat_map(|part| part.bytes.to_vec()).collect();
-    let counted = Telemetry::validate(kind, all.clone().into()).unwrap().items();
+    let counted = Telemetry::validate(kind, output.clone().into()).unwrap().items();
     assert_eq!(telemetry.iter().map(Telemetry::items).sum::<usize>(), counted);
-    serde_json::from_str(&to_json(kind, &all)).unwrap()
+    serde_json::from_str(&to_json(kind, &output)).unwrap()
 }
 
 fn span(id: &str, parent: &str, kind: u32, millis: u64) -> Value {
@@ -62,16 +62,16 @@ fn attributes(message: &Value) -> String {
         .join(" ")
 }
 
-fn metrics(all: &Value, resource: usize) -> Vec<Value> {
-    all["resourceMetrics"][resource]["scopeMetrics"][0]["metrics"].as_array().unwrap().clone()
+fn metrics(output: &Value, resource: usize) -> Vec<Value> {
+    output["resourceMetrics"][resource]["scopeMetrics"][0]["metrics"].as_array().unwrap().clone()
 }
 
 #[test]
 fn spanmetrics_counts_spans_and_records_durations() {
     let settings = "histogram {\nunit = \"s\"\nexplicit { buckets = [\"10ms\", \"1s\"] }\n}\ndimension { name = \"method\" }\nexemplars { enabled = true }\nexclude_dimensions = [\"span.kind\"]";
     let spans = [("web", span("0000000000000001", "", 2, 5)), ("web", span("0000000000000002", "", 2, 500))];
-    let all = run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans);
-    let metrics = metrics(&all, 0);
+    let output = run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans);
+    let metrics = metrics(&output, 0);
     let point = &metrics[0]["sum"]["dataPoints"][0];
     assert_eq!((&metrics[0]["name"], &point["asInt"]), (&json!("traces.span.metrics.calls"), &json!("2")));
     assert_eq!(
@@ -84,7 +84,7 @@ fn spanmetrics_counts_spans_and_records_durations() {
         (&json!("s"), &json!(["1", "1", "0"]), &json!(0.505))
     );
     assert_eq!(point["exemplars"][1]["spanId"], "0000000000000002");
-    assert_eq!(all["resourceMetrics"][0]["resource"]["attributes"][1]["key"], "host.id");
+    assert_eq!(output["resourceMetrics"][0]["resource"]["attributes"][1]["key"], "host.id");
 }
 
 #[test]
@@ -94,8 +94,8 @@ fn servicegraph_pairs_client_and_server_spans() {
         ("db", span("0000000000000002", "0000000000000001", 2, 15)),
         ("alone", span("0000000000000003", "0000000000000009", 2, 15)),
     ];
-    let all = run_connector::<ServiceGraph>("dimensions = [\"method\"]", Kind::Metrics, &spans);
-    let metrics = metrics(&all, 0);
+    let output = run_connector::<ServiceGraph>("dimensions = [\"method\"]", Kind::Metrics, &spans);
+    let metrics = metrics(&output, 0);
     let names: Vec<&str> = metrics.iter().map(|metric| metric["name"].as_str().unwrap()).collect();
     assert_eq!(
         names,
@@ -119,8 +119,8 @@ fn spanlogs_emits_lines_for_root_spans() {
         ("web", span("0000000000000001", "", 2, 5)),
         ("web", span("0000000000000002", "0000000000000001", 2, 5)),
     ];
-    let all = run_connector::<SpanLogs>(settings, Kind::Logs, &spans);
-    let records = all["resourceLogs"][0]["scopeLogs"][0]["logRecords"].as_array().unwrap();
+    let output = run_connector::<SpanLogs>(settings, Kind::Logs, &spans);
+    let records = output["resourceLogs"][0]["scopeLogs"][0]["logRecords"].as_array().unwrap();
     assert_eq!(records.len(), 1);
     let line = "span=\"GET /\" dur=5000000ns method=GET svc=web tid=0123456789abcdef0123456789abcdef";
     assert_eq!(records[0]["body"]["stringValue"], line);
@@ -130,8 +130,8 @@ fn spanlogs_emits_lines_for_root_spans() {
 #[test]
 fn host_info_reports_each_host() {
     let spans = [("web", span("0000000000000001", "", 2, 5)), ("db", span("0000000000000002", "", 2, 5))];
-    let all = run_connector::<HostInfo>("", Kind::Metrics, &spans);
-    let metrics = metrics(&all, 0);
+    let output = run_connector::<HostInfo>("", Kind::Metrics, &spans);
+    let metrics = metrics(&output, 0);
     let hosts: Vec<String> =
         metrics[0]["gauge"]["dataPoints"].as_array().unwrap().iter().map(attributes).collect();
     assert_eq!(
@@ -148,13 +148,13 @@ fn count_applies_conditions_and_attributes() {
         ("db", span("0000000000000003", "", 3, 5)),
     ];
     let count = |settings: &str| {
-        let all = run_connector::<Count>(settings, Kind::Metrics, &spans);
+        let output = run_connector::<Count>(settings, Kind::Metrics, &spans);
         let summarize = |resource| {
-            let metric = &metrics(&all, resource)[0];
+            let metric = &metrics(&output, resource)[0];
             let point = &metric["sum"]["dataPoints"][0];
             format!("{} {} {}", metric["name"], point["asInt"], attributes(point)).replace('"', "")
         };
-        (0..all["resourceMetrics"].as_array().unwrap().len()).map(summarize).collect::<Vec<_>>()
+        (0..output["resourceMetrics"].as_array().unwrap().len()).map(summarize).collect::<Vec<_>>()
     };
     assert_eq!(count(""), ["trace.span.count 1 ", "trace.span.count 2 "]);
     let settings = r#"spans {

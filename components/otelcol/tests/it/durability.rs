@@ -19,10 +19,10 @@ use testkit::until;
 
 use crate::buffering::{OUTPUT, SAMPLE_ALL};
 use crate::pipeline::{
-    GRPC_JAEGER, GRPC_TRACES, JSON, MockQueue, PROTOBUF, Running, call, export_request, field, listen,
-    metric, post,
+    GRPC_JAEGER, GRPC_TRACES, JSON, MockQueue, PROTOBUF, RunningComponent, call, export_request, field,
+    listen, metric, post,
 };
-use crate::support::{BOTH, TestReceiver, request, scope, telemetry};
+use crate::support::{GRPC_AND_HTTP, TestReceiver, request, scope, telemetry};
 
 type Exporter = WriterComponent<ExportWriter<Http>>;
 
@@ -32,12 +32,12 @@ const HTTP: &str = "http { endpoint = \"127.0.0.1:0\" }";
 struct Backend(TestReceiver);
 
 impl Backend {
-    fn up() -> Self {
+    fn healthy() -> Self {
         Self(TestReceiver::new(HTTP))
     }
 
-    fn down() -> Self {
-        let backend = Self::up();
+    fn unavailable() -> Self {
+        let backend = Self::healthy();
         backend.0.collected.queue().set_capacity(Capacity::Full);
         backend
     }
@@ -53,20 +53,20 @@ impl Backend {
             + "retry_on_failure { initial_interval = \"10ms\" }"
     }
 
-    fn exporter(&self, queue: &str, directory: &TempDir) -> Running {
+    fn exporter(&self, queue: &str, directory: &TempDir) -> RunningComponent {
         let scope = Scope::new().with("disk", Storage::default().to_value());
-        Running::start::<Exporter>(&self.arguments(queue), &scope, directory.path())
+        RunningComponent::start::<Exporter>(&self.arguments(queue), &scope, directory.path())
     }
 
-    async fn receives(&self, items: usize) {
+    async fn wait_for_items(&self, items: usize) {
         until("the backend receives all items", || self.0.collected.items() == items).await;
     }
 }
 
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let target = to.join(entry.file_name());
+fn copy_directory(source: &Path, destination: &Path) {
+    fs::create_dir_all(destination).unwrap();
+    for entry in fs::read_dir(source).unwrap().map(Result::unwrap) {
+        let target = destination.join(entry.file_name());
         if entry.path().is_dir() {
             copy_directory(&entry.path(), &target);
         } else if let Err(error) = fs::copy(entry.path(), target) {
@@ -77,19 +77,19 @@ fn copy_directory(from: &Path, to: &Path) {
 }
 
 /// Checks that a new process delivers `items` from the files as they are now, which is what SIGKILL leaves.
-async fn survives_a_kill(directory: &TempDir, items: usize) {
-    let (snapshot, backend) = (tempfile::tempdir().unwrap(), Backend::up());
+async fn assert_survives_crash(directory: &TempDir, items: usize) {
+    let (snapshot, backend) = (tempfile::tempdir().unwrap(), Backend::healthy());
     copy_directory(directory.path(), snapshot.path());
     let exporter = backend.exporter("", &snapshot);
-    backend.receives(items).await;
+    backend.wait_for_items(items).await;
     exporter.stop().await;
 }
 
 /// Sends two spans to a new receiver of `protocol`, and checks that the response is a success.
-async fn send_two_spans(protocol: &str, to: &Consumer) {
+async fn send_two_spans(protocol: &str, consumer: &Consumer) {
     let jaeger = include_bytes!("../../src/receiver/recorded/jaeger.pb");
     let zipkin = &include_bytes!("../../src/receiver/recorded/zipkin.json")[..];
-    let (scope, otlp) = (scope(to), request(Kind::Traces, 2));
+    let (scope, otlp) = (scope(consumer), request(Kind::Traces, 2));
     match protocol {
         "jaeger" => {
             let source = format!("protocols {{ grpc {{ endpoint = \"127.0.0.1:0\" }} }}\n{OUTPUT}");
@@ -101,7 +101,7 @@ async fn send_two_spans(protocol: &str, to: &Consumer) {
             assert_eq!(post(receiver.address(), "/api/v2/spans", &[JSON], zipkin).await, 202);
         }
         _ => {
-            let (receiver, _) = listen::<Receiver>(&format!("{BOTH}\n{OUTPUT}"), &scope);
+            let (receiver, _) = listen::<Receiver>(&format!("{GRPC_AND_HTTP}\n{OUTPUT}"), &scope);
             if protocol == "grpc" {
                 assert_eq!(call(receiver.address(), GRPC_TRACES, &[], &otlp).await, 0);
             } else {
@@ -114,10 +114,10 @@ async fn send_two_spans(protocol: &str, to: &Consumer) {
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_data_survives_crash() {
     let check = async |protocol: &str, queue: &str| {
-        let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
+        let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::unavailable());
         let exporter = backend.exporter(queue, &directory);
         send_two_spans(protocol, &exporter.input()).await;
-        survives_a_kill(&directory, 2).await;
+        assert_survives_crash(&directory, 2).await;
     };
     tokio::join!(
         check("http", "wait_for_result = true"),
@@ -131,34 +131,35 @@ async fn acknowledged_data_survives_crash() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_data_survives_crash_behind_batch() {
-    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
+    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::unavailable());
     let exporter = backend.exporter("storage = disk", &directory);
     let source = format!("timeout = \"1h\"\n{OUTPUT}");
-    let batch = Running::stateless::<TransformComponent<Batch>>(&source, &scope(&exporter.input()));
+    let batch = RunningComponent::stateless::<TransformComponent<Batch>>(&source, &scope(&exporter.input()));
     send_two_spans("http", &batch.input()).await;
-    survives_a_kill(&directory, 2).await;
+    assert_survives_crash(&directory, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn default_queue_writes_undelivered_data_to_disk() {
-    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
+    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::unavailable());
     let exporter = backend.exporter("", &directory);
     send_two_spans("http", &exporter.input()).await;
     let written = "collector_queue_spilled";
     let is_written =
         |line: &str| line.starts_with(written) && line.contains("traces") && line.ends_with(" 2");
     until("the spans are on disk", || exporter.setup.metrics().text().lines().any(is_written)).await;
-    survives_a_kill(&directory, 2).await;
+    assert_survives_crash(&directory, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_during_an_outage_keeps_buffered_data() {
-    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
+    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::unavailable());
     let exporter = backend.exporter("", &directory);
     let source = format!("timeout = \"1h\"\n{OUTPUT}");
-    let batch = Running::stateless::<TransformComponent<Batch>>(&source, &scope(&exporter.input()));
+    let batch = RunningComponent::stateless::<TransformComponent<Batch>>(&source, &scope(&exporter.input()));
     let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
-    let sampler = Running::stateless::<TransformComponent<TailSampling>>(&source, &scope(&batch.input()));
+    let sampler =
+        RunningComponent::stateless::<TransformComponent<TailSampling>>(&source, &scope(&batch.input()));
     for component in [&sampler, &batch, &exporter] {
         send_two_spans("http", &component.input()).await;
     }
@@ -167,21 +168,21 @@ async fn shutdown_during_an_outage_keeps_buffered_data() {
     }
     backend.recover();
     let _restarted = backend.exporter("", &directory);
-    backend.receives(6).await;
+    backend.wait_for_items(6).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reloading_an_exporter_keeps_its_queue() {
-    let (directory, old, new) = (tempfile::tempdir().unwrap(), Backend::down(), Backend::up());
+    let (directory, old, new) = (tempfile::tempdir().unwrap(), Backend::unavailable(), Backend::healthy());
     let exporter = old.exporter("", &directory);
     exporter.input().consume(telemetry(Kind::Traces, 2));
     exporter.reload::<Exporter>(&new.arguments(""), &Scope::new());
-    new.receives(2).await;
+    new.wait_for_items(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_queue_rejects_requests_and_keeps_acknowledged_data() {
-    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::down());
+    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::unavailable());
     let exporter = backend.exporter("disk_queue { max_bytes = 1048576 }", &directory);
     let (receiver, _) = listen::<Receiver>(&format!("{HTTP}\n{OUTPUT}"), &scope(&exporter.input()));
     let body = export_request(&[], [field(5, &[b'x'; 20_000])]);
@@ -194,13 +195,13 @@ async fn full_disk_queue_rejects_requests_and_keeps_acknowledged_data() {
         assert!(acknowledged < 1000, "the queue did not fill up");
     }
     backend.recover();
-    backend.receives(acknowledged).await;
+    backend.wait_for_items(acknowledged).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn faro_acknowledges_from_memory() {
     let queue = MockQueue::durable();
-    queue.0.lock().never_confirms = true;
+    queue.0.lock().never_acknowledges = true;
     let source = "server { listen_port = 0 }\noutput { traces = [to] }";
     let (receiver, _) = listen::<Faro>(source, &scope(&queue.input()));
     let body = r#"{"traces": {"resourceSpans": [{"scopeSpans": [{"spans": [{"name": "load"}]}]}]}}"#;
@@ -211,7 +212,7 @@ async fn faro_acknowledges_from_memory() {
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_client_gets_503_without_acknowledgment() {
     let queue = MockQueue::durable();
-    queue.0.lock().never_confirms = true;
+    queue.0.lock().never_acknowledges = true;
     let (receiver, setup) = listen::<Receiver>(&format!("{HTTP}\n{OUTPUT}"), &scope(&queue.input()));
     assert_eq!(post(receiver.address(), "/v1/traces", &[PROTOBUF], request(Kind::Traces, 2)).await, 503);
     assert_eq!(metric(&setup, "otelcol_receiver_refused_spans_total"), Some(2));
@@ -232,12 +233,12 @@ async fn jaeger_datagrams_are_dropped_and_counted_while_the_queue_is_full() {
 
 /// A durable queue for any signal that acknowledges all data, or discards all of it as lost.
 struct Destination {
-    confirms: bool,
+    acknowledges: bool,
 }
 
 impl<S: Signal> Consume<S> for Destination {
     fn consume(&self, data: S::Data<'_>) {
-        if self.confirms { S::acknowledge(data) } else { S::discard_as_lost(data) }
+        if self.acknowledges { S::acknowledge(data) } else { S::discard_as_lost(data) }
     }
 
     fn queues(&self, _: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
@@ -246,11 +247,11 @@ impl<S: Signal> Consume<S> for Destination {
 }
 
 /// The status of an OTLP request that passes through the bridge `B` to a [`Destination`].
-async fn status_through<B: component::Bridge>(kind: Kind, confirms: bool) -> u16 {
+async fn status_through<B: component::Bridge>(kind: Kind, acknowledges: bool) -> u16 {
     let destination = component::Receiver::<B::To>::new("destination");
-    destination.fill(Destination { confirms });
+    destination.fill(Destination { acknowledges });
     let forward_to = Scope::new().with("to", destination.to_value());
-    let bridge = Running::stateless::<BridgeComponent<B>>("forward_to = [to]", &forward_to);
+    let bridge = RunningComponent::stateless::<BridgeComponent<B>>("forward_to = [to]", &forward_to);
     let source = format!("{HTTP}\noutput {{ {} = [to] }}", kind.name());
     let (receiver, _) = listen::<Receiver>(&source, &scope(&bridge.input()));
     post(receiver.address(), &format!("/v1/{}", kind.name()), &[PROTOBUF], request(kind, 1)).await

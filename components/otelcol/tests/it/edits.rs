@@ -24,13 +24,13 @@ fn process<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, json: &str) 
 
 /// Passes several requests through a processor, stops it, and returns its combined output.
 fn process_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests: &[&str]) -> String {
-    let to: Consumer = Receiver::new("to");
+    let consumer: Consumer = Receiver::new("to");
     let collected = CollectedTelemetry::default();
-    to.fill(collected.clone());
+    consumer.fill(collected.clone());
     let source = format!("{settings}\noutput {{ traces = [to]\nmetrics = [to]\nlogs = [to] }}");
-    let arguments: T::Arguments = syntax::decode_str(&source, &scope(&to)).unwrap();
+    let arguments: T::Arguments = syntax::decode_str(&source, &scope(&consumer)).unwrap();
     let setup = Setup::detached(&format!("{}.x", T::NAME), Path::new("/nowhere"), Services::default());
-    let next = Fanout::new(vec![to.only(kind)], &setup).unwrap();
+    let next = Fanout::new(vec![consumer.only(kind)], &setup).unwrap();
     let processor = T::new(&arguments, &setup).unwrap();
     let acknowledged = Arc::new(AtomicUsize::new(0));
     for json in requests {
@@ -45,7 +45,7 @@ fn process_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests
     processor.release(true, &next);
     assert_eq!(acknowledged.load(Ordering::Relaxed), requests.len(), "every request must be acknowledged");
     let items = collected.items();
-    let all: Vec<u8> = collected
+    let encoded: Vec<u8> = collected
         .take()
         .iter()
         .flat_map(|telemetry| telemetry.parts())
@@ -53,10 +53,10 @@ fn process_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests
         .collect();
     assert_eq!(
         items,
-        Telemetry::validate(kind, all.clone().into()).unwrap().items(),
+        Telemetry::validate(kind, encoded.clone().into()).unwrap().items(),
         "the item count must match the encoded items"
     );
-    if all.is_empty() { String::new() } else { to_json(kind, &all) }
+    if encoded.is_empty() { String::new() } else { to_json(kind, &encoded) }
 }
 
 /// Builds a request with these spans in one scope.
@@ -200,23 +200,23 @@ fn filter_drops_matching_items() {
 fn span_processor_sets_names_and_statuses() {
     let before =
         |name: &str| spans("", &[&format!(r#""name":"{name}",{}"#, attributes(&[("method", "GET")]))]);
-    let with = |name: &str, pairs: &[(&str, &str)], extra: &str| {
+    let with_attributes = |name: &str, pairs: &[(&str, &str)], extra: &str| {
         spans("", &[&format!(r#""name":"{name}",{}{extra}"#, attributes(pairs))])
     };
     let rules = "to_attributes { rules = [`^/doc/(?P<id>[^/]+)/up(?P<rest>.*)$`] }";
     for (settings, after) in [
         (
             "name {\nfrom_attributes = [\"method\", \"method\"]\nseparator = \"::\"\n}".to_owned(),
-            with("GET::GET", &[("method", "GET")], ""),
+            with_attributes("GET::GET", &[("method", "GET")], ""),
         ),
         ("name {\nfrom_attributes = [\"method\", \"missing\"]\n}".to_owned(), before("/doc/7/update")),
         (
             format!("name {{\n{rules}\n}}"),
-            with("/doc/{id}/up{rest}", &[("method", "GET"), ("id", "7"), ("rest", "date")], ""),
+            with_attributes("/doc/{id}/up{rest}", &[("method", "GET"), ("id", "7"), ("rest", "date")], ""),
         ),
         (
             "status {\ncode = \"Error\"\ndescription = \"no\"\n}".to_owned(),
-            with("/doc/7/update", &[("method", "GET")], r#","status":{"message":"no","code":2}"#),
+            with_attributes("/doc/7/update", &[("method", "GET")], r#","status":{"message":"no","code":2}"#),
         ),
     ] {
         assert_eq!(process::<Span>(&settings, Kind::Traces, &before("/doc/7/update")), after, "{settings}");
@@ -236,7 +236,7 @@ fn groupbyattrs_moves_attributes_to_the_resource() {
         logs(&attributes(&[("host", "1")]), &[&remaining("a"), &remaining("c")]),
         logs(&attributes(&[("host", "2")]), &[&remaining("b")]),
     ];
-    let inner = |all: &str| all[r#"{"resourceLogs":["#.len()..all.len() - 2].to_owned();
+    let inner = |json: &str| json[r#"{"resourceLogs":["#.len()..json.len() - 2].to_owned();
     assert_eq!(after, format!(r#"{{"resourceLogs":[{},{}]}}"#, inner(&first), inner(&second)));
 }
 
@@ -244,8 +244,8 @@ fn groupbyattrs_moves_attributes_to_the_resource() {
 fn probabilistic_sampler_keeps_configured_percentage() {
     // Trace IDs whose last seven bytes are spread evenly.
     let span = |at: u64| format!(r#""traceId":"0123456789abcdef00{:014x}","name":"a""#, at << 46);
-    let all: Vec<String> = (0..1000).map(span).collect();
-    let before = spans("", &all.iter().map(String::as_str).collect::<Vec<_>>());
+    let span_list: Vec<String> = (0..1000).map(span).collect();
+    let before = spans("", &span_list.iter().map(String::as_str).collect::<Vec<_>>());
     let kept =
         |settings: &str| process::<Sampler>(settings, Kind::Traces, &before).matches("traceId").count();
     assert_eq!(kept("sampling_percentage = 100"), 1000);
@@ -254,10 +254,10 @@ fn probabilistic_sampler_keeps_configured_percentage() {
     let by_hash = kept("sampling_percentage = 25\nhash_seed = 22\nmode = \"hash_seed\"");
     assert!((200..300).contains(&by_hash), "{by_hash}");
 
-    let wanted = format!(r#""name":"a",{}"#, attributes(&[("sampling.priority", "1")]));
+    let prioritized = format!(r#""name":"a",{}"#, attributes(&[("sampling.priority", "1")]));
     assert_eq!(
-        process::<Sampler>("sampling_percentage = 1", Kind::Traces, &spans("", &[&wanted])),
-        spans("", &[&wanted])
+        process::<Sampler>("sampling_percentage = 1", Kind::Traces, &spans("", &[&prioritized])),
+        spans("", &[&prioritized])
     );
     let state = process::<Sampler>(
         "sampling_percentage = 25",
@@ -303,9 +303,9 @@ fn metrics(metric: &str) -> String {
 
 /// Returns the points of a result, regardless of how they are spread over requests.
 fn points(json: &str) -> Vec<(String, String, String)> {
-    let all: serde_json::Value = serde_json::from_str(json).unwrap();
+    let request: serde_json::Value = serde_json::from_str(json).unwrap();
     let list = |value: &serde_json::Value, name: &str| value[name].as_array().cloned().unwrap_or_default();
-    let metrics = list(&all, "resourceMetrics")
+    let metrics = list(&request, "resourceMetrics")
         .iter()
         .flat_map(|resource| list(resource, "scopeMetrics"))
         .flat_map(|scope| list(&scope, "metrics"))
@@ -328,8 +328,9 @@ fn points(json: &str) -> Vec<(String, String, String)> {
 }
 
 fn owned_points(points: &[(&str, &str, &str)]) -> Vec<(String, String, String)> {
-    let to_owned =
-        |(one, two, three): &(&str, &str, &str)| (one.to_string(), two.to_string(), three.to_string());
+    let to_owned = |(temporality, start, value): &(&str, &str, &str)| {
+        (temporality.to_string(), start.to_string(), value.to_string())
+    };
     points.iter().map(to_owned).collect()
 }
 
@@ -345,8 +346,8 @@ fn deltatocumulative_accumulates_deltas() {
         sum(1, "b", &[(20, 30, r#""asInt":"1""#)]),
         sum(1, "a", &[(10, 20, r#""asInt":"9""#), (30, 40, r#""asInt":"1""#)]),
     ];
-    let all = [("2", "10", "5"), ("2", "10", "7"), ("2", "20", "1"), ("2", "10", "8")];
-    assert_eq!(run(&sums), owned_points(&all));
+    let expected = [("2", "10", "5"), ("2", "10", "7"), ("2", "20", "1"), ("2", "10", "8")];
+    assert_eq!(run(&sums), owned_points(&expected));
     let histograms = [histogram(1, &[(10, 20, [1, 2])]), histogram(1, &[(20, 30, [3, 0])])];
     assert_eq!(run(&histograms), owned_points(&[("2", "10", "[1,2]"), ("2", "10", "[4,2]")]));
     let added = sum(2, "a", &[(10, 20, r#""asInt":"5""#)]);
@@ -371,10 +372,10 @@ fn resource_attribute_order_does_not_change_the_series() {
 /// scale, offset and counts.
 fn describe_second_result<T: Transform<Signal = Otlp>>(
     temporality: u32,
-    both: [(i32, i32, &[u64]); 2],
+    histograms: [(i32, i32, &[u64]); 2],
 ) -> String {
     let request = |at: usize| {
-        let (scale, offset, counts) = both[at];
+        let (scale, offset, counts) = histograms[at];
         let (time, count) = (20 + at, counts.iter().sum::<u64>());
         let positive = format!(r#""positive":{{"offset":{offset},"bucketCounts":{counts:?}}}"#);
         let point =
@@ -385,7 +386,7 @@ fn describe_second_result<T: Transform<Signal = Otlp>>(
     };
     let output = process_all::<T>("", Kind::Metrics, &[&request(0), &request(1)]);
     let output: serde_json::Value = serde_json::from_str(&output).unwrap_or_default();
-    let Some(last) = output["resourceMetrics"].as_array().and_then(|all| all.last()) else {
+    let Some(last) = output["resourceMetrics"].as_array().and_then(|resources| resources.last()) else {
         return String::new();
     };
     let data = &last["scopeMetrics"][0]["metrics"][0]["exponentialHistogram"];
@@ -400,13 +401,13 @@ fn describe_second_result<T: Transform<Signal = Otlp>>(
 
 #[test]
 fn exponential_histograms_convert_in_both_directions() {
-    let added = |both| describe_second_result::<DeltaToCumulative>(1, both);
+    let added = |histograms| describe_second_result::<DeltaToCumulative>(1, histograms);
     assert_eq!(added([(3, -3, &[1, 2, 3]), (2, -1, &[4, 5])]), "scale 2, max Some(1.0), from -2 0:1 1:9 2:5");
     // Distant buckets reduce the scale instead of increasing the number of buckets.
     assert_eq!(added([(20, 8, &[1]), (20, 1008, &[1])]), "scale 17, max Some(1.0), from 1 0:1 125:1");
-    let since = |both| describe_second_result::<CumulativeToDelta>(2, both);
-    assert_eq!(since([(3, -3, &[1, 2, 3]), (2, -2, &[1, 9, 5])]), "scale 2, max None, from -1 0:4 1:5");
-    assert_eq!(since([(2, 1, &[7]), (2, 1, &[3])]), "", "the point after a reset must be dropped");
+    let to_delta = |histograms| describe_second_result::<CumulativeToDelta>(2, histograms);
+    assert_eq!(to_delta([(3, -3, &[1, 2, 3]), (2, -2, &[1, 9, 5])]), "scale 2, max None, from -1 0:4 1:5");
+    assert_eq!(to_delta([(2, 1, &[7]), (2, 1, &[3])]), "", "the point after a reset must be dropped");
 }
 
 #[test]
@@ -451,6 +452,6 @@ fn interval_forwards_latest_points() {
     let output = process_all::<Interval>("", Kind::Metrics, &sums);
     assert_eq!(points(&output), owned_points(&[("1", "10", "1"), ("2", "10", "7")]));
     let gauge = metrics(r#""name":"g","gauge":{"dataPoints":[{"timeUnixNano":"7","asInt":"1"}]}"#);
-    let passing = process::<Interval>("passthrough { gauge = true }", Kind::Metrics, &gauge);
-    assert_eq!(passing, gauge);
+    let forwarded = process::<Interval>("passthrough { gauge = true }", Kind::Metrics, &gauge);
+    assert_eq!(forwarded, gauge);
 }

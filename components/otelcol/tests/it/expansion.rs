@@ -76,12 +76,13 @@ async fn zipkin_spans_with_too_many_tags_are_rejected() {
 
 /// The size of a connector's output for one span with a large name and 2,000 different events.
 fn output_for_many_events<T: Transform<Signal = Otlp>>(settings: &str) -> (usize, Setup) {
-    let (to, collected) = (Consumer::new("to"), CollectedTelemetry::default());
-    to.fill(collected.clone());
+    let (consumer, collected) = (Consumer::new("to"), CollectedTelemetry::default());
+    consumer.fill(collected.clone());
     let source = format!("{settings}\noutput {{\nmetrics = [to]\nlogs = [to]\n}}");
-    let arguments: T::Arguments = syntax::decode_str(&source, &scope(&to)).unwrap();
+    let arguments: T::Arguments = syntax::decode_str(&source, &scope(&consumer)).unwrap();
     let setup = Setup::detached(T::NAME, Path::new("/nowhere"), Services::default());
-    let (connector, next) = (T::new(&arguments, &setup).unwrap(), Fanout::new(vec![to], &setup).unwrap());
+    let (connector, next) =
+        (T::new(&arguments, &setup).unwrap(), Fanout::new(vec![consumer], &setup).unwrap());
     let events = (0..2000).flat_map(|number| field(11, &attribute(3, "n", &number.to_string())));
     let span = field(5, large_text().as_bytes()).into_iter().chain(events).collect();
     let request = export_request(&attribute(1, "service.name", "shop"), [span]);

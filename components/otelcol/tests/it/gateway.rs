@@ -11,17 +11,19 @@ use net::Http2Use;
 use otlp::{Kind, from_json, to_json};
 use testkit::server::{Server, build_response};
 
-use crate::support::{BOTH, TestReceiver, client, grpc, http, request, telemetry, until};
+use crate::support::{GRPC_AND_HTTP, TestReceiver, client, grpc, http, request, telemetry, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_signals_arrive_with_every_transport_and_compression() {
-    let receiver = TestReceiver::new(BOTH);
-    let [to_grpc, to_http] = receiver.addresses()[..] else { panic!("expected a gRPC and an HTTP server") };
+    let receiver = TestReceiver::new(GRPC_AND_HTTP);
+    let [grpc_address, http_address] = receiver.addresses()[..] else {
+        panic!("expected a gRPC and an HTTP server")
+    };
     for compression in ["gzip", "zlib", "deflate", "snappy", "zstd", "none", ""] {
         let extra = format!("compression = \"{compression}\"");
         // gRPC does not support zlib and deflate.
-        let to_server = if compression == "zlib" || compression == "deflate" { "" } else { &extra };
-        let (grpc, http) = (grpc(to_grpc, to_server), http(to_http, &extra));
+        let grpc_settings = if compression == "zlib" || compression == "deflate" { "" } else { &extra };
+        let (grpc, http) = (grpc(grpc_address, grpc_settings), http(http_address, &extra));
         for kind in Kind::ALL {
             grpc.input.consume(telemetry(kind, 2));
             http.input.consume(telemetry(kind, 3));
@@ -62,10 +64,12 @@ async fn oversized_requests_are_split() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backpressure_from_receiver_loses_no_data() {
-    let receiver = TestReceiver::new(BOTH);
+    let receiver = TestReceiver::new(GRPC_AND_HTTP);
     receiver.collected.queue().set_capacity(Capacity::Full);
-    let [to_grpc, to_http] = receiver.addresses()[..] else { panic!("expected a gRPC and an HTTP server") };
-    let (grpc, http) = (grpc(to_grpc, ""), http(to_http, ""));
+    let [grpc_address, http_address] = receiver.addresses()[..] else {
+        panic!("expected a gRPC and an HTTP server")
+    };
+    let (grpc, http) = (grpc(grpc_address, ""), http(http_address, ""));
     grpc.input.consume(telemetry(Kind::Logs, 2));
     http.input.consume(telemetry(Kind::Logs, 3));
     tokio::time::sleep(Duration::from_millis(100)).await;
@@ -89,10 +93,10 @@ async fn post(
     let is_grpc = headers.iter().any(|(_, value)| value.starts_with("application/grpc"));
     let client = client(if is_grpc { Http2Use::Always } else { Http2Use::Never });
     let response = client.send(request.body(Full::new(body)).unwrap()).await.unwrap();
-    let (mut head, body) = response.into_parts();
+    let (mut parts, body) = response.into_parts();
     let body = body.collect().await.unwrap();
-    head.headers.extend(body.trailers().cloned().unwrap_or_default());
-    (head.status.as_u16(), head.headers, body.to_bytes())
+    parts.headers.extend(body.trailers().cloned().unwrap_or_default());
+    (parts.status.as_u16(), parts.headers, body.to_bytes())
 }
 
 const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
@@ -142,7 +146,7 @@ async fn huge_resource_with_many_items_is_rejected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn signal_without_output_is_rejected() {
-    let receiver = TestReceiver::new(&format!("{BOTH}\noutput {{ traces = [to] }}"));
+    let receiver = TestReceiver::new(&format!("{GRPC_AND_HTTP}\noutput {{ traces = [to] }}"));
     let (_, headers, _) = post(&receiver, LOGS, &[GRPC], framed(&request(Kind::Logs, 1))).await;
     assert_eq!(headers["grpc-status"], "12", "{headers:?}");
     let http = TestReceiver::new("http { endpoint = \"127.0.0.1:0\" }\noutput { traces = [to] }");
@@ -187,7 +191,7 @@ fn value(metrics: &str, prefix: &str) -> Option<usize> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rpc_metrics_are_recorded_by_client_and_server() {
-    let receiver = TestReceiver::new(BOTH);
+    let receiver = TestReceiver::new(GRPC_AND_HTTP);
     let exporter = grpc(receiver.addresses()[0], "");
     exporter.input.consume(telemetry(Kind::Logs, 100));
     until(|| exporter.setup.metrics().text().contains("rpc_client_response_size_bytes_count")).await;

@@ -21,14 +21,14 @@ use tokio::task::JoinHandle;
 use crate::support::client;
 
 /// A component with its run loop.
-pub struct Running {
+pub struct RunningComponent {
     pub setup: Setup,
     exports: Option<Value>,
     control: InstanceControl,
     task: JoinHandle<Result<(), RunError>>,
 }
 
-impl Running {
+impl RunningComponent {
     pub fn start<C: Component>(source: &str, scope: &Scope, directory: &Path) -> Self {
         let setup = Setup::detached(C::NAME, directory, Services::default());
         let arguments = syntax::decode_str(source, scope).unwrap();
@@ -83,7 +83,7 @@ pub struct QueueState {
     /// Reports that it is full, as with a disk queue at 90 % of its limit.
     pub is_stalled: bool,
     /// Drops receipts instead of acknowledging them.
-    pub never_confirms: bool,
+    pub never_acknowledges: bool,
     pub bytes: usize,
     pub accepted: usize,
     pub dropped: usize,
@@ -121,7 +121,7 @@ impl Consume<Otlp> for MockQueue {
         }
         state.bytes += telemetry.len();
         state.accepted += telemetry.items();
-        if !state.never_confirms {
+        if !state.never_acknowledges {
             Otlp::acknowledge(telemetry);
         }
     }
@@ -176,24 +176,24 @@ pub const GRPC_TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceServ
 pub const GRPC_JAEGER: &str = "/jaeger.api_v2.CollectorService/PostSpans";
 
 /// Sends a POST request and returns the HTTP status.
-pub async fn post(to: SocketAddr, path: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> u16 {
-    let request = build(to, path, headers, body.into());
+pub async fn post(address: SocketAddr, path: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> u16 {
+    let request = build(address, path, headers, body.into());
     client(Http2Use::Never).send(request).await.unwrap().status().as_u16()
 }
 
 /// Makes a gRPC call and returns the gRPC status.
-pub async fn call(to: SocketAddr, path: &str, headers: &[(&str, &str)], message: &[u8]) -> u16 {
+pub async fn call(address: SocketAddr, path: &str, headers: &[(&str, &str)], message: &[u8]) -> u16 {
     let body = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
     let headers = [headers, &[("content-type", "application/grpc")]].concat();
     let client = client(Http2Use::Always);
-    let response = client.send(build(to, path, &headers, body.into())).await.unwrap();
-    let (mut head, body) = response.into_parts();
-    head.headers.extend(body.collect().await.unwrap().trailers().cloned().unwrap_or_default());
-    head.headers["grpc-status"].to_str().unwrap().parse().unwrap()
+    let response = client.send(build(address, path, &headers, body.into())).await.unwrap();
+    let (mut parts, body) = response.into_parts();
+    parts.headers.extend(body.collect().await.unwrap().trailers().cloned().unwrap_or_default());
+    parts.headers["grpc-status"].to_str().unwrap().parse().unwrap()
 }
 
-fn build(to: SocketAddr, path: &str, headers: &[(&str, &str)], body: Bytes) -> Request<Full<Bytes>> {
-    let request = Request::post(format!("http://{to}{path}"));
+fn build(address: SocketAddr, path: &str, headers: &[(&str, &str)], body: Bytes) -> Request<Full<Bytes>> {
+    let request = Request::post(format!("http://{address}{path}"));
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
     request.body(Full::new(body)).unwrap()
 }

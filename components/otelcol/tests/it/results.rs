@@ -12,7 +12,7 @@ use crate::support::{TestExporter, TestReceiver, client, request};
 
 /// Returns the status that a client gets if the exporter has no retries and its server responds with `status`
 /// after `delay_ms`.
-async fn status_for_sender(queue: &str, status: u16, delay_ms: u64) -> u16 {
+async fn client_status(queue: &str, status: u16, delay_ms: u64) -> u16 {
     let backend = Server::start(move |_| {
         tokio::task::block_in_place(|| std::thread::sleep(std::time::Duration::from_millis(delay_ms)));
         build_response(status, if status == 422 { "err-mimir-label-value-too-long" } else { "" })
@@ -38,12 +38,12 @@ async fn status_for_sender(queue: &str, status: u16, delay_ms: u64) -> u16 {
 async fn waiting_client_gets_status_of_backend() {
     for queue in ["enabled = false", "wait_for_result = true"] {
         for status in [200, 400, 401, 422, 429, 503] {
-            assert_eq!(status_for_sender(queue, status, 0).await, status, "{queue}");
+            assert_eq!(client_status(queue, status, 0).await, status, "{queue}");
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn disk_write_does_not_acknowledge_client_without_retries() {
-    assert_eq!(status_for_sender("enabled = false", 503, 1000).await, 503);
+    assert_eq!(client_status("enabled = false", 503, 1000).await, 503);
 }

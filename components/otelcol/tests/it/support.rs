@@ -22,32 +22,32 @@ pub struct TestReceiver {
     pub component: PushComponent<receiver::otlp::Receiver>,
     pub collected: CollectedTelemetry,
     pub setup: Setup,
-    _to: Consumer,
+    _consumer: Consumer,
 }
 
-pub fn scope(to: &Consumer) -> Scope {
-    Scope::new().child().with("to", to.to_value())
+pub fn scope(consumer: &Consumer) -> Scope {
+    Scope::new().child().with("to", consumer.to_value())
 }
 
 /// Enables gRPC and HTTP on ephemeral loopback ports.
-pub const BOTH: &str = "grpc { endpoint = \"127.0.0.1:0\" }\nhttp { endpoint = \"127.0.0.1:0\" }";
+pub const GRPC_AND_HTTP: &str = "grpc { endpoint = \"127.0.0.1:0\" }\nhttp { endpoint = \"127.0.0.1:0\" }";
 
 impl TestReceiver {
     /// Starts a receiver with the arguments in `extra`. Without an `output` block, all signals are collected.
     pub fn new(extra: &str) -> Self {
-        let to = Receiver::<Otlp>::new("to");
+        let consumer = Receiver::<Otlp>::new("to");
         let collected = CollectedTelemetry::default();
-        to.fill(collected.clone());
-        Self::with_output(extra, to, collected)
+        consumer.fill(collected.clone());
+        Self::with_output(extra, consumer, collected)
     }
 
-    pub fn with_output(extra: &str, to: Consumer, collected: CollectedTelemetry) -> Self {
-        let all = "output { traces = [to]\nmetrics = [to]\nlogs = [to] }";
-        let source = format!("{extra}\n{}", if extra.contains("output") { "" } else { all });
-        let arguments = syntax::decode_str(&source, &scope(&to)).unwrap();
+    pub fn with_output(extra: &str, consumer: Consumer, collected: CollectedTelemetry) -> Self {
+        let default_output = "output { traces = [to]\nmetrics = [to]\nlogs = [to] }";
+        let source = format!("{extra}\n{}", if extra.contains("output") { "" } else { default_output });
+        let arguments = syntax::decode_str(&source, &scope(&consumer)).unwrap();
         let setup = Setup::detached("otelcol.receiver.otlp.x", Path::new("/nowhere"), Services::default());
         let (component, _) = PushComponent::build(arguments, &setup).unwrap();
-        Self { component, collected, setup, _to: to }
+        Self { component, collected, setup, _consumer: consumer }
     }
 
     /// Returns the listen addresses, with gRPC first.

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use model::labels::METRIC_NAME;
 use model::{Batch, Counts, Exemplar, Histogram, Metadata, MetricType, SeriesRef};
 
-use super::{is_plain, number, write_series};
+use super::{format_float, is_legacy_name, write_series};
 
 /// The samples of one family, by rows of the batch.
 struct Family<'a> {
@@ -22,14 +22,15 @@ struct Family<'a> {
 pub(super) fn exposition(batch: &Batch) -> String {
     let mut text = String::new();
     for family in families(batch) {
-        let name = if is_plain(family.name) { family.name.to_owned() } else { format!("{:?}", family.name) };
+        let name =
+            if is_legacy_name(family.name) { family.name.to_owned() } else { format!("{:?}", family.name) };
         let _ = writeln!(text, "# TYPE {name} {}", family.kind.name()); // writing to a string cannot fail
         if let Some(metadata) = family.metadata {
             if !metadata.unit.is_empty() && family.name.ends_with(&format!("_{}", metadata.unit)) {
                 let _ = writeln!(text, "# UNIT {name} {}", metadata.unit);
             }
             if !metadata.help.is_empty() {
-                let _ = writeln!(text, "# HELP {name} {}", super::escaped(&metadata.help));
+                let _ = writeln!(text, "# HELP {name} {}", super::escape(&metadata.help));
             }
         }
         for (row, series) in &family.rows {
@@ -57,11 +58,11 @@ fn families(batch: &Batch) -> Vec<Family<'_>> {
         let (name, kind) =
             if is_native { (metric_name, MetricType::Histogram) } else { family_of(series, &histograms) };
         // A `_created` series belongs to the family that it describes.
-        let owner = metric_name.strip_suffix("_created").and_then(|stem| by_name.get(stem));
-        let owner = owner
+        let family_index = metric_name.strip_suffix("_created").and_then(|stem| by_name.get(stem));
+        let family_index = family_index
             .filter(|index| !matches!(families[**index].kind, MetricType::Gauge | MetricType::Unknown))
             .copied();
-        let index = owner.unwrap_or_else(|| {
+        let index = family_index.unwrap_or_else(|| {
             *by_name.entry(name).or_insert_with(|| {
                 let metadata = series.metadata().map(|metadata| &**metadata);
                 families.push(Family { name, kind, metadata, rows: Vec::new() });
@@ -109,7 +110,7 @@ fn write_row(text: &mut String, batch: &Batch, family: &Family<'_>, row: u32, se
     let (name, labels) = (series.metric_name(), || series.iter().filter(|(name, _)| *name != METRIC_NAME));
     if let Some(histogram) = details.and_then(|details| details.histogram(row)) {
         // The format has no native histograms. As in Prometheus' encoder, their buckets are omitted.
-        let count = number(count(histogram));
+        let count = format_float(count(histogram));
         write_sample(
             text,
             &format!("{name}_bucket"),
@@ -119,25 +120,32 @@ fn write_row(text: &mut String, batch: &Batch, family: &Family<'_>, row: u32, se
             exemplar,
         );
         write_sample(text, &format!("{name}_count"), labels(), &count, timestamp, None);
-        write_sample(text, &format!("{name}_sum"), labels(), &number(histogram.sum), timestamp, None);
+        write_sample(text, &format!("{name}_sum"), labels(), &format_float(histogram.sum), timestamp, None);
     } else {
         let exemplar = exemplar.filter(|_| match family.kind {
             MetricType::Counter => name.ends_with("_total"),
             MetricType::Histogram | MetricType::GaugeHistogram => name.ends_with("_bucket"),
             _ => false,
         });
-        write_sample(text, name, labels(), &number(batch.values[row as usize]), timestamp, exemplar);
+        write_sample(text, name, labels(), &format_float(batch.values[row as usize]), timestamp, exemplar);
     }
-    let carries_created = match family.kind {
+    let has_created_line = match family.kind {
         MetricType::Counter => name.ends_with("_total"),
         MetricType::Histogram | MetricType::Summary => name == family.name || name.ends_with("_count"),
         _ => false,
     };
     if let Some(created) = details.and_then(|details| details.created(row))
-        && carries_created
+        && has_created_line
         && series.get("quantile").is_none()
     {
-        write_sample(text, &format!("{}_created", family.name), labels(), &seconds(created), timestamp, None);
+        write_sample(
+            text,
+            &format!("{}_created", family.name),
+            labels(),
+            &format_seconds(created),
+            timestamp,
+            None,
+        );
     }
 }
 
@@ -150,16 +158,16 @@ fn write_sample<'a>(
     exemplar: Option<&Exemplar>,
 ) {
     write_series(text, name, labels);
-    let _ = write!(text, " {value} {}", seconds(timestamp));
+    let _ = write!(text, " {value} {}", format_seconds(timestamp));
     if let Some(exemplar) = exemplar {
         text.push_str(" # ");
         write_series(text, "", exemplar.labels.iter());
         if exemplar.labels.is_empty() {
             text.push_str("{}");
         }
-        let _ = write!(text, " {}", number(exemplar.value));
+        let _ = write!(text, " {}", format_float(exemplar.value));
         if let Some(timestamp_ms) = exemplar.timestamp {
-            let _ = write!(text, " {}", seconds(timestamp_ms));
+            let _ = write!(text, " {}", format_seconds(timestamp_ms));
         }
     }
     text.push('\n');
@@ -173,7 +181,7 @@ fn count(histogram: &Histogram) -> f64 {
 }
 
 /// Formats milliseconds as seconds.
-fn seconds(milliseconds: i64) -> String {
+fn format_seconds(milliseconds: i64) -> String {
     let sign = if milliseconds < 0 { "-" } else { "" };
     let absolute = milliseconds.unsigned_abs();
     format!("{sign}{}.{:03}", absolute / 1000, absolute % 1000)
@@ -229,13 +237,13 @@ mod tests {
 
     fn read(text: &str) -> Vec<String> {
         let mut parser = Parser::default();
-        let mut read = ParsedLines::default();
+        let mut parsed = ParsedLines::default();
         parser.reset_for(Format::OpenMetrics { skip_created: false });
         parser
-            .feed(text.as_bytes(), &mut read)
-            .and_then(|()| parser.finish(&mut read))
+            .feed(text.as_bytes(), &mut parsed)
+            .and_then(|()| parser.finish(&mut parsed))
             .unwrap_or_else(|error| panic!("{error}\n{text}"));
-        read.0
+        parsed.0
     }
 
     #[test]
@@ -296,6 +304,6 @@ mod tests {
     #[test]
     fn empty_batch_is_only_eof() {
         assert_eq!(exposition(&batch(&[])), "# EOF\n");
-        assert_eq!([seconds(-1), seconds(1_700_000_000_042)], ["-0.001", "1700000000.042"]);
+        assert_eq!([format_seconds(-1), format_seconds(1_700_000_000_042)], ["-0.001", "1700000000.042"]);
     }
 }

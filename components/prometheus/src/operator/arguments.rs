@@ -42,12 +42,12 @@ pub struct Arguments {
     pub rule: Vec<RuleBlock>,
     /// Default scrape settings, used where a monitor does not specify them.
     #[syntax(block)]
-    pub scrape: Defaults,
+    pub scrape: ScrapeDefaults,
 }
 
 /// Default scrape settings, used where a monitor does not specify them.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Defaults {
+pub struct ScrapeDefaults {
     /// Default interval between scrapes. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub default_scrape_interval: Duration,

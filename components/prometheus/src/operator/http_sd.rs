@@ -50,7 +50,7 @@ impl HttpSdPollers {
         let mut previous = std::mem::take(&mut self.pollers);
         for (name, config) in configs {
             let poller = match previous.remove(name) {
-                Some(same) if same.config == *config => same,
+                Some(unchanged) if unchanged.config == *config => unchanged,
                 other => {
                     let state = other.map(|other| other.state.lock().clone()).unwrap_or_default();
                     Poller::new(config, state, self.changed.clone())
@@ -71,10 +71,10 @@ impl HttpSdPollers {
     }
 
     /// Whether the first request for a list is still running.
-    pub fn are_loading(&self) -> bool {
+    pub fn is_loading(&self) -> bool {
         self.pollers
             .values()
-            .any(|list| matches!(*list.state.lock(), PollState { targets: None, error: None }))
+            .any(|poller| matches!(*poller.state.lock(), PollState { targets: None, error: None }))
     }
 
     /// Waits until a list changes. Cancel-safe.
@@ -106,9 +106,9 @@ async fn poll_loop(config: HttpSdConfig, state: Arc<Mutex<PollState>>, changed: 
             Ok(targets) => (Some(targets.into_iter().map(|Target(labels)| labels).collect()), None),
             Err(error) => (None, Some(error)),
         };
-        let is_same = error == previous.error
+        let is_unchanged = error == previous.error
             && targets.as_ref().is_none_or(|discovered| Some(discovered) == previous.targets.as_deref());
-        if !is_same {
+        if !is_unchanged {
             *state.lock() = PollState { targets: targets.map(Arc::new).or(previous.targets), error };
             changed.notify_one();
         }

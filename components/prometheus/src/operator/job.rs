@@ -29,7 +29,7 @@ pub struct Job {
     /// Converts discovered labels to targets.
     rules: Rules,
     /// The source of a job's targets.
-    pub source: Source,
+    pub source: JobSource,
 }
 
 impl Job {
@@ -74,7 +74,7 @@ fn default_labels(arguments: &scrape::Arguments) -> Vec<(String, String)> {
 
 /// The source of a job's targets.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Source {
+pub enum JobSource {
     /// Kubernetes objects.
     Objects(ObjectSelection),
     /// A static list.
@@ -83,7 +83,7 @@ pub enum Source {
     Http(Box<HttpSdConfig>),
 }
 
-impl Source {
+impl JobSource {
     /// Returns the object selection of a Kubernetes source.
     pub fn objects(&self) -> Option<&ObjectSelection> {
         match self {
@@ -111,7 +111,7 @@ pub struct ObjectSelection {
     /// Matches the labels of the objects, or of their service.
     pub selector: Vec<Requirement>,
     /// Whether targets get the labels of their node.
-    pub has_nodes: bool,
+    pub attach_node_labels: bool,
 }
 
 impl ObjectSelection {
@@ -130,7 +130,7 @@ impl ObjectSelection {
             monitor_namespace: monitor_namespace.to_owned(),
             namespaces,
             selector: selector.requirements()?,
-            has_nodes: false,
+            attach_node_labels: false,
         })
     }
 }
@@ -147,7 +147,7 @@ pub struct JobBuilder<'a> {
 
 impl JobBuilder<'_> {
     /// The rules that all jobs begin with.
-    pub fn first_rules(&self) -> Result<Vec<Config>, String> {
+    pub fn initial_rules(&self) -> Result<Vec<Config>, String> {
         let mut rules: Vec<Config> =
             self.options.rule.iter().map(RuleBlock::config).collect::<Result<_, _>>()?;
         rules.push(copy(&["job"], "__tmp_prometheus_job_name", ANY));
@@ -159,42 +159,42 @@ impl JobBuilder<'_> {
         &self,
         name: &str,
         namespace: &str,
-        scraping: &ScrapeSettings,
+        settings: &ScrapeSettings,
         common: &CommonSpec,
         rules: Vec<Config>,
-        source: Source,
+        source: JobSource,
     ) -> Result<Job, String> {
         if !self.allows_file_access {
-            reject_files(&scraping.http)?;
+            reject_files(&settings.http)?;
         }
-        let mut arguments = self.arguments(scraping, common)?;
+        let mut arguments = self.arguments(settings, common)?;
         arguments.job_name = name.to_owned();
-        arguments.http_client = client(&scraping.http, namespace, self.secrets)?;
+        arguments.http_client = client(&settings.http, namespace, self.secrets)?;
         arguments.validate()?;
         if arguments.http_client.tls_config != TlsConfig::default() {
             // Build a client now, so that an invalid certificate is reported as the monitor's error.
             Client::new(&arguments.http_client, ClientOptions::default())
                 .map_err(|error| error.to_string())?;
         }
-        let metric_rules = relabel_configs("metricRelabelings", &scraping.metric_relabelings)?;
+        let metric_rules = relabel_configs("metricRelabelings", &settings.metric_relabelings)?;
         let compile = |rules| Rules::with_names(rules, NameScheme::Legacy).map_err(|error| error.to_string());
         arguments.operated =
-            OperatorSettings { relabelling: compile(metric_rules)?, job_labels_are_final: true };
+            OperatorSettings { relabeling: compile(metric_rules)?, job_labels_are_final: true };
         Ok(Job { default_labels: default_labels(&arguments), rules: compile(rules)?, arguments, source })
     }
 
-    fn arguments(&self, scraping: &ScrapeSettings, common: &CommonSpec) -> Result<scrape::Arguments, String> {
+    fn arguments(&self, settings: &ScrapeSettings, common: &CommonSpec) -> Result<scrape::Arguments, String> {
         let defaults = &self.options.scrape;
         let interval =
-            parse_duration("interval", &scraping.interval)?.unwrap_or(defaults.default_scrape_interval);
+            parse_duration("interval", &settings.interval)?.unwrap_or(defaults.default_scrape_interval);
         // Only an explicit timeout may exceed the interval and fail validation.
-        let timeout = parse_duration("scrapeTimeout", &scraping.scrape_timeout)?
+        let timeout = parse_duration("scrapeTimeout", &settings.scrape_timeout)?
             .unwrap_or(defaults.default_scrape_timeout.min(interval));
         let mut arguments = scrape::Arguments {
-            honor_labels: scraping.honor_labels,
-            honor_timestamps: scraping.honor_timestamps.unwrap_or(true),
-            track_timestamps_staleness: scraping.track_timestamps_staleness.unwrap_or(false),
-            params: scraping.params.clone(),
+            honor_labels: settings.honor_labels,
+            honor_timestamps: settings.honor_timestamps.unwrap_or(true),
+            track_timestamps_staleness: settings.track_timestamps_staleness.unwrap_or(false),
+            params: settings.params.clone(),
             scrape_native_histograms: common
                 .scrape_native_histograms
                 .unwrap_or(defaults.scrape_native_histograms),
@@ -206,7 +206,7 @@ impl JobBuilder<'_> {
                 .unwrap_or(defaults.convert_classic_histograms_to_nhcb),
             scrape_interval: interval,
             scrape_timeout: timeout,
-            enable_compression: scraping.enable_compression.unwrap_or(true),
+            enable_compression: settings.enable_compression.unwrap_or(true),
             sample_limit: nonzero_or(common.sample_limit, defaults.default_sample_limit),
             target_limit: common.target_limit,
             label_limit: common.label_limit,
@@ -222,8 +222,8 @@ impl JobBuilder<'_> {
             ..self.template.clone()
         };
         for (value, argument) in [
-            (&scraping.path, &mut arguments.metrics_path),
-            (&scraping.scheme.to_lowercase(), &mut arguments.scheme),
+            (&settings.path, &mut arguments.metrics_path),
+            (&settings.scheme.to_lowercase(), &mut arguments.scheme),
             (&common.fallback_scrape_protocol, &mut arguments.scrape_fallback_protocol),
         ] {
             if !value.is_empty() {

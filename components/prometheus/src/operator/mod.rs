@@ -36,14 +36,14 @@ use syntax::{Block, Scope};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-pub use arguments::{Arguments, Defaults};
+pub use arguments::{Arguments, ScrapeDefaults};
 use http_sd::HttpSdPollers;
-use job::{Job, JobBuilder, Source};
+use job::{Job, JobBuilder, JobSource};
 use monitors::Monitors;
 use running::RunningJob;
 use secrets::{LOADING, Secrets};
 pub use spec::{PodMonitor, Probe, ScrapeConfig, ServiceMonitor};
-use targets::Targets;
+use targets::MonitorTargets;
 
 use crate::scrape;
 
@@ -75,7 +75,7 @@ pub trait MonitorKind: Object {
     }
 
     /// Creates the target discovery for this kind.
-    fn finder(access: &Access, options: &Arguments, wanted: Selection) -> Box<dyn FindTargets>;
+    fn target_finder(access: &Access, options: &Arguments, selection: Selection) -> Box<dyn FindTargets>;
 
     /// Namespace and name.
     fn namespaced_name(&self) -> (&str, &str) {
@@ -89,12 +89,12 @@ pub struct Operator<K: MonitorKind> {
     template: scrape::Arguments,
     services: Services,
     monitors: Monitors<K>,
-    targets: Targets<K>,
+    targets: MonitorTargets<K>,
     http_sd: HttpSdPollers,
     secrets: Secrets,
     jobs: BTreeMap<String, RunningJob>,
     /// Removed jobs that are shutting down.
-    removed: JoinSet<()>,
+    stopping_jobs: JoinSet<()>,
     /// The status of each monitor.
     monitor_infos: Vec<MonitorInfo>,
     /// Whether all initial syncs have finished.
@@ -105,10 +105,10 @@ pub struct Operator<K: MonitorKind> {
     /// monitors and objects.
     is_dirty: bool,
     /// The errors that have been logged.
-    logged: BTreeSet<(String, String, String)>,
+    logged_errors: BTreeSet<(String, String, String)>,
     failure_log: FailureLog,
     /// The number of monitors with errors.
-    broken: IntGauge,
+    invalid_monitors: IntGauge,
     /// Keeps a starting node from being assigned targets until discovery is complete.
     discovery: Option<DiscoveryStatus>,
 }
@@ -173,21 +173,21 @@ impl<K: MonitorKind> Component for Operator<K> {
         let access = arguments.client.access();
         let operator = Self {
             monitors: Monitors::new(&arguments),
-            targets: Targets::new(&arguments),
+            targets: MonitorTargets::new(&arguments),
             http_sd: HttpSdPollers::default(),
             secrets: Secrets::new(&access),
             template,
             services: setup.services().clone().with(metrics),
             jobs: BTreeMap::new(),
-            removed: JoinSet::new(),
+            stopping_jobs: JoinSet::new(),
             monitor_infos: Vec::new(),
             is_synced: false,
             arguments_changed: false,
             is_dirty: true,
-            logged: BTreeSet::new(),
+            logged_errors: BTreeSet::new(),
             failure_log: FailureLog::default(),
             discovery: setup.services().get::<Cluster>().map(|cluster| cluster.discovery_status(setup.id())),
-            broken: setup
+            invalid_monitors: setup
                 .metrics()
                 .gauge(
                     "collector_operator_broken_monitors",
@@ -203,23 +203,27 @@ impl<K: MonitorKind> Component for Operator<K> {
         let stop = loop {
             let reconciled_at = Instant::now();
             self.reconcile(context.setup());
-            match self.wait(&mut context, reconciled_at).await {
+            match self.wait_for_reconcile(&mut context, reconciled_at).await {
                 None => {}
                 Some(stop) => break stop,
             }
         };
         let jobs = std::mem::take(&mut self.jobs);
         join_all(jobs.into_values().map(|job| job.stop(stop))).await;
-        self.removed.join_all().await;
+        self.stopping_jobs.join_all().await;
         Ok(())
     }
 }
 
 impl<K: MonitorKind> Operator<K> {
     /// Waits until a reconciliation is due. Returns the stop event if one arrives.
-    async fn wait(&mut self, context: &mut Context<Self>, reconciled_at: Instant) -> Option<Stop> {
-        let tick = reconciled_at + HEALTH_CHECK_INTERVAL;
-        let next = reconciled_at
+    async fn wait_for_reconcile(
+        &mut self,
+        context: &mut Context<Self>,
+        reconciled_at: Instant,
+    ) -> Option<Stop> {
+        let next_health_check = reconciled_at + HEALTH_CHECK_INTERVAL;
+        let next_reconcile = reconciled_at
             + if self.is_synced { MIN_RECONCILE_INTERVAL } else { MIN_STARTUP_RECONCILE_INTERVAL };
         loop {
             let changed = async {
@@ -233,7 +237,7 @@ impl<K: MonitorKind> Operator<K> {
                     }
                     self.is_dirty = true;
                 }
-                sleep_until(next).await;
+                sleep_until(next_reconcile).await;
             };
             tokio::select! {
                 event = context.next() => match event {
@@ -245,7 +249,7 @@ impl<K: MonitorKind> Operator<K> {
                     Event::Stop(stop) => return Some(stop),
                 },
                 () = changed => return None,
-                () = sleep_until(tick) => return None,
+                () = sleep_until(next_health_check) => return None,
             }
         }
     }
@@ -258,7 +262,7 @@ impl<K: MonitorKind> Operator<K> {
         let previous = std::mem::replace(&mut self.monitors, Monitors::new(&arguments));
         self.monitors.inherit(previous);
         (self.arguments_changed, self.is_dirty) = (true, true);
-        self.targets = Targets::new(&arguments);
+        self.targets = MonitorTargets::new(&arguments);
         self.arguments = arguments;
     }
 
@@ -267,19 +271,19 @@ impl<K: MonitorKind> Operator<K> {
     fn reconcile(&mut self, setup: &Setup) {
         let statuses: Vec<WatchStatus> =
             self.monitors.watch_statuses().into_iter().chain(self.targets.watch_statuses()).collect();
-        while self.removed.try_join_next().is_some() {}
+        while self.stopping_jobs.try_join_next().is_some() {}
         // Reading the events has marked them as seen.
         self.is_dirty |= !self.is_synced
             || statuses.iter().any(|status| status.failures > 0 || status.events != EventCounts::default());
-        let monitors_synced = self.monitors.are_synced();
+        let monitors_synced = self.monitors.is_synced();
         if monitors_synced {
             if std::mem::take(&mut self.is_dirty) {
                 self.sync_jobs(setup);
             }
             self.secrets.retain(self.monitors.references());
         }
-        self.is_synced = monitors_synced && self.targets.are_complete() && !self.secrets.are_loading();
-        self.report(setup, &statuses, monitors_synced);
+        self.is_synced = monitors_synced && self.targets.is_complete() && !self.secrets.is_loading();
+        self.report_health(setup, &statuses, monitors_synced);
     }
 
     fn sync_jobs(&mut self, setup: &Setup) {
@@ -326,7 +330,7 @@ impl<K: MonitorKind> Operator<K> {
         self.log_errors(&infos, setup);
         self.monitor_infos = infos;
         for job in stale_jobs.into_values() {
-            self.removed.spawn(job.stop(Stop::Removed));
+            self.stopping_jobs.spawn(job.stop(Stop::Removed));
         }
     }
 
@@ -340,9 +344,9 @@ impl<K: MonitorKind> Operator<K> {
     ) -> Result<Option<RunningJob>, BuildError> {
         let http_targets = self.http_sd.targets(name);
         let discovered = match &job.source {
-            Source::Static(targets) => Some(vec![&targets[..]]),
-            Source::Objects(selection) => self.targets.targets_for(selection),
-            Source::Http(_) => http_targets.as_ref().map(|targets| vec![&targets[..]]),
+            JobSource::Static(targets) => Some(vec![&targets[..]]),
+            JobSource::Objects(selection) => self.targets.targets_for(selection),
+            JobSource::Http(_) => http_targets.as_ref().map(|targets| vec![&targets[..]]),
         };
         // Keep the previous targets while the new ones are loading.
         let Some(discovered) = discovered else { return Ok(running) };
@@ -361,21 +365,21 @@ impl<K: MonitorKind> Operator<K> {
             |info: &&MonitorInfo| !info.reconcile_error.is_empty() && !info.reconcile_error.contains(LOADING);
         for MonitorInfo { namespace, name, reconcile_error: error, .. } in infos.iter().filter(is_error) {
             let entry = (namespace.clone(), name.clone(), error.clone());
-            if !self.logged.contains(&entry) {
+            if !self.logged_errors.contains(&entry) {
                 let (component_id, kind) = (setup.id(), K::RESOURCE.plural);
                 tracing::warn!(component_id, kind, namespace, name, error, "failed to fully apply a monitor");
             }
             current.insert(entry);
         }
-        self.logged = current;
+        self.logged_errors = current;
     }
 
-    fn report(&mut self, setup: &Setup, statuses: &[WatchStatus], monitors_synced: bool) {
+    fn report_health(&mut self, setup: &Setup, statuses: &[WatchStatus], monitors_synced: bool) {
         let failures: Vec<String> = statuses.iter().filter_map(WatchStatus::failure).collect();
         let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
         self.failure_log.update(setup.id(), &failures.join("; "));
         let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
-        let is_complete = self.is_synced && failures.is_empty() && !self.http_sd.are_loading();
+        let is_complete = self.is_synced && failures.is_empty() && !self.http_sd.is_loading();
         match &self.discovery {
             Some(status) if is_complete || !is_clustered => status.complete(),
             Some(status) => status.incomplete(&failures, self.jobs.values().map(RunningJob::targets).sum()),
@@ -387,35 +391,41 @@ impl<K: MonitorKind> Operator<K> {
         if !monitors_synced {
             return setup.health().healthy(format!("loading {}", K::RESOURCE.plural));
         }
-        let broken: Vec<&MonitorInfo> =
+        let invalid_monitors: Vec<&MonitorInfo> =
             self.monitor_infos.iter().filter(|info| !info.reconcile_error.is_empty()).collect();
-        self.broken.set(broken.len() as i64);
-        let mut idle =
+        self.invalid_monitors.set(invalid_monitors.len() as i64);
+        let mut monitors_without_targets =
             self.monitor_infos.iter().filter(|info| info.targets == 0 && info.reconcile_error.is_empty());
-        let down =
+        let unhealthy_jobs =
             self.jobs.iter().filter(|(_, job)| job.health().state == component::HealthState::Unhealthy);
-        let down: Vec<(&String, String)> = down.map(|(name, job)| (name, job.health().message)).collect();
+        let unhealthy_jobs: Vec<(&String, String)> =
+            unhealthy_jobs.map(|(name, job)| (name, job.health().message)).collect();
         let targets: usize = self.jobs.values().map(RunningJob::targets).sum();
         let mut parts =
             vec![format!("{} {} with {targets} targets", self.monitor_infos.len(), K::RESOURCE.plural)];
         parts.extend(missing);
         parts.extend(self.targets.warnings());
-        if let Some(MonitorInfo { namespace, name, reconcile_error, .. }) = broken.first() {
+        if let Some(MonitorInfo { namespace, name, reconcile_error, .. }) = invalid_monitors.first() {
             parts.push(format!(
                 "{} could not be fully applied, for example {namespace}/{name}: {reconcile_error}",
-                broken.len()
+                invalid_monitors.len()
             ));
         }
-        if let Some(MonitorInfo { namespace, name, .. }) = idle.next()
-            && self.targets.are_complete()
+        if let Some(MonitorInfo { namespace, name, .. }) = monitors_without_targets.next()
+            && self.targets.is_complete()
         {
-            parts.push(format!("{} match no targets, for example {namespace}/{name}", idle.count() + 1));
+            parts.push(format!(
+                "{} match no targets, for example {namespace}/{name}",
+                monitors_without_targets.count() + 1
+            ));
         }
-        if let Some((name, reason)) = down.first() {
-            parts.push(format!("{} jobs are unhealthy, for example {name}: {reason}", down.len()));
+        if let Some((name, reason)) = unhealthy_jobs.first() {
+            parts.push(format!("{} jobs are unhealthy, for example {name}: {reason}", unhealthy_jobs.len()));
         }
         let parts = parts.join(", ");
-        if !down.is_empty() && down.len() == self.jobs.values().filter(|job| job.targets() > 0).count() {
+        if !unhealthy_jobs.is_empty()
+            && unhealthy_jobs.len() == self.jobs.values().filter(|job| job.targets() > 0).count()
+        {
             setup.health().unhealthy(parts);
         } else {
             setup.health().healthy(parts);

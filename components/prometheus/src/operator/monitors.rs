@@ -7,7 +7,7 @@ use futures_util::future::select_all;
 use kubernetes::{AnyView as _, Query, View, WatchStatus, Watches};
 
 use super::job::{Job, JobBuilder};
-use super::secrets::Reference;
+use super::secrets::ObjectRef;
 use super::{Arguments, MonitorKind};
 
 /// The error suffix for a monitor that an edit made invalid.
@@ -27,7 +27,7 @@ pub(super) struct ParsedMonitor<K> {
     /// The monitor's errors.
     pub errors: Vec<String>,
     /// The Secrets and ConfigMaps that it refers to, and the generation at which they were read.
-    references: Vec<Reference>,
+    references: Vec<ObjectRef>,
     generation: u64,
     /// The number of jobs that it defines, including invalid ones.
     job_count: usize,
@@ -53,7 +53,7 @@ impl<K: MonitorKind> Monitors<K> {
     }
 
     /// Whether every watch has synced or failed.
-    pub fn are_synced(&self) -> bool {
+    pub fn is_synced(&self) -> bool {
         self.views.iter().all(|view| view.is_complete() || view.last_error().is_some())
     }
 
@@ -64,12 +64,12 @@ impl<K: MonitorKind> Monitors<K> {
         let monitors: Vec<_> = self.views.iter().map(View::objects).collect();
         for (key, monitor) in monitors.iter().flat_map(|monitors| monitors.iter()) {
             let cached = previous.remove(key);
-            let is_same = |cached: &ParsedMonitor<K>| {
+            let is_unchanged = |cached: &ParsedMonitor<K>| {
                 let is_fresh = cached.references.is_empty() || cached.generation == generation;
                 !reparse_all && is_fresh && Arc::ptr_eq(&cached.monitor, &monitor)
             };
             let parsed = match cached {
-                Some(cached) if is_same(&cached) => cached,
+                Some(cached) if is_unchanged(&cached) => cached,
                 cached => {
                     // A monitor's secrets may have been edited just before the monitor.
                     let edited = cached.as_ref().filter(|cached| !Arc::ptr_eq(&cached.monitor, &monitor));
@@ -100,7 +100,7 @@ impl<K: MonitorKind> Monitors<K> {
     }
 
     /// The Secrets and ConfigMaps that are in use.
-    pub fn references(&self) -> impl Iterator<Item = &Reference> {
+    pub fn references(&self) -> impl Iterator<Item = &ObjectRef> {
         self.iter().flat_map(|parsed| &parsed.references)
     }
 
@@ -129,13 +129,13 @@ impl<K: MonitorKind> ParsedMonitor<K> {
                 }
                 job_count = built_jobs.len();
                 for (name, job) in built_jobs {
-                    let last = previous.remove(&name);
+                    let last_valid = previous.remove(&name);
                     let job = match job {
                         Ok(job) => Some(Arc::new(job)),
                         Err(error) => {
-                            let suffix = if last.is_some() { KEEPS_PREVIOUS_SUFFIX } else { "" };
+                            let suffix = if last_valid.is_some() { KEEPS_PREVIOUS_SUFFIX } else { "" };
                             errors.push(format!("{name}: {error}{suffix}"));
-                            last
+                            last_valid
                         }
                     };
                     if let Some(job) = job {

@@ -7,9 +7,9 @@ use model::relabel::{Action, Config};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::job::{Job, JobBuilder, ObjectSelection, Source, deserialize};
-use super::rules::{ANY, copy, filter, relabel_configs, sanitized, set, set_literally};
-use super::service_monitor::{container_port, port_text, promote_label, running_only};
+use super::job::{Job, JobBuilder, JobSource, ObjectSelection, deserialize};
+use super::rules::{ANY, copy, filter, relabel_configs, sanitized, set, set_literal};
+use super::service_monitor::{drop_terminated_pods, keep_container_port, port_text, promote_label};
 use super::spec::{CommonSpec, PodMonitor, ScrapeSettings};
 use super::{Arguments, MonitorKind, NamedJob};
 
@@ -39,8 +39,8 @@ impl MonitorKind for PodMonitor {
         Ok(pod_metrics_endpoints.iter().enumerate().map(job).collect())
     }
 
-    fn finder(access: &Access, _: &Arguments, wanted: Selection) -> Box<dyn FindTargets> {
-        Box::new(Finder::<Pod>::new(access, &wanted))
+    fn target_finder(access: &Access, _: &Arguments, selection: Selection) -> Box<dyn FindTargets> {
+        Box::new(Finder::<Pod>::new(access, &selection))
     }
 }
 
@@ -52,21 +52,21 @@ fn job(
     common: &CommonSpec,
 ) -> Result<Job, String> {
     let mut selection = ObjectSelection::new(&common.selector, &common.namespace_selector, namespace)?;
-    selection.has_nodes = common.attach_metadata.node;
-    let mut rules: Vec<Config> = builder.first_rules()?;
-    rules.extend(running_only(endpoint));
+    selection.attach_node_labels = common.attach_metadata.node;
+    let mut rules: Vec<Config> = builder.initial_rules()?;
+    rules.extend(drop_terminated_pods(endpoint));
     if !endpoint.port.is_empty() {
         rules.push(filter(Action::Keep, "__meta_kubernetes_pod_container_port_name", &endpoint.port));
     } else if let Some(number) = endpoint.port_number.filter(|number| *number != 0) {
         rules.push(filter(Action::Keep, "__meta_kubernetes_pod_container_port_number", &number.to_string()));
     } else if let Some(target_port) = &endpoint.target_port {
-        rules.extend(container_port(target_port));
+        rules.extend(keep_container_port(target_port));
     }
     rules.push(copy(&["__meta_kubernetes_namespace"], "namespace", ANY));
     rules.push(copy(&["__meta_kubernetes_pod_container_name"], "container", ANY));
     rules.push(copy(&["__meta_kubernetes_pod_name"], "pod", ANY));
     rules.extend(common.pod_target_labels.iter().map(|label| promote_label("pod", label, &sanitized(label))));
-    rules.push(set_literally("job", &format!("{namespace}/{name}")));
+    rules.push(set_literal("job", &format!("{namespace}/{name}")));
     if !common.job_label.is_empty() {
         rules.push(promote_label("pod", &common.job_label, "job"));
     }
@@ -76,5 +76,5 @@ fn job(
         rules.push(set("endpoint", port_label));
     }
     rules.extend(relabel_configs("relabelings", &endpoint.relabelings)?);
-    builder.job(job_name, namespace, endpoint, common, rules, Source::Objects(selection))
+    builder.job(job_name, namespace, endpoint, common, rules, JobSource::Objects(selection))
 }

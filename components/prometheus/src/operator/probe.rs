@@ -7,8 +7,8 @@ use model::Labels;
 use model::relabel::Config;
 use serde_json::Value;
 
-use super::job::{Job, JobBuilder, ObjectSelection, Source, deserialize};
-use super::rules::{ANY, NON_EMPTY, copy, relabel_configs, set_literally};
+use super::job::{Job, JobBuilder, JobSource, ObjectSelection, deserialize};
+use super::rules::{ANY, NON_EMPTY, copy, relabel_configs, set_literal};
 use super::spec::{CommonSpec, Probe, ProbeIngress, ProbeSpec, Prober, ScrapeSettings, StaticConfig};
 use super::{Arguments, MonitorKind, NamedJob};
 
@@ -23,8 +23,8 @@ impl MonitorKind for Probe {
         Ok(vec![(name, job)])
     }
 
-    fn finder(access: &Access, _: &Arguments, wanted: Selection) -> Box<dyn FindTargets> {
-        Box::new(Finder::<Ingress>::new(access, &wanted))
+    fn target_finder(access: &Access, _: &Arguments, selection: Selection) -> Box<dyn FindTargets> {
+        Box::new(Finder::<Ingress>::new(access, &selection))
     }
 }
 
@@ -34,25 +34,25 @@ fn job(builder: &JobBuilder<'_>, name: &str, namespace: &str, raw_spec: &Value) 
     // A Probe's `params` is a list, whereas other monitors use a map.
     let mut raw_spec = raw_spec.clone();
     raw_spec.as_object_mut().and_then(|fields| fields.remove("params"));
-    let mut scraping: ScrapeSettings = deserialize(&raw_spec)?;
+    let mut settings: ScrapeSettings = deserialize(&raw_spec)?;
     let Prober { url, scheme, path, proxy_url } = &spec.prober;
-    scraping.scheme.clone_from(scheme);
-    scraping.path = if path.is_empty() { "/probe".to_owned() } else { path.clone() };
-    scraping.http.proxy_url.clone_from(proxy_url);
-    scraping.params = spec.params.iter().map(|param| (param.name.clone(), param.values.clone())).collect();
+    settings.scheme.clone_from(scheme);
+    settings.path = if path.is_empty() { "/probe".to_owned() } else { path.clone() };
+    settings.http.proxy_url.clone_from(proxy_url);
+    settings.params = spec.params.iter().map(|param| (param.name.clone(), param.values.clone())).collect();
     if !spec.module.is_empty() {
-        scraping.params.insert("module".to_owned(), vec![spec.module.clone()]);
+        settings.params.insert("module".to_owned(), vec![spec.module.clone()]);
     }
-    let mut rules = builder.first_rules()?;
+    let mut rules = builder.initial_rules()?;
     if !spec.job_name.is_empty() {
-        rules.push(set_literally("job", &spec.job_name));
+        rules.push(set_literal("job", &spec.job_name));
     }
     let source = match (&spec.targets.static_config, &spec.targets.ingress) {
         (Some(targets), _) => static_source(&mut rules, targets, url, namespace)?,
         (None, Some(ingress)) => ingress_source(&mut rules, ingress, url, namespace)?,
         (None, None) => return Err("`targets` must contain staticConfig or ingress".to_owned()),
     };
-    builder.job(name, namespace, &scraping, &common, rules, source)
+    builder.job(name, namespace, &settings, &common, rules, source)
 }
 
 fn static_source(
@@ -60,10 +60,10 @@ fn static_source(
     targets: &StaticConfig,
     prober: &str,
     namespace: &str,
-) -> Result<Source, String> {
+) -> Result<JobSource, String> {
     rules.push(copy(&["__address__"], "__param_target", ANY));
     rules.push(copy(&["__param_target"], "instance", ANY));
-    rules.push(set_literally("__address__", prober));
+    rules.push(set_literal("__address__", prober));
     rules.extend(relabel_configs("relabelingConfigs", &targets.relabeling_configs)?);
     let target = |address: &String| -> Labels {
         let static_labels = targets.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
@@ -73,7 +73,7 @@ fn static_source(
             .chain([("__address__", address.as_str())])
             .collect()
     };
-    Ok(Source::Static(targets.targets.iter().map(target).collect()))
+    Ok(JobSource::Static(targets.targets.iter().map(target).collect()))
 }
 
 fn ingress_source(
@@ -81,7 +81,7 @@ fn ingress_source(
     ingress: &ProbeIngress,
     prober: &str,
     namespace: &str,
-) -> Result<Source, String> {
+) -> Result<JobSource, String> {
     let selection = ObjectSelection::new(&ingress.selector, &ingress.namespace_selector, namespace)?;
     let parts = ["__meta_kubernetes_ingress_scheme", "__address__", "__meta_kubernetes_ingress_path"];
     let url = Config {
@@ -93,7 +93,7 @@ fn ingress_source(
     rules.push(copy(&["__meta_kubernetes_ingress_name"], "ingress", ANY));
     rules.push(copy(&["__address__"], "__tmp_ingress_address", NON_EMPTY));
     rules.push(copy(&["__param_target"], "instance", ANY));
-    rules.push(set_literally("__address__", prober));
+    rules.push(set_literal("__address__", prober));
     rules.extend(relabel_configs("relabelingConfigs", &ingress.relabeling_configs)?);
-    Ok(Source::Objects(selection))
+    Ok(JobSource::Objects(selection))
 }

@@ -25,7 +25,7 @@ pub(super) fn set(to: &str, text: &str) -> Config {
 }
 
 /// Builds a rule that sets a label without expanding `$`.
-pub(super) fn set_literally(to: &str, text: &str) -> Config {
+pub(super) fn set_literal(to: &str, text: &str) -> Config {
     set(to, &text.replace('$', "$$"))
 }
 

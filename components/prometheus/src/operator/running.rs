@@ -44,11 +44,11 @@ impl RunningJob {
             self.targets.clear();
         }
         let targets = relabel_targets(job, &mut self.targets, discovered);
-        let is_same = Arc::ptr_eq(job, &self.job)
+        let is_unchanged = Arc::ptr_eq(job, &self.job)
             && targets == self.arguments.targets
             && options.forward_to == self.arguments.forward_to
             && options.clustering == self.arguments.clustering;
-        if !is_same {
+        if !is_unchanged {
             self.job = job.clone();
             self.arguments = arguments(job, targets, options);
             self.control.update(Arc::new(self.arguments.clone()));

@@ -12,8 +12,8 @@ use serde_json::Value;
 
 use super::http::{client, reject_files};
 use super::http_sd::HttpSdConfig;
-use super::job::{Job, JobBuilder, Source, deserialize, parse_duration};
-use super::rules::{relabel_configs, set_literally};
+use super::job::{Job, JobBuilder, JobSource, deserialize, parse_duration};
+use super::rules::{relabel_configs, set_literal};
 use super::spec::{CommonSpec, Http, ScrapeConfig, ScrapeSettings, StaticConfig};
 use super::{Arguments, MonitorKind, NamedJob};
 
@@ -79,38 +79,38 @@ impl MonitorKind for ScrapeConfig {
     }
 
     /// Never called, because these targets do not come from Kubernetes objects.
-    fn finder(access: &Access, _: &Arguments, wanted: Selection) -> Box<dyn FindTargets> {
-        Box::new(Finder::<Pod>::new(access, &wanted))
+    fn target_finder(access: &Access, _: &Arguments, selection: Selection) -> Box<dyn FindTargets> {
+        Box::new(Finder::<Pod>::new(access, &selection))
     }
 }
 
 impl ScrapeConfig {
-    fn job(&self, builder: &JobBuilder<'_>, job_name: &str, source: Source) -> Result<Job, String> {
+    fn job(&self, builder: &JobBuilder<'_>, job_name: &str, source: JobSource) -> Result<Job, String> {
         let (namespace, name) = self.namespaced_name();
-        let (scraping, common): (ScrapeSettings, CommonSpec) =
+        let (settings, common): (ScrapeSettings, CommonSpec) =
             (deserialize(&self.spec)?, deserialize(&self.spec)?);
-        let mut rules = builder.first_rules()?;
-        rules.push(set_literally("__meta_kubernetes_scrapeconfig_namespace", namespace));
-        rules.push(set_literally("__meta_kubernetes_scrapeconfig_name", name));
+        let mut rules = builder.initial_rules()?;
+        rules.push(set_literal("__meta_kubernetes_scrapeconfig_namespace", namespace));
+        rules.push(set_literal("__meta_kubernetes_scrapeconfig_name", name));
         // `instance` defaults to the address, as for every target.
-        rules.extend(relabel_configs("relabelings", &scraping.relabelings)?);
-        builder.job(job_name, namespace, &scraping, &common, rules, source)
+        rules.extend(relabel_configs("relabelings", &settings.relabelings)?);
+        builder.job(job_name, namespace, &settings, &common, rules, source)
     }
 }
 
-fn static_source(targets: &StaticConfig) -> Source {
+fn static_source(targets: &StaticConfig) -> JobSource {
     let target = |address: &String| -> Labels {
         let static_labels = targets.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         static_labels.chain([("__address__", address.as_str())]).collect()
     };
-    Source::Static(targets.targets.iter().map(target).collect())
+    JobSource::Static(targets.targets.iter().map(target).collect())
 }
 
-fn http_source(list: &HttpSd, namespace: &str, builder: &JobBuilder<'_>) -> Result<Source, String> {
+fn http_source(list: &HttpSd, namespace: &str, builder: &JobBuilder<'_>) -> Result<JobSource, String> {
     reject_files(&list.http)?;
     let url = list.url.parse().map_err(|error| format!("url {error}"))?;
     let interval =
         parse_duration("refreshInterval", &list.refresh_interval)?.unwrap_or(DEFAULT_REFRESH_INTERVAL);
     let client = client(&list.http, namespace, builder.secrets)?;
-    Ok(Source::Http(Box::new(HttpSdConfig { url, interval: interval.max(MIN_REFRESH_INTERVAL), client })))
+    Ok(JobSource::Http(Box::new(HttpSdConfig { url, interval: interval.max(MIN_REFRESH_INTERVAL), client })))
 }

@@ -18,17 +18,17 @@ use super::spec::KeySelector;
 pub const LOADING: &str = "is still loading";
 
 /// Kind, namespace and name.
-pub type Reference = (DataKind, String, String);
+pub type ObjectRef = (DataKind, String, String);
 
 /// A cache of the referenced objects.
 pub struct Secrets {
     access: Access,
-    tracked: Mutex<HashMap<Reference, TrackedObject>>,
+    tracked: Mutex<HashMap<ObjectRef, TrackedObject>>,
     changed: Arc<Notify>,
     /// Incremented on each change.
     generation: Arc<AtomicU64>,
     /// The references requested since they were last taken.
-    requested: Mutex<Vec<Reference>>,
+    requested: Mutex<Vec<ObjectRef>>,
 }
 
 struct TrackedObject {
@@ -52,16 +52,16 @@ impl Secrets {
     }
 
     /// Returns the value of a key, or an empty secret if the reference has no name.
-    pub fn value(&self, holder: DataKind, namespace: &str, key: &KeySelector) -> Result<Secret, String> {
+    pub fn value(&self, data_kind: DataKind, namespace: &str, key: &KeySelector) -> Result<Secret, String> {
         let KeySelector { name, key } = key;
         if name.is_empty() {
             return Ok(Secret::default());
         }
-        let reference = (holder, namespace.to_owned(), name.clone());
-        let kind = if holder == DataKind::Secret { "secret" } else { "ConfigMap" };
+        let reference = (data_kind, namespace.to_owned(), name.clone());
+        let kind = if data_kind == DataKind::Secret { "secret" } else { "ConfigMap" };
         self.requested.lock().push(reference.clone());
-        let mut all = self.tracked.lock();
-        let tracked = all.entry(reference).or_insert_with_key(|reference| self.track(reference));
+        let mut objects = self.tracked.lock();
+        let tracked = objects.entry(reference).or_insert_with_key(|reference| self.track(reference));
         match &*tracked.values.lock() {
             None => Err(format!("{kind} {namespace}/{name} {LOADING}")),
             Some(Err(error)) => Err(format!("{kind} {namespace}/{name}: {error}")),
@@ -73,7 +73,7 @@ impl Secrets {
     }
 
     /// Returns the references requested since the last call.
-    pub fn take_requested(&self) -> Vec<Reference> {
+    pub fn take_requested(&self) -> Vec<ObjectRef> {
         std::mem::take(&mut self.requested.lock())
     }
 
@@ -83,21 +83,21 @@ impl Secrets {
     }
 
     /// Triggers an immediate read of these objects.
-    pub fn expire<'a>(&self, references: impl Iterator<Item = &'a Reference>) {
-        let all = self.tracked.lock();
+    pub fn expire<'a>(&self, references: impl Iterator<Item = &'a ObjectRef>) {
+        let objects = self.tracked.lock();
         references
-            .filter_map(|reference| all.get(reference))
+            .filter_map(|reference| objects.get(reference))
             .for_each(|tracked| tracked.expired.notify_one());
     }
 
     /// Stops tracking the objects that are no longer in use.
-    pub fn retain<'a>(&self, used: impl Iterator<Item = &'a Reference>) {
-        let used: HashSet<&Reference> = used.collect();
+    pub fn retain<'a>(&self, used: impl Iterator<Item = &'a ObjectRef>) {
+        let used: HashSet<&ObjectRef> = used.collect();
         self.tracked.lock().retain(|reference, _| used.contains(reference));
     }
 
     /// Whether any first read is in progress.
-    pub fn are_loading(&self) -> bool {
+    pub fn is_loading(&self) -> bool {
         self.tracked.lock().values().any(|tracked| tracked.values.lock().is_none())
     }
 
@@ -106,10 +106,10 @@ impl Secrets {
         self.changed.notified().await;
     }
 
-    fn track(&self, (holder, namespace, name): &Reference) -> TrackedObject {
-        let mut tracker = Tracker::new(&self.access, *holder, namespace, name);
+    fn track(&self, (data_kind, namespace, name): &ObjectRef) -> TrackedObject {
+        let mut tracker = Tracker::new(&self.access, *data_kind, namespace, name);
         let (values, expired) = (Arc::new(Mutex::new(None)), Arc::new(Notify::new()));
-        let (published, is_expired) = (values.clone(), expired.clone());
+        let (published, expiry_signal) = (values.clone(), expired.clone());
         let (generation, changed) = (self.generation.clone(), self.changed.clone());
         let publish = move |data| {
             *published.lock() = Some(data);
@@ -122,7 +122,7 @@ impl Secrets {
             loop {
                 tokio::select! {
                     data = tracker.changed() => publish(data),
-                    () = is_expired.notified() => tracker.expire(),
+                    () = expiry_signal.notified() => tracker.expire(),
                 }
             }
         });

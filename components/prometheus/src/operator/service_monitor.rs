@@ -7,7 +7,7 @@ use model::relabel::{Action, Config};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::job::{Job, JobBuilder, ObjectSelection, Source, deserialize};
+use super::job::{Job, JobBuilder, JobSource, ObjectSelection, deserialize};
 use super::rules::{ANY, NON_EMPTY, copy, filter, relabel_configs, sanitized, set};
 use super::spec::{CommonSpec, ScrapeSettings, ServiceMonitor};
 use super::{Arguments, MonitorKind, NamedJob};
@@ -43,11 +43,11 @@ impl MonitorKind for ServiceMonitor {
         Ok(endpoints.iter().enumerate().map(job).collect())
     }
 
-    fn finder(access: &Access, options: &Arguments, mut enabled: Selection) -> Box<dyn FindTargets> {
-        enabled.pods_and_services = true;
+    fn target_finder(access: &Access, options: &Arguments, mut selection: Selection) -> Box<dyn FindTargets> {
+        selection.pods_and_services = true;
         match options.kubernetes_role.as_str() {
-            "endpointslice" => Box::new(Finder::<EndpointSlice>::new(access, &enabled)),
-            _ => Box::new(Finder::<Endpoints>::new(access, &enabled)),
+            "endpointslice" => Box::new(Finder::<EndpointSlice>::new(access, &selection)),
+            _ => Box::new(Finder::<Endpoints>::new(access, &selection)),
         }
     }
 }
@@ -60,10 +60,10 @@ fn job(
     common: &CommonSpec,
 ) -> Result<Job, String> {
     let mut selection = ObjectSelection::new(&common.selector, &common.namespace_selector, namespace)?;
-    selection.has_nodes = common.attach_metadata.node;
+    selection.attach_node_labels = common.attach_metadata.node;
     let role = if builder.options.kubernetes_role == "endpointslice" { "endpointslice" } else { "endpoint" };
-    let rules = rules(builder.first_rules()?, endpoint, common, role)?;
-    builder.job(name, namespace, endpoint, common, rules, Source::Objects(selection))
+    let rules = rules(builder.initial_rules()?, endpoint, common, role)?;
+    builder.job(name, namespace, endpoint, common, rules, JobSource::Objects(selection))
 }
 
 /// Appends the operator's rules in order. `role` is the infix of the discovered endpoint labels.
@@ -77,7 +77,7 @@ fn rules(
     if !endpoint.port.is_empty() {
         rules.push(filter(Action::Keep, &format!("__meta_kubernetes_{role}_port_name"), &endpoint.port));
     } else if let Some(target_port) = &endpoint.target_port {
-        rules.extend(container_port(target_port));
+        rules.extend(keep_container_port(target_port));
     }
     let [kind, name] = ["kind", "name"].map(|part| format!("__meta_kubernetes_{role}_address_target_{part}"));
     rules.push(copy(&[&kind, &name], "node", "Node;(.*)"));
@@ -86,7 +86,7 @@ fn rules(
     rules.push(copy(&["__meta_kubernetes_service_name"], "service", ANY));
     rules.push(copy(&["__meta_kubernetes_pod_container_name"], "container", ANY));
     rules.push(copy(&["__meta_kubernetes_pod_name"], "pod", ANY));
-    rules.extend(running_only(endpoint));
+    rules.extend(drop_terminated_pods(endpoint));
     for (kind, labels) in [("service", &common.target_labels), ("pod", &common.pod_target_labels)] {
         rules.extend(labels.iter().map(|label| promote_label(kind, label, &sanitized(label))));
     }
@@ -108,13 +108,13 @@ pub(super) fn promote_label(kind: &str, label: &str, to: &str) -> Config {
 }
 
 /// Builds a rule that drops terminated pods, unless `filterRunning` is false.
-pub(super) fn running_only(endpoint: &ScrapeSettings) -> Option<Config> {
+pub(super) fn drop_terminated_pods(endpoint: &ScrapeSettings) -> Option<Config> {
     let enabled = endpoint.filter_running.unwrap_or(true);
     enabled.then(|| filter(Action::Drop, "__meta_kubernetes_pod_phase", "(Failed|Succeeded)"))
 }
 
 /// Builds a rule that selects a container port by number, or by name for any string. 0 selects all ports.
-pub(super) fn container_port(port: &Value) -> Option<Config> {
+pub(super) fn keep_container_port(port: &Value) -> Option<Config> {
     match port {
         Value::String(name) if !name.is_empty() => {
             Some(filter(Action::Keep, "__meta_kubernetes_pod_container_port_name", name))

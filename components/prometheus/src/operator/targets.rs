@@ -12,7 +12,7 @@ use model::Labels;
 use super::job::ObjectSelection;
 use super::{Arguments, MonitorKind};
 
-pub(super) struct Targets<K> {
+pub(super) struct MonitorTargets<K> {
     options: Arguments,
     /// Discovery without and with node labels. Each is `None` until a monitor needs it.
     finders: [Option<Discovery>; 2],
@@ -26,20 +26,21 @@ struct Discovery {
     is_complete: bool,
 }
 
-impl<K: MonitorKind> Targets<K> {
+impl<K: MonitorKind> MonitorTargets<K> {
     pub fn new(options: &Arguments) -> Self {
         Self { options: options.clone(), finders: [None, None], kind: PhantomData }
     }
 
     /// Updates the watches to cover these selections.
     pub fn watch<'a>(&mut self, selections: impl Iterator<Item = &'a ObjectSelection>) {
-        let mut wanted: [Option<BTreeSet<String>>; 2] = [None, None];
+        let mut required_namespaces: [Option<BTreeSet<String>>; 2] = [None, None];
         for selection in selections {
-            let wanted = wanted[usize::from(selection.has_nodes)].get_or_insert_default();
-            wanted.insert(selection.monitor_namespace.clone());
-            wanted.extend(selection.namespaces.iter().cloned());
+            let required_namespaces =
+                required_namespaces[usize::from(selection.attach_node_labels)].get_or_insert_default();
+            required_namespaces.insert(selection.monitor_namespace.clone());
+            required_namespaces.extend(selection.namespaces.iter().cloned());
         }
-        for (index, namespaces) in wanted.into_iter().enumerate() {
+        for (index, namespaces) in required_namespaces.into_iter().enumerate() {
             let Some(namespaces) = namespaces else {
                 self.finders[index] = None;
                 continue;
@@ -65,7 +66,7 @@ impl<K: MonitorKind> Targets<K> {
 
     /// Returns an error for a monitor that selects all namespaces while cluster-wide access is forbidden.
     pub fn access_error(&self, selection: &ObjectSelection) -> Option<String> {
-        let discovery = self.finders[usize::from(selection.has_nodes)].as_ref()?;
+        let discovery = self.finders[usize::from(selection.attach_node_labels)].as_ref()?;
         if !selection.namespaces.is_empty() {
             return None;
         }
@@ -84,7 +85,7 @@ impl<K: MonitorKind> Targets<K> {
 
     /// Returns a selection's targets grouped by object, or `None` during the initial sync.
     pub fn targets_for(&self, selection: &ObjectSelection) -> Option<Vec<&[Labels]>> {
-        let discovery = self.finders[usize::from(selection.has_nodes)]
+        let discovery = self.finders[usize::from(selection.attach_node_labels)]
             .as_ref()
             .filter(|discovery| discovery.is_complete)?;
         let all = [String::new()];
@@ -99,17 +100,14 @@ impl<K: MonitorKind> Targets<K> {
     }
 
     /// Whether all targets are known.
-    pub fn are_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.finders.iter().flatten().all(|discovery| discovery.is_complete)
     }
 
     /// Returns the watches' status and events since the last call.
     pub fn watch_statuses(&mut self) -> Vec<WatchStatus> {
         let finders = self.finders.iter_mut().flatten();
-        finders
-            .flat_map(|discovery| discovery.finder.watches())
-            .map(|watched| watched.take_status())
-            .collect()
+        finders.flat_map(|discovery| discovery.finder.watches()).map(|watch| watch.take_status()).collect()
     }
 
     /// Waits for a change. Cancel-safe.
@@ -133,16 +131,20 @@ impl Discovery {
         namespaces: Option<BTreeSet<String>>,
         has_nodes: bool,
     ) -> Self {
-        let wanted = Selection {
+        let selection = Selection {
             namespaces: namespaces.iter().flatten().cloned().collect(),
             nodes: has_nodes,
             ..Selection::default()
         };
-        Self { finder: K::finder(&options.client.access(), options, wanted), namespaces, is_complete: false }
+        Self {
+            finder: K::target_finder(&options.client.access(), options, selection),
+            namespaces,
+            is_complete: false,
+        }
     }
 
     fn is_forbidden(&mut self) -> bool {
-        let statuses = self.finder.watches().into_iter().map(|watched| watched.take_status());
+        let statuses = self.finder.watches().into_iter().map(|watch| watch.take_status());
         statuses
             .into_iter()
             .any(|status| status.last_error.is_some_and(|(_, rejection)| rejection.status == Some(403)))

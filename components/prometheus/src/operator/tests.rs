@@ -21,11 +21,11 @@ struct Harness {
     task: JoinHandle<Result<(), RunError>>,
     registry: TargetRegistry,
     samples: MockQueue,
-    to: MetricsReceiver,
+    receiver: MetricsReceiver,
 }
 
-fn arguments(server: &ApiServer, client: &str, extra: &str, to: &MetricsReceiver) -> Arguments {
-    let scope = Scope::new().with("to", to.to_value());
+fn arguments(server: &ApiServer, client: &str, extra: &str, receiver: &MetricsReceiver) -> Arguments {
+    let scope = Scope::new().with("to", receiver.to_value());
     let url = server.url();
     let body = format!("forward_to = [to]\nclient {{\napi_server = \"{url}\"\n{client}\n}}\n{extra}");
     syntax::decode_str(&body, &scope).unwrap()
@@ -33,22 +33,22 @@ fn arguments(server: &ApiServer, client: &str, extra: &str, to: &MetricsReceiver
 
 impl Harness {
     fn start<K: MonitorKind>(server: &ApiServer, extra: &str) -> Self {
-        Self::start_as::<K>(server, "", extra)
+        Self::start_with_client::<K>(server, "", extra)
     }
 
-    fn start_as<K: MonitorKind>(server: &ApiServer, client: &str, extra: &str) -> Self {
+    fn start_with_client<K: MonitorKind>(server: &ApiServer, client: &str, extra: &str) -> Self {
         let (registry, samples) = (TargetRegistry::default(), MockQueue::default());
-        let to = MetricsReceiver::new("to");
-        to.fill(samples.clone());
-        let arguments = arguments(server, client, extra, &to);
+        let receiver = MetricsReceiver::new("to");
+        receiver.fill(samples.clone());
+        let arguments = arguments(server, client, extra, &receiver);
         let services = Services::default().with(registry.clone());
         let setup = Setup::detached("operator", Path::new("/nowhere"), services.clone());
         let instance = setup.subcomponent::<Operator<K>>("x", arguments, services).unwrap();
-        Self { control: instance.control, task: tokio::spawn(instance.run), registry, samples, to }
+        Self { control: instance.control, task: tokio::spawn(instance.run), registry, samples, receiver }
     }
 
     fn update(&self, server: &ApiServer, extra: &str) {
-        assert!(self.control.update(Arc::new(arguments(server, "", extra, &self.to))));
+        assert!(self.control.update(Arc::new(arguments(server, "", extra, &self.receiver))));
     }
 
     /// The targets of all jobs: their URLs with their labels.
@@ -59,7 +59,7 @@ impl Harness {
         targets.map(|target| (target.url.to_string(), target.labels.iter().map(text).collect())).collect()
     }
 
-    async fn expect(&self, expected: &[(&str, &[(&str, &str)])]) {
+    async fn expect_targets(&self, expected: &[(&str, &[(&str, &str)])]) {
         let text = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let expected: BTreeMap<String, BTreeMap<String, String>> = expected
             .iter()
@@ -191,7 +191,7 @@ async fn service_monitor_applies_secret_and_rules() {
     let url = format!("http://127.0.0.1:{port}/m");
     let instance = format!("127.0.0.1:{port}");
     harness
-        .expect(&[(
+        .expect_targets(&[(
             &url,
             &[
                 ("endpoint", "http|metrics"),
@@ -228,7 +228,7 @@ async fn invalid_pod_monitor_endpoint_does_not_affect_others() {
     ));
     let harness = Harness::start::<PodMonitor>(&server, "");
     harness
-        .expect(&[(
+        .expect_targets(&[(
             "https://127.0.0.1:1/metrics",
             &[
                 ("container", "c"),
@@ -251,7 +251,7 @@ async fn invalid_pod_monitor_endpoint_does_not_affect_others() {
     harness.wait_for_health("expected a sequence").await;
     assert_eq!(harness.targets().len(), 1);
     server.delete("podmonitors", "shop", "web");
-    harness.expect(&[]).await;
+    harness.expect_targets(&[]).await;
     harness.stop().await;
 }
 
@@ -274,7 +274,7 @@ async fn probes_target_static_names_and_ingresses() {
     ));
     let harness = Harness::start::<Probe>(&server, "");
     harness
-        .expect(&[
+        .expect_targets(&[
             (
                 "http://prober.test:9115/probe?debug=true&module=http_2xx&target=https%3A%2F%2Fb.example%2F",
                 &[("instance", "https://b.example/"), ("job", "up"), ("namespace", "shop"), ("site", "b")],
@@ -316,7 +316,7 @@ async fn scrape_configs_list_targets_and_tolerate_missing_crd() {
     ));
     let harness = Harness::start::<ScrapeConfig>(&server, "");
     harness
-        .expect(&[
+        .expect_targets(&[
             (
                 "https://10.0.0.1:1/m",
                 &[("from", "s"), ("instance", "mine"), ("job", "scrapeConfig/shop/s/static/0")],
@@ -335,7 +335,7 @@ async fn scrape_configs_list_targets_and_tolerate_missing_crd() {
 async fn rules_see_default_labels_and_skip_report_series() {
     let port = server("text/plain", "GET", "a 1\nb 1\nkeep{x=\"1\"} 1\n".to_owned()).await;
     let server = shop_cluster(port).await;
-    let copy = |from: &str, to: &str| json!({"sourceLabels": [from], "targetLabel": to});
+    let copy = |from: &str, receiver: &str| json!({"sourceLabels": [from], "targetLabel": receiver});
     server.apply(monitor("PodMonitor", "web", json!({
         "selector": {}, "sampleLimit": 1,
         "podMetricsEndpoints": [{
@@ -351,7 +351,10 @@ async fn rules_see_default_labels_and_skip_report_series() {
     let harness = Harness::start::<PodMonitor>(&server, "");
     let (url, instance) = (format!("http://127.0.0.1:{port}/m/x?q=1&q=2"), format!("127.0.0.1:{port}"));
     harness
-        .expect(&[(&url, &[("every", "1s"), ("instance", &instance), ("metrics_path", "/m/x"), ("q", "1")])])
+        .expect_targets(&[(
+            &url,
+            &[("every", "1s"), ("instance", &instance), ("metrics_path", "/m/x"), ("q", "1")],
+        )])
         .await;
     until("samples", || harness.samples.value("keep") == Some(1.0)).await;
     until("the report series", || harness.samples.value("up") == Some(1.0)).await;
@@ -389,7 +392,8 @@ async fn forbidden_monitor_does_not_affect_others() {
             "selector": {}, "namespaceSelector": {"any": true}, "podMetricsEndpoints": endpoint("/all"),
         }),
     ));
-    let harness = Harness::start_as::<PodMonitor>(&server, "bearer_token = \"t\"", "namespaces = [\"shop\"]");
+    let harness =
+        Harness::start_with_client::<PodMonitor>(&server, "bearer_token = \"t\"", "namespaces = [\"shop\"]");
     until("both targets", || harness.targets().len() == 2).await;
     harness
         .wait_for_health("the service account cannot access all namespaces, so only shop are watched")
@@ -424,7 +428,7 @@ async fn targets_update_while_monitor_or_server_fails() {
     harness.wait_for_health("cannot watch podmonitors").await;
     assert_eq!(harness.targets().len(), 2, "targets are kept while the watch fails");
     server.faults(|faults| faults.error_for_path = None);
-    harness.expect(&[]).await;
+    harness.expect_targets(&[]).await;
     harness.stop().await;
 }
 

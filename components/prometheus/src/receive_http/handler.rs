@@ -14,7 +14,7 @@ use push_source::{PushState, Rejection};
 
 use super::ReceiveHttp;
 use super::arguments::{MESSAGE_V1, MESSAGE_V2};
-use super::decoder::{Compression, DecodedRequest, MAX_REQUEST, Rejections, Version};
+use super::decoder::{Compression, DecodedRequest, MAX_REQUEST_BYTES, Rejections, Version};
 use super::deduplication::WrittenCounts;
 
 /// The path of the write endpoint.
@@ -42,7 +42,7 @@ pub(super) async fn handle(server: Arc<PushState<ReceiveHttp>>, request: Request
         );
     }
     write(&server, request).await.unwrap_or_else(|rejection| {
-        server.push.metrics.rejected.with_label_values(&[rejection.reason()]).inc();
+        server.push.metrics.rejected_requests.with_label_values(&[rejection.reason()]).inc();
         tracing::debug!(component_id = &*server.id, error = %rejection, "rejected a request");
         rejection.to_response()
     })
@@ -53,11 +53,11 @@ async fn write(
     request: Request<RequestBody>,
 ) -> Result<Reply, Rejection> {
     if request.method() != Method::POST {
-        return Err(Rejection::Method);
+        return Err(Rejection::MethodNotAllowed);
     }
     let version = version(request.headers())?;
     let component = &server.push;
-    if !component.accepts.load()[version as usize] {
+    if !component.accepted_versions.load()[version as usize] {
         return Err(Rejection::Unsupported(format!(
             "the protobuf message {} is not accepted by this server",
             message(version)
@@ -65,13 +65,13 @@ async fn write(
     }
     let compression = compression(request.headers())?;
     server.check_capacity(())?; // before buffering the body
-    let (head, body) = server.read(request, MAX_REQUEST).await?;
-    let key = component.deduplication.key(&body);
+    let (head, body) = server.read(request, MAX_REQUEST_BYTES).await?;
+    let key = component.request_cache.key(&body);
     if head.headers.contains_key(RETRY_ATTEMPT)
-        && let Some(written) = component.deduplication.get(key)
+        && let Some(written) = component.request_cache.get(key)
     {
-        component.metrics.repeated.inc();
-        return Ok(written_reply(version, written, "see the response to the first attempt for the reasons"));
+        component.metrics.duplicate_requests.inc();
+        return Ok(write_response(version, written, "see the response to the first attempt for the reasons"));
     }
     let size = body.len();
     server
@@ -101,22 +101,22 @@ fn decode_and_forward(
     component.metrics.rejected_samples.inc_by(rejections.samples);
     let rejected = (rejections.count > 0).then_some(rejections.samples);
     let written = WrittenCounts { samples, histograms, exemplars, rejected };
-    component.deduplication.insert(key, written);
+    component.request_cache.insert(key, written);
     if rejected.is_some() {
-        component.metrics.rejected.with_label_values(&["partial"]).inc();
+        component.metrics.rejected_requests.with_label_values(&["partial"]).inc();
     }
     if rejected.is_some() || dropped_exemplars > 0 {
-        log(server, &rejections, dropped_exemplars);
+        log_dropped_data(server, &rejections, dropped_exemplars);
     }
-    Ok(written_reply(version, written, &rejections.text()))
+    Ok(write_response(version, written, &rejections.text()))
 }
 
-fn log(server: &PushState<ReceiveHttp>, rejections: &Rejections, dropped_exemplars: u64) {
+fn log_dropped_data(server: &PushState<ReceiveHttp>, rejections: &Rejections, dropped_exemplars: u64) {
     let now = now_ms() as u64;
-    let logged = &server.push.last_logged_ms;
-    let last = logged.load(Relaxed);
+    let last_logged_ms = &server.push.last_logged_ms;
+    let last = last_logged_ms.load(Relaxed);
     let due = now.saturating_sub(last) >= LOG_INTERVAL.as_millis() as u64;
-    if due && logged.compare_exchange(last, now, Relaxed, Relaxed).is_ok() {
+    if due && last_logged_ms.compare_exchange(last, now, Relaxed, Relaxed).is_ok() {
         tracing::warn!(
             component_id = &*server.id,
             rejections = rejections.count,
@@ -193,7 +193,7 @@ fn message(version: Version) -> &'static str {
 ///
 /// If a part was rejected, the status is 400 and the body lists the `reasons`. `prometheus.remote_write`
 /// parses the first line of the body, so that it does not resend the accepted samples.
-fn written_reply(version: Version, written: WrittenCounts, reasons: &str) -> Reply {
+fn write_response(version: Version, written: WrittenCounts, reasons: &str) -> Reply {
     let (status, body) = match written.rejected {
         None => (StatusCode::NO_CONTENT, Bytes::new()),
         Some(rejected) => {
@@ -203,16 +203,16 @@ fn written_reply(version: Version, written: WrittenCounts, reasons: &str) -> Rep
             (StatusCode::BAD_REQUEST, body.into())
         }
     };
-    let mut reply = Response::new(body.into());
-    *reply.status_mut() = status;
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
     if version == Version::V2 {
         for (name, number) in
             [(SAMPLES, written.samples), (HISTOGRAMS, written.histograms), (EXEMPLARS, written.exemplars)]
         {
-            reply.headers_mut().insert(name, HeaderValue::from(number));
+            response.headers_mut().insert(name, HeaderValue::from(number));
         }
     }
-    reply
+    response
 }
 
 fn now_ms() -> i64 {

@@ -17,9 +17,9 @@ pub(super) struct Metrics {
     /// Samples and histograms that were rejected for any reason while the rest of their request was accepted.
     pub rejected_samples: IntCounter,
     /// Rejected requests, by reason.
-    pub rejected: IntCounterVec,
+    pub rejected_requests: IntCounterVec,
     /// Retries of requests that were already accepted.
-    pub repeated: IntCounter,
+    pub duplicate_requests: IntCounter,
     pub dropped_exemplars: IntCounter,
 }
 
@@ -34,14 +34,14 @@ impl Metrics {
                 "collector_receive_http_rejected_samples_total",
                 "Total number of invalid samples and histograms rejected with status 400.",
             )?,
-            rejected: IntCounterVec::new(
+            rejected_requests: IntCounterVec::new(
                 Opts::new(
                     "collector_receive_http_rejected_requests_total",
                     "Total number of rejected requests, by reason.",
                 ),
                 &["reason"],
             )?,
-            repeated: IntCounter::new(
+            duplicate_requests: IntCounter::new(
                 "collector_receive_http_repeated_requests_total",
                 "Total number of retried requests that were already accepted and were not forwarded again.",
             )?,
@@ -53,8 +53,8 @@ impl Metrics {
         };
         registry.register(Box::new(metrics.invalid_samples.clone()))?;
         registry.register(Box::new(metrics.rejected_samples.clone()))?;
-        registry.register(Box::new(metrics.rejected.clone()))?;
-        registry.register(Box::new(metrics.repeated.clone()))?;
+        registry.register(Box::new(metrics.rejected_requests.clone()))?;
+        registry.register(Box::new(metrics.duplicate_requests.clone()))?;
         registry.register(Box::new(metrics.dropped_exemplars.clone()))?;
         Ok(metrics)
     }
@@ -90,12 +90,16 @@ impl Collector for DecoderMetrics {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let stats = self.decoder.load().stats();
-        let now = [stats.cached, stats.new];
+        let current = [stats.cached, stats.new];
         let mut last = self.last.lock();
-        for ((cached, now), last) in ["true", "false"].iter().zip(now).zip(*last) {
-            self.series.with_label_values(&[cached]).inc_by(if now < last { now } else { now - last });
+        for ((cached, current), last) in ["true", "false"].iter().zip(current).zip(*last) {
+            self.series.with_label_values(&[cached]).inc_by(if current < last {
+                current
+            } else {
+                current - last
+            });
         }
-        *last = now;
+        *last = current;
         drop(last);
         self.bytes.set(stats.bytes as i64);
         self.series.collect().into_iter().chain(self.bytes.collect()).collect()

@@ -31,18 +31,18 @@ use metrics::{DecoderMetrics, Metrics};
 pub struct ReceiveHttp {
     decoder: Arc<ArcSwap<RequestDecoder>>,
     /// Whether each protocol version is accepted.
-    accepts: ArcSwap<[bool; 2]>,
+    accepted_versions: ArcSwap<[bool; 2]>,
     metrics: Metrics,
-    deduplication: RequestCache,
+    request_cache: RequestCache,
     /// When rejected series were last logged, in milliseconds since the epoch.
     last_logged_ms: AtomicU64,
 }
 
 impl Push for ReceiveHttp {
     const NAME: &'static str = "prometheus.receive_http";
-    const METRICS: &'static str = "prometheus_receive_http";
+    const METRICS_PREFIX: &'static str = "prometheus_receive_http";
     /// Every receiver must accept the data, because the sender does not retry after a successful response.
-    const WAITS_FOR_ALL: bool = true;
+    const REQUIRES_CAPACITY_IN_ALL: bool = true;
     type Arguments = Arguments;
     type Debug = DebugInfo;
     type Signal = Samples;
@@ -56,9 +56,9 @@ impl Push for ReceiveHttp {
         let metrics = Metrics::register(setup.registry()).map_err(BuildError::new)?;
         let decoder_metrics = DecoderMetrics::new(decoder.clone()).map_err(BuildError::new)?;
         setup.registry().register(Box::new(decoder_metrics)).map_err(BuildError::new)?;
-        let accepts = ArcSwap::from_pointee(accepts(arguments));
-        let deduplication = RequestCache::new();
-        Ok(Self { decoder, accepts, metrics, deduplication, last_logged_ms: AtomicU64::new(0) })
+        let accepted_versions = ArcSwap::from_pointee(accepted_versions(arguments));
+        let request_cache = RequestCache::new();
+        Ok(Self { decoder, accepted_versions, metrics, request_cache, last_logged_ms: AtomicU64::new(0) })
     }
 
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
@@ -77,7 +77,7 @@ impl Push for ReceiveHttp {
         if self.decoder.load().options() != arguments.options() {
             self.decoder.store(Arc::new(RequestDecoder::new(arguments.options())));
         }
-        self.accepts.store(Arc::new(accepts(arguments)));
+        self.accepted_versions.store(Arc::new(accepted_versions(arguments)));
     }
 
     fn route(path: &str) -> &'static str {
@@ -99,7 +99,7 @@ impl Push for ReceiveHttp {
     }
 }
 
-fn accepts(arguments: &Arguments) -> [bool; 2] {
+fn accepted_versions(arguments: &Arguments) -> [bool; 2] {
     [Version::V1, Version::V2].map(|version| arguments.accepts(version))
 }
 

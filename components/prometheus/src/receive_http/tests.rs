@@ -28,10 +28,10 @@ impl Harness {
         let setup = Setup::detached("prometheus.receive_http.x", Path::new("/nowhere"), Services::default());
         let receivers: Vec<_> = (0..receivers)
             .map(|n| {
-                let slot = MetricsReceiver::new(format!("to{n}"));
-                let collected = MockQueue::default();
-                slot.fill(collected.clone());
-                (slot, collected)
+                let receiver = MetricsReceiver::new(format!("to{n}"));
+                let queue = MockQueue::default();
+                receiver.fill(queue.clone());
+                (receiver, queue)
             })
             .collect();
         let arguments = arguments(&receivers, extra);
@@ -39,14 +39,14 @@ impl Harness {
         Self { component, setup, receivers }
     }
 
-    fn collected(&self, index: usize) -> &MockQueue {
+    fn queue(&self, index: usize) -> &MockQueue {
         &self.receivers[index].1
     }
 
     fn has_metric(&self, line: &str) -> bool {
         let mut text = Vec::new();
         TextEncoder::new().encode(&self.setup.registry().gather(), &mut text).unwrap();
-        String::from_utf8(text).unwrap().lines().any(|description| description == line)
+        String::from_utf8(text).unwrap().lines().any(|metric_line| metric_line == line)
     }
 
     async fn send(&self, request: http::request::Builder, body: impl Into<Bytes>) -> TestResponse {
@@ -81,7 +81,7 @@ async fn send_to(
 
 fn arguments(receivers: &[(MetricsReceiver, MockQueue)], extra: &str) -> Arguments {
     let scope = Scope::new()
-        .with("to", receivers.iter().map(|(slot, _)| slot.to_value()).collect::<Vec<_>>().to_value());
+        .with("to", receivers.iter().map(|(receiver, _)| receiver.to_value()).collect::<Vec<_>>().to_value());
     let both = "accepted_remote_write_protobuf_messages = [\"prometheus.WriteRequest\", \"io.prometheus.write.v2.Request\"]";
     let http = if extra.contains("http {") {
         ""
@@ -110,12 +110,12 @@ fn now() -> i64 {
 /// A sample of each of several targets, so that a request is several batches.
 fn message(targets: usize) -> WriteRequest {
     let label = |name: &str, value: String| Label { name: name.into(), value };
-    let one = |n: usize| TimeSeries {
+    let make_series = |n: usize| TimeSeries {
         labels: vec![label("__name__", "up".into()), label("instance", format!("i{n}"))],
         samples: vec![Sample { value: n as f64, timestamp: now() }],
         ..TimeSeries::default()
     };
-    WriteRequest { timeseries: (0..targets).map(one).collect(), metadata: vec![] }
+    WriteRequest { timeseries: (0..targets).map(make_series).collect(), metadata: vec![] }
 }
 
 fn compress(message: &WriteRequest) -> Vec<u8> {
@@ -131,7 +131,7 @@ async fn push_reaches_every_receiver_and_returns_204() {
         !response.headers.keys().any(|name| name.as_str().starts_with("x-prometheus-remote-write")),
         "these headers would indicate support for 2.0"
     );
-    assert_eq!((harness.collected(0).samples(), harness.collected(1).samples()), (3, 3));
+    assert_eq!((harness.queue(0).samples(), harness.queue(1).samples()), (3, 3));
     assert!(harness.has_metric("prometheus_forwarded_samples_total 3"));
     assert!(harness.has_metric("collector_receive_http_series_total{known=\"false\"} 3"));
 }
@@ -160,7 +160,7 @@ async fn v2_response_reports_written_counts() {
     let response = harness.send(v2(), body(&with_bad)).await;
     assert_eq!((response.status, written(&response)), (400, ["1", "0", "0"].map(str::to_owned)));
     assert!(response.text.contains("missing metric name"), "{}", response.text);
-    assert_eq!(harness.collected(0).samples(), 2);
+    assert_eq!(harness.queue(0).samples(), 2);
     assert!(harness.has_metric("prometheus_api_remote_write_invalid_labels_samples_total 1"));
 }
 
@@ -169,7 +169,7 @@ async fn invalid_requests_get_prometheus_status_codes() {
     let harness = Harness::new(1, "");
     let body = compress(&message(1));
     let post = |path: &'static str| Request::post(path);
-    for (request, body, status, part) in [
+    for (request, body, status, expected) in [
         (Request::get(handler::PATH), Vec::new(), 405, "POST"),
         (post("/api/v1/write"), body.clone(), 404, "/api/v1/metrics/write"),
         (
@@ -190,15 +190,15 @@ async fn invalid_requests_get_prometheus_status_codes() {
         (v1(), b"garbage".to_vec(), 400, "snappy"),
         (v1(), Vec::new(), 400, "snappy"),
         (v1(), body[..body.len() - 3].to_vec(), 400, "snappy"),
-        (v1(), vec![0; decoder::MAX_REQUEST + 1], 413, "33554432"),
+        (v1(), vec![0; decoder::MAX_REQUEST_BYTES + 1], 413, "33554432"),
     ] {
         let description = format!("{request:?}");
         let response = harness.send(request, body).await;
         assert_eq!(response.status, status, "{description}: {response:?}");
-        assert!(response.text.contains(part), "{description}: {response:?}");
+        assert!(response.text.contains(expected), "{description}: {response:?}");
         assert!(!response.headers.contains_key("retry-after"));
     }
-    assert_eq!(harness.collected(0).samples(), 0);
+    assert_eq!(harness.queue(0).samples(), 0);
     assert_eq!(harness.send(post(handler::PATH), body).await.status, 204, "the default is 1.0 with snappy");
     for (reason, count) in [("method", 1), ("unsupported", 4), ("malformed", 4), ("too_large", 1)] {
         assert!(
@@ -216,7 +216,7 @@ async fn zstd_is_accepted() {
     let body = zstd::bulk::compress(&message(3).encode_to_vec(), 1).unwrap();
     let request = Request::post(handler::PATH).header("content-encoding", "zstd");
     assert_eq!(harness.send(request, body).await.status, 204);
-    assert_eq!(harness.collected(0).samples(), 3);
+    assert_eq!(harness.queue(0).samples(), 3);
 }
 
 #[tokio::test]
@@ -232,15 +232,15 @@ async fn rejected_push_is_forwarded_once_on_retry() {
     let harness = Harness::new(2, "");
     let message = message(100);
     for capacity in [Capacity::Full, Capacity::Blocked] {
-        harness.collected(1).set_capacity(capacity);
+        harness.queue(1).set_capacity(capacity);
         let response = harness.push(&message).await;
         assert_eq!(response.status, 503, "{response:?}");
         assert_eq!(response.headers.get("retry-after").unwrap(), "1");
-        assert!(harness.collected(0).is_empty());
+        assert!(harness.queue(0).is_empty());
     }
-    harness.collected(1).set_capacity(Capacity::Available);
+    harness.queue(1).set_capacity(Capacity::Available);
     assert_eq!(harness.push(&message).await.status, 204);
-    assert_eq!([0, 1].map(|index| harness.collected(index).samples()), [100, 100]);
+    assert_eq!([0, 1].map(|index| harness.queue(index).samples()), [100, 100]);
 }
 
 #[tokio::test]
@@ -250,23 +250,23 @@ async fn retry_of_accepted_request_is_not_forwarded() {
     assert_eq!(harness.push(&message).await.status, 204);
     let retried = harness.send(v1().header("retry-attempt", "1"), compress(&message)).await;
     assert_eq!(retried.status, 204);
-    assert_eq!(harness.collected(0).samples(), 5);
+    assert_eq!(harness.queue(0).samples(), 5);
     assert!(harness.has_metric("collector_receive_http_repeated_requests_total 1"));
     // A request without the retry header is not deduplicated.
     assert_eq!(harness.push(&message).await.status, 204);
-    assert_eq!(harness.collected(0).samples(), 10);
+    assert_eq!(harness.queue(0).samples(), 10);
 }
 
 #[tokio::test]
 async fn backpressure_is_reported_in_health_until_cleared() {
     let harness = Harness::new(1, "");
     for capacity in [Capacity::Full, Capacity::Blocked] {
-        harness.collected(0).set_capacity(capacity);
+        harness.queue(0).set_capacity(capacity);
         assert_eq!(harness.push(&message(1)).await.status, 503);
         harness.component.report_health(&harness.setup, None);
         assert!(harness.setup.health().get().message.contains(&capacity.to_string()));
     }
-    harness.collected(0).set_capacity(Capacity::Available);
+    harness.queue(0).set_capacity(Capacity::Available);
     assert_eq!(harness.push(&message(1)).await.status, 204);
     harness.component.report_health(&harness.setup, None);
     assert!(harness.setup.health().get().message.starts_with("listening on 127.0.0.1:"));
@@ -289,7 +289,7 @@ async fn update_applies_to_running_component() {
     harness.component.update(only_second, &harness.setup).await.unwrap();
     assert_eq!(harness.component.address(), address, "the server is not restarted");
     assert_eq!(harness.push(&message(2)).await.status, 204);
-    assert_eq!((harness.collected(0).samples(), harness.collected(1).samples()), (0, 2));
+    assert_eq!((harness.queue(0).samples(), harness.queue(1).samples()), (0, 2));
     assert_eq!(harness.send(v2(), compress(&message(1))).await.status, 415);
 
     let moved = arguments(
@@ -312,7 +312,7 @@ async fn failed_update_keeps_previous_arguments() {
         harness.component.update(arguments(&[], &http), &harness.setup).await.unwrap_err().to_string();
     assert!(error.contains(&port.to_string()), "{error}");
     assert_eq!(harness.push(&message(1)).await.status, 204);
-    assert_eq!(harness.collected(0).samples(), 1, "the previous receivers are kept");
+    assert_eq!(harness.queue(0).samples(), 1, "the previous receivers are kept");
     assert!(
         PushComponent::<ReceiveHttp>::build(
             arguments(&[], &http),
@@ -345,7 +345,7 @@ async fn receiver_panic_returns_503_and_retry_is_forwarded() {
     assert!(harness.has_metric("collector_refused_samples_total{receiver=\"downstream\"} 1"));
     harness.component.update(arguments(&harness.receivers, ""), &harness.setup).await.unwrap();
     assert_eq!(harness.send(v1().header("retry-attempt", "2"), body).await.status, 204);
-    assert_eq!(harness.collected(0).samples(), 1, "the retry is not a duplicate");
+    assert_eq!(harness.queue(0).samples(), 1, "the retry is not a duplicate");
 }
 
 #[tokio::test]
@@ -374,7 +374,7 @@ async fn partial_write_returns_400_and_forwards_valid_samples() {
         assert!(response.text.starts_with(&summary), "{}", response.text);
         // A retry after a lost response gets the same status and is not forwarded again.
         let retried = harness.send(v1().header("retry-attempt", "1"), compress(&message)).await;
-        assert_eq!((retried.status, harness.collected(0).samples()), (400, forwarded), "{reason}");
+        assert_eq!((retried.status, harness.queue(0).samples()), (400, forwarded), "{reason}");
         assert!(harness.has_metric("collector_receive_http_rejected_samples_total 1"), "{reason}");
     }
 }
@@ -392,7 +392,7 @@ async fn exemplar_sent_after_its_sample_is_forwarded() {
         timestamp: now(),
     });
     assert_eq!(harness.push(&message).await.status, 204);
-    let batches = harness.collected(0).take();
+    let batches = harness.queue(0).take();
     let [sample, exemplar] = &batches[..] else { panic!("{batches:?}") };
     assert_eq!(sample.source, exemplar.source, "the exemplar must not overtake its sample");
     assert_eq!(exemplar.details.as_ref().unwrap().exemplars(0)[0].1.labels.get("trace_id"), Some("abc"));
@@ -408,6 +408,6 @@ async fn invalid_exemplar_is_counted_without_failing_request() {
         value: 0.5,
         timestamp: now(),
     });
-    assert_eq!((harness.push(&message).await.status, harness.collected(0).samples()), (204, 1));
+    assert_eq!((harness.push(&message).await.status, harness.queue(0).samples()), (204, 1));
     assert!(harness.has_metric("collector_receive_http_dropped_exemplars_total 1"));
 }

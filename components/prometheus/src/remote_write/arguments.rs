@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn invalid_arguments_are_rejected_without_leaking_password() {
-        for (source, part) in [
+        for (source, expected) in [
             ("protobuf_message = \"io.prometheus.write.v3.Request\"", "unknown protobuf_message"),
             ("compression = \"gzip\"", "unknown compression"),
             (
@@ -254,7 +254,7 @@ mod tests {
             ("write_relabel_config {\nregex = \"(\"\ntarget_label = \"x\"\n}", "missing closing )"),
         ] {
             let error = decode(source).unwrap_err();
-            assert!(error.contains(part), "{source}: {error}");
+            assert!(error.contains(expected), "{source}: {error}");
             assert!(!error.contains("hunter2"), "{error}");
         }
     }

@@ -53,7 +53,7 @@ impl BacklogTransfer {
     }
 
     /// Returns the other participating nodes, or `None` if there are none.
-    fn remaining(&self) -> Option<RemainingNodes> {
+    fn remaining_nodes(&self) -> Option<RemainingNodes> {
         let peers = self.cluster.peers();
         let others = peers.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
         let nodes: BTreeSet<Arc<str>> = others.map(|peer| peer.name.as_str().into()).collect();
@@ -78,7 +78,9 @@ pub(super) struct TransferRegistration {
 impl TransferRegistration {
     /// Unregisters the endpoint at exit. Returns `None` if no other node can take its backlog.
     pub(super) fn leave(self) -> Option<LeavingEndpoint> {
-        self.transfer.remaining().map(|remaining| LeavingEndpoint { remaining, name: self.name.clone() })
+        self.transfer
+            .remaining_nodes()
+            .map(|remaining| LeavingEndpoint { remaining, name: self.name.clone() })
     }
 }
 
@@ -220,8 +222,11 @@ mod tests {
         assert_eq!(successor_without(&["b"]).as_deref(), Some("c"));
         assert!(["a", "d"].contains(&successor_without(&["b", "c"]).as_deref().unwrap()));
         assert_eq!(successor_without(&["a", "b", "c", "d"]), None);
-        let gone = NextOwner { new_owner: Some("gone".into()), proposed: None };
-        assert_eq!(successor(&nodes, Some(&gone), 7, &names(&[])), successor(&nodes, None, 7, &names(&[])));
+        let departed = NextOwner { new_owner: Some("gone".into()), proposed: None };
+        assert_eq!(
+            successor(&nodes, Some(&departed), 7, &names(&[])),
+            successor(&nodes, None, 7, &names(&[]))
+        );
     }
 
     #[test]

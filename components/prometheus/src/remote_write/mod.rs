@@ -4,7 +4,7 @@
 
 mod arguments;
 mod backlog_transfer;
-mod distinct;
+mod deduplication;
 mod ordering;
 mod post;
 mod series;
@@ -23,7 +23,7 @@ use remote_write::{
     BufferConfig, Config, Content, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig, QueuedBatch,
     Status,
 };
-use sink::{Addressed, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Writer};
+use sink::{EndpointIdentity, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Writer};
 use syntax::Block;
 use tokio::runtime::Handle;
 
@@ -31,7 +31,7 @@ pub use arguments::Arguments;
 use arguments::Endpoint;
 use backlog_transfer::{BacklogTransfer, TransferRegistration};
 pub use ordering::BacklogWait;
-use ordering::{Ordering, Registration};
+use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
 use series::ActiveSeries;
 
@@ -50,7 +50,7 @@ pub struct RemoteWrite {
     /// Set only in a cluster.
     backlog_transfer: Option<Arc<BacklogTransfer>>,
     /// Set only in a cluster.
-    ordering: Option<Ordering>,
+    ordering: Option<SampleOrdering>,
 }
 
 /// The configuration of an endpoint.
@@ -60,7 +60,7 @@ pub struct EndpointConfig {
     external_labels: BTreeMap<String, String>,
 }
 
-impl Addressed for EndpointConfig {
+impl EndpointIdentity for EndpointConfig {
     fn name(&self) -> &str {
         &self.endpoint.name
     }
@@ -96,7 +96,8 @@ impl Writer for RemoteWrite {
         let series = Arc::new(ActiveSeries::register(setup.registry()).map_err(BuildError::new)?);
         let cluster = setup.services().get::<Cluster>();
         let wait = setup.services().get::<BacklogWait>().map_or_else(BacklogWait::default, |wait| *wait);
-        let ordering = cluster.as_deref().map(|cluster| Ordering::new(cluster.clone(), setup.id(), wait));
+        let ordering =
+            cluster.as_deref().map(|cluster| SampleOrdering::new(cluster.clone(), setup.id(), wait));
         let backlog_transfer = cluster.map(|cluster| BacklogTransfer::new((*cluster).clone(), setup.id()));
         Ok((
             Self { metrics, series: series.clone(), backlog_transfer, ordering },
@@ -109,32 +110,32 @@ impl Writer for RemoteWrite {
     }
 
     fn endpoints(arguments: &Arguments) -> Vec<EndpointConfig> {
-        let target = |endpoint: &Endpoint| EndpointConfig {
+        let endpoint_config = |endpoint: &Endpoint| EndpointConfig {
             endpoint: endpoint.clone(),
             external_labels: arguments.external_labels.clone(),
         };
-        arguments.endpoint.iter().map(target).collect()
+        arguments.endpoint.iter().map(endpoint_config).collect()
     }
 
-    fn client(target: &EndpointConfig) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
-        (&target.endpoint.http_client, Some(&target.endpoint.cloud_auth))
+    fn client(endpoint_config: &EndpointConfig) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
+        (&endpoint_config.endpoint.http_client, Some(&endpoint_config.endpoint.cloud_auth))
     }
 
     fn start(
         &self,
         name: &str,
-        target: &EndpointConfig,
+        endpoint_config: &EndpointConfig,
         dir: &Path,
         setup: &Setup,
     ) -> Result<StartedEndpoint<Self>, BuildError> {
-        let EndpointConfig { endpoint, external_labels } = target;
-        let post = Poster::new(endpoint, setup)?;
+        let EndpointConfig { endpoint, external_labels } = endpoint_config;
+        let poster = Poster::new(endpoint, setup)?;
         let mut config = config(name, endpoint, external_labels, dir).map_err(BuildError::new)?;
         config.is_clustered = self.ordering.is_some();
         let (relabel, external) = (config.relabel.clone(), config.external_labels.clone());
         let delivery =
-            Delivery::start(config, post, &self.metrics, &Handle::current()).map_err(BuildError::new)?;
-        let consumer = distinct::wrap_with_deduplication(
+            Delivery::start(config, poster, &self.metrics, &Handle::current()).map_err(BuildError::new)?;
+        let consumer = deduplication::wrap_with_deduplication(
             delivery.consumer(),
             &endpoint.write_relabel_config,
             relabel,
@@ -165,7 +166,7 @@ pub struct RunningEndpoint {
     delivery: Delivery,
     /// Its registration for sending and receiving backlog transfers.
     transfer_registration: Option<TransferRegistration>,
-    ordering: Option<Registration>,
+    ordering: Option<OrderingRegistration>,
 }
 
 impl RunningDelivery for RunningEndpoint {

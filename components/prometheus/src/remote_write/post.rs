@@ -22,7 +22,7 @@ impl Poster {
     /// # Errors
     /// An argument is invalid. The message names it.
     pub(super) fn new(endpoint: &Endpoint, setup: &Setup) -> Result<Self, BuildError> {
-        let address = PosterConfig {
+        let poster_config = PosterConfig {
             url: &endpoint.url,
             http_client: &endpoint.http_client,
             cloud_auth: &endpoint.cloud_auth,
@@ -32,7 +32,7 @@ impl Poster {
             http2: Http2Use::Never, // Alloy's default for remote write: one connection per shard rather than one for all
             round_robin_dns: endpoint.round_robin_dns,
         };
-        sink::Poster::new(address, setup).map(Self)
+        sink::Poster::new(poster_config, setup).map(Self)
     }
 }
 
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     /// The request that an endpoint with this block sends.
-    async fn sent(block: &str) -> String {
+    async fn capture_request(block: &str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let source = format!("url = \"http://{}/write\"\n{block}", listener.local_addr().unwrap());
         let endpoint: Endpoint = syntax::decode_str(&source, &Scope::new()).unwrap();
@@ -83,12 +83,13 @@ mod tests {
 
     #[tokio::test]
     async fn requests_are_signed_when_configured() {
-        let request = sent(
+        let request = capture_request(
             "sigv4 {\nregion = \"r\"\naccess_key = \"AKID\"\nsecret_key = \"s\"\n}\nround_robin_dns = true",
         )
         .await;
         assert!(request.contains("authorization: AWS4-HMAC-SHA256 Credential=AKID/"), "{request}");
-        let request = sent("headers = { \"X-Scope-OrgID\" = \"a\", \"Retry-Attempt\" = \"9\" }").await;
+        let request =
+            capture_request("headers = { \"X-Scope-OrgID\" = \"a\", \"Retry-Attempt\" = \"9\" }").await;
         assert!(request.contains("x-scope-orgid: a\r\n"), "{request}");
         assert!(!request.contains("authorization") && !request.contains("retry-attempt"), "{request}");
     }

@@ -8,17 +8,17 @@ use parking_lot::Mutex;
 use prometheus::{IntGauge, Registry};
 
 /// The minimum table size that triggers a sweep on insert.
-const MIN_SWEEP: usize = 1024;
+const MIN_SWEEP_SIZE: usize = 1024;
 
 /// Tracks received chunks for as long as their source holds them: the layouts of scraped targets, and
 /// recently pushed series.
 pub(super) struct ActiveSeries {
     gauge: IntGauge,
-    table: Mutex<Table>,
+    table: Mutex<ChunkTable>,
 }
 
 #[derive(Default)]
-struct Table {
+struct ChunkTable {
     chunks: HashMap<u64, Weak<Chunk>>,
     sweep_at: usize,
 }
@@ -42,7 +42,7 @@ impl ActiveSeries {
             if table.chunks.contains_key(&chunk.id()) {
                 continue;
             }
-            if table.chunks.len() >= table.sweep_at.max(MIN_SWEEP) {
+            if table.chunks.len() >= table.sweep_at.max(MIN_SWEEP_SIZE) {
                 table.sweep();
                 table.sweep_at = 2 * table.chunks.len();
             }
@@ -57,7 +57,7 @@ impl ActiveSeries {
     }
 }
 
-impl Table {
+impl ChunkTable {
     /// Removes dropped chunks, and returns the number of series in the others.
     fn sweep(&mut self) -> usize {
         let mut series = 0;
@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(gauge_value(&active), 1200);
         drop(second);
         assert_eq!(gauge_value(&active), 600);
-        (0..3 * MIN_SWEEP).for_each(|from| active.record(&layout(from)));
-        assert!(active.table.lock().chunks.len() <= MIN_SWEEP + 3);
+        (0..3 * MIN_SWEEP_SIZE).for_each(|from| active.record(&layout(from)));
+        assert!(active.table.lock().chunks.len() <= MIN_SWEEP_SIZE + 3);
     }
 }

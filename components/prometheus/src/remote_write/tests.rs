@@ -54,8 +54,8 @@ async fn queued_after_update(dir: &Path, before: &str, after: &str) -> Vec<(Stri
 
 /// Shuts a component down immediately, and returns the samples left on disk for each URL.
 async fn queued_on_shutdown(component: WriterComponent<RemoteWrite>) -> Vec<(String, u64)> {
-    let ended = component.shutdown(Duration::ZERO).await;
-    ended.into_iter().map(|(url, drained)| (url, drained.on_disk)).collect()
+    let drain_results = component.shutdown(Duration::ZERO).await;
+    drain_results.into_iter().map(|(url, drained)| (url, drained.on_disk)).collect()
 }
 
 fn endpoint(url: &str) -> String {

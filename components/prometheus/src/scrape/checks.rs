@@ -43,13 +43,13 @@ impl Arguments {
     /// # Errors
     /// An argument is invalid. The message names it.
     pub(crate) fn validate(&self) -> Result<(), String> {
-        self.validate_times()?;
+        self.validate_durations()?;
         self.validate_protocols()?;
         self.validate_names()?;
         self.validate_clustering()
     }
 
-    fn validate_times(&self) -> Result<(), String> {
+    fn validate_durations(&self) -> Result<(), String> {
         let (timeout, interval) = (self.scrape_timeout, self.scrape_interval);
         for (name, value, default) in
             [("scrape_interval", interval, "1m"), ("scrape_timeout", timeout, "10s")]
@@ -142,13 +142,13 @@ impl Arguments {
     }
 
     /// Returns the experimental arguments in use.
-    pub(super) fn experimental(&self) -> impl Iterator<Item = &'static str> {
-        let experimental = [
+    pub(super) fn experimental_arguments(&self) -> impl Iterator<Item = &'static str> {
+        let experimental_arguments = [
             ("honor_metadata", self.honor_metadata),
             ("enable_type_and_unit_labels", self.enable_type_and_unit_labels),
             ("start_timestamp_zero_ingestion", self.start_timestamp_zero_ingestion),
         ];
-        experimental.into_iter().filter_map(|(name, used)| used.then_some(name))
+        experimental_arguments.into_iter().filter_map(|(name, used)| used.then_some(name))
     }
 }
 
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_invalid_argument() {
-        for (source, part) in [
+        for (source, expected) in [
             (
                 "scrape_interval = \"5s\"",
                 "greater than scrape_interval (5s); set a shorter scrape_timeout (the default is 10s)",
@@ -212,7 +212,7 @@ mod tests {
             ),
         ] {
             let error = decode(source).unwrap_err();
-            assert!(error.contains(part), "{source}: {error}");
+            assert!(error.contains(expected), "{source}: {error}");
         }
     }
 
@@ -252,8 +252,11 @@ mod tests {
     #[test]
     fn experimental_arguments_are_reported() {
         for name in ["honor_metadata", "enable_type_and_unit_labels", "start_timestamp_zero_ingestion"] {
-            assert_eq!(decode(&format!("{name} = true")).unwrap().experimental().collect::<Vec<_>>(), [name]);
+            assert_eq!(
+                decode(&format!("{name} = true")).unwrap().experimental_arguments().collect::<Vec<_>>(),
+                [name]
+            );
         }
-        assert_eq!(decode("scrape_native_histograms = true").unwrap().experimental().count(), 0);
+        assert_eq!(decode("scrape_native_histograms = true").unwrap().experimental_arguments().count(), 0);
     }
 }

@@ -32,7 +32,7 @@ pub(super) struct HandoverOrder {
     kind: String,
     sink: Arc<dyn Consume<Samples>>,
     /// The paused keys, by the previous owner that has yet to confirm them.
-    waiting: Mutex<BTreeMap<String, BTreeSet<u64>>>,
+    paused_keys: Mutex<BTreeMap<String, BTreeSet<u64>>>,
     is_exiting: Arc<AtomicBool>,
 }
 
@@ -54,28 +54,28 @@ impl HandoverOrder {
             let response = respond(&keys, &weak_sink, exiting.load(Ordering::Acquire));
             async move { response }
         });
-        Arc::new(Self { cluster, kind, sink, waiting: Mutex::default(), is_exiting })
+        Arc::new(Self { cluster, kind, sink, paused_keys: Mutex::default(), is_exiting })
     }
 
     /// Records that this node has acquired `key`, by a handover `from` a peer or because it had no owner.
-    pub(super) fn acquired(self: &Arc<Self>, key: u64, from: Option<&str>) {
-        let mut waiting = self.waiting.lock();
+    pub(super) fn on_acquired(self: &Arc<Self>, key: u64, from: Option<&str>) {
+        let mut paused_keys = self.paused_keys.lock();
         self.sink.for_each_queue((), |queue| queue.pause(key));
         match from {
             Some(from) => {
-                if waiting.is_empty() {
+                if paused_keys.is_empty() {
                     component::spawn(Self::poll_until_done(Arc::downgrade(self)));
                 }
-                waiting.entry(from.to_owned()).or_default().insert(key);
+                paused_keys.entry(from.to_owned()).or_default().insert(key);
             }
-            None if waiting.values().any(|keys| keys.contains(&key)) => {}
+            None if paused_keys.values().any(|keys| keys.contains(&key)) => {}
             None => self.sink.for_each_queue((), |queue| queue.resume(key)),
         }
     }
 
     /// Records that `key` moves to another node, which must also wait for the samples that are paused here.
-    pub(super) fn handed_over(&self, key: u64) {
-        if self.waiting.lock().values().any(|keys| keys.contains(&key)) {
+    pub(super) fn on_handed_over(&self, key: u64) {
+        if self.paused_keys.lock().values().any(|keys| keys.contains(&key)) {
             self.sink.for_each_queue((), |queue| queue.pause(key));
         }
     }
@@ -86,25 +86,25 @@ impl HandoverOrder {
         self.is_exiting.store(true, Ordering::Release);
     }
 
-    async fn poll_until_done(this: Weak<Self>) {
-        while let Some(this) = this.upgrade() {
-            let waiting = this.waiting.lock().clone();
-            join_all(waiting.iter().map(|(peer, keys)| this.poll(peer, keys))).await;
-            if this.waiting.lock().is_empty() {
+    async fn poll_until_done(order: Weak<Self>) {
+        while let Some(order) = order.upgrade() {
+            let paused_keys = order.paused_keys.lock().clone();
+            join_all(paused_keys.iter().map(|(peer, keys)| order.poll(peer, keys))).await;
+            if order.paused_keys.lock().is_empty() {
                 return;
             }
-            drop(this);
+            drop(order);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn poll(&self, peer: &str, keys: &BTreeSet<u64>) {
         // Every key is polled in every round: a peer that leaves waits for that, and confirms none.
-        for part in Vec::from_iter(keys.iter().copied()).chunks(MAX_KEYS - 1) {
-            let part = [&[ORDERED_BY_ENDPOINTS], part].concat();
-            let request: Vec<u8> = part.iter().flat_map(|key| key.to_le_bytes()).collect();
+        for chunk in Vec::from_iter(keys.iter().copied()).chunks(MAX_KEYS - 1) {
+            let chunk = [&[ORDERED_BY_ENDPOINTS], chunk].concat();
+            let request: Vec<u8> = chunk.iter().flat_map(|key| key.to_le_bytes()).collect();
             match self.cluster.request(peer, &self.kind, request.into()).await {
-                Ok(body) => match Response::decode(&body, &part) {
+                Ok(body) => match Response::decode(&body, &chunk) {
                     Some(response) => self.apply(peer, response),
                     None => tracing::debug!(peer, "received a malformed response from a previous owner"),
                 },
@@ -123,15 +123,18 @@ impl HandoverOrder {
     fn apply(&self, peer: &str, response: Response) {
         let members = self.cluster.peers();
         let is_self = |name: &str| members.iter().any(|member| member.is_self && member.name == name);
-        let mut waiting = self.waiting.lock();
-        let Some(mut keys) = waiting.remove(peer) else { return };
+        let mut paused_keys = self.paused_keys.lock();
+        let Some(mut keys) = paused_keys.remove(peer) else { return };
         for (owner, owner_keys) in response.earlier_owners.into_iter().filter(|(owner, _)| !is_self(owner)) {
-            waiting.entry(owner).or_default().extend(owner_keys.into_iter().filter(|key| keys.contains(key)));
+            paused_keys
+                .entry(owner)
+                .or_default()
+                .extend(owner_keys.into_iter().filter(|key| keys.contains(key)));
         }
         let delivered: Vec<u64> = response.delivered.into_iter().filter(|key| keys.remove(key)).collect();
-        waiting.entry(peer.to_owned()).or_default().append(&mut keys);
-        waiting.retain(|_, keys| !keys.is_empty());
-        for key in delivered.into_iter().filter(|key| !waiting.values().any(|keys| keys.contains(key))) {
+        paused_keys.entry(peer.to_owned()).or_default().append(&mut keys);
+        paused_keys.retain(|_, keys| !keys.is_empty());
+        for key in delivered.into_iter().filter(|key| !paused_keys.values().any(|keys| keys.contains(key))) {
             self.sink.for_each_queue((), |queue| queue.resume(key));
         }
     }
@@ -141,7 +144,7 @@ impl Drop for HandoverOrder {
     /// Resumes the paused keys of a removed component. At exit, their samples stay for the backlog transfer.
     fn drop(&mut self) {
         if !self.is_exiting.load(Ordering::Acquire) {
-            for key in self.waiting.get_mut().values().flatten() {
+            for key in self.paused_keys.get_mut().values().flatten() {
                 self.sink.for_each_queue((), |queue| queue.resume(*key));
             }
         }

@@ -14,7 +14,7 @@ use super::Arguments;
 /// The HTTP client of the component's scrapes.
 pub(super) fn transport(arguments: &Arguments, setup: &Setup) -> Result<Arc<dyn Transport>, BuildError> {
     let options = ClientOptions {
-        internal: setup.services().get::<InternalAddress>().map(|own| (*own).clone()),
+        internal: setup.services().get::<InternalAddress>().map(|address| (*address).clone()),
         ..ClientOptions::default()
     };
     Ok(Arc::new(Client::new(&arguments.http_client, options).map_err(BuildError::new)?))
@@ -90,9 +90,9 @@ fn rules(arguments: &Arguments) -> Rules {
         max_schema: model::max_schema(arguments.native_histogram_min_bucket_factor),
         honor_metadata: arguments.honor_metadata,
         type_and_unit_labels: arguments.enable_type_and_unit_labels,
-        start_zeros: arguments.start_timestamp_zero_ingestion,
-        relabelling: arguments.operated.relabelling.clone(),
-        names: if arguments.metric_name_validation_scheme == "utf8" {
+        ingest_start_zeros: arguments.start_timestamp_zero_ingestion,
+        relabeling: arguments.operated.relabeling.clone(),
+        name_validation: if arguments.metric_name_validation_scheme == "utf8" {
             NameValidation::Utf8
         } else {
             NameValidation::Legacy

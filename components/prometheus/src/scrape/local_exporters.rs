@@ -9,7 +9,7 @@ use component::{Setup, Target};
 use super::Arguments;
 
 /// The exporters whose metrics differ from node to node.
-const LOCAL: [&str; 6] = ["cadvisor", "process", "self", "statsd", "unix", "windows"];
+const HOST_SPECIFIC_EXPORTERS: [&str; 6] = ["cadvisor", "process", "self", "statsd", "unix", "windows"];
 
 /// The IDs of the affected exporters of one component.
 #[derive(Default)]
@@ -18,16 +18,16 @@ pub(super) struct LocalExporters(BTreeSet<String>);
 impl LocalExporters {
     /// Checks the current targets, and logs a warning for each exporter that is new among them.
     pub(super) fn check(&mut self, arguments: &Arguments, is_shared: bool, setup: &Setup) {
-        let Some(own) = setup.services().get::<SelfMetrics>() else { return };
+        let Some(self_metrics) = setup.services().get::<SelfMetrics>() else { return };
         let included = arguments.clustering.as_ref().map_or(&[][..], |block| &block.included_labels);
         // A label in the key, such as `instance`, can make each node's exporter a separate target.
         let is_same_everywhere = |target: &&Target| included.iter().all(|name| target.0.get(name).is_none());
         let targets = arguments.targets.iter().filter(|_| is_shared).filter(is_same_everywhere);
-        let found: BTreeSet<String> = targets
-            .filter_map(|target| local_exporter(target, &own.memory_addr))
+        let exporters: BTreeSet<String> = targets
+            .filter_map(|target| local_exporter(target, &self_metrics.memory_addr))
             .map(str::to_owned)
             .collect();
-        for exporter in found.difference(&self.0) {
+        for exporter in exporters.difference(&self.0) {
             tracing::warn!(
                 component_id = setup.id(),
                 exporter,
@@ -35,11 +35,11 @@ impl LocalExporters {
                  scrape the exporter in a prometheus.scrape without a clustering block"
             );
         }
-        self.0 = found;
+        self.0 = exporters;
     }
 
     /// The problem, for the component's health message.
-    pub(super) fn problem(&self) -> Option<String> {
+    pub(super) fn warning(&self) -> Option<String> {
         let exporter = self.0.first()?;
         Some(format!(
             "{exporter} is host-specific, and only one node's exporter is scraped: \
@@ -54,5 +54,6 @@ fn local_exporter<'a>(target: &'a Target, own_address: &str) -> Option<&'a str> 
     let id =
         target.0.get("__metrics_path__")?.strip_prefix("/api/v0/component/")?.strip_suffix("/metrics")?;
     let kind = id.rsplit('/').next()?.strip_prefix("prometheus.exporter.")?.split('.').next()?;
-    (target.0.get("__address__") == Some(own_address) && LOCAL.contains(&kind)).then_some(id)
+    (target.0.get("__address__") == Some(own_address) && HOST_SPECIFIC_EXPORTERS.contains(&kind))
+        .then_some(id)
 }

@@ -23,12 +23,12 @@ use component::{
 use futures_util::future::join_all;
 use model::Batch;
 use model::flow::{Consume, Downstream as _, QueueControl, Samples};
-use scrape::{Metrics, Overview, StopReason};
+use scrape::{JobOverview, Metrics, StopReason};
 use tokio::task::JoinSet;
 
 pub use arguments::{Arguments, Clustering};
 pub use identity::ClaimDirectory;
-use identity::Pool;
+use identity::PoolRegistration;
 use local_exporters::LocalExporters;
 pub use operator_settings::OperatorSettings;
 use replica::Replica;
@@ -42,12 +42,12 @@ pub struct Scrape {
     sink: Arc<Sink>,
     metrics: Metrics,
     /// The component's registration in the claim directory; `None` outside a cluster.
-    pool: Option<Arc<Pool>>,
+    pool: Option<Arc<PoolRegistration>>,
     local_exporters: LocalExporters,
     /// One replica without clustering, otherwise `replication_factor` replicas.
     replicas: Vec<Replica>,
     /// Removed replicas that are shutting down.
-    removed: JoinSet<()>,
+    stopping_replicas: JoinSet<()>,
     /// Why the latest arguments were rejected.
     update_error: Option<String>,
 }
@@ -59,7 +59,7 @@ impl Component for Scrape {
 
     fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
         arguments
-            .experimental()
+            .experimental_arguments()
             .map(|name| UnstableFeature::experimental(format!("argument {name:?}")))
             .collect()
     }
@@ -82,14 +82,14 @@ impl Component for Scrape {
             arguments,
             sink,
             metrics,
-            pool: Pool::register(setup),
+            pool: PoolRegistration::register(setup),
             local_exporters: LocalExporters::default(),
             replicas: Vec::new(),
-            removed: JoinSet::new(),
+            stopping_replicas: JoinSet::new(),
             update_error: None,
         };
-        component.start_missing(setup)?;
-        component.claim(setup);
+        component.start_missing_replicas(setup)?;
+        component.apply_targets(setup);
         Ok((component, NoExports {}))
     }
 
@@ -105,8 +105,8 @@ impl Component for Scrape {
                         break stop;
                     }
                 },
-                (rank, event) = replica::next_claim(&mut self.replicas) => self.replicas[rank].handle_event(event),
-                _ = ticks.tick() => self.report(context.setup()),
+                (rank, event) = replica::next_claim_event(&mut self.replicas) => self.replicas[rank].handle_event(event),
+                _ = ticks.tick() => self.report_health(context.setup()),
             }
         };
         self.shutdown(stop).await;
@@ -116,7 +116,7 @@ impl Component for Scrape {
 
 impl Scrape {
     /// Starts the replicas that the arguments require and that are not running yet.
-    fn start_missing(&mut self, setup: &Setup) -> Result<(), BuildError> {
+    fn start_missing_replicas(&mut self, setup: &Setup) -> Result<(), BuildError> {
         for rank in (self.replicas.len() as u32)..replica::desired_count(&self.arguments, setup) {
             let replica =
                 Replica::start(rank, &self.arguments, setup, &self.sink, &self.metrics, self.pool.clone())?;
@@ -126,11 +126,11 @@ impl Scrape {
     }
 
     /// Passes the targets to the engines and, in a cluster, claims their keys.
-    fn claim(&mut self, setup: &Setup) {
+    fn apply_targets(&mut self, setup: &Setup) {
         let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
         self.local_exporters.check(&self.arguments, is_clustered && self.pool.is_some(), setup);
         let targets = &self.arguments.targets;
-        self.replicas.iter_mut().for_each(|replica| replica.claim(targets));
+        self.replicas.iter_mut().for_each(|replica| replica.apply_targets(targets));
     }
 
     async fn update(&mut self, arguments: Arguments, setup: &Setup) {
@@ -141,14 +141,14 @@ impl Scrape {
             self.update_error = Some(setup.health().get().message);
             // Target changes apply even if the other arguments were rejected.
             self.arguments.targets = targets;
-            self.claim(setup);
+            self.apply_targets(setup);
         }
     }
 
     async fn try_update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), BuildError> {
-        let only_targets =
+        let only_targets_changed =
             Arguments { targets: self.arguments.targets.clone(), ..arguments.clone() } == self.arguments;
-        if !only_targets {
+        if !only_targets_changed {
             let transport = (arguments.http_client != self.arguments.http_client)
                 .then(|| job::transport(&arguments, setup))
                 .transpose()?;
@@ -161,14 +161,14 @@ impl Scrape {
             self.sink.0.store(Arc::new(fanout));
         }
         self.arguments = arguments;
-        let wanted = replica::desired_count(&self.arguments, setup) as usize;
-        for mut surplus in self.replicas.split_off(wanted.min(self.replicas.len())) {
+        let desired_count = replica::desired_count(&self.arguments, setup) as usize;
+        for mut surplus in self.replicas.split_off(desired_count.min(self.replicas.len())) {
             surplus.unregister();
-            self.removed.spawn(surplus.remove());
+            self.stopping_replicas.spawn(surplus.remove());
         }
-        while self.removed.try_join_next().is_some() {}
-        self.start_missing(setup)?;
-        self.claim(setup);
+        while self.stopping_replicas.try_join_next().is_some() {}
+        self.start_missing_replicas(setup)?;
+        self.apply_targets(setup);
         Ok(())
     }
 
@@ -178,14 +178,14 @@ impl Scrape {
 
     /// Updates health. The component is unhealthy if all scrapes fail or receivers reject samples. Problems
     /// with single targets appear in the message, and are logged when they are new.
-    fn report(&mut self, setup: &Setup) {
+    fn report_health(&mut self, setup: &Setup) {
         if self.replicas.iter().any(|replica| replica.engine.has_crashed()) {
             setup.supervisor().fail("the scrape scheduler panicked");
         }
         self.replicas.iter_mut().for_each(|replica| replica.log_events(setup.id()));
-        let overviews: Vec<Overview> =
+        let overviews: Vec<JobOverview> =
             self.replicas.iter().map(|replica| replica.engine.overview()).collect();
-        let local = || self.local_exporters.problem().map(|problem| format!("scraping, but {problem}"));
+        let local = || self.local_exporters.warning().map(|problem| format!("scraping, but {problem}"));
         let update_failure = self.update_error.clone().map(|error| (HealthCause::Other, error));
         match update_failure.or_else(|| overviews.iter().find_map(failure)) {
             Some((cause, error)) => setup.health().unhealthy_because(cause, error),
@@ -206,16 +206,16 @@ impl Scrape {
             }
             Stop::Exit | Stop::Restart => {
                 self.replicas.iter().for_each(Replica::mark_exiting);
-                join_all(self.replicas.into_iter().map(|replica| replica.end(StopReason::Continued))).await;
+                join_all(self.replicas.into_iter().map(|replica| replica.stop(StopReason::Continued))).await;
             }
         }
-        self.removed.join_all().await;
+        self.stopping_replicas.join_all().await;
         self.sink.for_each_queue((), |queue| queue.flush());
     }
 }
 
 /// Returns why the component is unhealthy, if it is.
-fn failure(overview: &Overview) -> Option<(HealthCause, String)> {
+fn failure(overview: &JobOverview) -> Option<(HealthCause, String)> {
     if let Some(invalid) = overview.invalid.as_ref().filter(|invalid| invalid.count == invalid.discovered) {
         return Some((HealthCause::Other, invalid.to_string()));
     }
@@ -237,7 +237,7 @@ fn failure(overview: &Overview) -> Option<(HealthCause, String)> {
 }
 
 /// Describes the problems that affect only some targets.
-fn degraded_message(overview: &Overview) -> Option<String> {
+fn degraded_message(overview: &JobOverview) -> Option<String> {
     let down = overview.error.as_deref().zip(overview.down_url.as_deref());
     let down = down.map(|(error, url)| {
         let error = error.strip_prefix(&format!("{url}: ")).unwrap_or(error);
@@ -247,11 +247,11 @@ fn degraded_message(overview: &Overview) -> Option<String> {
         format!("{} targets are up with warnings, for example {url}: {reason}", overview.warned)
     });
     let dropped = overview.invalid.as_ref().map(ToString::to_string);
-    let all: Vec<String> = [overview.collision.as_ref().map(ToString::to_string), dropped, down, warned]
+    let problems: Vec<String> = [overview.collision.as_ref().map(ToString::to_string), dropped, down, warned]
         .into_iter()
         .flatten()
         .collect();
-    (!all.is_empty()).then(|| format!("scraping, but {}", all.join("; ")))
+    (!problems.is_empty()).then(|| format!("scraping, but {}", problems.join("; ")))
 }
 
 /// The destination of scraped batches. It is swapped when `forward_to` changes.

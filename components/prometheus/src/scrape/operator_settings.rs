@@ -7,7 +7,7 @@ use syntax::{Block, Decoder, Object, Schema, Statement};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OperatorSettings {
     /// Rules applied to scraped series, like `metric_relabel_configs` in Prometheus.
-    pub relabelling: Rules,
+    pub relabeling: Rules,
     /// Whether `job` was set before target relabeling, so that a target without it gets no default.
     pub job_labels_are_final: bool,
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use cluster::{Clock, Cluster, Handover, Lease};
 use model::flow::{Consume, Downstream as _, Samples};
 use parking_lot::{Mutex, RwLock};
-use scrape::{Alias, Engine, KeyHint, Slots};
+use scrape::{Engine, KeyAlias, KeyHint, Slots};
 
 use super::Arguments;
 use super::identity::{ReplicaClaims, ReplicaKeys};
@@ -55,8 +55,8 @@ impl TargetShare {
         self.assigned.load(Ordering::Acquire)
     }
 
-    pub(super) fn lease(&self, key: u64, lease: Lease) {
-        self.leases.write().insert(key, lease);
+    pub(super) fn insert_lease(&self, key: u64, insert_lease: Lease) {
+        self.leases.write().insert(key, insert_lease);
     }
 
     pub(super) fn remove_lease(&self, key: u64) {
@@ -79,20 +79,20 @@ impl Slots for TargetShare {
         cluster::slots::phase(name, key, interval_ms)
     }
 
-    fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> HashMap<u64, Alias> {
+    fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> HashMap<u64, KeyAlias> {
         self.keys.as_ref().map(|keys| keys.assign(self.is_assigned().then_some(hints))).unwrap_or_default()
     }
 
     fn begin(&self, key: u64, slot: u64) -> bool {
         match self.leases.read().get(&key) {
             // Several targets may share a key.
-            Some(lease) => lease.begin_shared(slot),
+            Some(insert_lease) => insert_lease.begin_shared(slot),
             // The engine may call this once more before it learns that a lease was lost.
             None => !self.assigned.load(Ordering::Acquire),
         }
     }
 
-    fn network(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::NetworkState {
+    fn network_state(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::NetworkState {
         // No other node takes over targets that are not shared, so their failures are always written.
         let cluster = self.cluster.as_ref().filter(|_| self.is_assigned());
         match cluster.map(|cluster| cluster.connectivity(start, end)) {
@@ -121,9 +121,9 @@ pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(u64, u64)> + Sen
             let status = target.status();
             let previous_weight = || previous.get(&target.key).copied();
             if status.owned
-                && let Some(work) = status.work_per_minute(target.interval).or_else(previous_weight)
+                && let Some(load) = status.load_per_minute(target.interval).or_else(previous_weight)
             {
-                *weights.entry(target.key).or_default() += work;
+                *weights.entry(target.key).or_default() += load;
             }
         }
         previous.clone_from(&weights);

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::handover_order::HandoverOrder;
-use super::identity::{Pool, ReplicaClaims, ReplicaKeys};
+use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, TargetShare};
 use super::{Arguments, Sink, job};
 
@@ -38,7 +38,7 @@ pub(super) struct Replica {
     handover_order: Option<Arc<HandoverOrder>>,
     claims: Option<ReplicaClaims>,
     /// Keys that are being handed over.
-    leaving: JoinSet<()>,
+    handovers: JoinSet<()>,
     registration: Option<Registration>,
     /// The target states that have been logged.
     journal: TargetJournal,
@@ -47,17 +47,18 @@ pub(super) struct Replica {
 /// Returns the number of replicas to run: `replication_factor` if clustered, otherwise 1.
 pub(super) fn desired_count(arguments: &Arguments, setup: &Setup) -> u32 {
     let in_cluster = setup.services().get::<Cluster>().is_some();
-    let factor = arguments.clustering.as_ref().filter(|clustering| clustering.enabled && in_cluster);
-    factor.map_or(1, |clustering| clustering.replication_factor as u32)
+    let enabled_clustering =
+        arguments.clustering.as_ref().filter(|clustering| clustering.enabled && in_cluster);
+    enabled_clustering.map_or(1, |clustering| clustering.replication_factor as u32)
 }
 
 /// Waits for the next claim event of any replica, and returns it with the replica's index. Never completes
 /// without claims.
-pub(super) async fn next_claim(replicas: &mut [Replica]) -> (usize, Option<ClaimEvent>) {
-    if let [one] = replicas {
-        return (0, one.next_claim().await);
+pub(super) async fn next_claim_event(replicas: &mut [Replica]) -> (usize, Option<ClaimEvent>) {
+    if let [replica] = replicas {
+        return (0, replica.next_claim_event().await);
     }
-    let next_events = replicas.iter_mut().map(|replica| Box::pin(replica.next_claim()));
+    let next_events = replicas.iter_mut().map(|replica| Box::pin(replica.next_claim_event()));
     let (event, rank, _) = select_all(next_events).await;
     (rank, event)
 }
@@ -70,7 +71,7 @@ impl Replica {
         setup: &Setup,
         sink: &Arc<Sink>,
         metrics: &Metrics,
-        pool: Option<Arc<Pool>>,
+        pool: Option<Arc<PoolRegistration>>,
     ) -> Result<Self, BuildError> {
         let cluster = setup.services().get::<Cluster>().as_deref().cloned();
         let domain = domain_of_rank(setup.id(), rank);
@@ -102,7 +103,7 @@ impl Replica {
             share,
             handover_order,
             claims: None,
-            leaving: JoinSet::new(),
+            handovers: JoinSet::new(),
             registration,
             journal: TargetJournal::default(),
         })
@@ -123,8 +124,8 @@ impl Replica {
     }
 
     /// Passes the targets to the engine and, in a cluster, claims their keys.
-    pub(super) fn claim(&mut self, targets: &[Target]) {
-        let synced = self.engine.set_targets(targets.iter().map(|target| target.0.clone()).collect());
+    pub(super) fn apply_targets(&mut self, targets: &[Target]) {
+        let sync_result = self.engine.set_targets(targets.iter().map(|target| target.0.clone()).collect());
         match (self.share.is_assigned(), &self.claims) {
             (true, None) => self.claims = self.share.claims(&self.engine),
             (false, Some(_)) => {
@@ -133,11 +134,11 @@ impl Replica {
             _ => {}
         }
         if let Some(claims) = &mut self.claims {
-            claims.set_keys(synced.keys);
+            claims.set_keys(sync_result.keys);
         }
     }
 
-    async fn next_claim(&mut self) -> Option<ClaimEvent> {
+    async fn next_claim_event(&mut self) -> Option<ClaimEvent> {
         match &mut self.claims {
             Some(claims) => claims.next_event().await,
             None => std::future::pending().await,
@@ -149,11 +150,11 @@ impl Replica {
         match event {
             Some(ClaimEvent::Start(start)) => {
                 match (&self.handover_order, &start.reason) {
-                    (Some(order), StartReason::Handover { from }) => order.acquired(start.key, Some(from)),
-                    (Some(order), StartReason::Free { .. }) => order.acquired(start.key, None),
+                    (Some(order), StartReason::Handover { from }) => order.on_acquired(start.key, Some(from)),
+                    (Some(order), StartReason::Free { .. }) => order.on_acquired(start.key, None),
                     _ => {}
                 }
-                self.share.lease(start.key, start.lease);
+                self.share.insert_lease(start.key, start.lease);
                 self.engine.own(start.key, start.first_slot, start.state);
             }
             Some(ClaimEvent::Stop(stop)) => {
@@ -161,10 +162,10 @@ impl Replica {
                 match stop.handover {
                     Some(handover) => {
                         if let Some(handover_order) = &self.handover_order {
-                            handover_order.handed_over(stop.key);
+                            handover_order.on_handed_over(stop.key);
                         }
-                        while self.leaving.try_join_next().is_some() {}
-                        self.leaving.spawn(ownership::hand_over(
+                        while self.handovers.try_join_next().is_some() {}
+                        self.handovers.spawn(ownership::hand_over(
                             &self.engine,
                             self.sink.clone(),
                             stop.key,
@@ -201,15 +202,15 @@ impl Replica {
     /// it and take over its targets and series. The remaining series are marked stale.
     pub(super) async fn remove(mut self) {
         self.drain().await;
-        self.end(StopReason::Removed).await;
+        self.stop(StopReason::Removed).await;
     }
 
     /// Waits until each key has moved to another node or is not wanted by any.
     async fn drain(&mut self) {
-        self.claim(&[]);
+        self.apply_targets(&[]);
         let mut last_event = Instant::now();
         while self.claims.is_some() {
-            if let Ok(event) = timeout(REMOVAL_POLL_INTERVAL, self.next_claim()).await {
+            if let Ok(event) = timeout(REMOVAL_POLL_INTERVAL, self.next_claim_event()).await {
                 self.handle_event(event);
                 last_event = Instant::now();
             } else if self.claims.as_ref().is_some_and(|claims| claims.is_releasing()) {
@@ -229,9 +230,9 @@ impl Replica {
 
     /// Whether other nodes may still need a key, or the state of a key whose handover is pending.
     async fn is_needed(&mut self) -> bool {
-        while self.leaving.try_join_next().is_some() {}
+        while self.handovers.try_join_next().is_some() {}
         let Some(claims) = &self.claims else { return false };
-        !self.leaving.is_empty() || self.share.holds_any() || claims.holds_any().await
+        !self.handovers.is_empty() || self.share.holds_any() || claims.holds_any().await
     }
 
     /// Records that the process is exiting, so that no more keys are reported as delivered.
@@ -242,10 +243,10 @@ impl Replica {
     }
 
     /// Stops scraping and cancels scrapes in progress.
-    pub(super) async fn end(mut self, reason: StopReason) {
+    pub(super) async fn stop(mut self, reason: StopReason) {
         self.engine.stop(reason).await;
         // No scrapes are in progress, so the handovers finish without waiting.
-        while self.leaving.join_next().await.is_some() {}
+        while self.handovers.join_next().await.is_some() {}
     }
 
     /// Drops all claims and leases. Without clustering, the engine then scrapes all targets.

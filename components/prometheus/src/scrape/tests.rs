@@ -73,8 +73,8 @@ async fn wait_until(mut condition: impl FnMut() -> bool) {
 #[tokio::test]
 async fn clustering_without_cluster_scrapes_all_targets() {
     let to = MetricsReceiver::new("to");
-    let collected = MockQueue::default();
-    to.fill(collected.clone());
+    let queue = MockQueue::default();
+    to.fill(queue.clone());
     let registry = TargetRegistry::default();
     let setup = Setup::detached(
         "prometheus.scrape.x",
@@ -83,10 +83,10 @@ async fn clustering_without_cluster_scrapes_all_targets() {
     );
     let arguments = arguments(&target("m{a=\"1\"} 42\n").await, &to);
     let (scrape, _) = Scrape::build(arguments, &setup).unwrap();
-    wait_until(|| collected.value("m") == Some(42.0)).await;
-    wait_until(|| collected.value("up") == Some(1.0)).await;
+    wait_until(|| queue.value("m") == Some(42.0)).await;
+    wait_until(|| queue.value("up") == Some(1.0)).await;
     assert_eq!(registry.counts(), (1, 1));
-    let batches = collected.batches();
+    let batches = queue.batches();
     let labels = batches
         .iter()
         .flat_map(|batch| batch.layout.iter().map(|series| series.to_labels()).collect::<Vec<_>>())
@@ -99,19 +99,19 @@ async fn clustering_without_cluster_scrapes_all_targets() {
 #[tokio::test]
 async fn removed_target_goes_stale_and_down_target_sets_health() {
     let to = MetricsReceiver::new("to");
-    let collected = MockQueue::default();
-    to.fill(collected.clone());
+    let queue = MockQueue::default();
+    to.fill(queue.clone());
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), Services::default());
     let good = arguments(&target("m 1\n").await, &to);
     let (mut scrape, _) = Scrape::build(good, &setup).unwrap();
-    wait_until(|| collected.value("m") == Some(1.0)).await;
+    wait_until(|| queue.value("m") == Some(1.0)).await;
 
     // Nothing listens on port 1.
     scrape.try_update(arguments("127.0.0.1:1", &to), &setup).await.unwrap();
-    wait_until(|| collected.value("m").is_some_and(model::stale::is_stale)).await;
-    wait_until(|| collected.value("up") == Some(0.0)).await;
+    wait_until(|| queue.value("m").is_some_and(model::stale::is_stale)).await;
+    wait_until(|| queue.value("up") == Some(0.0)).await;
     wait_until(|| {
-        scrape.report(&setup);
+        scrape.report_health(&setup);
         setup.health().get().state == component::HealthState::Unhealthy
     })
     .await;
@@ -126,29 +126,31 @@ async fn removed_target_goes_stale_and_down_target_sets_health() {
 #[tokio::test]
 async fn target_problems_appear_in_health_while_scraping() {
     let to = MetricsReceiver::new("to");
-    let collected = MockQueue::default();
-    to.fill(collected.clone());
+    let queue = MockQueue::default();
+    to.fill(queue.clone());
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), Services::default());
     let addresses = [target("m 1\nm 2\n").await, target("m 3\n").await];
-    let one = |pairs: &[(&str, &str)]| Target(pairs.iter().copied().collect());
-    let same = addresses.iter().map(|address| one(&[("__address__", address.as_str()), ("instance", "app")]));
-    let all: Vec<Target> = same.chain([one(&[("address", "typo:80")])]).collect();
+    let make_target = |pairs: &[(&str, &str)]| Target(pairs.iter().copied().collect());
+    let same = addresses
+        .iter()
+        .map(|address| make_target(&[("__address__", address.as_str()), ("instance", "app")]));
+    let all: Vec<Target> = same.chain([make_target(&[("address", "typo:80")])]).collect();
     let (mut scrape, _) =
         Scrape::build(Arguments { targets: all, ..arguments("127.0.0.1:1", &to) }, &setup).unwrap();
     wait_until(|| {
-        scrape.report(&setup);
+        scrape.report_health(&setup);
         setup.health().get().message.contains("exposed more than once by the target")
     })
     .await;
     let health = setup.health().get();
     assert_eq!(health.state, component::HealthState::Healthy);
-    for part in [
+    for expected in [
         addresses[0].as_str(),
         &addresses[1],
         "have the same labels",
         "1 of 3 targets dropped: no address (label __address__)",
     ] {
-        assert!(health.message.contains(part), "{part} not found in {}", health.message);
+        assert!(health.message.contains(expected), "{expected} not found in {}", health.message);
     }
     scrape.shutdown(Stop::Exit).await;
 }
@@ -156,8 +158,8 @@ async fn target_problems_appear_in_health_while_scraping() {
 #[tokio::test]
 async fn experimental_arguments_are_reported_and_applied() {
     let to = MetricsReceiver::new("to");
-    let collected = MockQueue::default();
-    to.fill(collected.clone());
+    let queue = MockQueue::default();
+    to.fill(queue.clone());
     let created = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64 - 60;
     let body = format!("# HELP c Help.\n# TYPE c counter\nc_total 1\nc_created {created}.5\n# EOF\n").leak();
     let address = typed_target("application/openmetrics-text", body).await;
@@ -174,8 +176,8 @@ async fn experimental_arguments_are_reported_and_applied() {
     );
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), Services::default());
     let (scrape, _) = Scrape::build(arguments, &setup).unwrap();
-    wait_until(|| collected.value("c_total") == Some(1.0)).await;
-    let mut batches = collected.batches();
+    wait_until(|| queue.value("c_total") == Some(1.0)).await;
+    let mut batches = queue.batches();
     // On a busy machine the first scrapes may have come too late.
     let is_report =
         |batch: &Batch| batch.layout.iter().next().is_some_and(|series| series.metric_name() == "up");
@@ -215,16 +217,16 @@ async fn node_with(
     address: &str,
     extra: &str,
 ) -> (Cluster, MockQueue, tokio::task::JoinHandle<()>) {
-    let collected = MockQueue::default();
+    let queue = MockQueue::default();
     let cluster = cluster_node(network, name, last_octet, peers);
-    let to = receiver(collected.clone());
+    let to = receiver(queue.clone());
     let labels = [("__address__", address), ("host", name)].into_iter().collect();
     let task = spawn_component(
         &cluster,
         Arguments { targets: vec![Target(labels)], ..arguments_with(address, &to, extra) },
         |_| {},
     );
-    (cluster, collected, task)
+    (cluster, queue, task)
 }
 
 fn receiver(sink: impl Consume<Samples> + 'static) -> MetricsReceiver {
@@ -269,7 +271,7 @@ fn spawn_component(
     change(&mut scrape);
     tokio::spawn(async move {
         loop {
-            let (rank, event) = replica::next_claim(&mut scrape.replicas).await;
+            let (rank, event) = replica::next_claim_event(&mut scrape.replicas).await;
             scrape.replicas[rank].handle_event(event);
         }
     })
@@ -283,23 +285,23 @@ async fn node_specific_labels_keep_one_owner_and_end_old_series() {
     wait_until(|| samples_a.value("m") == Some(1.0)).await;
     let (b, samples_b, _b) = node(&network, "b", 2, &["10.0.0.1:1"], &address).await;
     wait_until(|| [&a, &b].iter().all(|node| node.peers().len() == 2)).await;
-    let scraped = |collected: &MockQueue, host: &str, stale: bool| {
-        let batches = collected.batches();
+    let scraped = |queue: &MockQueue, host: &str, stale: bool| {
+        let batches = queue.batches();
         let samples = batches.iter().flat_map(|batch| {
             batch
                 .iter()
                 .map(|(series, timestamp, value)| (series.to_labels(), timestamp, value))
                 .collect::<Vec<_>>()
         });
-        let wanted = samples.filter(|(labels, _, value)| {
+        let matching = samples.filter(|(labels, _, value)| {
             labels.get("host") == Some(host) && model::stale::is_stale(*value) == stale
         });
-        wanted
+        matching
             .map(|(labels, timestamp, _)| (labels.get("__name__").unwrap().to_owned(), timestamp))
             .collect::<Vec<_>>()
     };
     // The current owner leaves, and the other node takes over.
-    let (leaving_node, left, staying_host, staying_samples) =
+    let (leaving_node, departed, staying_host, staying_samples) =
         if b.owners().await.iter().any(|owner| owner.since_ms.is_some()) {
             (&b, (&samples_b, "b"), "a", &samples_a)
         } else {
@@ -307,29 +309,30 @@ async fn node_specific_labels_keep_one_owner_and_end_old_series() {
         };
     assert!(leaving_node.leave(Duration::from_secs(10)).await.drained);
     wait_until(|| scraped(staying_samples, staying_host, false).iter().any(|(name, _)| name == "m")).await;
-    wait_until(|| scraped(staying_samples, left.1, true).len() == 6).await;
-    let last_octet = scraped(left.0, left.1, false).iter().map(|(_, timestamp)| *timestamp).max().unwrap();
-    let ended = scraped(staying_samples, left.1, true);
+    wait_until(|| scraped(staying_samples, departed.1, true).len() == 6).await;
+    let last_timestamp =
+        scraped(departed.0, departed.1, false).iter().map(|(_, timestamp)| *timestamp).max().unwrap();
+    let markers = scraped(staying_samples, departed.1, true);
     assert!(
-        ended.iter().all(|(_, timestamp)| *timestamp > last_octet),
+        markers.iter().all(|(_, timestamp)| *timestamp > last_timestamp),
         "`m` and five report series go stale after their last samples"
     );
     // Markers from scrapes that failed in the meantime are earlier.
     assert!(
-        scraped(left.0, left.1, true).iter().all(|(_, timestamp)| *timestamp <= last_octet),
+        scraped(departed.0, departed.1, true).iter().all(|(_, timestamp)| *timestamp <= last_timestamp),
         "the previous owner sends no stale markers"
     );
     let first = scraped(staying_samples, staying_host, false)
         .iter()
         .map(|(_, timestamp)| *timestamp)
-        .filter(|timestamp| *timestamp > last_octet)
+        .filter(|timestamp| *timestamp > last_timestamp)
         .min();
-    assert_eq!(first, Some(ended[0].1), "the new owner's first scrape sends the markers");
+    assert_eq!(first, Some(markers[0].1), "the new owner's first scrape sends the markers");
 }
 
 /// The values of a label that the samples of a metric have.
-fn values_of(collected: &MockQueue, metric: &str, label: &str) -> std::collections::BTreeSet<String> {
-    let batches = collected.batches();
+fn values_of(queue: &MockQueue, metric: &str, label: &str) -> std::collections::BTreeSet<String> {
+    let batches = queue.batches();
     let labels = batches
         .iter()
         .flat_map(|batch| batch.layout.iter().map(|series| series.to_labels()).collect::<Vec<_>>());
@@ -377,8 +380,8 @@ async fn replica_count_follows_arguments() {
         Cluster::start_in_memory(config, &network, Clock::system(), &prometheus::Registry::new(), &runtime)
             .unwrap();
     let to = MetricsReceiver::new("to");
-    let collected = MockQueue::default();
-    to.fill(collected.clone());
+    let queue = MockQueue::default();
+    to.fill(queue.clone());
     let registry = TargetRegistry::default();
     let services = Services::default().with(cluster).with(registry.clone());
     let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), services);

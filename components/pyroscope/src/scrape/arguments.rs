@@ -84,7 +84,7 @@ pub struct ProfilingConfig {
     pub godeltaprof_block: Option<Profile>,
     /// An additional profile type, named by the block's label. Repeat the block for more types.
     #[syntax(block, name = "profile.custom")]
-    pub custom: Vec<Custom>,
+    pub custom: Vec<CustomProfile>,
     /// Prefix added to the path of every profile. A target's `__profile_path_prefix__` label overrides it.
     pub path_prefix: String,
 }
@@ -103,7 +103,7 @@ pub struct Profile {
 
 /// The settings of a custom profile type.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Custom {
+pub struct CustomProfile {
     /// Name of the profile type.
     #[syntax(label)]
     pub name: String,
@@ -242,7 +242,7 @@ mod tests {
                 .unwrap_err()
                 .contains("smaller than scrape_interval")
         );
-        let off = "profiling_config {\nprofile.process_cpu {\nenabled = false\n}\n}";
-        assert!(decode(&format!("scrape_interval = \"1s\"\n{off}")).is_ok());
+        let cpu_disabled = "profiling_config {\nprofile.process_cpu {\nenabled = false\n}\n}";
+        assert!(decode(&format!("scrape_interval = \"1s\"\n{cpu_disabled}")).is_ok());
     }
 }

@@ -20,15 +20,15 @@ use super::kinds::CumulativeType;
 use super::pprof::{Pprof, Sample, ValueType};
 
 /// The magic bytes of gzip.
-pub(super) const GZIP: &[u8] = &[0x1f, 0x8b];
+pub(super) const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 /// The maximum decompressed size of a profile.
 const MAX_BYTES: usize = 256 << 20;
 /// The maximum number of cumulative values per sample.
-const VALUES: usize = 2;
+const MAX_CUMULATIVE_VALUES: usize = 2;
 /// The maximum number of values per sample. Go profiles have at most four.
 const MAX_VALUES: usize = 8;
 /// The format version, which is the first byte of [`DeltaState::to_bytes`].
-const FORMAT: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 
 /// The cumulative values of the previous profile, by stack.
 #[derive(Debug, Default)]
@@ -42,10 +42,10 @@ pub(super) struct DeltaState {
 
 #[derive(Debug, Default)]
 struct StackTotals {
-    values: [i64; VALUES],
+    values: [i64; MAX_CUMULATIVE_VALUES],
     /// The sequence number of the last profile that had this stack. `index` is the stack's index in it.
     sequence: u32,
-    at: u32,
+    index: u32,
 }
 
 /// A stack and the summed values of its samples.
@@ -65,9 +65,9 @@ impl DeltaState {
     pub fn compute_delta(
         &mut self,
         body: &Bytes,
-        counts: &[CumulativeType],
+        cumulative_types: &[CumulativeType],
     ) -> Result<Option<Bytes>, String> {
-        let decompressed = if body.starts_with(GZIP) {
+        let decompressed = if body.starts_with(GZIP_MAGIC) {
             let result = BodyEncoding::Http(Encoding::Gzip).decompress(body, MAX_BYTES);
             Bytes::from(result.map_err(|error| error.to_string())?.into_owned())
         } else {
@@ -77,8 +77,9 @@ impl DeltaState {
         let mut profile = Pprof::decode(decompressed).map_err(|error| invalid(&error))?;
         let stacks = self.stacks(&mut profile).map_err(|error| invalid(&error))?;
         let last_time = self.last_time.replace(profile.time_nanos);
-        let changed =
-            self.subtract(stacks, &cumulative_indexes(&profile, counts)).map_err(|error| invalid(&error))?;
+        let changed = self
+            .subtract(stacks, &cumulative_indexes(&profile, cumulative_types))
+            .map_err(|error| invalid(&error))?;
         let Some(last_time) = last_time else { return Ok(None) };
         if profile.duration_nanos == 0 {
             profile.duration_nanos = profile.time_nanos.saturating_sub(last_time).max(0);
@@ -96,14 +97,14 @@ impl DeltaState {
         let location_hashes = LocationHashes::new(profile);
         let mut stacks: Vec<Stack> = Vec::with_capacity(profile.sample.len());
         for sample in std::mem::take(&mut profile.sample) {
-            let (name, values) = location_hashes.read(&sample, profile)?;
-            let totals = self.stacks.entry(name).or_default();
+            let (hash, values) = location_hashes.read(&sample, profile)?;
+            let totals = self.stacks.entry(hash).or_default();
             if totals.sequence == self.sequence {
-                let sums = &mut stacks[totals.at as usize].values;
+                let sums = &mut stacks[totals.index as usize].values;
                 sums.iter_mut().zip(values).for_each(|(sum, value)| *sum = sum.wrapping_add(value));
             } else {
-                (totals.sequence, totals.at) = (self.sequence, stacks.len() as u32);
-                stacks.push(Stack { hash: name, sample, values });
+                (totals.sequence, totals.index) = (self.sequence, stacks.len() as u32);
+                stacks.push(Stack { hash, sample, values });
             }
         }
         Ok(stacks)
@@ -118,15 +119,15 @@ impl DeltaState {
     ) -> Result<Vec<Sample>, DecodeError> {
         let count = stacks.len();
         let mut changed = Vec::new();
-        for Stack { hash: name, sample, mut values } in stacks {
-            let totals = self.stacks.entry(name).or_default();
-            for (index, before) in cumulative_indexes.iter().zip(&mut totals.values) {
-                let delta = values[*index].saturating_sub(*before).max(0);
-                *before = std::mem::replace(&mut values[*index], delta);
+        for Stack { hash, sample, mut values } in stacks {
+            let totals = self.stacks.entry(hash).or_default();
+            for (index, previous) in cumulative_indexes.iter().zip(&mut totals.values) {
+                let delta = values[*index].saturating_sub(*previous).max(0);
+                *previous = std::mem::replace(&mut values[*index], delta);
             }
             if values.iter().any(|value| *value != 0) {
                 let mut sample = Sample::decode(sample)?;
-                sample.value.iter_mut().zip(values).for_each(|(value, now)| *value = now);
+                sample.value.iter_mut().zip(values).for_each(|(value, updated)| *value = updated);
                 changed.push(sample);
             }
         }
@@ -138,12 +139,12 @@ impl DeltaState {
 
     /// Serialises the state for the target's next owner.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(9 + self.stacks.len() * 8 * (1 + VALUES));
+        let mut bytes = Vec::with_capacity(9 + self.stacks.len() * 8 * (1 + MAX_CUMULATIVE_VALUES));
         let Some(last_time) = self.last_time else { return bytes };
-        bytes.put_u8(FORMAT);
+        bytes.put_u8(FORMAT_VERSION);
         bytes.put_i64_le(last_time);
-        for (name, totals) in &self.stacks {
-            bytes.put_u64_le(*name);
+        for (hash, totals) in &self.stacks {
+            bytes.put_u64_le(*hash);
             totals.values.iter().for_each(|value| bytes.put_i64_le(*value));
         }
         bytes
@@ -151,27 +152,32 @@ impl DeltaState {
 
     /// Deserialises the previous owner's state. An unknown format yields an empty state.
     pub fn from_bytes(mut bytes: &[u8]) -> Self {
-        let mut counts = Self::default();
-        if bytes.len() < 9 || bytes.get_u8() != FORMAT {
-            return counts;
+        let mut state = Self::default();
+        if bytes.len() < 9 || bytes.get_u8() != FORMAT_VERSION {
+            return state;
         }
-        counts.last_time = Some(bytes.get_i64_le());
-        while bytes.len() >= 8 * (1 + VALUES) {
-            let (name, values) = (bytes.get_u64_le(), [(); VALUES].map(|()| bytes.get_i64_le()));
-            counts.stacks.insert(name, StackTotals { values, ..StackTotals::default() });
+        state.last_time = Some(bytes.get_i64_le());
+        while bytes.len() >= 8 * (1 + MAX_CUMULATIVE_VALUES) {
+            let (hash, values) =
+                (bytes.get_u64_le(), [(); MAX_CUMULATIVE_VALUES].map(|()| bytes.get_i64_le()));
+            state.stacks.insert(hash, StackTotals { values, ..StackTotals::default() });
         }
-        counts
+        state
     }
 }
 
 /// Returns the indexes of the cumulative values in a sample.
-fn cumulative_indexes(profile: &Pprof, counts: &[CumulativeType]) -> Vec<usize> {
-    let is_count = |value_type: &ValueType| {
+fn cumulative_indexes(profile: &Pprof, cumulative_types: &[CumulativeType]) -> Vec<usize> {
+    let is_cumulative = |value_type: &ValueType| {
         let named = [value_type.r#type, value_type.unit].map(|text| profile.text(text));
-        counts.iter().any(|(name, unit)| named == [name.as_bytes(), unit.as_bytes()])
+        cumulative_types.iter().any(|(name, unit)| named == [name.as_bytes(), unit.as_bytes()])
     };
     let types = profile.sample_type.iter().enumerate().take(MAX_VALUES);
-    types.filter(|(_, value_type)| is_count(value_type)).map(|(at, _)| at).take(VALUES).collect()
+    types
+        .filter(|(_, value_type)| is_cumulative(value_type))
+        .map(|(at, _)| at)
+        .take(MAX_CUMULATIVE_VALUES)
+        .collect()
 }
 
 /// Stable hashes of a profile's locations, by ID. The IDs themselves differ between profiles.
@@ -188,40 +194,40 @@ impl LocationHashes {
         let functions: HashMap<u64, i64> =
             profile.function.iter().map(|function| (function.id, function.name)).collect();
         let locations = profile.location.iter().map(|location| {
-            let mut name = xxh3_64(&location.address.to_le_bytes());
+            let mut hash = xxh3_64(&location.address.to_le_bytes());
             // Interpreted code has no addresses, so hash its function names and lines.
             for line in location.line.iter().filter(|_| location.address == 0) {
                 let function = functions.get(&line.function_id).copied().unwrap_or_default();
-                name = mix(mix(name, xxh3_64(profile.text(function))), line.line as u64);
+                hash = mix(mix(hash, xxh3_64(profile.text(function))), line.line as u64);
             }
-            (location.id, name)
+            (location.id, hash)
         });
         Self(locations.collect())
     }
 
     /// Returns the hash of a sample's stack and labels, and the sample's values.
     fn read(&self, sample: &[u8], profile: &Pprof) -> Result<(u64, [i64; MAX_VALUES]), Malformed> {
-        let (mut name, mut labels, mut values, mut at) = (0, 0_u64, [0; MAX_VALUES], 0);
+        let (mut hash, mut labels, mut values, mut value_count) = (0, 0_u64, [0; MAX_VALUES], 0);
         let mut sample = Reader::new(sample);
         while let Some((number, value)) = sample.field()? {
             match number {
                 1 => for_each_number(value, |location| {
-                    name = mix(name, *self.0.get(&location).unwrap_or(&location))
+                    hash = mix(hash, *self.0.get(&location).unwrap_or(&location))
                 })?,
                 2 => for_each_number(value, |value| {
-                    if let Some(slot) = values.get_mut(at) {
+                    if let Some(slot) = values.get_mut(value_count) {
                         *slot = value as i64;
                     }
-                    at += 1;
+                    value_count += 1;
                 })?,
                 3 => labels = labels.wrapping_add(label(value.bytes()?, profile)?), // Order-independent.
                 _ => {}
             }
         }
-        if at > MAX_VALUES {
+        if value_count > MAX_VALUES {
             return Err(Malformed("a sample has more than 8 values"));
         }
-        Ok((mix(name, labels), values))
+        Ok((mix(hash, labels), values))
     }
 }
 
@@ -257,22 +263,23 @@ fn prune(profile: &mut Pprof, samples: &[Sample]) {
     let lines = profile.location.iter().flat_map(|location| &location.line);
     let used: HashSet<u64> = lines.map(|line| line.function_id).collect();
     profile.function.retain(|function| used.contains(&function.id));
-    let mut texts =
+    let mut string_indexes =
         vec![profile.drop_frames, profile.keep_frames, profile.default_sample_type, profile.doc_url];
-    texts.extend(&profile.comment);
+    string_indexes.extend(&profile.comment);
     for value_type in profile.sample_type.iter().chain(&profile.period_type) {
-        texts.extend([value_type.r#type, value_type.unit]);
+        string_indexes.extend([value_type.r#type, value_type.unit]);
     }
     for label in samples.iter().flat_map(|sample| &sample.label) {
-        texts.extend([label.key, label.str, label.num_unit]);
+        string_indexes.extend([label.key, label.str, label.num_unit]);
     }
     for function in &profile.function {
-        texts.extend([function.name, function.system_name, function.filename]);
+        string_indexes.extend([function.name, function.system_name, function.filename]);
     }
     for mapping in &profile.mapping {
-        texts.extend([mapping.filename, mapping.build_id]);
+        string_indexes.extend([mapping.filename, mapping.build_id]);
     }
-    let used: HashSet<usize> = texts.into_iter().filter_map(|text| usize::try_from(text).ok()).collect();
+    let used: HashSet<usize> =
+        string_indexes.into_iter().filter_map(|text| usize::try_from(text).ok()).collect();
     for (at, text) in profile.string_table.iter_mut().enumerate() {
         if !used.contains(&at) {
             *text = Bytes::new();
@@ -287,7 +294,7 @@ fn prune(profile: &mut Pprof, samples: &[Sample]) {
 ///
 /// Fails for other content, such as an error page with status 200. The message quotes its start.
 pub(super) fn check(body: &Bytes) -> Result<(), String> {
-    if body.starts_with(GZIP) {
+    if body.starts_with(GZIP_MAGIC) {
         return Ok(());
     }
     if Pprof::decode(body.clone()).is_ok_and(|profile| !profile.sample_type.is_empty()) {
@@ -325,13 +332,13 @@ mod tests {
     #[test]
     fn cumulative_values_become_deltas_and_in_use_values_are_kept() {
         let memory_types = STANDARD[0].cumulative_types;
-        let mut counts = DeltaState::default();
+        let mut state = DeltaState::default();
         let first = profile(0, &[("idle", [5, 50, 0, 0]), ("busy", [1, 10, 1, 10]), ("new", [3, 3, 0, 0])]);
-        assert_eq!(counts.compute_delta(&first, memory_types), Ok(None));
-        let mut next = DeltaState::from_bytes(&counts.to_bytes());
+        assert_eq!(state.compute_delta(&first, memory_types), Ok(None));
+        let mut next = DeltaState::from_bytes(&state.to_bytes());
         assert_eq!(
             next.to_bytes().len(),
-            counts.to_bytes().len(),
+            state.to_bytes().len(),
             "the next owner must restore the same state"
         );
         // The stacks are in a different order, and one appears twice.
@@ -354,16 +361,16 @@ mod tests {
         for page in ["<html>", "{\"error\": \"no\"}", "404 page not found", ""] {
             assert!(check(&Bytes::from(page)).unwrap_err().contains(&format!("{page:?}")));
         }
-        assert!(check(&Bytes::from_static(GZIP)).is_ok() && check(&profile(0, &[])).is_ok());
+        assert!(check(&Bytes::from_static(GZIP_MAGIC)).is_ok() && check(&profile(0, &[])).is_ok());
     }
 
     proptest! {
         #[test]
         fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = DeltaState::from_bytes(&bytes);
-            let mut counts = DeltaState::default();
-            let _ = counts.compute_delta(&bytes.clone().into(), STANDARD[0].cumulative_types);
-            let _ = counts.compute_delta(&bytes.into(), STANDARD[0].cumulative_types);
+            let mut state = DeltaState::default();
+            let _ = state.compute_delta(&bytes.clone().into(), STANDARD[0].cumulative_types);
+            let _ = state.compute_delta(&bytes.into(), STANDARD[0].cumulative_types);
         }
     }
 }

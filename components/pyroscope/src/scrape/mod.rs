@@ -29,7 +29,7 @@ use tokio::time::{Instant, timeout};
 pub use arguments::Arguments;
 use delta::DeltaState;
 use ownership::TargetOwnership;
-use scrape_loop::{ScrapeLoop, Shared, Status};
+use scrape_loop::{ScrapeContext, ScrapeLoop, Status};
 use spec::{ScrapeSpec, specs_for_target};
 
 /// The interval at which the component's health is updated from the targets' state.
@@ -45,7 +45,7 @@ const MAX_DEBUG_PROFILES: usize = 1000;
 /// The `pyroscope.scrape` component.
 pub struct Scrape {
     arguments: Arguments,
-    shared: Arc<Shared>,
+    shared: Arc<ScrapeContext>,
     ownership: TargetOwnership,
     /// The profiles of all targets, by target key.
     specs_by_target: HashMap<u64, Vec<Arc<ScrapeSpec>>>,
@@ -72,7 +72,7 @@ impl Component for Scrape {
         );
         let dropped = dropped.map_err(BuildError::new)?;
         let mut scrape = Self {
-            shared: Arc::new(Shared { client, next: ArcSwap::from_pointee(next), dropped }),
+            shared: Arc::new(ScrapeContext { client, next: ArcSwap::from_pointee(next), dropped }),
             arguments,
             ownership: TargetOwnership::new(setup),
             specs_by_target: HashMap::new(),
@@ -129,8 +129,8 @@ fn key_spec(scrape_spec: &ScrapeSpec) -> KeySpec {
 impl Scrape {
     fn update(&mut self, arguments: Arguments, setup: &Setup) {
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new);
-        let is_same = arguments.http_client == self.arguments.http_client;
-        let client = if is_same { Ok(None) } else { client(&arguments, setup).map(Some) };
+        let is_same_client = arguments.http_client == self.arguments.http_client;
+        let client = if is_same_client { Ok(None) } else { client(&arguments, setup).map(Some) };
         self.update_error = match (next, client) {
             (Ok(next), Ok(client)) => {
                 self.shared.next.store(Arc::new(next));
@@ -154,8 +154,8 @@ impl Scrape {
     async fn hand_over_targets(&mut self) {
         self.arguments.targets.clear();
         self.claim();
-        let until = Instant::now() + HANDOVER_TIMEOUT;
-        while Instant::now() < until && self.ownership.holds_any().await {
+        let deadline = Instant::now() + HANDOVER_TIMEOUT;
+        while Instant::now() < deadline && self.ownership.holds_any().await {
             match timeout(HANDOVER_POLL_INTERVAL, self.ownership.next_event()).await {
                 Ok(Some(ClaimEvent::Stop(stop))) => self.on_claim_stop(stop),
                 Ok(Some(ClaimEvent::Start(_))) | Err(_) => {}
@@ -217,25 +217,25 @@ impl Scrape {
         let mut running = Vec::with_capacity(scrape_specs.len());
         for scrape_spec in scrape_specs {
             let Some(schedule) = self.ownership.schedule(key_spec(scrape_spec)) else { break };
-            let last = previous
+            let previous_loop = previous
                 .iter()
-                .position(|last| last.spec.id == scrape_spec.id)
+                .position(|previous_loop| previous_loop.spec.id == scrape_spec.id)
                 .map(|at| previous.swap_remove(at));
-            let counts = match (last, inherited.remove(&scrape_spec.id)) {
-                (Some(last), None) if first_slot.is_none() && last.spec == *scrape_spec => {
-                    running.push(last);
+            let delta_state = match (previous_loop, inherited.remove(&scrape_spec.id)) {
+                (Some(previous_loop), None) if first_slot.is_none() && previous_loop.spec == *scrape_spec => {
+                    running.push(previous_loop);
                     continue;
                 }
-                (last, Some(counts)) => {
-                    if let Some(last) = last {
-                        drop(last.finish());
+                (previous_loop, Some(delta_state)) => {
+                    if let Some(previous_loop) = previous_loop {
+                        drop(previous_loop.finish());
                     }
-                    Arc::new(Mutex::new(counts))
+                    Arc::new(Mutex::new(delta_state))
                 }
-                (Some(last), None) => {
-                    let counts = last.counts();
-                    drop(last.finish()); // A running scrape completes.
-                    counts
+                (Some(previous_loop), None) => {
+                    let delta_state = previous_loop.delta_state();
+                    drop(previous_loop.finish()); // A running scrape completes.
+                    delta_state
                 }
                 (None, None) => Arc::default(),
             };
@@ -244,10 +244,10 @@ impl Scrape {
                 self.shared.clone(),
                 schedule,
                 first_slot,
-                counts,
+                delta_state,
             ));
         }
-        previous.into_iter().for_each(|last| drop(last.finish()));
+        previous.into_iter().for_each(|previous_loop| drop(previous_loop.finish()));
         if !running.is_empty() {
             self.running.insert(key, running);
         }
@@ -257,7 +257,7 @@ impl Scrape {
     fn on_claim_start(&mut self, start: StartEvent) {
         self.ownership.add_lease(start.key, start.lease);
         let previous = self.running.remove(&start.key).unwrap_or_default();
-        let inherited = start.state.map(|state| from_state(&state)).unwrap_or_default();
+        let inherited = start.state.map(|state| decode_handover_state(&state)).unwrap_or_default();
         self.start(start.key, Some(start.first_slot), previous, inherited);
     }
 
@@ -271,15 +271,15 @@ impl Scrape {
         handover.extend(running.iter().map(|running| running.spec.timeout).max().unwrap_or_default());
         tokio::spawn(async move {
             let states = join_all(running.into_iter().map(ScrapeLoop::finish_for_handover)).await;
-            handover.with_state(to_state(states.into_iter().flatten()).into());
+            handover.with_state(encode_handover_state(states.into_iter().flatten()).into());
         });
     }
 
     /// Updates the component's health. It is unhealthy if no profile can be scraped. Partial failures are
     /// included in the health message, and logged when they change.
     fn report_health(&mut self, setup: &Setup) {
-        let all = self.running.values().flatten();
-        let attempted: Vec<(String, String)> = all
+        let loops = self.running.values().flatten();
+        let attempted: Vec<(String, String)> = loops
             .map(|running| (running.spec.redacted_url.clone(), running.status.lock().clone()))
             .filter(|(_, status)| status.started_at > 0)
             .map(|(url, status)| (url, status.error))
@@ -318,9 +318,9 @@ impl Scrape {
 
 /// Serialises a target's cumulative state for its next owner: an ID, a length and the serialised [`DeltaState`]
 /// for each profile that fits within the size limit.
-fn to_state(counts: impl Iterator<Item = (u64, Vec<u8>)>) -> Vec<u8> {
+fn encode_handover_state(states: impl Iterator<Item = (u64, Vec<u8>)>) -> Vec<u8> {
     let mut state = Vec::new();
-    for (id, bytes) in counts.filter(|(_, bytes)| !bytes.is_empty()) {
+    for (id, bytes) in states.filter(|(_, bytes)| !bytes.is_empty()) {
         if state.len() + 12 + bytes.len() <= MAX_STATE_BYTES {
             state.put_u64_le(id);
             state.put_u32_le(bytes.len() as u32);
@@ -330,15 +330,15 @@ fn to_state(counts: impl Iterator<Item = (u64, Vec<u8>)>) -> Vec<u8> {
     state
 }
 
-fn from_state(mut state: &[u8]) -> HashMap<u64, DeltaState> {
-    let mut counts = HashMap::new();
+fn decode_handover_state(mut state: &[u8]) -> HashMap<u64, DeltaState> {
+    let mut states = HashMap::new();
     while state.len() >= 12 {
         let (id, len) = (state.get_u64_le(), state.get_u32_le() as usize);
         let Some((bytes, rest)) = state.split_at_checked(len) else { break };
-        counts.insert(id, DeltaState::from_bytes(bytes));
+        states.insert(id, DeltaState::from_bytes(bytes));
         state = rest;
     }
-    counts
+    states
 }
 
 /// Debug information for the UI.
@@ -360,8 +360,8 @@ struct TargetInfo {
 
 impl From<&ScrapeLoop> for TargetInfo {
     fn from(running: &ScrapeLoop) -> Self {
-        let Status { error, started_at: began, duration: took } = running.status.lock().clone();
-        let health = match (began, error.is_empty()) {
+        let Status { error, started_at, duration } = running.status.lock().clone();
+        let health = match (started_at, error.is_empty()) {
             (0, _) => "unknown",
             (_, true) => "up",
             (_, false) => "down",
@@ -372,10 +372,10 @@ impl From<&ScrapeLoop> for TargetInfo {
             health: health.to_owned(),
             labels: labels.collect(),
             last_error: error,
-            last_scrape: jiff::Timestamp::from_millisecond(began)
+            last_scrape: jiff::Timestamp::from_millisecond(started_at)
                 .map(|at| at.to_string())
                 .unwrap_or_default(),
-            last_scrape_duration: took,
+            last_scrape_duration: duration,
         }
     }
 }

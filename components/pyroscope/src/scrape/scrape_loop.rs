@@ -26,7 +26,7 @@ const MAX_BYTES: usize = 64 << 20;
 const MAX_EXCERPT_BYTES: usize = 200;
 
 /// The state that all scrape loops of a component share.
-pub(super) struct Shared {
+pub(super) struct ScrapeContext {
     pub client: ArcSwap<Client>,
     pub next: ArcSwap<Fanout<Profiles>>,
     /// Profiles that were dropped because every queue was full.
@@ -47,7 +47,7 @@ pub(super) struct Status {
 pub(super) struct ScrapeLoop {
     pub spec: Arc<ScrapeSpec>,
     pub status: Arc<Mutex<Status>>,
-    counts: Arc<Mutex<DeltaState>>,
+    delta_state: Arc<Mutex<DeltaState>>,
     stop_tx: watch::Sender<bool>,
     task: Option<JoinHandle<()>>,
 }
@@ -64,15 +64,19 @@ impl ScrapeLoop {
     /// Starts scraping at `first_slot`, or at the next slot. `delta_state` holds the previous totals.
     pub fn start(
         spec: Arc<ScrapeSpec>,
-        shared: Arc<Shared>,
+        shared: Arc<ScrapeContext>,
         schedule: Schedule,
         first_slot: Option<u64>,
-        counts: Arc<Mutex<DeltaState>>,
+        delta_state: Arc<Mutex<DeltaState>>,
     ) -> Self {
         let (stop_tx, mut stop_rx) = watch::channel(false);
         let status = Arc::default();
-        let scraper =
-            Scraper { spec: spec.clone(), shared, counts: counts.clone(), status: Arc::clone(&status) };
+        let scraper = Scraper {
+            spec: spec.clone(),
+            shared,
+            delta_state: delta_state.clone(),
+            status: Arc::clone(&status),
+        };
         let task = component::spawn(async move {
             let Schedule { lease, slots, clock } = schedule;
             let mut slot = first_slot.unwrap_or_else(|| slots.next_after(clock.now().wall_ms));
@@ -88,12 +92,12 @@ impl ScrapeLoop {
                 slot = slots.following(slot, clock.now().wall_ms);
             }
         });
-        Self { spec, status, counts, stop_tx, task: Some(task) }
+        Self { spec, status, delta_state, stop_tx, task: Some(task) }
     }
 
     /// Returns the cumulative state, for a loop that replaces this one.
-    pub fn counts(&self) -> Arc<Mutex<DeltaState>> {
-        self.counts.clone()
+    pub fn delta_state(&self) -> Arc<Mutex<DeltaState>> {
+        self.delta_state.clone()
     }
 
     /// Stops the loop. A scrape in progress completes.
@@ -105,19 +109,19 @@ impl ScrapeLoop {
     /// Like [`Self::finish`], but for cumulative profiles it waits for the running scrape and returns the
     /// delta state that the next owner continues from.
     pub async fn finish_for_handover(self) -> Option<(u64, Vec<u8>)> {
-        let (id, counts, is_cumulative) =
-            (self.spec.id, self.counts(), !self.spec.kind.cumulative_types.is_empty());
+        let (id, delta_state, is_cumulative) =
+            (self.spec.id, self.delta_state(), !self.spec.kind.cumulative_types.is_empty());
         let task = self.finish().filter(|_| is_cumulative)?;
         task.await.ok()?;
-        let counts = counts.lock().to_bytes();
-        Some((id, counts))
+        let delta_state = delta_state.lock().to_bytes();
+        Some((id, delta_state))
     }
 }
 
 struct Scraper {
     spec: Arc<ScrapeSpec>,
-    shared: Arc<Shared>,
-    counts: Arc<Mutex<DeltaState>>,
+    shared: Arc<ScrapeContext>,
+    delta_state: Arc<Mutex<DeltaState>>,
     status: Arc<Mutex<Status>>,
 }
 
@@ -151,12 +155,13 @@ impl Scraper {
     }
 
     async fn send(&self, time: i64, body: Bytes) -> Result<(), String> {
-        let counts = self.spec.kind.cumulative_types;
-        let body = if counts.is_empty() {
+        let cumulative_types = self.spec.kind.cumulative_types;
+        let body = if cumulative_types.is_empty() {
             body
         } else {
-            let state = self.counts.clone();
-            let delta = tokio::task::spawn_blocking(move || state.lock().compute_delta(&body, counts));
+            let state = self.delta_state.clone();
+            let delta =
+                tokio::task::spawn_blocking(move || state.lock().compute_delta(&body, cumulative_types));
             let Some(delta) = delta.await.map_err(|error| error.to_string())?? else { return Ok(()) };
             delta
         };

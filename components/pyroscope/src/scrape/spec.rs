@@ -90,8 +90,8 @@ pub(super) fn specs_for_target(target: &Labels, arguments: &Arguments) -> Result
         // The ID must be stable across upgrades, and across nodes with different target metadata.
         let is_identifying = |name: &str| (name == NAME || !name.starts_with("__")) && name != SCOPE[1].0;
         // With a `seconds` parameter, the target has already computed the delta.
-        let counts = if profiling_seconds > 0 { &[] } else { kind.cumulative_types };
-        let kind = ProfileType { cumulative_types: counts, ..kind };
+        let cumulative_types = if profiling_seconds > 0 { &[] } else { kind.cumulative_types };
+        let kind = ProfileType { cumulative_types, ..kind };
         Ok(ScrapeSpec {
             id: labels.stable_hash_of(is_identifying) ^ xxh3_64(text.as_bytes()),
             key,
@@ -125,11 +125,11 @@ fn labels(target: &Labels, address: &str, arguments: &Arguments) -> LabelsBuilde
 fn service(target: &Labels) -> String {
     let get = |name| target.get(name).filter(|value| !value.is_empty());
     let annotated = get("__meta_kubernetes_pod_annotation_pyroscope_io_service_name").map(str::to_owned);
-    let in_pod = || {
+    let from_kubernetes = || {
         let namespace = get("__meta_kubernetes_namespace")?;
         Some(format!("{namespace}/{}", get("__meta_kubernetes_pod_container_name")?))
     };
-    let in_docker = || {
+    let from_docker = || {
         let labels = [
             "__meta_docker_container_name",
             "__meta_dockerswarm_container_label_service_name",
@@ -137,7 +137,7 @@ fn service(target: &Labels) -> String {
         ];
         labels.into_iter().find_map(get).map(str::to_owned)
     };
-    annotated.or_else(in_pod).or_else(in_docker).unwrap_or_else(|| "unspecified".to_owned())
+    annotated.or_else(from_kubernetes).or_else(from_docker).unwrap_or_else(|| "unspecified".to_owned())
 }
 
 /// Adds the scheme's default port to an address that has none.
@@ -181,22 +181,22 @@ mod tests {
     #[test]
     fn target_has_one_url_per_profile_type() {
         let target = [("__address__", "app"), ("__meta_docker_container_name", "web"), ("zone", "a")];
-        let specs_for_target = build_specs(&target, "").unwrap();
-        let urls: Vec<String> = specs_for_target.iter().map(|spec| spec.url.to_string()).collect();
+        let specs = build_specs(&target, "").unwrap();
+        let urls: Vec<String> = specs.iter().map(|spec| spec.url.to_string()).collect();
         assert_eq!(urls[0], "http://app:80/debug/pprof/allocs");
         assert_eq!(urls[4], "http://app:80/debug/pprof/profile?seconds=14");
-        assert_eq!(specs_for_target[4].timeout, Duration::from_secs(24));
+        assert_eq!(specs[4].timeout, Duration::from_secs(24));
         let expected = format!(
             r#"{{__delta__="false", __name__="memory", instance="app:80", otel.scope.name="com.grafana.alloy/pyroscope.scrape", otel.scope.version="{}", service_name="web", zone="a"}}"#,
             env!("CARGO_PKG_VERSION")
         );
-        let sent = specs_for_target[0]
+        let sent = specs[0]
             .labels
             .iter()
             .filter(|(name, _)| !["__address__", "__meta_docker_container_name"].contains(name));
         assert_eq!(sent.collect::<Labels>().to_string(), expected);
         assert_eq!(
-            specs_for_target[0].labels.get("__meta_docker_container_name"),
+            specs[0].labels.get("__meta_docker_container_name"),
             Some("web"),
             "the label must be available to relabeling rules"
         );
@@ -204,24 +204,21 @@ mod tests {
 
     #[test]
     fn only_delta_profiles_get_seconds_parameter() {
-        let specs_for_target = build_specs(
+        let specs = build_specs(
             &[("__address__", "[::1]:6060"), ("__param_debug", "0"), ("__profile_path_prefix__", "/app/")],
             "params = { gc = [\"1\"] }\njob_name = \"go\"",
         )
         .unwrap();
-        assert_eq!(specs_for_target[0].url, "http://[::1]:6060/app/debug/pprof/allocs?debug=0&gc=1");
-        assert_eq!(
-            specs_for_target[4].url,
-            "http://[::1]:6060/app/debug/pprof/profile?debug=0&gc=1&seconds=14"
-        );
-        assert_eq!(specs_for_target[0].labels.get("job"), Some("go"));
+        assert_eq!(specs[0].url, "http://[::1]:6060/app/debug/pprof/allocs?debug=0&gc=1");
+        assert_eq!(specs[4].url, "http://[::1]:6060/app/debug/pprof/profile?debug=0&gc=1&seconds=14");
+        assert_eq!(specs[0].labels.get("job"), Some("go"));
     }
 
     #[test]
     fn deltas_computed_by_target_are_not_recomputed() {
         let config = "profiling_config {\nprofile.memory {\ndelta = true\n}\nprofile.godeltaprof_mutex {\nenabled = true\n}\n}";
-        let specs_for_target = build_specs(&[("__address__", "a")], config).unwrap();
-        let [memory, mutex] = [&specs_for_target[0], &specs_for_target[5]];
+        let specs = build_specs(&[("__address__", "a")], config).unwrap();
+        let [memory, mutex] = [&specs[0], &specs[5]];
         assert!(memory.kind.cumulative_types.is_empty() && mutex.url.path().ends_with("delta_mutex"));
         let labels =
             |spec: &ScrapeSpec| [NAME, "__delta__"].map(|name| spec.labels.get(name).unwrap().to_owned());

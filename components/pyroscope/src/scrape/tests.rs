@@ -22,7 +22,7 @@ fn setup() -> Setup {
 }
 
 /// Handles ownership events until `count` profiles have arrived.
-async fn until(scrape: &mut Scrape, collected: &CollectedProfiles, count: usize) -> Vec<Profile> {
+async fn wait_for_profiles(scrape: &mut Scrape, collected: &CollectedProfiles, count: usize) -> Vec<Profile> {
     loop {
         let mut poll = tokio::time::interval(Duration::from_millis(20));
         tokio::select! {
@@ -48,11 +48,12 @@ async fn profiles_are_scraped_and_failures_are_reported() {
     })
     .await;
     let collected = CollectedProfiles::default();
-    let to = ProfilesReceiver::new("to");
-    to.fill(collected.clone());
+    let receiver = ProfilesReceiver::new("to");
+    receiver.fill(collected.clone());
     let target = [("__address__", program.address().to_string()), ("app", "web".to_owned())];
     let target = Target(target.iter().map(|(name, value)| (*name, value.as_str())).collect());
-    let scope = Scope::new().with("to", vec![to.to_value()].to_value()).with("target", target.to_value());
+    let scope =
+        Scope::new().with("to", vec![receiver.to_value()].to_value()).with("target", target.to_value());
     let disabled = ["memory", "block", "goroutine", "mutex", "process_cpu"]
         .map(|name| format!("profile.{name} {{\nenabled = false\n}}\n"))
         .concat();
@@ -63,7 +64,7 @@ async fn profiles_are_scraped_and_failures_are_reported() {
     );
     let setup = setup();
     let (mut scrape, _) = Scrape::build(syntax::decode_str(&source, &scope).unwrap(), &setup).unwrap();
-    let profiles = until(&mut scrape, &collected, 2).await;
+    let profiles = wait_for_profiles(&mut scrape, &collected, 2).await;
     assert_eq!(&profiles[0].body[..], b"\x1f\x8bprofile");
     assert_eq!(
         (profiles[0].labels.get("__name__"), profiles[0].labels.get("app")),
@@ -83,8 +84,8 @@ async fn profile_is_dropped_and_counted_under_backpressure() {
     let program = Server::start(|_| build_response(200, Bytes::from_static(b"\x1f\x8bprofile"))).await;
     let queue = testkit::MockQueue::default();
     queue.set_capacity(model::flow::Capacity::Full);
-    let (collected, to) = (CollectedProfiles::with(queue), ProfilesReceiver::new("to"));
-    to.fill(collected.clone());
+    let (collected, receiver) = (CollectedProfiles::with(queue), ProfilesReceiver::new("to"));
+    receiver.fill(collected.clone());
     let disabled = ["memory", "block", "mutex", "process_cpu"]
         .map(|name| format!("profile.{name} {{ enabled = false }}\n"));
     let source = format!(
@@ -93,11 +94,11 @@ async fn profile_is_dropped_and_counted_under_backpressure() {
         program.address(),
         disabled.concat()
     );
-    let (setup, scope) = (setup(), Scope::new().with("to", to.to_value()));
+    let (setup, scope) = (setup(), Scope::new().with("to", receiver.to_value()));
     let (mut scrape, _) = Scrape::build(syntax::decode_str(&source, &scope).unwrap(), &setup).unwrap();
     let dropped = scrape.shared.dropped.clone();
     tokio::select! {
-        _ = until(&mut scrape, &collected, 1) => panic!("a full queue accepted a profile"),
+        _ = wait_for_profiles(&mut scrape, &collected, 1) => panic!("a full queue accepted a profile"),
         () = testkit::until("a profile is dropped", || dropped.get() > 0) => {}
     }
     scrape.report_health(&setup);
@@ -107,18 +108,22 @@ async fn profile_is_dropped_and_counted_under_backpressure() {
 
 #[test]
 fn delta_state_round_trips_within_size_limit() {
-    let counts = |last: i64| {
+    let encode_state = |last_time: i64| {
         let mut bytes = vec![1];
-        bytes.put_i64_le(last);
+        bytes.put_i64_le(last_time);
         bytes
     };
-    let state = to_state(
-        [(1, counts(5)), (2, Vec::new()), (3, counts(7)), (4, vec![1; MAX_STATE_BYTES])].into_iter(),
+    let state = encode_handover_state(
+        [(1, encode_state(5)), (2, Vec::new()), (3, encode_state(7)), (4, vec![1; MAX_STATE_BYTES])]
+            .into_iter(),
     );
-    let restored = from_state(&state);
+    let restored = decode_handover_state(&state);
     assert_eq!(restored.len(), 2);
-    assert_eq!((restored[&1].to_bytes(), restored[&3].to_bytes()), (counts(5), counts(7)));
-    assert!(from_state(&state[..state.len() - 1]).len() == 1 && from_state(&[0; 11]).is_empty());
+    assert_eq!((restored[&1].to_bytes(), restored[&3].to_bytes()), (encode_state(5), encode_state(7)));
+    assert!(
+        decode_handover_state(&state[..state.len() - 1]).len() == 1
+            && decode_handover_state(&[0; 11]).is_empty()
+    );
 }
 
 /// A cluster node that runs the component, until it leaves the cluster or the component is removed.
@@ -130,11 +135,11 @@ struct Node {
 }
 
 impl Node {
-    fn start(network: &Network, last: u8, peers: &[&str], program: &Server) -> Self {
-        let cluster = node(network, last, peers);
+    fn start(network: &Network, node_number: u8, peers: &[&str], program: &Server) -> Self {
+        let cluster = node(network, node_number, peers);
         let collected = CollectedProfiles::default();
-        let to = ProfilesReceiver::new("to");
-        to.fill(collected.clone());
+        let receiver = ProfilesReceiver::new("to");
+        receiver.fill(collected.clone());
         let disabled = ["block", "goroutine", "mutex", "process_cpu"]
             .map(|name| format!("profile.{name} {{\nenabled = false\n}}\n"))
             .concat();
@@ -143,7 +148,7 @@ impl Node {
              clustering {{\nenabled = true\n}}\nprofiling_config {{\n{disabled}}}",
             program.address()
         );
-        let scope = Scope::new().with("to", vec![to.to_value()].to_value());
+        let scope = Scope::new().with("to", vec![receiver.to_value()].to_value());
         let services = Services::default().with(cluster.clone());
         let setup = Setup::detached("pyroscope.scrape.x", Path::new("/nowhere"), services);
         let (mut scrape, _) = Scrape::build(syntax::decode_str(&source, &scope).unwrap(), &setup).unwrap();
@@ -165,8 +170,9 @@ impl Node {
     }
 }
 
-fn node(network: &Network, last: u8, peers: &[&str]) -> Cluster {
-    let config = Config::new(format!("node-{last}"), format!("10.0.0.{last}:1").parse().unwrap());
+fn node(network: &Network, node_number: u8, peers: &[&str]) -> Cluster {
+    let config =
+        Config::new(format!("node-{node_number}"), format!("10.0.0.{node_number}:1").parse().unwrap());
     let config = config.joining(peers.iter().copied()).unwrap();
     let (metrics, runtime) = (prometheus::Registry::new(), tokio::runtime::Handle::current());
     let cluster = Cluster::start_in_memory(config, network, Clock::system(), &metrics, &runtime).unwrap();

@@ -84,11 +84,11 @@ impl Arguments {
 impl Endpoint {
     /// Checks for errors that would prevent the endpoint from starting on any machine.
     fn validate(&self) -> Result<(), String> {
-        let zeros = [
+        let zero_checks = [
             (self.remote_timeout.is_zero(), "remote_timeout"),
             (self.min_backoff_period.is_zero(), "min_backoff_period"),
         ];
-        if let Some((_, name)) = zeros.iter().find(|(zero, _)| *zero) {
+        if let Some((_, name)) = zero_checks.iter().find(|(is_zero, _)| *is_zero) {
             return Err(format!("{name} must be greater than zero"));
         }
         if self.min_backoff_period > self.max_backoff_period {

@@ -21,8 +21,8 @@ use model::flow::{Consume, QueueControl};
 use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
-    Addressed, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint, Transfer,
-    Writer,
+    EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint,
+    Transfer, Writer,
 };
 use tokio::runtime::Handle;
 
@@ -54,7 +54,7 @@ pub struct Write {
     external_labels: Arc<ArcSwap<Vec<(String, String)>>>,
 }
 
-impl Addressed for Endpoint {
+impl EndpointIdentity for Endpoint {
     fn name(&self) -> &str {
         &self.name
     }
@@ -111,7 +111,7 @@ impl Writer for Write {
             sink::queue_counters(&queue_metrics, QueuedProfile::ROW_NAME).map_err(BuildError::new)?;
         let url = endpoint.url.to_string();
         let metrics = Metrics::new(setup.metrics(), &url).map_err(BuildError::new)?;
-        let address = PosterConfig {
+        let poster_config = PosterConfig {
             url: &endpoint.url,
             http_client: &endpoint.http_client,
             cloud_auth: &CloudAuthConfig::default(),
@@ -121,8 +121,8 @@ impl Writer for Write {
             http2: Http2Use::Offered,
             round_robin_dns: false,
         };
-        let tenant = address.headers.get("x-scope-orgid").cloned();
-        let poster = Poster::new(address, setup)?;
+        let tenant = poster_config.headers.get("x-scope-orgid").cloned();
+        let poster = Poster::new(poster_config, setup)?;
         let opened =
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();

@@ -128,8 +128,8 @@ impl Codec for ProfileCodec {
     }
 
     fn decode(&self, content: &[u8]) -> Result<QueuedProfile, MalformedRecord> {
-        let (_, head, body) = split(content)?;
-        Ok(QueuedProfile(Arc::new(Content { body: Bytes::copy_from_slice(body), ..head })))
+        let (_, metadata, body) = split(content)?;
+        Ok(QueuedProfile(Arc::new(Content { body: Bytes::copy_from_slice(body), ..metadata })))
     }
 }
 
@@ -166,8 +166,8 @@ mod tests {
         let queued = [None, Some(upload)].map(|upload| QueuedProfile::from(profile(upload)));
         assert_eq!(&*queued[1].0.upload.as_ref().unwrap().query, "name=app%7Benv%3Da%26b%7D&from=1&until=2");
         let mut log = delivery::Log::<QueuedProfile>::open(dir.path(), 1 << 20, false).unwrap();
-        let all: Vec<_> = queued.iter().map(|queued| (queued, false)).collect();
-        log.append(&all, &mut delivery::Losses::default()).unwrap();
+        let records: Vec<_> = queued.iter().map(|queued| (queued, false)).collect();
+        log.append(&records, &mut delivery::Losses::default()).unwrap();
         let restored = log.read(usize::MAX, &mut delivery::Losses::default());
         assert_eq!(restored.into_iter().map(|(_, queued)| queued).collect::<Vec<_>>(), queued);
     }

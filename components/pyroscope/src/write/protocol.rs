@@ -106,9 +106,9 @@ impl Protocol for Pyroscope {
         };
         let raw_response = match timeout(self.remote_timeout, self.post(content)).await {
             Ok(Ok(raw_response)) => raw_response,
-            Ok(Err(error)) => return Response::missing(error),
+            Ok(Err(error)) => return Response::transport_error(error),
             Err(_) => {
-                return Response::missing(format!(
+                return Response::transport_error(format!(
                     "no response within {} s",
                     self.remote_timeout.as_secs_f64()
                 ));

@@ -38,9 +38,9 @@ fn profile(labels: &[(&str, &str)], upload: Option<Upload>) -> Profile {
 #[tokio::test]
 async fn profiles_arrive_with_labels_and_upload_parameters() {
     let profiles = CollectedProfiles::default();
-    let to = ProfilesReceiver::new("to");
-    to.fill(profiles.clone());
-    let scope = Scope::new().with("to", vec![to.to_value()].to_value());
+    let destination = ProfilesReceiver::new("to");
+    destination.fill(profiles.clone());
+    let scope = Scope::new().with("to", vec![destination.to_value()].to_value());
     let source = "forward_to = to\nhttp {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
     let api_setup = setup("pyroscope.receive_http.x", Path::new("/nowhere"));
     let (api, _) =
@@ -51,16 +51,19 @@ async fn profiles_arrive_with_labels_and_upload_parameters() {
     receiver.consume(profile(&[("__name__", "memory"), ("__meta_pod", "p"), ("service_name", "web")], None));
     receiver.consume(profile(&[("__name__", "old"), ("service_name", "shop")], Some(upload.clone())));
     component.shutdown(Duration::from_secs(10)).await;
-    let mut got = profiles.take();
-    got.sort_by_key(|profile| profile.upload.is_some());
-    let labels: Vec<String> = got.iter().map(|profile| profile.labels.to_string()).collect();
+    let mut received = profiles.take();
+    received.sort_by_key(|profile| profile.upload.is_some());
+    let labels: Vec<String> = received.iter().map(|profile| profile.labels.to_string()).collect();
     let expected = [
         r#"{__name__="memory", app_name="memory", env="prod", service_name="web"}"#,
         r#"{__name__="shop", app_name="shop", env="prod", service_name="shop"}"#,
     ];
     assert_eq!(labels, expected);
-    assert_eq!((&*got[0].id, &got[0].body[..], &got[1].body[..]), ("id", &b"pprof"[..], &b"pprof"[..]));
-    assert_eq!(got[1].upload.as_deref(), Some(&upload));
+    assert_eq!(
+        (&*received[0].id, &received[0].body[..], &received[1].body[..]),
+        ("id", &b"pprof"[..], &b"pprof"[..])
+    );
+    assert_eq!(received[1].upload.as_deref(), Some(&upload));
 }
 
 #[tokio::test]

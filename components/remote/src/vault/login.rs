@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use syntax::{Block, BlockEnum, Secret};
 
 use super::Vault;
-use super::clouds::{AuthAws, AuthAzure, AuthGcp};
+use super::cloud_auth::{AuthAws, AuthAzure, AuthGcp};
 
 /// The method for authenticating with Vault.
 #[derive(BlockEnum, Clone, Debug, PartialEq)]

@@ -24,7 +24,7 @@ async fn secret_is_exported_once_it_exists_and_follows_changes() {
     let server = ApiServer::start().await;
     let mut running = start(&server, "secret", "");
     running.wait_for_health("unhealthy", "secret a/x: the API server returned 404 Not Found").await;
-    assert!(running.is_quiet(), "nothing is exported before the secret exists");
+    assert!(running.has_no_new_exports(), "nothing is exported before the secret exists");
     let secret = |data: serde_json::Value| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "x", "namespace": "a"}, "data": data});
     // "hunter2", and bytes that are not valid UTF-8.
     server.apply(secret(json!({"password": "aHVudGVyMg==", "binary": "/w==", "empty": null})));

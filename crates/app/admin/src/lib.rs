@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 pub use api::components::call_component;
 pub use api::flows::Flows;
-pub use api::metrics::{Metrics, exposition_of};
+pub use api::metrics::{Metrics, encode_metrics};
 pub use api::ownership::describe_zones;
 pub use api::peer_query::PEER_QUERY_TIMEOUT;
 pub use api::rates::Rates;
@@ -30,7 +30,7 @@ use api::{
     pprof, problems, scale, simulate, targets, watch,
 };
 pub use listener::connection_limit::ConnectionLimiter;
-use listener::traced;
+use listener::request_tracing;
 pub use listener::{AccessControl, Listener, bind, gate};
 pub use membership::{Clustering, is_admitting};
 pub use reload::Reloader;
@@ -81,19 +81,19 @@ pub struct Api {
     /// The lifecycle phase.
     pub phase: Phase,
     /// Whether the listener is bound to a loopback address.
-    pub is_private: bool,
+    pub is_loopback: bool,
     /// Whether support bundles are enabled.
     pub support_bundle_enabled: bool,
     /// The runtime for slow work.
-    pub data: tokio::runtime::Handle,
+    pub data_runtime: tokio::runtime::Handle,
 }
 
 /// A shared handle to the process's lifecycle phase.
 #[derive(Clone, Default)]
 pub struct Phase {
-    step: Arc<AtomicU8>,
+    state: Arc<AtomicU8>,
     /// Why the node stays a viewer although it has found its cluster.
-    waiting: Arc<parking_lot::Mutex<Option<String>>>,
+    waiting_reason: Arc<parking_lot::Mutex<Option<String>>>,
 }
 
 impl Phase {
@@ -103,22 +103,22 @@ impl Phase {
     const REPORTED_READY: u8 = 3;
 
     /// Records that the configuration is running.
-    pub fn ready(&self) {
-        self.step.store(Self::READY, Ordering::Relaxed);
+    pub fn set_ready(&self) {
+        self.state.store(Self::READY, Ordering::Relaxed);
     }
 
     /// Sets the reason that `/-/ready` gives while the node waits for its discovery.
     pub fn set_waiting(&self, reason: Option<String>) {
-        *self.waiting.lock() = reason;
+        *self.waiting_reason.lock() = reason;
     }
 
     /// Records that the process is shutting down and accepts no more work.
-    pub fn leaving(&self) {
-        self.step.store(Self::LEAVING, Ordering::Relaxed);
+    pub fn set_leaving(&self) {
+        self.state.store(Self::LEAVING, Ordering::Relaxed);
     }
 
     fn is_leaving(&self) -> bool {
-        self.step.load(Ordering::Relaxed) == Self::LEAVING
+        self.state.load(Ordering::Relaxed) == Self::LEAVING
     }
 }
 
@@ -140,13 +140,13 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/remotecfg/components", get(components::list_remotecfg))
         .route("/remotecfg/components/{*id}", get(components::detail_remotecfg))
         .route("/remotecfg/modules/{*path}", get(components::list_remotecfg_module))
-        .route("/debug/{*id}", watch::as_alloy())
+        .route("/debug/{*id}", watch::alloy_route())
         .route("/graph", get(graph::stream_root))
         .route("/graph/{*module}", get(graph::stream_module))
         .route("/peers", get(components::peers));
     let base = base_path(prefix);
     let v1 = Router::new()
-        .route("/api/v1/debug/{*id}", watch::as_json())
+        .route("/api/v1/debug/{*id}", watch::json_route())
         .route("/api/v1/log/{*id}", get(components::log))
         .route("/api/v1/value/{*path}", get(ui::value_as_json))
         .route("/api/v1/problems", get(problems::list))
@@ -177,7 +177,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
     } else {
         unprefixed
     };
-    let all = match &*base {
+    let router = match &*base {
         "" => unprefixed.merge(prefixed),
         // Alloy redirects to the path with a trailing slash, so bookmarks have it.
         base => {
@@ -189,7 +189,10 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
             unprefixed.nest(base, prefixed).route(&format!("{base}/"), ui::page_handler(base))
         }
     };
-    all.fallback(not_found).layer(axum::middleware::from_fn(traced::trace_request)).with_state(api)
+    router
+        .fallback(not_found)
+        .layer(axum::middleware::from_fn(request_tracing::trace_request))
+        .with_state(api)
 }
 
 /// Responds with 200 if the configuration is running, its dependencies are loaded, and this node participates
@@ -199,7 +202,7 @@ async fn ready(State(api): State<Api>) -> Response {
         return (StatusCode::SERVICE_UNAVAILABLE, format!("Collector is not ready: {reason}.\n"))
             .into_response();
     }
-    let _ = api.phase.step.compare_exchange(
+    let _ = api.phase.state.compare_exchange(
         Phase::READY,
         Phase::REPORTED_READY,
         Ordering::Relaxed,
@@ -211,9 +214,9 @@ async fn ready(State(api): State<Api>) -> Response {
 /// Returns why this node is not ready, if it is not.
 fn not_ready_reason(api: &Api) -> Option<String> {
     let not_admitting = api.cluster.as_ref().filter(|cluster| !is_admitting(cluster));
-    match (api.phase.step.load(Ordering::Relaxed), not_admitting) {
+    match (api.phase.state.load(Ordering::Relaxed), not_admitting) {
         (Phase::READY | Phase::REPORTED_READY, Some(cluster)) => {
-            let waiting = api.phase.waiting.lock().clone();
+            let waiting = api.phase.waiting_reason.lock().clone();
             let reason = waiting.or_else(|| cluster.problem().map(|reason| (*reason).clone()));
             Some(reason.unwrap_or_else(|| "it has not joined its cluster yet".to_owned()))
         }
@@ -247,7 +250,7 @@ async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Respons
             .into_response();
     }
     let response =
-        run_on_data_runtime(&api.data, async move { api.reloader.reload("/-/reload").await }).await;
+        run_on_data_runtime(&api.data_runtime, async move { api.reloader.reload("/-/reload").await }).await;
     // The UI's reload button sends this query, and its page shows the result.
     if uri.query() == Some("back") && response.as_ref().is_none_or(Result::is_ok) {
         let page = headers.get(header::REFERER).and_then(|page| page.to_str().ok()?.parse::<Uri>().ok());
@@ -274,7 +277,7 @@ fn is_cross_origin(headers: &HeaderMap, uri: &Uri) -> bool {
     match (header("sec-fetch-site"), header("origin")) {
         (Some(site), _) => !["same-origin", "none"].contains(&site),
         (None, Some(origin)) => {
-            origin.split_once("://").is_none_or(|(_, host)| host != watch::host_of(headers, uri))
+            origin.split_once("://").is_none_or(|(_, host)| host != watch::request_host(headers, uri))
         }
         (None, None) => false,
     }

@@ -16,16 +16,16 @@ use proc_macro::TokenStream;
 pub fn of_sources(_: TokenStream) -> TokenStream {
     let root = var_os("CARGO_MANIFEST_DIR").unwrap_or_default();
     let root = Path::new(&root);
-    let (commit_and_date, log) = match commit_from_git(root) {
-        Some((commit_and_date, log)) => (Some(commit_and_date), log),
+    let (commit_and_date, reflog_path) = match commit_from_git(root) {
+        Some((commit_and_date, reflog_path)) => (Some(commit_and_date), reflog_path),
         None => (commit_from_archive(root), None),
     };
     let (commit, date) = commit_and_date.unwrap_or_default();
     let mut code = String::from("{");
-    if let Some(log) = log {
+    if let Some(reflog_path) = reflog_path {
         // Including the file makes it a dependency, so a change recompiles the target. Writing to a string
         // never fails.
-        let _ = write!(code, "const _: &[u8] = include_bytes!({log:?});");
+        let _ = write!(code, "const _: &[u8] = include_bytes!({reflog_path:?});");
     }
     let _ = write!(code, "({commit:?}, {date:?})}}");
     code.parse().unwrap_or_default()
@@ -39,10 +39,10 @@ fn commit_from_git(root: &Path) -> Option<((String, String), Option<String>)> {
     }
     let commit_and_date = parse_commit(&git(root, &["log", "-1", "--format=%H %cs"])?)?;
     // Relative to `root`, or absolute.
-    let log = git(root, &["rev-parse", "--git-path", "logs/HEAD"])
+    let reflog_path = git(root, &["rev-parse", "--git-path", "logs/HEAD"])
         .map(|path| root.join(path.trim()))
         .filter(|path| path.is_file());
-    Some((commit_and_date, log.and_then(|log| log.to_str().map(str::to_owned))))
+    Some((commit_and_date, reflog_path.and_then(|reflog_path| reflog_path.to_str().map(str::to_owned))))
 }
 
 fn git(root: &Path, arguments: &[&str]) -> Option<String> {

@@ -9,7 +9,7 @@ use syntax::{Diagnostics, Field, FieldKind, Schema, Stability, Statement, Stdlib
 
 use super::Report;
 use super::conventions::{self, Arguments, KEEP_IF_SET};
-use super::expression::{expression, label_of};
+use super::expression::{expression, to_label};
 use super::yaml::{Node, Section, Value};
 
 /// The prefixes of references to other components, whose values are unknown during conversion.
@@ -18,9 +18,9 @@ const FAMILIES: [&str; 5] = ["prometheus", "discovery", "loki", "local", "otelco
 /// How a format's sections differ from the blocks that they become.
 pub struct KeyMapping {
     /// Renamed keys, as pairs of source key and argument.
-    pub names: &'static [(&'static str, &'static str)],
+    pub renames: &'static [(&'static str, &'static str)],
     /// Blocks whose arguments are one level higher in the source format.
-    pub inner: &'static [&'static str],
+    pub flattened_blocks: &'static [&'static str],
 }
 
 /// A body that is being written.
@@ -63,7 +63,7 @@ impl RenderedText {
 
 impl Body {
     /// Creates an empty body for the given source line.
-    pub fn index(line: usize) -> Self {
+    pub fn at_line(line: usize) -> Self {
         Self { line, ..Self::default() }
     }
 
@@ -104,7 +104,7 @@ impl Body {
             self.line = section.0.iter().map(|(_, node)| node.line).find(|line| *line > 0).unwrap_or(0);
         }
         if schema.label().is_some() {
-            self.label = section.take_text("name").map(|name| label_of(&name));
+            self.label = section.take_text("name").map(|name| to_label(&name));
         }
         for (key, node) in section.0 {
             let location = format!("{location} {key}");
@@ -116,13 +116,13 @@ impl Body {
                 report.unsupported(&location, node.line);
             }
         }
-        for name in mapping.inner {
+        for name in mapping.flattened_blocks {
             if let (Some(section), Some(field)) = (nested_sections.remove(name), schema.field(name)) {
                 let node = Node { line: 0, value: Value::Map(section) };
                 self.field(field, node, mapping, location, report);
             }
         }
-        for field in schema.fields.iter().filter(|field| is_needed(schema, field)) {
+        for field in schema.fields.iter().filter(|field| is_always_written(schema, field)) {
             if self.parts.iter().all(|part| part.name != field.name) {
                 let node = Node { line: 0, value: Value::Map(Section::default()) };
                 self.field(field, node, mapping, location, report);
@@ -141,10 +141,10 @@ impl Body {
     ) {
         let Some(nested) = field.nested.filter(|_| field.kind == FieldKind::Block) else {
             if !node.is_null() {
-                let text = expression(&node, &field.type_name);
+                let render = expression(&node, &field.type_name);
                 // An environment variable may equal the default here and differ at run time.
-                let uses_env = text.contains("sys.env(");
-                self.push(&field.name, ItemValue::Expression(text, node.line), uses_env);
+                let uses_env = render.contains("sys.env(");
+                self.push(&field.name, ItemValue::Expression(render, node.line), uses_env);
             }
             return;
         };
@@ -154,7 +154,7 @@ impl Body {
             true => named_items(node, nested()),
         };
         for item in items {
-            let mut inner = Self::index(item.line);
+            let mut inner = Self::at_line(item.line);
             let section = report.section(location, item);
             let is_empty = section.0.is_empty();
             inner.fill(nested(), section, mapping, location, report);
@@ -167,12 +167,13 @@ impl Body {
     /// name.
     fn add_implicit_arguments(&mut self, block: &str, arguments: Arguments) {
         if block.is_empty() {
-            for (name, text) in arguments {
+            for (name, render) in arguments {
                 let existing = self.parts.iter_mut().find(|part| part.name == *name);
-                if let Some(BodyItem { value: ItemValue::Expression(own, _), always_emit, .. }) = existing {
-                    *always_emit |= own == text || *text == KEEP_IF_SET;
-                } else if *text != KEEP_IF_SET {
-                    self.set(name, *text);
+                if let Some(BodyItem { value: ItemValue::Expression(current, _), always_emit, .. }) = existing
+                {
+                    *always_emit |= current == render || *render == KEEP_IF_SET;
+                } else if *render != KEEP_IF_SET {
+                    self.set(name, *render);
                 }
             }
             return;
@@ -191,24 +192,26 @@ impl Body {
 
     /// Renders the body in Alloy's order. `non_default` lists the non-default statements. Without it, the schema
     /// determines the defaults.
-    fn text(&self, path: &str, schema: Option<&Schema>, non_default: Option<&[Statement]>) -> RenderedText {
+    fn render(&self, path: &str, schema: Option<&Schema>, non_default: Option<&[Statement]>) -> RenderedText {
         let mut parts: Vec<&BodyItem> = self.parts.iter().collect();
         let in_schema = |name| schema.and_then(|schema| schema_position(schema, name));
         parts.sort_by_key(|part| (conventions::rank(path, &part.name), in_schema(&part.name)));
-        let mut seen = HashMap::<&str, usize>::new();
+        let mut occurrences = HashMap::<&str, usize>::new();
         let mut out = RenderedText::default();
         for part in parts {
-            let nth = seen.entry(&part.name).or_default();
-            let statement =
-                non_default.and_then(|all| all.iter().filter(|one| one.name() == part.name).nth(*nth));
-            *nth += 1;
+            let occurrence = occurrences.entry(&part.name).or_default();
+            let statement = non_default.and_then(|statements| {
+                statements.iter().filter(|one| one.name() == part.name).nth(*occurrence)
+            });
+            *occurrence += 1;
             if non_default.is_some() && statement.is_none() && !part.always_emit {
                 continue;
             }
             let (name, value) = (&part.name, &part.value);
             match value {
-                ItemValue::Expression(text, _) if !part.always_emit && is_default(schema, name, text) => {}
-                ItemValue::Expression(text, line) => out.add(&format!("{name} = {text}\n"), *line),
+                ItemValue::Expression(render, _) if !part.always_emit && is_default(schema, name, render) => {
+                }
+                ItemValue::Expression(render, line) => out.add(&format!("{name} = {render}\n"), *line),
                 ItemValue::Block(body) => {
                     let nested = schema.and_then(|schema| Some(schema.field(name)?.nested?()));
                     let inner = match statement {
@@ -216,10 +219,10 @@ impl Body {
                         _ => non_default.map(|_| &[][..]),
                     };
                     let label = body.label.as_ref().map(|label| quoted(label)).unwrap_or_default();
-                    let text = body.text(&format!("{path} {name}"), nested, inner);
+                    let render = body.render(&format!("{path} {name}"), nested, inner);
                     out.add(&format!("\n{name} {label} {{\n"), body.line);
-                    out.text += &text.text;
-                    out.origins.extend(text.origins);
+                    out.text += &render.text;
+                    out.origins.extend(render.origins);
                     out.add("}\n", body.line);
                 }
             }
@@ -242,7 +245,7 @@ fn schema_position(schema: &Schema, name: &str) -> Option<usize> {
 
 /// Finds the schema field for a source key. The source uses the plural for repeated blocks.
 fn field<'a>(schema: &'a Schema, key: &str, mapping: &KeyMapping) -> Option<&'a Field> {
-    let renamed = mapping.names.iter().find(|(from, _)| *from == key);
+    let renamed = mapping.renames.iter().find(|(from, _)| *from == key);
     let singular = || schema.field(key.strip_suffix('s')?).filter(|field| field.repeated);
     let by_name = || renamed.and_then(|(_, name)| schema.field(name));
     schema.field(key).or_else(by_name).or_else(singular)
@@ -254,12 +257,12 @@ fn enclosing_block(schema: &Schema, key: &str, mapping: &KeyMapping) -> Option<&
         let nested = schema.field(name).and_then(|field| field.nested);
         nested.is_some_and(|nested| field(nested(), key, mapping).is_some())
     };
-    mapping.inner.iter().find(accepts).copied()
+    mapping.flattened_blocks.iter().find(accepts).copied()
 }
 
 /// Whether a block must be written even if the source lacks it. Alloy's converters write `tls_config` into
 /// each `oauth2`.
-fn is_needed(schema: &Schema, field: &Field) -> bool {
+fn is_always_written(schema: &Schema, field: &Field) -> bool {
     let is_tls = field.name == "tls_config" && schema.field("token_url").is_some();
     field.kind == FieldKind::Block && field.name != "output" && (field.required || is_tls)
 }
@@ -315,19 +318,19 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
     conventions::implicit_arguments(name)
         .for_each(|(block, arguments)| body.add_implicit_arguments(block, arguments));
     let wrap = |body: &str| format!("{name} {} {{\n{body}}}\n", quoted(label));
-    let RenderedText { text, origins } = body.text(name, schema, None);
+    let RenderedText { text, origins } = body.render(name, schema, None);
     let full_text = wrap(&text);
     match decode(registration, &full_text) {
-        Ok(non_default) => Some(wrap(&body.text(name, schema, Some(&non_default)).text)),
+        Ok(non_default) => Some(wrap(&body.render(name, schema, Some(&non_default)).text)),
         // Environment variables can be validated only at run time.
         Err(_) if full_text.contains("sys.env(") => Some(full_text),
-        Err(findings) => {
-            for finding in findings.split().0.iter() {
+        Err(diagnostics) => {
+            for diagnostic in diagnostics.split().0.iter() {
                 // The first line is the component's header.
-                let index = (finding.start().line as usize).checked_sub(2);
+                let index = (diagnostic.start().line as usize).checked_sub(2);
                 let line = index.and_then(|index| origins.get(index)).unwrap_or(&body.line);
                 let location = if *line == 0 { String::new() } else { format!("line {line}: ") };
-                report.error(format!("{location}{name}.{label}: {}", finding.message));
+                report.error(format!("{location}{name}.{label}: {}", diagnostic.message));
             }
             Some(full_text)
         }
@@ -351,8 +354,8 @@ pub fn fill_component(
 }
 
 /// Renders an unlabeled block unchanged.
-pub fn setting(name: &str, body: &Body) -> String {
-    format!("{name} {{\n{}}}\n", body.text(name, None, None).text)
+pub fn unlabeled_block(name: &str, body: &Body) -> String {
+    format!("{name} {{\n{}}}\n", body.render(name, None, None).text)
 }
 
 /// Renders the `logging` block, unless it has only defaults.
@@ -370,15 +373,15 @@ pub fn logging(level: Option<Node>, format: Option<Node>) -> Option<String> {
             _ => {}
         }
     }
-    (!body.parts.is_empty()).then(|| setting("logging", &body))
+    (!body.parts.is_empty()).then(|| unlabeled_block("logging", &body))
 }
 
 fn decode(registration: &Registration, text: &str) -> Result<Vec<Statement>, Diagnostics> {
-    let (file, findings) = syntax::parse("", text);
-    let block = file.body.blocks().next().filter(|_| !findings.has_errors()).ok_or(findings)?;
-    let library =
+    let (file, diagnostics) = syntax::parse("", text);
+    let block = file.body.blocks().next().filter(|_| !diagnostics.has_errors()).ok_or(diagnostics)?;
+    let stdlib_options =
         StdlibOptions { version: env!("CARGO_PKG_VERSION").to_owned(), stability: Stability::Experimental };
-    let scope = stdlib::root(&library).child().with_pending(FAMILIES.map(Arc::from));
+    let scope = stdlib::root(&stdlib_options).child().with_pending(FAMILIES.map(Arc::from));
     let arguments = registration.decode(block, &scope, Stability::Experimental);
     Ok(arguments?.to_body())
 }

@@ -121,9 +121,11 @@ const COMPACTION: Arguments = &[
 /// Returns a statement's sort position in its body. `path` has the names of the component and its blocks.
 pub fn rank(path: &str, statement: &str) -> usize {
     let block = path.rsplit(' ').next().unwrap_or(path);
-    let order =
-        ORDERS.iter().find(|(known, _)| *known == path || *known == block).map_or("", |(_, order)| order);
-    let position_of = |name: &str| order.split_whitespace().position(|known| known == name);
+    let order = ORDERS
+        .iter()
+        .find(|(candidate, _)| *candidate == path || *candidate == block)
+        .map_or("", |(_, order)| order);
+    let position_of = |name: &str| order.split_whitespace().position(|candidate| candidate == name);
     position_of(statement).or_else(|| position_of("*")).unwrap_or(usize::MAX)
 }
 

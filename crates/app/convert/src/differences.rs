@@ -9,10 +9,10 @@ use super::Report;
 use super::yaml::{Node, Section};
 
 const JOB: &str = "job";
-const PARAM: &str = "__param_";
+const PARAM_PREFIX: &str = "__param_";
 /// Labels that Prometheus gives a target before its rules, the job's key for each, and its default:
 /// `PopulateDiscoveredLabels` in <https://github.com/prometheus/prometheus/blob/main/scrape/target.go>.
-const PRESET: [(&str, &str, &str); 5] = [
+const PRESET_LABELS: [(&str, &str, &str); 5] = [
     (JOB, "job_name", ""),
     ("__scheme__", "scheme", "http"),
     ("__metrics_path__", "metrics_path", "/metrics"),
@@ -39,7 +39,7 @@ pub fn warn(job: &Section, report: &mut Report) {
         [unset_labels(job), params(job), generated_series(job), limits(job), bucket_bounds(job)].concat();
     differences.sort_by_key(|(line, _)| *line);
     for (line, difference) in differences {
-        report.note(&format!("line {line}: job {name:?}: {difference}"));
+        report.warn(&format!("line {line}: job {name:?}: {difference}"));
     }
 }
 
@@ -75,10 +75,10 @@ fn presets(job: &Section) -> Vec<(String, String)> {
         let value = text(job, key).unwrap_or_else(|| default.to_owned());
         serde_json::Value::from(value.replace('$', "$$")).to_string()
     };
-    let settings = PRESET.map(|(label, key, default)| (label.to_owned(), value(key, default)));
+    let settings = PRESET_LABELS.map(|(label, key, default)| (label.to_owned(), value(key, default)));
     // The value of a parameter may be a secret.
     let params = section(job, "params").0.into_iter();
-    let params = params.map(|(name, _)| (format!("{PARAM}{name}"), "ITS_FIRST_VALUE".to_owned()));
+    let params = params.map(|(name, _)| (format!("{PARAM_PREFIX}{name}"), "ITS_FIRST_VALUE".to_owned()));
     let groups = static_labels(job);
     let is_static = !groups.is_empty() && job.0.iter().all(|(key, _)| !key.ends_with("_sd_configs"));
     let all_have = |label: &str| is_static && groups.iter().all(|labels| labels.has(label));
@@ -102,9 +102,9 @@ fn reads(rule: &Rule, label: &str) -> bool {
 fn sets(config: &Config, label: &str) -> bool {
     let writes = [Action::Replace, Action::HashMod, Action::Lowercase, Action::Uppercase];
     let is_fallback = config.source_labels == [label] && config.regex.is_empty();
-    let is_always = [DEFAULT_REGEX, ".*"].contains(&&*config.regex)
+    let always_matches = [DEFAULT_REGEX, ".*"].contains(&&*config.regex)
         && config.source_labels.iter().all(|source| source != label);
-    writes.contains(&config.action) && config.target_label == label && (is_fallback || is_always)
+    writes.contains(&config.action) && config.target_label == label && (is_fallback || always_matches)
 }
 
 fn removes(rule: &Rule, label: &str) -> bool {
@@ -118,12 +118,12 @@ fn removes(rule: &Rule, label: &str) -> bool {
 }
 
 /// Finds target labels that conflict with the job's `params`. Prometheus 2.42 overwrites them. In later
-/// versions (see [`PRESET`]) and here, the labels win.
+/// versions (see [`PRESET_LABELS`]) and here, the labels win.
 fn params(job: &Section) -> Differences {
     let params = section(job, "params");
     let labels = static_labels(job).into_iter().flat_map(|labels| labels.0);
     let conflicts =
-        labels.filter(|(label, _)| label.strip_prefix(PARAM).is_some_and(|name| params.has(name)));
+        labels.filter(|(label, _)| label.strip_prefix(PARAM_PREFIX).is_some_and(|name| params.has(name)));
     let difference = |label| {
         format!(
             "the label {label} overrides the job's params, whereas older Prometheus versions used the \
@@ -136,12 +136,12 @@ fn params(job: &Section) -> Differences {
 /// Finds metric rules that affect `up` and the other generated series, by running the rules on them.
 fn generated_series(job: &Section) -> Differences {
     let target = target_labels(job);
-    let named = |name| {
+    let with_name = |name| {
         let mut labels = target.to_builder();
         labels.set(METRIC_NAME, name);
         (name, labels.build())
     };
-    let (mut differences, mut series) = (Differences::new(), GENERATED_SERIES.map(named).to_vec());
+    let (mut differences, mut series) = (Differences::new(), GENERATED_SERIES.map(with_name).to_vec());
     for (line, rule) in rules(job, "metric_relabel_configs") {
         let mut affected = Vec::new();
         series.retain_mut(|(name, labels)| {
@@ -156,7 +156,7 @@ fn generated_series(job: &Section) -> Differences {
         let affected = match &*affected {
             [] => continue,
             all if all.len() == GENERATED_SERIES.len() => "up and scrape_*".to_owned(),
-            some => some.join(", "),
+            names => names.join(", "),
         };
         let (verb, remedy) = effect(rule.config());
         differences
@@ -167,19 +167,19 @@ fn generated_series(job: &Section) -> Differences {
 
 /// Describes a rule's effect on a matching series, and how to avoid it.
 fn effect(config: &Config) -> (&'static str, &'static str) {
-    const NARROW: &str = "restrict it by __name__ to the intended metrics";
+    const RESTRICT_REMEDY: &str = "restrict it by __name__ to the intended metrics";
     match config.action {
         Action::Keep if config.source_labels == [METRIC_NAME] => ("drops", "add |up|scrape_.* to its regex"),
         Action::Keep | Action::KeepEqual => (
             "can drop",
             "unless the target labels match the rule, keep these series by __name__ in the same rule",
         ),
-        Action::Drop | Action::DropEqual => ("drops", NARROW),
+        Action::Drop | Action::DropEqual => ("drops", RESTRICT_REMEDY),
         Action::LabelMap | Action::LabelDrop | Action::LabelKeep => {
             ("changes the labels of", "adapt the queries and alerts that use them")
         }
-        _ if config.target_label == METRIC_NAME => ("renames", NARROW),
-        _ => ("changes the labels of", NARROW),
+        _ if config.target_label == METRIC_NAME => ("renames", RESTRICT_REMEDY),
+        _ => ("changes the labels of", RESTRICT_REMEDY),
     }
 }
 
@@ -286,11 +286,12 @@ mod tests {
         report.lines
     }
 
-    fn assert_warning(keys: &str, part: Option<&str>) {
+    fn assert_warning(keys: &str, expected: Option<&str>) {
         let actual = warnings(keys);
-        assert_eq!(actual.len(), usize::from(part.is_some()), "{keys}\n{actual:?}");
+        assert_eq!(actual.len(), usize::from(expected.is_some()), "{keys}\n{actual:?}");
         let matches = |line: &String| {
-            line.starts_with("(Warning) line 2: job \"k\": ") && part.is_some_and(|part| line.contains(part))
+            line.starts_with("(Warning) line 2: job \"k\": ")
+                && expected.is_some_and(|expected| line.contains(expected))
         };
         assert!(actual.iter().all(matches), "{keys}\n{actual:?}");
     }
@@ -299,7 +300,7 @@ mod tests {
     fn warns_about_rules_that_read_preset_labels() {
         let keep = "{source_labels: [job], regex: k, action: Keep}";
         let remedy = "{source_labels: [job], regex: \"\", target_label: job, replacement: \"k\"}";
-        for (rules, part) in [
+        for (rules, expected) in [
             (&*format!("{keep}, {keep}"), Some(remedy)),
             (&*format!("{remedy}, {keep}"), None),
             (&*format!("{{target_label: job, replacement: j}}, {keep}"), None),
@@ -312,7 +313,7 @@ mod tests {
             ("{action: labeldrop, regex: job}", Some("removes job")),
         ] {
             let job = format!("relabel_configs: [{rules}]\nscheme: https\nparams: {{module: [secret]}}");
-            assert_warning(&job, part);
+            assert_warning(&job, expected);
             assert!(!warnings(&job).concat().contains("secret"));
         }
         assert_warning(&format!("relabel_configs: [{keep}]\nstatic_configs: [{{labels: {{job: k}}}}]"), None);
@@ -320,7 +321,7 @@ mod tests {
 
     #[test]
     fn warns_about_metric_rules_that_affect_up() {
-        for (rule, part) in [
+        for (rule, expected) in [
             ("source_labels: [__name__], regex: a, action: keep", Some("drops up and scrape_*")),
             ("source_labels: [__name__], regex: 'a|up|scrape_.*', action: keep", None),
             ("source_labels: [__name__], regex: '.*_seconds', action: drop", Some("drops scrape_duration")),
@@ -335,25 +336,25 @@ mod tests {
         ] {
             let job =
                 format!("metric_relabel_configs: [{{{rule}}}]\nstatic_configs: [{{labels: {{rack: a}}}}]");
-            assert_warning(&job, part);
+            assert_warning(&job, expected);
         }
     }
 
     #[test]
     fn warns_about_limits_and_param_label_conflicts() {
         let drops = "metric_relabel_configs: [{source_labels: [a], regex: b, action: drop}]";
-        let trims = "metric_relabel_configs: [{regex: b, action: labeldrop}]";
+        let label_drop = "metric_relabel_configs: [{regex: b, action: labeldrop}]";
         let labeled = "static_configs: [{labels: {__param_module: a}}]";
-        for (first, second, part) in [
+        for (first, second, expected) in [
             ("sample_limit: 5", drops, Some("sample_limit applies before")),
             ("sample_limit: 0", drops, None),
-            ("sample_limit: 5", trims, None),
-            ("label_limit: 5", trims, Some("label_limit applies before")),
+            ("sample_limit: 5", label_drop, None),
+            ("label_limit: 5", label_drop, Some("label_limit applies before")),
             ("label_limit: 5", "", None),
             (labeled, "params: {module: [b]}", Some("__param_module overrides")),
             (labeled, "params: {other: [b]}", None),
         ] {
-            assert_warning(&format!("{first}\n{second}"), part);
+            assert_warning(&format!("{first}\n{second}"), expected);
         }
     }
 }

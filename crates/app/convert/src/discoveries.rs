@@ -5,7 +5,7 @@ use syntax::quoted;
 use super::Report;
 use super::block::{self, Body};
 use super::expression::{expression, numbered, object};
-use super::prometheus::DIALECT;
+use super::prometheus::KEY_MAPPING;
 use super::yaml::{Section, Value};
 
 /// Writes a job's discovery components in name order, and returns the expressions for their targets.
@@ -36,7 +36,7 @@ pub fn discoveries(
                 ));
                 continue;
             }
-            let mut body = Body::index(node.line);
+            let mut body = Body::at_line(node.line);
             let (label, mut config) = (numbered(label, index), report.section(&key, node));
             match &*kind {
                 "azure" => azure(&mut config, report),
@@ -45,7 +45,7 @@ pub fn discoveries(
                 "digitalocean" => digitalocean(&mut config, report),
                 _ => {}
             }
-            body.fill(schema, config, &DIALECT, &key, report);
+            body.fill(schema, config, &KEY_MAPPING, &key, report);
             out.extend(block::component(&name, &label, &body, report));
             targets.push(format!("{name}.{label}.targets"));
         }

@@ -40,13 +40,13 @@ fn element_type<'a>(type_name: &'a str, outer: &str) -> Option<&'a str> {
 fn scalar(text: &str, is_quoted: bool, type_name: &str) -> String {
     match type_name {
         "duration" => quoted(&duration(text)),
-        "number" | "any" if !is_quoted && is_plain(text) => text.to_owned(),
+        "number" | "any" if !is_quoted && is_plain_literal(text) => text.to_owned(),
         _ => quoted(text),
     }
 }
 
 /// Whether the text is also a valid boolean or number literal in the configuration language.
-fn is_plain(text: &str) -> bool {
+fn is_plain_literal(text: &str) -> bool {
     ["true", "false"].contains(&text)
         || text.starts_with(|first: char| first.is_ascii_digit() || first == '-')
             && text.parse::<f64>().is_ok_and(f64::is_finite)
@@ -65,21 +65,21 @@ pub fn size(text: &str) -> String {
 
 /// The same, but returns `None` for an invalid size.
 pub fn parse_size(text: &str) -> Option<String> {
-    let unit = text.trim_start_matches(|one: char| one.is_ascii_digit() || one == '.');
+    let unit = text.trim_start_matches(|character: char| character.is_ascii_digit() || character == '.');
     let prefix = unit.trim().to_lowercase();
     let prefix = prefix.trim_end_matches('b').trim_end_matches('i');
-    let power = ["", "k", "m", "g", "t"].iter().position(|known| *known == prefix);
+    let power = ["", "k", "m", "g", "t"].iter().position(|candidate| *candidate == prefix);
     let number = text[..text.len() - unit.len()].parse::<f64>().ok().filter(|size| *size >= 0.0);
     let (power, number) = (power?, number?);
     let mut bytes = (number * 1024_f64.powi(power as i32)) as u64; // truncated, as in Promtail
-    let mut written = String::new();
+    let mut formatted = String::new();
     for (shift, unit) in [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB"), (0, "B")] {
         if bytes >> shift > 0 {
-            written += &format!("{}{unit}", bytes >> shift);
+            formatted += &format!("{}{unit}", bytes >> shift);
             bytes &= (1 << shift) - 1;
         }
     }
-    Some(quoted(if written.is_empty() { "0B" } else { &written }))
+    Some(quoted(if formatted.is_empty() { "0B" } else { &formatted }))
 }
 
 /// `[a, b]`
@@ -101,16 +101,18 @@ pub fn object(pairs: impl Iterator<Item = (String, String)>) -> String {
 pub fn concat_targets(lists: &[String]) -> String {
     match lists {
         [] => "[]".to_owned(),
-        [one] => one.clone(),
+        [single] => single.clone(),
         many => format!("array.concat(\n{},\n)", many.join(",\n")),
     }
 }
 
 /// Converts a name to a component label as Alloy's converters do: `_` replaces invalid characters and
 /// precedes a leading digit.
-pub fn label_of(name: &str) -> String {
-    let mut label: String =
-        name.chars().map(|one| if one.is_ascii_alphanumeric() { one } else { '_' }).collect();
+pub fn to_label(name: &str) -> String {
+    let mut label: String = name
+        .chars()
+        .map(|character| if character.is_ascii_alphanumeric() { character } else { '_' })
+        .collect();
     if label.starts_with(|first: char| first.is_ascii_digit()) || label.is_empty() {
         label.insert(0, '_');
     }
@@ -176,7 +178,7 @@ mod tests {
     #[test]
     fn any_name_becomes_a_label() {
         for (name, label) in [("a-b c", "a_b_c"), ("1st", "_1st"), ("", "_"), ("é", "_")] {
-            assert_eq!(label_of(name), label);
+            assert_eq!(to_label(name), label);
         }
     }
 }

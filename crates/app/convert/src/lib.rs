@@ -8,7 +8,7 @@ mod conventions;
 mod differences;
 mod discoveries;
 mod expression;
-mod extra;
+mod extra_args;
 mod opentelemetry;
 mod prometheus;
 mod promtail;
@@ -21,7 +21,7 @@ mod yaml;
 use catalog::Catalog;
 pub use catalog::Families;
 use clap::ValueEnum;
-use extra::ExtraArgs;
+use extra_args::ExtraArgs;
 use yaml::{Node, Section, Value};
 
 /// The format of a source file.
@@ -72,7 +72,7 @@ impl Format {
         let blocks = blocks.join("\n");
         let text = syntax::format("", &blocks).unwrap_or(blocks);
         if !report.has_errors {
-            check(&text, report);
+            validate_output(&text, report);
         }
         text
     }
@@ -102,7 +102,7 @@ pub fn convert(
     }?;
     let jobs_path = format.jobs_path();
     if clustering && (jobs_path.is_empty() || prometheus::enable_clustering(&mut node, jobs_path) == 0) {
-        report.note("--clustering has no effect: the file has no job that scrapes metrics");
+        report.warn("--clustering has no effect: the file has no job that scrapes metrics");
     }
     match node.value {
         Value::Map(config) => Ok(format.convert(config, extra, report)),
@@ -111,11 +111,11 @@ pub fn convert(
 }
 
 /// Validates the result, which may have colliding labels or cyclic pipelines.
-fn check(text: &str, report: &mut Report) {
+fn validate_output(text: &str, report: &mut Report) {
     let source = runtime::Source::text("result", text);
-    let findings = runtime::validate(&source, report.catalog.0, syntax::Stability::Experimental, "");
-    if findings.diagnostics.has_errors() {
-        report.error(format!("the result is not a valid configuration: {}", findings.diagnostics));
+    let validation = runtime::validate(&source, report.catalog.0, syntax::Stability::Experimental, "");
+    if validation.diagnostics.has_errors() {
+        report.error(format!("the result is not a valid configuration: {}", validation.diagnostics));
     }
 }
 
@@ -158,7 +158,7 @@ impl Report {
     /// Removes keys that do not affect the data, with a warning.
     fn ignore_keys(&mut self, location: &str, section: &mut Section, keys: &[&str]) {
         for (key, node) in section.take_all(keys).0 {
-            self.warning(&format!("{location} {key}"), node.line, "it would have no effect");
+            self.warn_omitted(&format!("{location} {key}"), node.line, "it would have no effect");
         }
     }
 
@@ -177,20 +177,20 @@ impl Report {
     }
 
     /// Warns about an omitted setting, and names the alternative.
-    fn warning(&mut self, setting: &str, line: usize, alternative: &str) {
-        self.note(&format!("line {line}: {setting} is omitted: {alternative}"));
+    fn warn_omitted(&mut self, setting: &str, line: usize, alternative: &str) {
+        self.warn(&format!("line {line}: {setting} is omitted: {alternative}"));
     }
 
     /// Suggests a manual addition where the output, which matches Alloy's, behaves differently than the
     /// source.
-    fn advise(&mut self, line: usize, difference: &str, location: &str, addition: &str) {
-        self.note(&format!(
+    fn suggest_addition(&mut self, line: usize, difference: &str, location: &str, addition: &str) {
+        self.warn(&format!(
             "line {line}: {difference}: to keep the original behavior, give {location} `{addition}`"
         ));
     }
 
     /// Warns about a minor difference.
-    fn note(&mut self, text: &str) {
+    fn warn(&mut self, text: &str) {
         self.add(format!("(Warning) {text}"));
     }
 

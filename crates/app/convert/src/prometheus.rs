@@ -10,13 +10,13 @@ use super::Report;
 use super::block::{self, Body, KeyMapping};
 use super::differences;
 use super::discoveries::{discoveries, static_targets};
-use super::expression::{concat_targets, expression, label_of, list, unique_label};
+use super::expression::{concat_targets, expression, list, to_label, unique_label};
 use super::variables::convert_variables;
 use super::yaml::{Node, Section, Value};
 
 /// The Prometheus keys that have a different argument name.
-pub const DIALECT: KeyMapping = KeyMapping {
-    names: &[
+pub const KEY_MAPPING: KeyMapping = KeyMapping {
+    renames: &[
         ("ca", "ca_pem"),
         ("cert", "cert_pem"),
         ("key", "key_pem"),
@@ -25,13 +25,13 @@ pub const DIALECT: KeyMapping = KeyMapping {
         ("filters", "filter"),
         ("fallback_scrape_protocol", "scrape_fallback_protocol"),
     ],
-    inner: &[],
+    flattened_blocks: &[],
 };
 
 /// <https://prometheus.io/docs/prometheus/latest/configuration/configuration/>
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The settings that jobs inherit from `global`.
-const INHERITED: [&str; 13] = [
+const INHERITED_KEYS: [&str; 13] = [
     "scrape_interval",
     "scrape_timeout",
     "scrape_protocols",
@@ -71,10 +71,10 @@ pub fn convert(config: Section, report: &mut Report) -> Vec<String> {
 /// Converts one of several configurations, whose labels begin with `prefix`.
 pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<String> {
     let mut writes = Vec::new();
-    let label = if prefix.is_empty() { "default".to_owned() } else { label_of(prefix) };
+    let label = if prefix.is_empty() { "default".to_owned() } else { to_label(prefix) };
     write_remote_write(&mut config, &label, &mut writes, report);
     let receiver = if writes.is_empty() {
-        report.note("no data will be sent: the file has no remote_write");
+        report.warn("no data will be sent: the file has no remote_write");
         "[]".to_owned()
     } else {
         format!("[prometheus.remote_write.{label}.receiver]")
@@ -104,15 +104,15 @@ pub fn enable_clustering(node: &mut Node, key_path: &[&str]) -> usize {
 }
 
 /// A job's label.
-pub fn label_in(prefix: &str, name: &str) -> String {
-    if prefix.is_empty() { label_of(name) } else { label_of(&format!("{prefix}_{name}")) }
+pub fn prefixed_label(prefix: &str, name: &str) -> String {
+    if prefix.is_empty() { to_label(name) } else { to_label(&format!("{prefix}_{name}")) }
 }
 
 /// Converts the scrape jobs, which forward to `receiver`.
 pub fn jobs(mut config: Section, prefix: &str, receiver: &str, report: &mut Report) -> Vec<String> {
     let mut blocks = Blocks::default();
     let mut global = config.take_section("global");
-    let defaults = global.take_all(&INHERITED);
+    let defaults = global.take_all(&INHERITED_KEYS);
     for job in config.take_list("scrape_configs") {
         scrape(job, &defaults, [prefix, receiver], &mut blocks, report);
     }
@@ -140,7 +140,7 @@ fn write_remote_write(config: &mut Section, label: &str, out: &mut Vec<String>, 
     }
     let endpoint = schema.field("endpoint").and_then(|field| field.nested);
     for node in endpoints {
-        let mut inner = Body::index(node.line);
+        let mut inner = Body::at_line(node.line);
         let mut section = report.section("remote_write", node);
         for block in ALWAYS_WRITTEN {
             if !section.has(block) {
@@ -148,7 +148,7 @@ fn write_remote_write(config: &mut Section, label: &str, out: &mut Vec<String>, 
             }
         }
         if let Some(endpoint) = endpoint {
-            inner.fill(endpoint(), section, &DIALECT, "remote_write", report);
+            inner.fill(endpoint(), section, &KEY_MAPPING, "remote_write", report);
             inner.keep(&ALWAYS_WRITTEN);
         }
         body.add("endpoint", inner);
@@ -165,15 +165,15 @@ fn scrape(
 ) {
     let line = job.line;
     let mut job = report.section("scrape_configs", job);
-    let name = name_of(&job, line, &mut blocks.names, report);
+    let name = validated_job_name(&job, line, &mut blocks.names, report);
     // Omit the `integrations/` prefix from an integration's label.
     let short_name = name.strip_prefix("integrations/").filter(|_| prefix == "integrations");
-    let label = unique_label(label_in(prefix, short_name.unwrap_or(&name)), &mut blocks.labels);
+    let label = unique_label(prefixed_label(prefix, short_name.unwrap_or(&name)), &mut blocks.labels);
     let has_timeout = job.has("scrape_timeout");
     job.0.retain(|(_, node)| !node.is_null());
     job.inherit(defaults.clone());
     if !has_timeout {
-        shorten_timeout(&mut job);
+        cap_timeout(&mut job);
     }
     differences::warn(&job, report);
     let job_name = match job.take("job_name").map(|node| node.value) {
@@ -201,16 +201,16 @@ fn scrape(
         blocks.relabeled.extend(block::component("discovery.relabel", &label, &body, report));
         targets = format!("discovery.relabel.{label}.output");
     }
-    let mut body = Body::index(line);
+    let mut body = Body::at_line(line);
     body.set("targets", targets).set("forward_to", forward_to).set("job_name", job_name);
     if let Some(schema) = report.catalog.schema("prometheus.scrape") {
-        body.fill(schema, job, &DIALECT, "scrape_configs", report);
+        body.fill(schema, job, &KEY_MAPPING, "scrape_configs", report);
     }
     blocks.scrapes.extend(block::component("prometheus.scrape", &label, &body, report));
 }
 
 /// Returns a job's name. Like Prometheus, rejects missing and duplicate names, because series could collide.
-fn name_of(job: &Section, line: usize, used: &mut HashSet<String>, report: &mut Report) -> String {
+fn validated_job_name(job: &Section, line: usize, used: &mut HashSet<String>, report: &mut Report) -> String {
     let (line, name) =
         job.get("job_name").map_or((line, Some(String::new())), |node| (node.line, node.clone().text()));
     // A name with variables is known only at run time.
@@ -224,10 +224,10 @@ fn name_of(job: &Section, line: usize, used: &mut HashSet<String>, report: &mut 
 }
 
 /// Caps an inherited or default timeout at the job's interval, as Prometheus does.
-fn shorten_timeout(job: &mut Section) {
+fn cap_timeout(job: &mut Section) {
     const TIMEOUT: &str = "scrape_timeout";
     let duration = |key| {
-        let (_, node) = job.0.iter().find(|(known, _)| known == key)?;
+        let (_, node) = job.0.iter().find(|(candidate, _)| candidate == key)?;
         model::duration::parse(&node.clone().text()?)
     };
     let Some(interval) = duration("scrape_interval") else { return };
@@ -244,7 +244,7 @@ pub fn relabel_body(rules: Vec<Node>, location: &str, report: &mut Report) -> Bo
     for node in rules {
         let mut inner = Body::default();
         if let Some(rule) = rule {
-            inner.fill(rule(), report.section(location, node), &DIALECT, location, report);
+            inner.fill(rule(), report.section(location, node), &KEY_MAPPING, location, report);
         }
         body.add("rule", inner);
     }

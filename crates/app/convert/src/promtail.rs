@@ -9,17 +9,17 @@ use super::Report;
 use super::block::{self, Body, KeyMapping};
 use super::discoveries::{discoveries, static_targets};
 use super::expression::{
-    concat_targets, expression, label_of, list, numbered, size as size_of, unique_label,
+    concat_targets, expression, list, numbered, size as size_of, to_label, unique_label,
 };
-use super::extra::ExtraArgs;
-use super::prometheus::{label_in, relabel_body};
+use super::extra_args::ExtraArgs;
+use super::prometheus::{prefixed_label, relabel_body};
 use super::stages;
 use super::variables::{convert_variables, first_variable};
 use super::yaml::{Node, Section, Value};
 
 /// The Promtail keys that have a different argument name.
-const DIALECT: KeyMapping = KeyMapping {
-    names: &[
+const KEY_MAPPING: KeyMapping = KeyMapping {
+    renames: &[
         ("batchwait", "batch_wait"),
         ("timeout", "remote_timeout"),
         ("min_period", "min_backoff_period"),
@@ -39,14 +39,14 @@ const DIALECT: KeyMapping = KeyMapping {
         ("cert", "cert_pem"),
         ("key", "key_pem"),
     ],
-    inner: &[],
+    flattened_blocks: &[],
 };
 
 /// Promtail's default positions file.
-const POSITIONS: &str = "/var/log/positions.yaml";
+const DEFAULT_POSITIONS_FILE: &str = "/var/log/positions.yaml";
 
 /// A field selector for the local node, since pod logs are read from its files.
-const OWN_NODE: &str = "\"spec.nodeName=\" + coalesce(sys.env(\"HOSTNAME\"), constants.hostname)";
+const LOCAL_NODE_SELECTOR: &str = "\"spec.nodeName=\" + coalesce(sys.env(\"HOSTNAME\"), constants.hostname)";
 
 /// The sources that need no targets: the section, the component, and the nested block for the section's
 /// settings, if any.
@@ -59,7 +59,7 @@ const SOURCES: [(&str, &str, Option<&str>); 5] = [
 ];
 
 /// What all jobs share.
-struct Global {
+struct SharedSettings {
     prefix: String,
     writers: String,
     /// An expression.
@@ -76,7 +76,7 @@ pub fn convert(config: Section, extra: ExtraArgs, report: &mut Report) -> Vec<St
 
 /// Converts one of several configurations, whose labels begin with `prefix`.
 pub fn instance(mut config: Section, prefix: &str, expand_env: bool, report: &mut Report) -> Vec<String> {
-    let writer = if prefix.is_empty() { "default".to_owned() } else { label_of(prefix) };
+    let writer = if prefix.is_empty() { "default".to_owned() } else { to_label(prefix) };
     let mut jobs = config.take_list("scrape_configs");
     variables(&mut config, &mut jobs, expand_env, report);
     let mut clients = config.take_list("clients");
@@ -85,19 +85,21 @@ pub fn instance(mut config: Section, prefix: &str, expand_env: bool, report: &mu
         config.take("client").filter(|node| node.clone().section().take_text("url").as_deref() != Some("")),
     );
     if clients.is_empty() {
-        report.note("no data will be sent: the file has no clients");
+        report.warn("no data will be sent: the file has no clients");
     }
     let mut limits = config.take_section("limits_config");
     let streams = limits.take_text("max_streams").filter(|streams| streams != "0");
     let [mut positions, mut targets, mut shared] =
         ["positions", "target_config", "global"].map(|key| config.take_section(key));
     report.ignore_keys("positions", &mut positions, &["sync_period", "ignore_invalid_yaml"]);
-    let global = Global {
+    let global = SharedSettings {
         prefix: prefix.to_owned(),
         writers: list(
             (0..clients.len()).map(|index| format!("loki.write.{}.receiver", numbered(&writer, index))),
         ),
-        positions: positions.take("filename").map_or(quoted(POSITIONS), |node| expression(&node, "string")),
+        positions: positions
+            .take("filename")
+            .map_or(quoted(DEFAULT_POSITIONS_FILE), |node| expression(&node, "string")),
         sync_period: targets.take("sync_period"),
         file_watch: shared.take("file_watch_config"),
         limits: stages::from_limits(&mut limits, report),
@@ -111,10 +113,10 @@ pub fn instance(mut config: Section, prefix: &str, expand_env: bool, report: &mu
         blocks.extend(write_client(client, &numbered(&writer, index), streams.as_deref(), report));
     }
     if config.take_section("tracing").take("enabled").and_then(|node| node.as_bool()) == Some(true) {
-        report.note("tracing is omitted: see the tracing block");
+        report.warn("tracing is omitted: see the tracing block");
     }
     if let Some(node) = config.take("server") {
-        report.warning("server", node.line, "configure the listener with the --server.http.* flags");
+        report.warn_omitted("server", node.line, "configure the listener with the --server.http.* flags");
     }
     targets.0.retain(|(key, node)| key != "stdin" || node.as_bool() != Some(false));
     let leftovers =
@@ -129,19 +131,19 @@ pub fn instance(mut config: Section, prefix: &str, expand_env: bool, report: &mu
 /// Converts variables to expressions: everywhere if expansion was enabled, otherwise only where `${A}` is
 /// unambiguous.
 fn variables(config: &mut Section, jobs: &mut [Node], expand_env: bool, report: &mut Report) {
-    let mut all = vec![config];
-    all.extend(jobs.iter_mut().filter_map(|job| match &mut job.value {
+    let mut sections = vec![config];
+    sections.extend(jobs.iter_mut().filter_map(|job| match &mut job.value {
         Value::Map(job) => Some(job),
         _ => None,
     }));
-    for (key, node) in all.into_iter().flat_map(|section| &mut section.0) {
+    for (key, node) in sections.into_iter().flat_map(|section| &mut section.0) {
         if ["job_name", "limits_config"].contains(&&**key) {
             continue; // needed during conversion
         }
         if expand_env || ["clients", "client", "static_configs", "positions"].contains(&&**key) {
             convert_variables(node, false);
         } else if let Some((name, line)) = first_variable(node) {
-            report.note(&format!(
+            report.warn(&format!(
                 "line {line}: ${{{name}}} is kept as literal text; if it is a variable, add \
                  --extra-args=-config.expand-env"
             ));
@@ -171,7 +173,7 @@ fn write_client(
     report: &mut Report,
 ) -> Option<String> {
     let labels = client.take("external_labels");
-    client.lift("backoff_config");
+    client.flatten_into_parent("backoff_config");
     report.ignore_keys("clients", &mut client, &["stream_lag_labels"]);
     if let Some(node) = client.take("batchsize") {
         let size = node.clone().text().map(|size| Value::Expression(size_of(&size)));
@@ -182,7 +184,7 @@ fn write_client(
     }
     let endpoint = report.catalog.schema("loki.write")?.field("endpoint")?.nested?;
     let (mut body, mut inner) = (Body::default(), Body::default());
-    inner.fill(endpoint(), client, &DIALECT, "clients", report);
+    inner.fill(endpoint(), client, &KEY_MAPPING, "clients", report);
     body.add("endpoint", inner);
     let labels = labels.map(|labels| expression(&labels, "map(string)"));
     body.set("external_labels", labels.unwrap_or("{}".to_owned()));
@@ -197,7 +199,7 @@ struct Job<'a> {
     config: Section,
     name: String,
     label: String,
-    global: &'a Global,
+    global: &'a SharedSettings,
     rules: Vec<Node>,
     stages: Vec<Node>,
     /// The `forward_to` expression of its sources.
@@ -207,9 +209,9 @@ struct Job<'a> {
 }
 
 impl<'a> Job<'a> {
-    fn new(mut config: Section, global: &'a Global, labels: &mut HashSet<String>) -> Self {
+    fn new(mut config: Section, global: &'a SharedSettings, labels: &mut HashSet<String>) -> Self {
         let name = config.take_text("job_name").unwrap_or_default();
-        let label = unique_label(label_in(&global.prefix, &name), labels);
+        let label = unique_label(prefixed_label(&global.prefix, &name), labels);
         let rules = config.take_list("relabel_configs");
         let stages = config.take_list("pipeline_stages");
         Self { config, name, label, global, rules, stages, receivers: None, relabeled: None }
@@ -218,20 +220,20 @@ impl<'a> Job<'a> {
     fn convert(mut self, out: &mut Vec<String>, report: &mut Report) {
         let containers = self.config.take_list("docker_sd_configs");
         self.select_local_pods();
-        let mut agents = self.config.take_all(&["consulagent_sd_configs"]);
+        let mut consul_agents = self.config.take_all(&["consulagent_sd_configs"]);
         let mut targets = discoveries(&mut self.config, &self.label, out, report);
         let static_list = static_targets(&mut self.config, Some("localhost"), report);
         if !static_list.is_empty() {
             targets.push(list(static_list));
         }
-        targets.extend(discoveries(&mut agents, &self.label, out, report));
+        targets.extend(discoveries(&mut consul_agents, &self.label, out, report));
         if !targets.is_empty() {
             self.files(&concat_targets(&targets), out, report);
         }
         for (section, component, block) in SOURCES {
             if let Some(node) = self.config.take(section) {
                 if section == "journal" {
-                    self.advise_on_position(node.line, report);
+                    self.suggest_legacy_position(node.line, report);
                 }
                 self.source(section, component, block, node.section(), out, report);
             }
@@ -242,10 +244,10 @@ impl<'a> Job<'a> {
         report.unsupported_keys("scrape_configs", self.config);
     }
 
-    fn advise_on_position(&self, line: usize, report: &mut Report) {
+    fn suggest_legacy_position(&self, line: usize, report: &mut Report) {
         let location = format!("loki.source.journal.{} a block `legacy_position` with", self.label);
         let lines = format!("file = {}` and `name = {}", self.global.positions, quoted(&self.name));
-        report.advise(
+        report.suggest_addition(
             line,
             "the journal is reread instead of resuming from Promtail's position",
             &location,
@@ -264,7 +266,7 @@ impl<'a> Job<'a> {
                 if role.as_deref() == Some("pod") {
                     let mut selector = Section::default();
                     selector.put("role", Value::Scalar("pod".to_owned(), true));
-                    selector.put("field", Value::Expression(OWN_NODE.to_owned()));
+                    selector.put("field", Value::Expression(LOCAL_NODE_SELECTOR.to_owned()));
                     section.put("selectors", Value::Map(selector));
                 }
             }
@@ -287,7 +289,7 @@ impl<'a> Job<'a> {
             &self.label,
             body,
             rest,
-            &DIALECT,
+            &KEY_MAPPING,
             "scrape_configs",
             report,
         ));
@@ -318,26 +320,34 @@ impl<'a> Job<'a> {
             outer.put(block, Value::Map(config));
             config = outer;
         }
-        out.extend(block::fill_component(component, &self.label, body, config, &DIALECT, section, report));
+        out.extend(block::fill_component(
+            component,
+            &self.label,
+            body,
+            config,
+            &KEY_MAPPING,
+            section,
+            report,
+        ));
     }
 
     fn docker(&mut self, label: &str, config: Section, out: &mut Vec<String>, report: &mut Report) {
-        let (mut own, mut client) = (Section::default(), config.clone());
+        let (mut source_config, mut client) = (Section::default(), config.clone());
         for key in ["host", "refresh_interval"] {
-            own.0.extend(client.take(key).map(|node| (key.to_owned(), node)));
+            source_config.0.extend(client.take(key).map(|node| (key.to_owned(), node)));
         }
         client.0.retain(|(key, _)| {
             !["port", "filters", "host_networking_host", "match_first_network"].contains(&&**key)
         });
         if !client.0.is_empty() {
-            own.put("http_client_config", Value::Map(client));
+            source_config.put("http_client_config", Value::Map(client));
         }
         out.extend(block::fill_component(
             "discovery.docker",
             label,
             Body::default(),
             config,
-            &DIALECT,
+            &KEY_MAPPING,
             "docker_sd_configs",
             report,
         ));
@@ -349,8 +359,8 @@ impl<'a> Job<'a> {
             "loki.source.docker",
             label,
             body,
-            own,
-            &DIALECT,
+            source_config,
+            &KEY_MAPPING,
             "docker_sd_configs",
             report,
         ));

@@ -9,12 +9,13 @@ use super::yaml::{Node, Section, Value};
 const RENAMED_STAGES: [(&str, &str); 2] = [("labeldrop", "label_drop"), ("labelallow", "label_keep")];
 
 /// Stages whose whole section is the argument `values`.
-const VALUES: [&str; 5] = ["labels", "static_labels", "structured_metadata", "label_drop", "label_keep"];
+const VALUES_STAGES: [&str; 5] =
+    ["labels", "static_labels", "structured_metadata", "label_drop", "label_keep"];
 
 /// Promtail's default metric prefix, which differs from the default here.
-const PREFIX: &str = "promtail_custom_";
+const METRIC_PREFIX: &str = "promtail_custom_";
 
-const DIALECT: KeyMapping = KeyMapping { names: &[], inner: &[] };
+const KEY_MAPPING: KeyMapping = KeyMapping { renames: &[], flattened_blocks: &[] };
 
 /// A stage: the name of its block, and the body.
 pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
@@ -39,7 +40,7 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
     };
     let mut body = Body::default();
     let mut section = match &*name {
-        _ if VALUES.contains(&&*name) => {
+        _ if VALUES_STAGES.contains(&&*name) => {
             if let Value::Map(values) = &mut config.value {
                 let unnamed = values.0.iter_mut().filter(|(_, node)| node.is_null());
                 unnamed.for_each(|(_, node)| node.value = Value::Expression("null".to_owned()));
@@ -62,7 +63,7 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
         ));
         return None;
     }
-    body.fill(nested(), section, &DIALECT, &format!("pipeline stage {name}"), report);
+    body.fill(nested(), section, &KEY_MAPPING, &format!("pipeline stage {name}"), report);
     Some((block, body))
 }
 
@@ -92,7 +93,7 @@ fn convert_drop(section: &mut Section) -> Result<(), (&'static str, usize)> {
 
 /// Converts a metrics stage. Each key becomes the `name` argument of a block.
 fn metrics(mut metrics: Section, report: &mut Report) -> Body {
-    metrics.0.sort_by(|one, other| one.0.cmp(&other.0));
+    metrics.0.sort_by(|left, right| left.0.cmp(&right.0));
     let mut body = Body::default();
     let schema =
         report.catalog.schema("loki.process").and_then(|schema| schema.field("stage.metrics")?.nested);
@@ -104,10 +105,10 @@ fn metrics(mut metrics: Section, report: &mut Report) -> Body {
             report.unsupported(&format!("{block} {name}"), line);
             continue;
         };
-        section.lift("config");
+        section.flatten_into_parent("config");
         if !section.has("prefix") {
-            let addition = format!("prefix = \"{PREFIX}\"");
-            report.advise(
+            let addition = format!("prefix = \"{METRIC_PREFIX}\"");
+            report.suggest_addition(
                 line,
                 "the metric name has a different prefix",
                 &format!("{block} {name}"),
@@ -119,7 +120,7 @@ fn metrics(mut metrics: Section, report: &mut Report) -> Body {
         if !section.has("max_idle_duration") {
             inner.set("max_idle_duration", "\"0s\"");
         }
-        inner.fill(nested(), section, &DIALECT, "pipeline stage metrics", report);
+        inner.fill(nested(), section, &KEY_MAPPING, "pipeline stage metrics", report);
         body.add(&block, inner);
     }
     body
@@ -138,7 +139,7 @@ pub fn from_limits(limits: &mut Section, report: &mut Report) -> Vec<(String, Bo
             body.set("drop", "true");
         }
         stages.push(("stage.limit".to_owned(), body));
-        report.note("limits_config: line limits apply to each job separately, not to all jobs together");
+        report.warn("limits_config: line limits apply to each job separately, not to all jobs together");
     }
     let truncates = limits.take_text("max_line_size_truncate").as_deref() == Some("true");
     if let Some(size) = limits.take_text("max_line_size").filter(|size| size != "0") {

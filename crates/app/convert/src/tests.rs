@@ -10,9 +10,9 @@ fn converted(format: Format, text: &str) -> (String, Vec<String>) {
 }
 
 fn assert_contains_all(text: &str, parts: &[&str]) {
-    let squeezed = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let normalized = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in parts {
-        assert!(squeezed.contains(part), "{part} is not in\n{text}");
+        assert!(normalized.contains(part), "{part} is not in\n{text}");
     }
 }
 
@@ -112,7 +112,7 @@ fn errors_have_source_line_numbers() {
 fn clustering_applies_to_jobs_but_not_integrations() {
     let jobs = "scrape_configs: [{job_name: a}, {job_name: b}]";
     let pipeline = "service: {pipelines: {metrics: {receivers: [prometheus], exporters: [debug]}}}";
-    for (file, shared) in [
+    for (file, clustered_jobs) in [
         (jobs.to_owned(), 2),
         (
             format!(
@@ -125,9 +125,9 @@ fn clustering_applies_to_jobs_but_not_integrations() {
     ] {
         let mut report = Report::new(catalog::test_families());
         let text = convert(&file, None, "", true, &mut report).unwrap();
-        assert_eq!(text.matches("clustering {\n\t\tenabled = true").count(), shared, "{text}");
+        assert_eq!(text.matches("clustering {\n\t\tenabled = true").count(), clustered_jobs, "{text}");
         assert!(!report.has_errors, "{:?}", report.lines);
-        assert_eq!(report.lines.concat().contains("--clustering has no effect"), shared == 0);
+        assert_eq!(report.lines.concat().contains("--clustering has no effect"), clustered_jobs == 0);
     }
 }
 
@@ -382,7 +382,7 @@ fn agent_endpoints_keep_their_generated_names() {
 
 /// A Windows-only test case whose expected output differs from that on Linux. The case
 /// `static_linux/promtail_prom` covers the same input.
-const ON_WINDOWS: &str = "static_windows/promtail_prom";
+const WINDOWS_ONLY_CASE: &str = "static_windows/promtail_prom";
 
 /// Needs a checkout of Alloy: `ALLOY_CHECKOUT=… cargo test alloys_pairs -- --nocapture`. Outputs that differ
 /// are written next to the expected files.
@@ -391,7 +391,7 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
     let Some(checkout) = std::env::var_os("ALLOY_CHECKOUT") else { return };
     let converters = PathBuf::from(checkout).join("internal/converter/internal");
     let (mut same, mut unsupported, mut different) = (0, 0, Vec::new());
-    for path in pairs_in(&converters) {
+    for path in expected_files_in(&converters) {
         let name = path.strip_prefix(&converters).unwrap().with_extension("").display().to_string();
         let expected = std::fs::read_to_string(&path).unwrap();
         let mut components = expected.lines().filter_map(|line| line.split_once(" \"")).map(|(name, _)| name);
@@ -416,11 +416,11 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
         }
     }
     println!("{same} identical, {} different, {unsupported} need an unsupported component", different.len());
-    assert_eq!(different, [ON_WINDOWS]);
+    assert_eq!(different, [WINDOWS_ONLY_CASE]);
 }
 
-fn pairs_in(dir: &Path) -> Vec<PathBuf> {
+fn expected_files_in(dir: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).unwrap().flatten().map(|entry| entry.path());
-    let paths = paths.flat_map(|path| if path.is_dir() { pairs_in(&path) } else { vec![path] });
+    let paths = paths.flat_map(|path| if path.is_dir() { expected_files_in(&path) } else { vec![path] });
     paths.filter(|path| path.extension().is_some_and(|end| end == "alloy")).collect()
 }

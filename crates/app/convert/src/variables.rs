@@ -5,18 +5,18 @@ use syntax::quoted;
 use super::yaml::{Node, Value};
 
 /// Converts strings with variables to expressions: `${env:HOST}:4317` becomes `coalesce(sys.env("HOST"),
-/// "") + ":4317"`. If `bare` is set, `$HOST` is also a variable.
-pub fn convert_variables(node: &mut Node, bare: bool) {
+/// "") + ":4317"`. If `allow_bare` is set, `$HOST` is also a variable.
+pub fn convert_variables(node: &mut Node, allow_bare: bool) {
     match &mut node.value {
         Value::Scalar(text, _) => {
-            if let Some(expression) = variables(text, bare) {
+            if let Some(expression) = variables(text, allow_bare) {
                 node.value = Value::Expression(expression);
             } else {
                 *text = text.replace("$$", "$");
             }
         }
-        Value::List(items) => items.iter_mut().for_each(|node| convert_variables(node, bare)),
-        Value::Map(section) => section.0.iter_mut().for_each(|(_, node)| convert_variables(node, bare)),
+        Value::List(items) => items.iter_mut().for_each(|node| convert_variables(node, allow_bare)),
+        Value::Map(section) => section.0.iter_mut().for_each(|(_, node)| convert_variables(node, allow_bare)),
         Value::Expression(_) => {}
     }
 }
@@ -54,11 +54,12 @@ pub fn expand(file: &str, value_of: impl Fn(&str) -> Option<String>) -> String {
 
 /// Splits leading braces into their content and the rest. `{1}` is a regex group and does not match.
 fn in_braces(text: &str) -> Option<(&str, &str)> {
-    let inside =
-        text.strip_prefix('{').filter(|inside| !inside.starts_with(|one: char| one.is_ascii_digit()))?;
+    let inside = text
+        .strip_prefix('{')
+        .filter(|inside| !inside.starts_with(|character: char| character.is_ascii_digit()))?;
     let mut depth = 1;
-    let end = inside.find(|one| {
-        depth += i32::from(one == '{') - i32::from(one == '}');
+    let end = inside.find(|character| {
+        depth += i32::from(character == '{') - i32::from(character == '}');
         depth == 0
     })?;
     Some((&inside[..end], &inside[end + 1..]))
@@ -66,26 +67,30 @@ fn in_braces(text: &str) -> Option<(&str, &str)> {
 
 /// `NAME:-default`, also with `:=` or `=`.
 fn split_default(variable: &str) -> (&str, &str) {
-    let found = [":-", ":=", "="].into_iter().filter_map(|sign| variable.split_once(sign));
-    found.min_by_key(|(name, _)| name.len()).unwrap_or((variable, ""))
+    let splits = [":-", ":=", "="].into_iter().filter_map(|separator| variable.split_once(separator));
+    splits.min_by_key(|(name, _)| name.len()).unwrap_or((variable, ""))
 }
 
-fn variables(text: &str, bare: bool) -> Option<String> {
-    let (mut parts, mut literal, mut rest, mut found) = (Vec::new(), String::new(), text, false);
+fn variables(text: &str, allow_bare: bool) -> Option<String> {
+    let (mut parts, mut literal, mut rest, mut has_variable) = (Vec::new(), String::new(), text, false);
     while let Some(index) = rest.find('$') {
         literal += &rest[..index];
         let after = &rest[index + 1..];
         let in_braces = in_braces(after);
-        let word = after.find(|one: char| !one.is_ascii_alphanumeric() && one != '_').unwrap_or(after.len());
-        let is_name = word > 0 && !after.starts_with(|first: char| first.is_ascii_digit());
-        if let Some((inside, tail)) = in_braces.or_else(|| (bare && is_name).then(|| after.split_at(word))) {
+        let name_len = after
+            .find(|character: char| !character.is_ascii_alphanumeric() && character != '_')
+            .unwrap_or(after.len());
+        let is_name = name_len > 0 && !after.starts_with(|first: char| first.is_ascii_digit());
+        if let Some((inside, tail)) =
+            in_braces.or_else(|| (allow_bare && is_name).then(|| after.split_at(name_len)))
+        {
             let name = inside.strip_prefix("env:").unwrap_or(inside);
             let (name, default) = split_default(name);
             if !literal.is_empty() {
                 parts.push(quoted(&std::mem::take(&mut literal)));
             }
             parts.push(format!("coalesce(sys.env({}), {})", quoted(name), quoted(default)));
-            (rest, found) = (tail, true);
+            (rest, has_variable) = (tail, true);
         } else {
             // `$$` and a lone `$` both produce a dollar sign.
             literal.push('$');
@@ -96,7 +101,7 @@ fn variables(text: &str, bare: bool) -> Option<String> {
     if !literal.is_empty() {
         parts.push(quoted(&literal));
     }
-    found.then(|| parts.join(" + "))
+    has_variable.then(|| parts.join(" + "))
 }
 
 #[cfg(test)]

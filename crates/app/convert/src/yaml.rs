@@ -121,7 +121,7 @@ impl Section {
     }
 
     /// Moves the keys of a nested section into this one.
-    pub fn lift(&mut self, key: &str) {
+    pub fn flatten_into_parent(&mut self, key: &str) {
         let inner = self.take_section(key);
         self.0.extend(inner.0);
     }
@@ -222,12 +222,12 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
         if self.depth > MAX_DEPTH {
             return Err(format!("line {line}: nesting is too deep"));
         }
-        let node = self.inner(event, line);
+        let node = self.parse_node(event, line);
         self.depth -= 1;
         node
     }
 
-    fn inner(&mut self, event: Event<'a>, line: usize) -> Result<Node, String> {
+    fn parse_node(&mut self, event: Event<'a>, line: usize) -> Result<Node, String> {
         self.nodes_left = self.nodes_left.checked_sub(1).ok_or("the file is too large")?;
         let (anchor, value) = match event {
             Event::Scalar(text, style, anchor, _) => {
@@ -247,7 +247,8 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
             Event::Alias(id) => {
                 let node =
                     self.anchors.get(&id).cloned().ok_or_else(|| format!("line {line}: unknown alias"))?;
-                self.nodes_left = self.nodes_left.checked_sub(count(&node)).ok_or("the file is too large")?;
+                self.nodes_left =
+                    self.nodes_left.checked_sub(count_nodes(&node)).ok_or("the file is too large")?;
                 return Ok(node);
             }
             other => return Err(format!("line {line}: unexpected {other:?}")),
@@ -270,8 +271,8 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
                 .node(event, line)?
                 .text()
                 .ok_or_else(|| format!("line {line}: a key must be a string"))?;
-            let (event, index) = self.next()?;
-            let node = self.node(event, index)?;
+            let (event, value_line) = self.next()?;
+            let node = self.node(event, value_line)?;
             if key == "<<" {
                 node.items().into_iter().for_each(|inherited| section.inherit(inherited.section()));
                 continue;
@@ -309,7 +310,7 @@ pub fn write(node: &Node) -> String {
 fn scalar(text: &str) -> String {
     let plain = Value::plain(text).node();
     let is_word = text.starts_with(char::is_alphabetic)
-        && text.chars().all(|one| one.is_alphanumeric() || "_-./".contains(one));
+        && text.chars().all(|character| character.is_alphanumeric() || "_-./".contains(character));
     if is_word && plain.as_bool().is_none() && !plain.is_null() {
         text.to_owned()
     } else if text.contains(char::is_control) {
@@ -319,10 +320,10 @@ fn scalar(text: &str) -> String {
     }
 }
 
-fn count(node: &Node) -> usize {
+fn count_nodes(node: &Node) -> usize {
     1 + match &node.value {
         Value::Scalar(..) | Value::Expression(_) => 0,
-        Value::List(items) => items.iter().map(count).sum(),
-        Value::Map(section) => section.0.iter().map(|(_, node)| count(node)).sum(),
+        Value::List(items) => items.iter().map(count_nodes).sum(),
+        Value::Map(section) => section.0.iter().map(|(_, node)| count_nodes(node)).sum(),
     }
 }

@@ -146,9 +146,20 @@ prometheus.remote_write "probe" {
 }
 "#;
         assert_eq!(pipeline.to_string(), expected);
-        let three = Pipeline { endpoints: 3, relabel_rules: 8, ..pipeline.clone() }.to_string();
-        assert_eq!((three.matches("endpoint {").count(), three.matches("rule {").count()), (3, 8), "{three}");
-        assert!(three.contains("forward_to      = [prometheus.relabel.probe.receiver]"), "{three}");
+        let with_three_endpoints =
+            Pipeline { endpoints: 3, relabel_rules: 8, ..pipeline.clone() }.to_string();
+        assert_eq!(
+            (
+                with_three_endpoints.matches("endpoint {").count(),
+                with_three_endpoints.matches("rule {").count()
+            ),
+            (3, 8),
+            "{with_three_endpoints}"
+        );
+        assert!(
+            with_three_endpoints.contains("forward_to      = [prometheus.relabel.probe.receiver]"),
+            "{with_three_endpoints}"
+        );
         let standalone = Pipeline {
             clustering: false,
             batch_deadline: None,

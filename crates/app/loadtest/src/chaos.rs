@@ -87,28 +87,28 @@ pub enum ChaosError {
     DirectoryInUse(PathBuf),
 }
 
-/// Runs the seeds until all have finished or the process is interrupted. Calls `finished` after each seed.
+/// Runs the seeds until all have finished or the process is interrupted. Calls `on_finished` after each seed.
 ///
 /// # Errors
 /// The binary cannot run, or a seed's directory already exists.
 pub async fn run(
     options: Options,
     seeds: &Seeds,
-    mut finished: impl FnMut(&SeedReport),
+    mut on_finished: impl FnMut(&SeedReport),
 ) -> Result<Summary, ChaosError> {
     let mut directories = options.dir.iter().flat_map(|dir| seeds.0.iter().map(|seed| seed_dir(dir, *seed)));
-    if let Some(used) = directories.find(|dir| dir.exists()) {
-        return Err(ChaosError::DirectoryInUse(used));
+    if let Some(existing) = directories.find(|dir| dir.exists()) {
+        return Err(ChaosError::DirectoryInUse(existing));
     }
     let has_backlog_wait = run_help(&options.binary).await?.contains(driver::BACKLOG_WAIT_FLAG);
     let options = Arc::new(options);
-    let mut waiting = seeds.0.iter();
+    let mut pending_seeds = seeds.0.iter();
     let mut running = JoinSet::new();
     let mut reports = Vec::new();
     let mut interrupt = std::pin::pin!(interrupted());
     let interrupted = loop {
         while running.len() < options.jobs.max(1)
-            && let Some(seed) = waiting.next()
+            && let Some(seed) = pending_seeds.next()
         {
             running.spawn(driver::run(Arc::clone(&options), Schedule::new(*seed), has_backlog_wait));
         }
@@ -116,7 +116,7 @@ pub async fn run(
             () = &mut interrupt => break true,
             next = running.join_next() => match next {
                 Some(Ok(report)) => {
-                    finished(&report);
+                    on_finished(&report);
                     reports.push(report);
                 }
                 Some(Err(error)) => std::panic::resume_unwind(error.into_panic()),
@@ -134,11 +134,11 @@ fn seed_dir(dir: &Path, seed: u64) -> PathBuf {
 }
 
 async fn run_help(binary: &Path) -> Result<String, ChaosError> {
-    let failed = |reason| ChaosError::Binary { binary: binary.to_owned(), reason };
+    let binary_error = |reason| ChaosError::Binary { binary: binary.to_owned(), reason };
     let output = Command::new(binary).args(["run", "--help"]).kill_on_drop(true).output().await;
-    let output = output.map_err(|error| failed(error.to_string()))?;
+    let output = output.map_err(|error| binary_error(error.to_string()))?;
     if !output.status.success() {
-        return Err(failed(output.status.to_string()));
+        return Err(binary_error(output.status.to_string()));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

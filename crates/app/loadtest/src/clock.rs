@@ -18,7 +18,7 @@ pub fn millis(duration: Duration) -> i64 {
 /// An invalid duration.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{text:?} is not a duration: use numbers with units, such as 500ms, 10s, 2m or 1h30m")]
-pub struct BadDuration {
+pub struct ParseDurationError {
     text: String,
 }
 
@@ -27,10 +27,10 @@ pub struct BadDuration {
 /// # Errors
 ///
 /// Fails if the unit is unknown, or the duration is negative or longer than 365 days.
-pub fn parse_duration(text: &str) -> Result<Duration, BadDuration> {
+pub fn parse_duration(text: &str) -> Result<Duration, ParseDurationError> {
     const YEAR: Duration = Duration::from_secs(365 * 86_400);
     let parsed = syntax::parse_duration(text.trim()).ok().filter(|d| *d <= YEAR);
-    parsed.ok_or_else(|| BadDuration { text: text.to_owned() })
+    parsed.ok_or_else(|| ParseDurationError { text: text.to_owned() })
 }
 
 #[cfg(test)]

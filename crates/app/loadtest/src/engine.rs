@@ -133,24 +133,24 @@ pub enum EngineError {
     #[error(transparent)]
     LocalCluster(#[from] ClusterError),
     /// A step selects a node that is not running.
-    #[error("{action}: {choice} is not running at that time; use --dir to keep and inspect its log")]
+    #[error("{action}: {selector} is not running at that time; use --dir to keep and inspect its log")]
     NodeNotRunning {
         /// The action.
         action: &'static str,
         /// The node selector.
-        choice: NodeSelector,
+        selector: NodeSelector,
     },
     /// The task of a step panicked or was canceled.
     #[error("a step was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
     /// The first samples did not arrive in time.
     #[error(
-        "only {seen} of {targets} targets were scraped and received within {timeout:?} after all nodes \
+        "only {received} of {targets} targets were scraped and received within {timeout:?} after all nodes \
          were ready; log tail of the first node:\n{log}"
     )]
     NoSamples {
         /// The number of targets with received samples.
-        seen: usize,
+        received: usize,
         /// The number of targets.
         targets: usize,
         /// The timeout that elapsed.

@@ -33,23 +33,23 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 pub(crate) const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// The response type of a handler.
-pub(crate) type Reply = Response<ChunkedBody>;
+pub(crate) type HttpResponse = Response<ChunkedBody>;
 
 /// Handles the requests of one listener.
 pub(crate) trait Handler: Send + Sync + 'static {
     /// Handles one request. Errors are returned as responses.
-    fn handle(&self, request: Request<Incoming>) -> impl Future<Output = Reply> + Send;
+    fn handle(&self, request: Request<Incoming>) -> impl Future<Output = HttpResponse> + Send;
 }
 
 /// A type-erased handler, so that hyper's server is compiled only once.
 type BoxHandler = Arc<dyn Fn(Request<Incoming>) -> ResponseFuture + Send + Sync>;
-type ResponseFuture = Pin<Box<dyn Future<Output = Result<Reply, Infallible>> + Send>>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Result<HttpResponse, Infallible>> + Send>>;
 
 /// An HTTP server. Dropping it closes the listener and its connections.
 #[derive(Debug)]
 pub(crate) struct Server {
     address: SocketAddr,
-    accepting: JoinHandle<()>,
+    accept_task: JoinHandle<()>,
 }
 
 impl Server {
@@ -63,14 +63,17 @@ impl Server {
             let handler = Arc::clone(&handler);
             Box::pin(async move { Ok(handler.handle(request).await) })
         });
-        Ok(Self { address: listener.local_addr()?, accepting: tokio::spawn(accept(listener, boxed_handler)) })
+        Ok(Self {
+            address: listener.local_addr()?,
+            accept_task: tokio::spawn(accept(listener, boxed_handler)),
+        })
     }
 
     /// Closes the listener and its connections but keeps the port bound, so that new connections are refused.
     pub(crate) async fn suspend(mut self) -> io::Result<ReservedPort> {
-        self.accepting.abort();
+        self.accept_task.abort();
         // The task owns the listener and drops it only when the abort takes effect.
-        let _ = (&mut self.accepting).await;
+        let _ = (&mut self.accept_task).await;
         let socket = if self.address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.set_reuseaddr(true)?;
         socket.bind(self.address)?;
@@ -96,7 +99,7 @@ impl ReservedPort {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accept_task.abort();
     }
 }
 
@@ -159,17 +162,21 @@ impl Body for ChunkedBody {
 }
 
 /// Builds a plain-text response of one line, or an empty one.
-pub(crate) fn text(status: StatusCode, message: &str) -> Reply {
+pub(crate) fn text(status: StatusCode, message: &str) -> HttpResponse {
     let body = if message.is_empty() { Vec::new() } else { vec![Bytes::from(format!("{message}\n"))] };
-    with_type(status, HeaderValue::from_static("text/plain; charset=utf-8"), body)
+    with_content_type(status, HeaderValue::from_static("text/plain; charset=utf-8"), body)
 }
 
 /// Builds a response with a content type.
-pub(crate) fn with_type(status: StatusCode, content_type: HeaderValue, body: Vec<Bytes>) -> Reply {
-    let mut reply = Response::new(ChunkedBody::from(body));
-    *reply.status_mut() = status;
-    reply.headers_mut().insert(header::CONTENT_TYPE, content_type);
-    reply
+pub(crate) fn with_content_type(
+    status: StatusCode,
+    content_type: HeaderValue,
+    body: Vec<Bytes>,
+) -> HttpResponse {
+    let mut response = Response::new(ChunkedBody::from(body));
+    *response.status_mut() = status;
+    response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+    response
 }
 
 /// An error from an HTTP request.
@@ -227,7 +234,7 @@ pub(crate) struct Client {
 }
 
 /// The maximum response size. A list of 10,000 targets takes about 10 MB.
-const MAX_PAGE_BYTES: usize = 64 << 20;
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 impl Client {
     /// Creates a client with a total timeout per request.
@@ -241,9 +248,12 @@ impl Client {
             .parse::<http::Uri>()
             .map_err(|e| FetchError::Address { url: url.to_owned(), reason: e.to_string() })?;
         let fetch = async {
-            let reply = self.pool.get(uri).await.map_err(|e| transport(url, &e))?;
-            let (parts, body) = reply.into_parts();
-            let body = Limited::new(body, MAX_PAGE_BYTES).collect().await.map_err(|e| transport(url, &*e))?;
+            let response = self.pool.get(uri).await.map_err(|e| transport_error(url, &e))?;
+            let (parts, body) = response.into_parts();
+            let body = Limited::new(body, MAX_RESPONSE_BYTES)
+                .collect()
+                .await
+                .map_err(|e| transport_error(url, &*e))?;
             Ok((parts.status, body.to_bytes()))
         };
         let timed_out = || FetchError::Timeout { url: url.to_owned(), timeout: self.timeout };
@@ -269,7 +279,7 @@ impl Client {
 }
 
 /// Builds a transport error from the innermost cause, which is the informative one (`connection refused`).
-fn transport(url: &str, error: &(dyn std::error::Error + 'static)) -> FetchError {
+fn transport_error(url: &str, error: &(dyn std::error::Error + 'static)) -> FetchError {
     let mut innermost = error;
     while let Some(cause) = innermost.source() {
         innermost = cause;

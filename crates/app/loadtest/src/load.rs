@@ -9,10 +9,10 @@ use clap::Args;
 use serde::{Deserialize, Deserializer};
 
 use crate::clock::parse_duration;
-use crate::targets::{Churn, Size, TargetOptions};
+use crate::targets::{Churn, TargetOptions, TargetSize};
 
 /// The default churn period.
-const CHURN_EVERY: Duration = Duration::from_secs(600);
+const DEFAULT_CHURN_PERIOD: Duration = Duration::from_secs(600);
 
 /// The load options. Each program lists its defaults in its help.
 #[derive(Args, Clone, Debug, Default, Deserialize, PartialEq)]
@@ -75,9 +75,9 @@ impl Load {
     /// Returns this load with unset options taken from `fallback`.
     #[must_use]
     pub fn with_fallback(&self, fallback: &Self) -> Self {
-        let sized = self.series.is_some() || self.mix.is_some();
+        let has_size = self.series.is_some() || self.mix.is_some();
         let (series, mix) =
-            if sized { (self.series, self.mix.clone()) } else { (fallback.series, fallback.mix.clone()) };
+            if has_size { (self.series, self.mix.clone()) } else { (fallback.series, fallback.mix.clone()) };
         Self {
             targets: self.targets.or(fallback.targets),
             series,
@@ -104,7 +104,7 @@ impl Load {
     #[must_use]
     pub fn targets(&self, defaults: LoadDefaults) -> TargetOptions {
         let base = TargetOptions::default();
-        let every = self.churn_every.unwrap_or(CHURN_EVERY);
+        let every = self.churn_every.unwrap_or(DEFAULT_CHURN_PERIOD);
         TargetOptions {
             targets: self.targets.unwrap_or(defaults.targets),
             series: self.series.unwrap_or(defaults.series),
@@ -129,26 +129,26 @@ pub struct Share(pub f64);
 /// An invalid share.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a share: use 0% to 100%, or a number from 0 to 1")]
-pub struct BadShare(String);
+pub struct ParseShareError(String);
 
 impl FromStr for Share {
-    type Err = BadShare;
+    type Err = ParseShareError;
 
-    fn from_str(text: &str) -> Result<Self, BadShare> {
-        let bad = || BadShare(text.to_owned());
-        let (number, whole) = text.trim().strip_suffix('%').map_or((text, 1.0), |percent| (percent, 100.0));
-        let share = number.trim().parse::<f64>().map_err(|_| bad())? / whole;
-        Some(Self(share)).filter(|s| (0.0..=1.0).contains(&s.0)).ok_or_else(bad)
+    fn from_str(text: &str) -> Result<Self, ParseShareError> {
+        let invalid = || ParseShareError(text.to_owned());
+        let (number, divisor) = text.trim().strip_suffix('%').map_or((text, 1.0), |percent| (percent, 100.0));
+        let share = number.trim().parse::<f64>().map_err(|_| invalid())? / divisor;
+        Some(Self(share)).filter(|s| (0.0..=1.0).contains(&s.0)).ok_or_else(invalid)
     }
 }
 
 /// A distribution of target sizes, written as `90%:500,10%:5000`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Mix(pub Vec<Size>);
+pub struct Mix(pub Vec<TargetSize>);
 
 /// An invalid mix.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadMix {
+pub enum ParseMixError {
     /// An entry could not be parsed.
     #[error("{0:?} is not a valid mix entry: use SHARE:SERIES pairs, such as 90%:500,9%:5000,1%:100000")]
     Part(String),
@@ -158,21 +158,21 @@ pub enum BadMix {
 }
 
 impl FromStr for Mix {
-    type Err = BadMix;
+    type Err = ParseMixError;
 
-    fn from_str(text: &str) -> Result<Self, BadMix> {
+    fn from_str(text: &str) -> Result<Self, ParseMixError> {
         let size = |part: &str| {
             let (share, series) = part.split_once(':')?;
-            Some(Size {
+            Some(TargetSize {
                 share: share.parse::<Share>().ok()?.0,
                 series: series.trim().parse().ok().filter(|s| *s > 0)?,
             })
         };
-        let part = |part: &str| size(part).ok_or_else(|| BadMix::Part(part.to_owned()));
+        let part = |part: &str| size(part).ok_or_else(|| ParseMixError::Part(part.to_owned()));
         let sizes = text.split(',').map(part).collect::<Result<Vec<_>, _>>()?;
         let sum: f64 = sizes.iter().map(|s| s.share).sum();
         if (sum - 1.0).abs() > 0.001 {
-            return Err(BadMix::Sum(format!("{:.1}", sum * 100.0)));
+            return Err(ParseMixError::Sum(format!("{:.1}", sum * 100.0)));
         }
         Ok(Self(sizes))
     }
@@ -196,7 +196,8 @@ pub(crate) fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Opt
 mod tests {
     use super::*;
 
-    const BASIS: LoadDefaults = LoadDefaults { targets: 60, series: 500, interval: Duration::from_secs(2) };
+    const LOAD_DEFAULTS: LoadDefaults =
+        LoadDefaults { targets: 60, series: 500, interval: Duration::from_secs(2) };
 
     #[test]
     fn unset_options_fall_back_to_file_then_defaults() {
@@ -208,23 +209,26 @@ mod tests {
             ..Load::default()
         };
         let load = flags.with_fallback(&file);
-        let targets = load.targets(BASIS);
+        let targets = load.targets(LOAD_DEFAULTS);
         assert_eq!(
             (targets.targets, targets.series, targets.mix.len(), targets.shuffle),
             (9, 7, 0, true),
             "an explicit series count overrides the mix"
         );
         assert_eq!(
-            (load.interval(BASIS), targets.tick, targets.churn.is_none()),
-            (BASIS.interval, BASIS.interval, true)
+            (load.interval(LOAD_DEFAULTS), targets.tick, targets.churn.is_none()),
+            (LOAD_DEFAULTS.interval, LOAD_DEFAULTS.interval, true)
         );
-        assert_eq!(Load::default().with_fallback(&file).targets(BASIS).mix, [Size { share: 1.0, series: 5 }]);
+        assert_eq!(
+            Load::default().with_fallback(&file).targets(LOAD_DEFAULTS).mix,
+            [TargetSize { share: 1.0, series: 5 }]
+        );
     }
 
     #[test]
     fn churn_is_a_share_of_the_series_of_all_targets() {
         let load = Load { churn: Some("5%".parse().unwrap()), ..Load::default() };
-        let churn = load.targets(BASIS).churn.unwrap();
+        let churn = load.targets(LOAD_DEFAULTS).churn.unwrap();
         assert_eq!((churn.fraction, churn.every, churn.targets), (0.05, Duration::from_secs(600), 1.0));
     }
 
@@ -243,9 +247,9 @@ mod tests {
     fn mix_shares_must_add_up_to_one() {
         let mix: Mix = "90%:500,9%:5000,1%:100000".parse().unwrap();
         assert_eq!(mix.0.iter().map(|s| s.series).collect::<Vec<_>>(), [500, 5000, 100_000]);
-        assert_eq!("90%:500".parse::<Mix>(), Err(BadMix::Sum("90.0".to_owned())));
+        assert_eq!("90%:500".parse::<Mix>(), Err(ParseMixError::Sum("90.0".to_owned())));
         for part in ["", "500", "50%:0", "50%:x", "200%:5"] {
-            assert_eq!(part.parse::<Mix>(), Err(BadMix::Part(part.to_owned())));
+            assert_eq!(part.parse::<Mix>(), Err(ParseMixError::Part(part.to_owned())));
         }
     }
 }

@@ -103,7 +103,7 @@ pub enum ClusterError {
     },
     /// There is no such node.
     #[error("cluster: node {0} does not exist")]
-    Unknown(usize),
+    UnknownNode(usize),
     /// A node failed to reload its configuration.
     #[error("{name}: failed to reload the configuration: {reason}")]
     Reload {
@@ -134,7 +134,7 @@ pub(crate) struct SharedState {
     pub(crate) dir: PathBuf,
     /// The configuration for nodes that start from now on.
     pub(crate) config: Mutex<String>,
-    pub(crate) cuts: Partitions,
+    pub(crate) partitions: Partitions,
 }
 
 impl LocalCluster {
@@ -147,7 +147,7 @@ impl LocalCluster {
         let requested = options.nodes;
         let (dir, temporary) = directory(options.dir.as_deref())?;
         let config = Mutex::new(options.config.clone());
-        let shared = Arc::new(SharedState { options, dir, config, cuts: Partitions::default() });
+        let shared = Arc::new(SharedState { options, dir, config, partitions: Partitions::default() });
         let cluster =
             Self { shared, nodes: Mutex::default(), started: AtomicUsize::new(0), _temporary: temporary };
         if requested > 0 {
@@ -226,7 +226,7 @@ impl LocalCluster {
     ///
     /// Fails if the node does not exist.
     pub fn node(&self, index: usize) -> Result<Arc<Node>, ClusterError> {
-        self.nodes.lock().get(index).cloned().ok_or(ClusterError::Unknown(index))
+        self.nodes.lock().get(index).cloned().ok_or(ClusterError::UnknownNode(index))
     }
 
     /// Returns all nodes, including those that have exited.
@@ -248,21 +248,22 @@ impl LocalCluster {
 
     /// Partitions nodes from all others, if the cluster has relays. Returns an ID for [`Self::heal`].
     #[must_use]
-    pub fn cut(&self, nodes: &[Arc<Node>], mode: PartitionMode) -> u64 {
+    pub fn partition(&self, nodes: &[Arc<Node>], mode: PartitionMode) -> u64 {
         let pid = |node: &Arc<Node>| node.process().map_or(0, |p| p.pid());
-        self.shared
-            .cuts
-            .cut(Partition { nodes: nodes.iter().map(|n| (n.name().to_owned(), pid(n))).collect(), mode })
+        self.shared.partitions.partition(Partition {
+            nodes: nodes.iter().map(|n| (n.name().to_owned(), pid(n))).collect(),
+            mode,
+        })
     }
 
     /// Heals one partition.
-    pub fn heal(&self, cut: u64) {
-        self.shared.cuts.heal(cut);
+    pub fn heal(&self, partition_id: u64) {
+        self.shared.partitions.heal(partition_id);
     }
 
     /// Heals all partitions.
     pub fn heal_all(&self) {
-        self.shared.cuts.heal_all();
+        self.shared.partitions.heal_all();
     }
 
     /// Returns the advertised addresses of the running nodes.
@@ -289,18 +290,18 @@ impl Drop for LocalCluster {
 fn directory(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), ClusterError> {
     if let Some(dir) = requested {
         std::fs::create_dir_all(dir)
-            .map_err(|source| system(format!("failed to create {}", dir.display()), source))?;
+            .map_err(|source| system_error(format!("failed to create {}", dir.display()), source))?;
         // The path must be absolute, because each node has its own working directory.
         let dir = std::path::absolute(dir)
-            .map_err(|source| system(format!("failed to resolve {}", dir.display()), source))?;
+            .map_err(|source| system_error(format!("failed to resolve {}", dir.display()), source))?;
         return Ok((dir, None));
     }
     let temporary = tempfile::Builder::new().prefix("cluster-").tempdir();
-    let temporary =
-        temporary.map_err(|source| system("failed to create a temporary directory".to_owned(), source))?;
+    let temporary = temporary
+        .map_err(|source| system_error("failed to create a temporary directory".to_owned(), source))?;
     Ok((temporary.path().to_owned(), Some(temporary)))
 }
 
-pub(crate) fn system(operation: String, source: std::io::Error) -> ClusterError {
+pub(crate) fn system_error(operation: String, source: std::io::Error) -> ClusterError {
     ClusterError::System { operation, source }
 }

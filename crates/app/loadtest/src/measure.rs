@@ -10,7 +10,7 @@ mod outage;
 mod table;
 
 pub use agent::{Agent, Job};
-pub use cases::{CASES, Case, Outcome, cases_table};
+pub use cases::{CASES, Case, CaseResult, cases_table};
 pub use compare::{CompareError, CompareOptions, Measurement, compare};
 pub use logs::{LogAgent, LogLoad, LogMeasurement, measure_logs};
 pub use otlp::{OtlpAgent, OtlpCase, OtlpLoad, OtlpMeasurement, measure_otlp};

@@ -17,7 +17,7 @@ use crate::http::Client;
 /// The number of log bytes quoted in an error.
 const TAIL_BYTES: u64 = 4096;
 /// The readiness poll interval, which is short compared with any startup time.
-const READY_POLL: Duration = Duration::from_millis(50);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An error from a process operation.
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +53,7 @@ pub enum ProcessError {
         log: String,
     },
     /// It was not ready in time.
-    #[error("{name}: not ready within {timeout:?} at {url}: {last}; log tail:\n{log}")]
+    #[error("{name}: not ready within {timeout:?} at {url}: {last_response}; log tail:\n{log}")]
     NotReady {
         /// The process.
         name: String,
@@ -62,13 +62,13 @@ pub enum ProcessError {
         /// The timeout that elapsed.
         timeout: Duration,
         /// The last response or error.
-        last: String,
+        last_response: String,
         /// The end of its output.
         log: String,
     },
     /// The process did not exit after SIGTERM.
     #[error("{name}: still running {timeout:?} after SIGTERM, so it was killed; log tail:\n{log}")]
-    Stuck {
+    StopTimeout {
         /// The process.
         name: String,
         /// The timeout that elapsed.
@@ -95,7 +95,7 @@ pub enum Signal {
 #[derive(Clone, Copy, Debug)]
 pub struct Stopped {
     /// The time from the signal to the exit.
-    pub took: Duration,
+    pub duration: Duration,
     /// Its exit status.
     pub status: ExitStatus,
 }
@@ -188,11 +188,11 @@ impl Process {
         let started = Instant::now();
         self.signal(Signal::Terminate);
         match tokio::time::timeout(timeout, self.exited()).await {
-            Ok(status) => Ok(Stopped { took: started.elapsed(), status }),
+            Ok(status) => Ok(Stopped { duration: started.elapsed(), status }),
             Err(_) => {
                 self.signal(Signal::Kill);
                 self.exited().await;
-                Err(ProcessError::Stuck { name: self.name.clone(), timeout, log: self.log_tail() })
+                Err(ProcessError::StopTimeout { name: self.name.clone(), timeout, log: self.log_tail() })
             }
         }
     }
@@ -202,7 +202,7 @@ impl Process {
     /// # Errors
     ///
     /// Fails if the process exits first or `timeout` elapses.
-    pub async fn ready(&self, url: &str, timeout: Duration) -> Result<(), ProcessError> {
+    pub async fn wait_until_ready(&self, url: &str, timeout: Duration) -> Result<(), ProcessError> {
         let client = Client::new(Duration::from_secs(2));
         let deadline = Instant::now() + timeout;
         loop {
@@ -213,7 +213,7 @@ impl Process {
                     log: self.log_tail(),
                 });
             }
-            let last = match client.get(url).await {
+            let last_response = match client.get(url).await {
                 Ok((http::StatusCode::OK, _)) => return Ok(()),
                 Ok((status, body)) => {
                     format!("{status} {}", String::from_utf8_lossy(&body[..body.len().min(200)]).trim())
@@ -225,13 +225,13 @@ impl Process {
                     name: self.name.clone(),
                     url: url.to_owned(),
                     timeout,
-                    last,
+                    last_response,
                     log: self.log_tail(),
                 });
             }
             tokio::select! {
                 _ = self.exited() => {}
-                () = tokio::time::sleep(READY_POLL) => {}
+                () = tokio::time::sleep(READY_POLL_INTERVAL) => {}
             }
         }
     }
@@ -304,12 +304,12 @@ pub async fn interrupted() {
 
 /// A reserved loopback port. Drop it immediately before a process binds the port.
 #[derive(Debug)]
-pub(crate) struct Port {
+pub(crate) struct PortReservation {
     _listener: TcpListener,
     number: u16,
 }
 
-impl Port {
+impl PortReservation {
     /// Reserves an ephemeral port.
     pub(crate) fn reserve() -> std::io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -361,7 +361,10 @@ mod tests {
     #[tokio::test]
     async fn early_exit_error_has_the_log_tail() {
         let (_dir, process) = shell("echo first; echo 'the port is taken' >&2; exit 3");
-        let error = process.ready("http://127.0.0.1:1/-/ready", Duration::from_secs(20)).await.unwrap_err();
+        let error = process
+            .wait_until_ready("http://127.0.0.1:1/-/ready", Duration::from_secs(20))
+            .await
+            .unwrap_err();
         assert!(
             matches!(&error, ProcessError::Exited { log, .. } if log.contains("the port is taken")),
             "{error}"
@@ -371,9 +374,13 @@ mod tests {
     #[tokio::test]
     async fn readiness_timeout_error_has_the_last_response() {
         let (_dir, process) = shell("sleep 60");
-        let port = Port::reserve().unwrap().number();
-        let error = process.ready(&format!("http://127.0.0.1:{port}/"), Duration::ZERO).await.unwrap_err();
-        assert!(matches!(&error, ProcessError::NotReady { last, .. } if last.contains("refused")), "{error}");
+        let port = PortReservation::reserve().unwrap().number();
+        let error =
+            process.wait_until_ready(&format!("http://127.0.0.1:{port}/"), Duration::ZERO).await.unwrap_err();
+        assert!(
+            matches!(&error, ProcessError::NotReady { last_response, .. } if last_response.contains("refused")),
+            "{error}"
+        );
     }
 
     #[tokio::test]

@@ -19,10 +19,10 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::clock::now_ms;
-use crate::http::{Handler, LOOPBACK, Reply, ReservedPort, Server, text, with_type};
+use crate::http::{Handler, HttpResponse, LOOPBACK, ReservedPort, Server, text, with_content_type};
 use crate::targets::NODE_HEADER;
-pub use faults::{Failure, FaultDuration, Faults};
-use wire::{Counts, Malformed};
+pub use faults::{FaultDuration, Faults, InjectedFailure};
+use wire::{Malformed, RequestCounts};
 
 /// The maximum request size, compressed or decompressed. Prometheus has used this limit since its remote-read
 /// advisory.
@@ -45,7 +45,7 @@ pub enum WriteRejection {
 }
 
 /// Handles decompressed requests.
-pub trait Accept: Send + Sync + 'static {
+pub trait WriteHandler: Send + Sync + 'static {
     /// Returns the path on which requests are accepted.
     fn path(&self) -> &'static str {
         "/api/v1/write"
@@ -56,7 +56,7 @@ pub trait Accept: Send + Sync + 'static {
     /// # Errors
     ///
     /// The error is returned to the sender with status 400, which is not retried.
-    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, WriteRejection>;
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<RequestCounts, WriteRejection>;
 
     /// Like [`Self::accept`], for implementations that record the sender or deduplicate replicas. `sender` is
     /// the value of the [`NODE_HEADER`] header, or empty.
@@ -77,7 +77,7 @@ pub trait Accept: Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Accepted {
     /// The contents of the request.
-    pub counts: Counts,
+    pub counts: RequestCounts,
     /// Whether it was dropped as the copy of another replica. The status is then 202, as in Mimir.
     pub deduplicated: bool,
 }
@@ -86,15 +86,15 @@ pub struct Accepted {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sink;
 
-impl Accept for Sink {
-    fn accept(&self, request: &[u8], _: i64) -> Result<Counts, WriteRejection> {
+impl WriteHandler for Sink {
+    fn accept(&self, request: &[u8], _: i64) -> Result<RequestCounts, WriteRejection> {
         Ok(wire::count(request)?)
     }
 }
 
 /// The totals of a receiver since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Received {
+pub struct ReceiverTotals {
     /// Requests of any outcome.
     pub requests: u64,
     /// Accepted requests.
@@ -140,8 +140,8 @@ enum ListenerState {
 pub type ExtraRoutes = Arc<dyn Fn(&str, &str) -> Option<serde_json::Value> + Send + Sync>;
 
 struct Shared {
-    accept: Arc<dyn Accept>,
-    pages: Option<ExtraRoutes>,
+    handler: Arc<dyn WriteHandler>,
+    extra_routes: Option<ExtraRoutes>,
     faults: Faults,
     received: Counters,
     responses: Mutex<VecDeque<ResponseRecord>>,
@@ -164,7 +164,7 @@ impl Receiver {
     /// # Errors
     ///
     /// Fails if no port can be bound.
-    pub async fn start(accept: Arc<dyn Accept>) -> std::io::Result<Self> {
+    pub async fn start(accept: Arc<dyn WriteHandler>) -> std::io::Result<Self> {
         Self::bind(LOOPBACK, accept, None).await
     }
 
@@ -175,20 +175,26 @@ impl Receiver {
     /// Fails if the address cannot be bound.
     pub async fn listen(
         address: SocketAddr,
-        accept: Arc<dyn Accept>,
-        pages: ExtraRoutes,
+        accept: Arc<dyn WriteHandler>,
+        extra_routes: ExtraRoutes,
     ) -> std::io::Result<Self> {
-        Self::bind(address, accept, Some(pages)).await
+        Self::bind(address, accept, Some(extra_routes)).await
     }
 
     async fn bind(
         address: SocketAddr,
-        accept: Arc<dyn Accept>,
-        pages: Option<ExtraRoutes>,
+        accept: Arc<dyn WriteHandler>,
+        extra_routes: Option<ExtraRoutes>,
     ) -> std::io::Result<Self> {
         let received = Counters::default();
         let responses = Mutex::default();
-        let shared = Arc::new(Shared { accept, pages, faults: Faults::default(), received, responses });
+        let shared = Arc::new(Shared {
+            handler: accept,
+            extra_routes,
+            faults: Faults::default(),
+            received,
+            responses,
+        });
         let server = Server::bind(address, Arc::clone(&shared)).await?;
         Ok(Self {
             shared,
@@ -225,7 +231,9 @@ impl Receiver {
     pub async fn open(&self) -> std::io::Result<()> {
         let mut listener = self.listener.lock().await;
         *listener = match std::mem::replace(&mut *listener, ListenerState::Lost) {
-            ListenerState::Suspended(suspend) => ListenerState::Open(suspend.open(Arc::clone(&self.shared))?),
+            ListenerState::Suspended(reserved_port) => {
+                ListenerState::Open(reserved_port.open(Arc::clone(&self.shared))?)
+            }
             open => open,
         };
         Ok(())
@@ -234,12 +242,12 @@ impl Receiver {
     /// Returns the URL for a sender's configuration.
     #[must_use]
     pub fn url(&self) -> String {
-        format!("http://{}{}", self.address(), self.shared.accept.path())
+        format!("http://{}{}", self.address(), self.shared.handler.path())
     }
 
     /// Returns the totals so far.
     #[must_use]
-    pub fn received(&self) -> Received {
+    pub fn received(&self) -> ReceiverTotals {
         self.shared.received.read()
     }
 
@@ -266,9 +274,9 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Counters {
-    fn read(&self) -> Received {
+    fn read(&self) -> ReceiverTotals {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Received {
+        ReceiverTotals {
             requests: get(&self.requests),
             accepted: get(&self.accepted),
             wire_bytes: get(&self.wire_bytes),
@@ -279,8 +287,8 @@ impl Counters {
         }
     }
 
-    fn accepted(&self, wire: usize, decoded: usize, counts: Counts) {
-        let add = |counter: &AtomicU64, by: u64| counter.fetch_add(by, Ordering::Relaxed);
+    fn accepted(&self, wire: usize, decoded: usize, counts: RequestCounts) {
+        let add = |counter: &AtomicU64, amount: u64| counter.fetch_add(amount, Ordering::Relaxed);
         add(&self.accepted, 1);
         add(&self.wire_bytes, wire as u64);
         add(&self.decoded_bytes, decoded as u64);
@@ -291,37 +299,38 @@ impl Counters {
 }
 
 impl Handler for Shared {
-    async fn handle(&self, request: Request<Incoming>) -> Reply {
+    async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
         let at_ms = now_ms();
-        if let Some(page) = self.page(&request) {
-            return page;
+        if let Some(serve_extra_route) = self.serve_extra_route(&request) {
+            return serve_extra_route;
         }
         self.received.requests.fetch_add(1, Ordering::Relaxed);
-        let reply = self.respond(request, at_ms).await;
+        let response = self.respond(request, at_ms).await;
         let mut responses = self.responses.lock();
         if responses.len() >= MAX_LOGGED_RESPONSES {
             responses.pop_front();
         }
-        responses.push_back(ResponseRecord { at_ms, status: reply.status().as_u16() });
+        responses.push_back(ResponseRecord { at_ms, status: response.status().as_u16() });
         drop(responses);
-        reply
+        response
     }
 }
 
 impl Shared {
     /// Serves a request for one of the additional endpoints, if it matches one.
-    fn page(&self, request: &Request<Incoming>) -> Option<Reply> {
-        let pages = self.pages.as_ref().filter(|_| request.method() == Method::GET)?;
-        let page = pages(request.uri().path(), request.uri().query().unwrap_or_default())?;
-        Some(with_type(
+    fn serve_extra_route(&self, request: &Request<Incoming>) -> Option<HttpResponse> {
+        let extra_routes = self.extra_routes.as_ref().filter(|_| request.method() == Method::GET)?;
+        let serve_extra_route =
+            extra_routes(request.uri().path(), request.uri().query().unwrap_or_default())?;
+        Some(with_content_type(
             StatusCode::OK,
             HeaderValue::from_static("application/json"),
-            vec![Bytes::from(format!("{page:#}\n"))],
+            vec![Bytes::from(format!("{serve_extra_route:#}\n"))],
         ))
     }
 
-    async fn respond(&self, request: Request<Incoming>, at_ms: i64) -> Reply {
-        if let Some(rejection) = check_head(&request, self.accept.path()) {
+    async fn respond(&self, request: Request<Incoming>, at_ms: i64) -> HttpResponse {
+        if let Some(rejection) = validate_headers(&request, self.handler.path()) {
             return rejection;
         }
         let (head, body) = request.into_parts();
@@ -332,19 +341,19 @@ impl Shared {
                 return text(StatusCode::PAYLOAD_TOO_LARGE, "the body is truncated or larger than 32 MiB");
             }
         };
-        if let Some(failure) = self.faults.next() {
-            return fail(failure);
+        if let Some(failure) = self.faults.next_failure() {
+            return failure_response(failure);
         }
-        let reply = self.decode_and_accept(sender, &body, at_ms);
-        let delay = self.faults.delay_now();
+        let response = self.decode_and_accept(sender, &body, at_ms);
+        let delay = self.faults.current_delay();
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
-        reply
+        response
     }
 
     /// Decompresses a body and passes it to the handler.
-    fn decode_and_accept(&self, sender: &str, body: &Bytes, at_ms: i64) -> Reply {
+    fn decode_and_accept(&self, sender: &str, body: &Bytes, at_ms: i64) -> HttpResponse {
         // One buffer per worker thread, grown to the largest request.
         thread_local!(static DECOMPRESSED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
         DECOMPRESSED.with_borrow_mut(|buffer| {
@@ -352,12 +361,12 @@ impl Shared {
                 Ok(len) => len,
                 Err(message) => return text(StatusCode::BAD_REQUEST, &message),
             };
-            match self.accept.accept_from(sender, &buffer[..len], at_ms) {
+            match self.handler.accept_from(sender, &buffer[..len], at_ms) {
                 Ok(Accepted { counts, deduplicated }) => {
                     self.received.accepted(body.len(), len, counts);
                     text(if deduplicated { StatusCode::ACCEPTED } else { StatusCode::NO_CONTENT }, "")
                 }
-                Err(rejected) => text(StatusCode::BAD_REQUEST, &rejected.to_string()),
+                Err(rejection) => text(StatusCode::BAD_REQUEST, &rejection.to_string()),
             }
         })
     }
@@ -378,7 +387,7 @@ fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
 }
 
 /// Returns an error response if the method, path or headers are invalid.
-fn check_head(request: &Request<Incoming>, path: &str) -> Option<Reply> {
+fn validate_headers(request: &Request<Incoming>, path: &str) -> Option<HttpResponse> {
     let headers = request.headers();
     if request.uri().path() != path {
         return Some(text(StatusCode::NOT_FOUND, &format!("not found; the only path is {path}")));
@@ -389,11 +398,11 @@ fn check_head(request: &Request<Incoming>, path: &str) -> Option<Reply> {
     if !header_is(headers, header::CONTENT_ENCODING, |v| v == "snappy") {
         return Some(text(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the content encoding must be snappy"));
     }
-    let v1 = |v: &str| {
+    let is_v1 = |v: &str| {
         v.split(';').next().is_some_and(|t| t.trim() == "application/x-protobuf")
             && !v.contains("io.prometheus.write.v2")
     };
-    if !header_is(headers, header::CONTENT_TYPE, v1) {
+    if !header_is(headers, header::CONTENT_TYPE, is_v1) {
         return Some(text(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "the content type must be application/x-protobuf, remote write 1.0",
@@ -402,15 +411,15 @@ fn check_head(request: &Request<Incoming>, path: &str) -> Option<Reply> {
     None
 }
 
-fn header_is(headers: &HeaderMap, name: header::HeaderName, test: impl Fn(&str) -> bool) -> bool {
-    headers.get(name).and_then(|v| v.to_str().ok()).is_some_and(test)
+fn header_is(headers: &HeaderMap, name: header::HeaderName, predicate: impl Fn(&str) -> bool) -> bool {
+    headers.get(name).and_then(|v| v.to_str().ok()).is_some_and(predicate)
 }
 
-fn fail(failure: Failure) -> Reply {
+fn failure_response(failure: InjectedFailure) -> HttpResponse {
     let status = StatusCode::from_u16(failure.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let mut reply = text(status, "injected failure");
+    let mut response = text(status, "injected failure");
     if let Some(after) = failure.retry_after {
-        reply.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(after.as_secs()));
+        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(after.as_secs()));
     }
-    reply
+    response
 }

@@ -53,23 +53,24 @@ impl Default for Partitions {
 
 impl Partitions {
     /// Adds a partition and returns an ID for [`Self::heal`].
-    pub(crate) fn cut(&self, cut: Partition) -> u64 {
-        let mut number = 0;
-        self.0.send_modify(|cuts| {
-            number = cuts.iter().map(|(number, _)| number + 1).max().unwrap_or(0);
-            Arc::make_mut(cuts).push((number, cut));
+    pub(crate) fn partition(&self, partition: Partition) -> u64 {
+        let mut partition_id = 0;
+        self.0.send_modify(|partitions| {
+            partition_id = partitions.iter().map(|(partition_id, _)| partition_id + 1).max().unwrap_or(0);
+            Arc::make_mut(partitions).push((partition_id, partition));
         });
-        number
+        partition_id
     }
 
     /// Heals all partitions.
     pub(crate) fn heal_all(&self) {
-        self.0.send_modify(|cuts| Arc::make_mut(cuts).clear());
+        self.0.send_modify(|partitions| Arc::make_mut(partitions).clear());
     }
 
     /// Heals one partition.
-    pub(crate) fn heal(&self, number: u64) {
-        self.0.send_modify(|cuts| Arc::make_mut(cuts).retain(|(other, _)| *other != number));
+    pub(crate) fn heal(&self, partition_id: u64) {
+        self.0
+            .send_modify(|partitions| Arc::make_mut(partitions).retain(|(other, _)| *other != partition_id));
     }
 }
 
@@ -78,12 +79,12 @@ impl Partitions {
 pub(crate) struct Relay {
     address: SocketAddr,
     upstream: Arc<Mutex<SocketAddr>>,
-    accepting: JoinHandle<()>,
+    accept_task: JoinHandle<()>,
 }
 
 impl Relay {
     /// Starts the relay of `node` on an ephemeral loopback port. Set its upstream with [`Self::set_upstream`].
-    pub(crate) fn start(node: &str, cuts: &Partitions) -> std::io::Result<Self> {
+    pub(crate) fn start(node: &str, partitions: &Partitions) -> std::io::Result<Self> {
         let listener = std::net::TcpListener::bind(LOOPBACK)?;
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
@@ -93,9 +94,9 @@ impl Relay {
             node: node.to_owned(),
             relay: address,
             upstream: Arc::clone(&upstream),
-            cuts: cuts.0.subscribe(),
+            partitions: partitions.0.subscribe(),
         };
-        Ok(Self { address, upstream, accepting: tokio::spawn(accept(listener, context)) })
+        Ok(Self { address, upstream, accept_task: tokio::spawn(accept(listener, context)) })
     }
 
     /// The address that its node advertises.
@@ -111,7 +112,7 @@ impl Relay {
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accept_task.abort();
     }
 }
 
@@ -121,7 +122,7 @@ struct RelayContext {
     node: String,
     relay: SocketAddr,
     upstream: Arc<Mutex<SocketAddr>>,
-    cuts: watch::Receiver<Arc<Vec<(u64, Partition)>>>,
+    partitions: watch::Receiver<Arc<Vec<(u64, Partition)>>>,
 }
 
 async fn accept(listener: TcpListener, context: RelayContext) {
@@ -172,7 +173,7 @@ async fn copy_unless_partitioned(
         }
         tokio::select! {
             _ = &mut copied => return true,
-            changed = context.cuts.changed() => if changed.is_err() { return true },
+            changed = context.partitions.changed() => if changed.is_err() { return true },
         }
     }
 }
@@ -181,12 +182,12 @@ impl RelayContext {
     /// Waits until the connection from `from` is not stalled. Returns `false` if it must be reset.
     async fn wait_until_open(&mut self, from: SocketAddr) -> bool {
         loop {
-            let cuts = self.cuts.borrow_and_update().clone();
-            match self.partition_mode(&cuts, from).await {
+            let partitions = self.partitions.borrow_and_update().clone();
+            match self.partition_mode(&partitions, from).await {
                 None => return true,
                 Some(PartitionMode::Reset) => return false,
                 Some(PartitionMode::Stall) => {
-                    if self.cuts.changed().await.is_err() {
+                    if self.partitions.changed().await.is_err() {
                         return false;
                     }
                 }
@@ -196,16 +197,20 @@ impl RelayContext {
 
     /// Returns the mode of a partition between this relay's node and the client at `from`, if any. A client
     /// that is not a node counts as outside the isolated group.
-    async fn partition_mode(&self, cuts: &[(u64, Partition)], from: SocketAddr) -> Option<PartitionMode> {
-        for (_, cut) in cuts {
-            let is_node_inside = cut.nodes.iter().any(|(name, _)| *name == self.node);
-            let pids: HashSet<u32> = cut.nodes.iter().map(|(_, pid)| *pid).collect();
+    async fn partition_mode(
+        &self,
+        partitions: &[(u64, Partition)],
+        from: SocketAddr,
+    ) -> Option<PartitionMode> {
+        for (_, partition) in partitions {
+            let is_node_inside = partition.nodes.iter().any(|(name, _)| *name == self.node);
+            let pids: HashSet<u32> = partition.nodes.iter().map(|(_, pid)| *pid).collect();
             let relay = self.relay;
             // This reads `/proc`, which takes milliseconds if processes have thousands of descriptors.
             let is_client_inside =
                 tokio::task::spawn_blocking(move || socket_owner::is_owned_by(&pids, from, relay)).await;
             if is_client_inside.unwrap_or(false) != is_node_inside {
-                return Some(cut.mode);
+                return Some(partition.mode);
             }
         }
         None
@@ -220,8 +225,8 @@ mod tests {
 
     /// Starts an echo server behind a relay.
     async fn echo() -> (Relay, Partitions) {
-        let cuts = Partitions::default();
-        let relay = Relay::start("node-1", &cuts).unwrap();
+        let partitions = Partitions::default();
+        let relay = Relay::start("node-1", &partitions).unwrap();
         let listener = TcpListener::bind(LOOPBACK).await.unwrap();
         relay.set_upstream(listener.local_addr().unwrap());
         tokio::spawn(async move {
@@ -232,53 +237,53 @@ mod tests {
                 });
             }
         });
-        (relay, cuts)
+        (relay, partitions)
     }
 
-    async fn round_trip(stream: &mut TcpStream, word: &[u8; 4]) -> std::io::Result<[u8; 4]> {
-        stream.write_all(word).await?;
+    async fn round_trip(stream: &mut TcpStream, payload: &[u8; 4]) -> std::io::Result<[u8; 4]> {
+        stream.write_all(payload).await?;
         let mut received = [0; 4];
         stream.read_exact(&mut received).await?;
         Ok(received)
     }
 
-    fn cut(name: &str, pid: u32, mode: PartitionMode) -> Partition {
+    fn partition(name: &str, pid: u32, mode: PartitionMode) -> Partition {
         Partition { nodes: vec![(name.to_owned(), pid)], mode }
     }
 
     #[tokio::test]
     async fn stalled_connection_resumes_after_healing() {
-        let (relay, cuts) = echo().await;
+        let (relay, partitions) = echo().await;
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
         assert_eq!(&round_trip(&mut stream, b"ping").await.unwrap(), b"ping");
-        let number = cuts.cut(cut("node-1", u32::MAX, PartitionMode::Stall));
+        let partition_id = partitions.partition(partition("node-1", u32::MAX, PartitionMode::Stall));
         stream.write_all(b"late").await.unwrap();
         let mut received = [0; 4];
-        let silence = Duration::from_millis(100);
+        let wait = Duration::from_millis(100);
         assert!(
-            tokio::time::timeout(silence, stream.read_exact(&mut received)).await.is_err(),
+            tokio::time::timeout(wait, stream.read_exact(&mut received)).await.is_err(),
             "no data passes"
         );
         let mut another = TcpStream::connect(relay.address()).await.unwrap();
         assert!(
-            tokio::time::timeout(silence, round_trip(&mut another, b"new!")).await.is_err(),
+            tokio::time::timeout(wait, round_trip(&mut another, b"new!")).await.is_err(),
             "new connections stall too"
         );
-        cuts.heal(number);
+        partitions.heal(partition_id);
         stream.read_exact(&mut received).await.unwrap();
         assert_eq!(&received, b"late");
     }
 
     #[tokio::test]
     async fn reset_partition_closes_and_rejects_connections() {
-        let (relay, cuts) = echo().await;
+        let (relay, partitions) = echo().await;
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
         round_trip(&mut stream, b"ping").await.unwrap();
-        let number = cuts.cut(cut("node-1", u32::MAX, PartitionMode::Reset));
+        let partition_id = partitions.partition(partition("node-1", u32::MAX, PartitionMode::Reset));
         let mut received = [0; 4];
         assert!(stream.read_exact(&mut received).await.is_err());
         assert!(round_trip(&mut TcpStream::connect(relay.address()).await.unwrap(), b"ping").await.is_err());
-        cuts.heal(number);
+        partitions.heal(partition_id);
         assert_eq!(
             &round_trip(&mut TcpStream::connect(relay.address()).await.unwrap(), b"ping").await.unwrap(),
             b"ping"
@@ -287,16 +292,16 @@ mod tests {
 
     #[tokio::test]
     async fn nodes_on_the_same_side_stay_connected() {
-        let (relay, cuts) = echo().await;
+        let (relay, partitions) = echo().await;
         // This process is the client, and it is isolated together with node-1.
-        cuts.cut(Partition {
+        partitions.partition(Partition {
             nodes: vec![("node-1".to_owned(), u32::MAX), ("node-2".to_owned(), std::process::id())],
             mode: PartitionMode::Reset,
         });
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
         assert_eq!(&round_trip(&mut stream, b"ping").await.unwrap(), b"ping");
         // Once isolated on its own, it can no longer reach node-1.
-        cuts.cut(cut("node-2", std::process::id(), PartitionMode::Reset));
+        partitions.partition(partition("node-2", std::process::id(), PartitionMode::Reset));
         let mut received = [0; 4];
         assert!(stream.read_exact(&mut received).await.is_err());
     }

@@ -11,13 +11,13 @@ use serde::Serialize;
 
 use crate::engine::Event;
 use crate::logs::LogReport;
-use crate::receiver::Received;
+use crate::receiver::ReceiverTotals;
 use crate::scenario::Limit;
 use crate::verifier::TargetScore;
 pub use counts::PeriodCounts;
 pub(crate) use evaluate::RunData;
 pub(crate) use growth::Footprints;
-pub use growth::{Footprint, Growth};
+pub use growth::{Growth, ResourceFootprint};
 pub use side_by_side::side_by_side;
 pub use table::table;
 pub(crate) use table::{columns, mm_ss, short_rate};
@@ -53,7 +53,7 @@ pub struct Report {
     /// summed over its threads. More than a third of an interval can violate guarantees by itself.
     pub stood_still_ms: u64,
     /// The totals of a receiver since it started.
-    pub receiver: Received,
+    pub receiver: ReceiverTotals,
     /// Up to 10 targets with the most gaps, duplicates and partial scrapes. Targets with none are omitted.
     pub worst: Vec<TargetScore>,
     /// The event log, in time order.

@@ -24,7 +24,7 @@ use crate::relay::PartitionMode;
 pub const DEFAULT_LOAD: LoadDefaults =
     LoadDefaults { targets: 60, series: 500, interval: Duration::from_secs(2) };
 /// The default number of nodes.
-pub const NODES: usize = 3;
+pub const DEFAULT_NODES: usize = 3;
 /// The duration of the default scenario.
 const DEFAULT_LENGTH: Duration = Duration::from_secs(60);
 /// The default observation time after the last step, in addition to the step's duration and four intervals.
@@ -54,7 +54,7 @@ pub struct Scenario {
 /// The nodes of a scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterSpec {
-    /// The initial number of nodes. Defaults to [`NODES`].
+    /// The initial number of nodes. Defaults to [`DEFAULT_NODES`].
     pub nodes: Option<usize>,
     /// Additional arguments for every node.
     pub arguments: Vec<String>,
@@ -93,7 +93,7 @@ pub enum Action {
     /// Suspends nodes (SIGSTOP) for a time, then resumes them (SIGCONT).
     Pause(NodeSelection, Duration),
     /// Partitions nodes from the others for a time. Targets and the receiver remain reachable.
-    Cut(NodeSelection, Duration, PartitionMode),
+    Partition(NodeSelection, Duration, PartitionMode),
     /// Restarts the selected node, or all nodes one at a time with a delay between them.
     Restart(Option<NodeSelector>, Duration),
     /// Injects a receiver fault for a time.
@@ -101,7 +101,7 @@ pub enum Action {
     /// Adds, removes or changes targets.
     Targets(TargetChange),
     /// Reconfigures the nodes one at a time, with a delay between them.
-    Configure(Change, Duration),
+    Configure(ConfigChange, Duration),
 }
 
 /// A receiver fault.
@@ -130,7 +130,7 @@ pub enum TargetChange {
 
 /// A configuration change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum ConfigChange {
     /// Replaces the configuration with this template.
     Template(PathBuf),
     /// Appends these blocks to the current configuration.
@@ -162,7 +162,7 @@ impl Scenario {
     /// Nodes at the start.
     #[must_use]
     pub fn nodes(&self) -> usize {
-        self.cluster.nodes.unwrap_or(NODES)
+        self.cluster.nodes.unwrap_or(DEFAULT_NODES)
     }
 
     /// How often each target is scraped.
@@ -181,22 +181,22 @@ impl Scenario {
     /// Returns whether the scenario has partitions and therefore needs relays.
     #[must_use]
     pub fn has_partitions(&self) -> bool {
-        self.steps.iter().any(|step| matches!(step.action, Action::Cut(..)))
+        self.steps.iter().any(|step| matches!(step.action, Action::Partition(..)))
     }
 
     /// Returns the maximum number of targets, including those added later.
     #[must_use]
     pub fn max_targets(&self) -> usize {
-        let first = self.load.targets.unwrap_or(DEFAULT_LOAD.targets);
-        let mut now = first;
-        let mut max = first;
+        let initial = self.load.targets.unwrap_or(DEFAULT_LOAD.targets);
+        let mut current = initial;
+        let mut max = initial;
         for step in &self.steps {
             match step.action {
-                Action::Targets(TargetChange::Add(added) | TargetChange::Replace(added)) => now += added,
-                Action::Targets(TargetChange::Remove(removed)) => now = now.saturating_sub(removed),
+                Action::Targets(TargetChange::Add(added) | TargetChange::Replace(added)) => current += added,
+                Action::Targets(TargetChange::Remove(removed)) => current = current.saturating_sub(removed),
                 _ => {}
             }
-            max = max.max(now);
+            max = max.max(current);
         }
         max
     }
@@ -207,9 +207,11 @@ impl Action {
     #[must_use]
     pub fn duration(&self) -> Duration {
         match self {
-            Self::Pause(_, duration) | Self::Cut(_, duration, _) | Self::Receiver(_, duration) => *duration,
-            Self::Leave(picked) | Self::Kill(picked) => {
-                picked.apart * u32::try_from(picked.count.saturating_sub(1)).unwrap_or(u32::MAX)
+            Self::Pause(_, duration) | Self::Partition(_, duration, _) | Self::Receiver(_, duration) => {
+                *duration
+            }
+            Self::Leave(selection) | Self::Kill(selection) => {
+                selection.apart * u32::try_from(selection.count.saturating_sub(1)).unwrap_or(u32::MAX)
             }
             Self::Join(_) | Self::Start(_) | Self::Restart(..) | Self::Targets(_) | Self::Configure(..) => {
                 Duration::ZERO
@@ -221,7 +223,7 @@ impl Action {
     /// targets.
     #[must_use]
     pub fn is_fault(&self) -> bool {
-        matches!(self, Self::Kill(_) | Self::Pause(..) | Self::Cut(..))
+        matches!(self, Self::Kill(_) | Self::Pause(..) | Self::Partition(..))
     }
 
     /// Returns a short description for the report.
@@ -249,7 +251,7 @@ impl Action {
             Self::Kill(_) => "kill",
             Self::Start(_) => "start_again",
             Self::Pause(..) => "pause",
-            Self::Cut(..) => "cut",
+            Self::Partition(..) => "cut",
             Self::Restart(..) => "restart",
             Self::Receiver(..) => "receiver",
             Self::Targets(_) => "targets",

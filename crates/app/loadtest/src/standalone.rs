@@ -24,7 +24,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 /// The timeout for fetching that list.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of samples kept per tracked series: 12 hours at an interval of 15 s.
-const HISTORY: usize = 2880;
+const MAX_SAMPLES_PER_SERIES: usize = 2880;
 
 /// Options for a standalone verifier.
 #[derive(Clone, Debug)]
@@ -88,7 +88,7 @@ pub async fn targets(
     println!(
         "{} targets with {series} series at http://{}; service discovery: {}",
         targets.len(),
-        targets.listening(),
+        targets.listen_address(),
         targets.sd_url()
     );
     let print_progress = async {
@@ -121,14 +121,15 @@ pub async fn targets(
 pub async fn verify(options: StandaloneOptions) -> Result<StandaloneOutcome, StandaloneError> {
     let verifier_options = VerifierOptions {
         job: options.job.clone(),
-        max_samples: HISTORY,
+        max_samples: MAX_SAMPLES_PER_SERIES,
         ..VerifierOptions::new(options.interval)
     };
     let verifier = Verifier::new(verifier_options);
     let started_ms = now_ms();
-    let pages = pages(Arc::clone(&verifier), started_ms, options.interval);
-    let listening = Receiver::listen(options.listen, verifier.clone(), pages).await;
-    let receiver = listening.map_err(|source| StandaloneError::Listen { address: options.listen, source })?;
+    let extra_routes = extra_routes(Arc::clone(&verifier), started_ms, options.interval);
+    let bind_result = Receiver::listen(options.listen, verifier.clone(), extra_routes).await;
+    let receiver =
+        bind_result.map_err(|source| StandaloneError::Listen { address: options.listen, source })?;
     let mut expected = ExpectedTargets::default();
     if let Some(url) = &options.expect {
         expected.refresh(url, &verifier, options.interval).await?;
@@ -201,7 +202,7 @@ fn print_progress(options: &StandaloneOptions, line: &str) {
 
 fn print(options: &StandaloneOptions, report: &Report) {
     if options.json {
-        println!("{:#}", page(report));
+        println!("{:#}", report_json(report));
         return;
     }
     let totals = &report.totals;
@@ -230,13 +231,13 @@ fn has_no_violations(report: &Report) -> bool {
 }
 
 /// Serves `/report` for the whole run, `/report?last=5m` for its most recent part, and `/-/ready`.
-fn pages(verifier: Arc<Verifier>, started_ms: i64, interval: Duration) -> ExtraRoutes {
+fn extra_routes(verifier: Arc<Verifier>, started_ms: i64, interval: Duration) -> ExtraRoutes {
     Arc::new(move |path, query| match path {
         "/-/ready" => Some(json!("ready")),
         "/report" => {
             let last = query.split('&').find_map(|pair| pair.strip_prefix("last="));
             match last.map(crate::clock::parse_duration).transpose() {
-                Ok(last) => Some(page(&verifier.report(window(started_ms, interval, last), |_| None))),
+                Ok(last) => Some(report_json(&verifier.report(window(started_ms, interval, last), |_| None))),
                 Err(error) => Some(json!({ "error": format!("last: {error}") })),
             }
         }
@@ -244,7 +245,7 @@ fn pages(verifier: Arc<Verifier>, started_ms: i64, interval: Duration) -> ExtraR
     })
 }
 
-fn page(report: &Report) -> Value {
+fn report_json(report: &Report) -> Value {
     let mut page = report.to_json();
     page["passed"] = json!(has_no_violations(report));
     page
@@ -265,7 +266,7 @@ struct ExpectedTargets(Vec<String>);
 
 /// A group of targets in service discovery.
 #[derive(Deserialize)]
-struct Group {
+struct TargetGroup {
     targets: Vec<String>,
     #[serde(default)]
     labels: std::collections::HashMap<String, String>,
@@ -279,7 +280,7 @@ impl ExpectedTargets {
         verifier: &Verifier,
         interval: Duration,
     ) -> Result<(), FetchError> {
-        let groups: Vec<Group> = Client::new(FETCH_TIMEOUT).get_json(url).await?;
+        let groups: Vec<TargetGroup> = Client::new(FETCH_TIMEOUT).get_json(url).await?;
         let mut listed: Vec<String> = Vec::new();
         for group in groups {
             match group.labels.get("instance") {

@@ -30,7 +30,7 @@ impl ProcessStats {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
         let missing =
-            |what| io::Error::new(io::ErrorKind::InvalidData, format!("/proc/{pid}: missing {what}"));
+            |field| io::Error::new(io::ErrorKind::InvalidData, format!("/proc/{pid}: missing {field}"));
         let ticks = cpu_ticks(&stat).ok_or_else(|| missing("CPU times"))?;
         Ok(Self {
             cpu_seconds: ticks as f64 / rustix::param::clock_ticks_per_second() as f64,

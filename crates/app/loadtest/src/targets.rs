@@ -24,13 +24,13 @@ use hyper::body::Incoming;
 use serde_json::json;
 
 use crate::clock::now_ms;
-use crate::http::{Handler, LOOPBACK, Reply, Server, text, with_type};
+use crate::http::{Handler, HttpResponse, LOOPBACK, Server, text, with_content_type};
 use body::SharedBody;
-use classes::Classes;
+use classes::SizeClasses;
 pub use log::Scrape;
-use log::{Clients, ScrapeLog};
+use log::{ClientNames, ScrapeLog};
 use options::check;
-pub use options::{Churn, Size, TargetOptions, TargetsError};
+pub use options::{Churn, TargetOptions, TargetSize, TargetsError};
 use render::TextVersion;
 pub(crate) use render::mix;
 
@@ -49,7 +49,7 @@ pub struct Targets {
 #[derive(Debug)]
 struct Shared {
     options: TargetOptions,
-    classes: Classes,
+    classes: SizeClasses,
     started: Instant,
     targets: Vec<Target>,
     /// The targets in service discovery.
@@ -57,7 +57,7 @@ struct Shared {
     /// The number of churn events triggered explicitly, in addition to the periodic ones.
     manual_churns: AtomicU64,
     addresses: OnceLock<Addresses>,
-    clients: Clients,
+    clients: ClientNames,
     body_bytes: AtomicU64,
     discovery_delay: Delay,
 }
@@ -135,7 +135,7 @@ impl Targets {
 
     /// Returns the address of the first listener.
     #[must_use]
-    pub fn listening(&self) -> SocketAddr {
+    pub fn listen_address(&self) -> SocketAddr {
         self.servers[0].address()
     }
 
@@ -147,7 +147,7 @@ impl Targets {
 
     /// How many targets are listed.
     #[must_use]
-    pub fn announced(&self) -> usize {
+    pub fn listed_count(&self) -> usize {
         self.listed().len()
     }
 
@@ -205,7 +205,7 @@ impl Targets {
     }
 
     /// Lists only the first `targets` in service discovery from now on.
-    pub fn announce(&self, targets: usize) {
+    pub fn list_first(&self, targets: usize) {
         self.list(0..targets);
     }
 
@@ -261,13 +261,13 @@ impl Targets {
 impl Shared {
     fn new(options: TargetOptions) -> Self {
         Self {
-            classes: Classes::new(&options),
+            classes: SizeClasses::new(&options),
             started: Instant::now(),
             targets: (0..options.targets).map(|_| Target::default()).collect(),
             listed: (0..options.targets).into(),
             manual_churns: AtomicU64::new(0),
             addresses: OnceLock::new(),
-            clients: Clients::default(),
+            clients: ClientNames::default(),
             body_bytes: AtomicU64::new(0),
             discovery_delay: Delay::default(),
             options,
@@ -275,15 +275,15 @@ impl Shared {
     }
 
     /// The list for service discovery: one group per target, since each has its own path and instance.
-    fn discovery(&self, host: &str) -> Reply {
+    fn discovery(&self, host: &str) -> HttpResponse {
         let Some(addresses) = self.addresses.get() else {
             return text(StatusCode::SERVICE_UNAVAILABLE, "the targets are starting");
         };
         let listed = self.listed.lock().clone();
         let groups = listed.map(|target| {
             let address = match addresses {
-                Addresses::Listeners(all) => all[target % all.len()].to_string(),
-                Addresses::Fixed(one) => one.clone(),
+                Addresses::Listeners(listeners) => listeners[target % listeners.len()].to_string(),
+                Addresses::Fixed(fixed) => fixed.clone(),
                 Addresses::FromHostHeader => host.to_owned(),
             };
             json!({
@@ -292,10 +292,14 @@ impl Shared {
             })
         });
         let body = serde_json::Value::Array(groups.collect()).to_string();
-        with_type(StatusCode::OK, HeaderValue::from_static("application/json"), vec![Bytes::from(body)])
+        with_content_type(
+            StatusCode::OK,
+            HeaderValue::from_static("application/json"),
+            vec![Bytes::from(body)],
+        )
     }
 
-    async fn scrape(&self, number: usize, headers: &HeaderMap) -> Reply {
+    async fn scrape(&self, number: usize, headers: &HeaderMap) -> HttpResponse {
         let at_ms = now_ms();
         let Some(target) = self.targets.get(number) else {
             return text(StatusCode::NOT_FOUND, "no such target");
@@ -304,11 +308,11 @@ impl Shared {
             tokio::time::sleep(self.options.latency).await;
         }
         target.delay.wait().await;
-        if target.down.load(Ordering::Relaxed) || self.fails(number, target) {
-            target.log.failed();
+        if target.down.load(Ordering::Relaxed) || self.should_fail(number, target) {
+            target.log.record_failure();
             return text(StatusCode::SERVICE_UNAVAILABLE, "injected failure: this target is down");
         }
-        let client = if self.options.log_per_target > 0 { self.clients.number(client(headers)) } else { 0 };
+        let client = if self.options.log_per_target > 0 { self.clients.intern(client(headers)) } else { 0 };
         let seq = target.log.record_served(at_ms, client, self.options.log_per_target);
         let shared_body = self.shared_body(number);
         let head = Bytes::from(format!(
@@ -318,19 +322,19 @@ impl Shared {
         self.respond(accepts_gzip(headers), head, &shared_body)
     }
 
-    fn respond(&self, gzip: bool, head: Bytes, shared_body: &SharedBody) -> Reply {
-        let pieces = if gzip { shared_body.gzip(head) } else { shared_body.plain(head) };
-        self.body_bytes.fetch_add(pieces.iter().map(|p| p.len() as u64).sum(), Ordering::Relaxed);
+    fn respond(&self, gzip: bool, head: Bytes, shared_body: &SharedBody) -> HttpResponse {
+        let chunks = if gzip { shared_body.gzip(head) } else { shared_body.plain(head) };
+        self.body_bytes.fetch_add(chunks.iter().map(|p| p.len() as u64).sum(), Ordering::Relaxed);
         let content_type = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-        let mut reply = with_type(StatusCode::OK, content_type, pieces);
+        let mut response = with_content_type(StatusCode::OK, content_type, chunks);
         if gzip {
-            reply.headers_mut().insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            response.headers_mut().insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         }
-        reply
+        response
     }
 
     /// Whether this scrape is one of those that fail at random.
-    fn fails(&self, number: usize, target: &Target) -> bool {
+    fn should_fail(&self, number: usize, target: &Target) -> bool {
         let (served, failed) = target.log.counts();
         let random = mix(self.options.seed ^ number as u64, served + failed) >> 11;
         (random as f64 / (1_u64 << 53) as f64) < self.options.failure_rate
@@ -358,7 +362,7 @@ impl Shared {
 }
 
 impl Handler for Shared {
-    async fn handle(&self, request: Request<Incoming>) -> Reply {
+    async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
         let path = request.uri().path();
         if request.method() != Method::GET {
             return text(StatusCode::METHOD_NOT_ALLOWED, "only GET is allowed");

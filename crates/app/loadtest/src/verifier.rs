@@ -5,7 +5,7 @@
 //! and keeps only the latest sample of every other series.
 
 mod history;
-mod ledger;
+mod latest_samples;
 mod report;
 mod slots;
 mod target;
@@ -18,15 +18,15 @@ use parking_lot::Mutex;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::clock::millis;
-use crate::receiver::wire::{self, Counts, Malformed, Series};
-use crate::receiver::{Accept, WriteRejection};
+use crate::receiver::wire::{self, Malformed, RequestCounts, Series};
+use crate::receiver::{WriteHandler, WriteRejection};
 use history::{Sample, SampleMatch};
-pub use ledger::Totals;
-use ledger::{Ledger, Order};
+pub use latest_samples::Totals;
+use latest_samples::{LatestSamples, SampleOrder};
 pub use report::{Report, TargetScore, Window};
-pub use slots::Grid;
+pub use slots::SlotGrid;
 pub use target::LiveCounters;
-use target::{Role, Target, role};
+use target::{SeriesRole, Target, role};
 
 /// Options for a verifier.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub struct VerifierOptions {
     /// counted and accepted.
     pub strict: bool,
     /// Metrics whose history is tracked in addition to `up` and `probe_seq`, up to 16 series per target.
-    pub follow: Vec<String>,
+    pub tracked_metrics: Vec<String>,
     /// Verify only series of this job.
     pub job: Option<String>,
     /// The maximum number of verified series, at about 50 bytes each. Samples of further series are only
@@ -56,7 +56,7 @@ impl VerifierOptions {
         Self {
             interval,
             strict: true,
-            follow: Vec::new(),
+            tracked_metrics: Vec::new(),
             job: None,
             max_series: 2_000_000,
             max_targets: 100_000,
@@ -77,7 +77,7 @@ pub struct Verifier {
 struct State {
     targets: Vec<Target>,
     by_name: HashMap<String, u32>,
-    ledger: Ledger,
+    latest_samples: LatestSamples,
     totals: Totals,
     pending: Vec<PendingSample>,
 }
@@ -87,7 +87,7 @@ struct State {
 struct PendingSample {
     identity: u64,
     target: u32,
-    role: Role,
+    role: SeriesRole,
     ts_ms: i64,
     bits: u64,
     /// Whether the sample has already been counted as invalid.
@@ -102,7 +102,7 @@ impl Verifier {
         let state = State {
             targets: Vec::new(),
             by_name: HashMap::new(),
-            ledger: Ledger::new(options.max_series, interval_ms),
+            latest_samples: LatestSamples::new(options.max_series, interval_ms),
             totals: Totals::default(),
             pending: Vec::new(),
         };
@@ -134,7 +134,7 @@ impl Verifier {
     /// Returns the number of targets with at least one successful scrape received.
     #[must_use]
     pub fn targets_seen(&self) -> usize {
-        self.state.lock().targets.iter().filter(|t| t.seen()).count()
+        self.state.lock().targets.iter().filter(|t| t.has_successful_scrape()).count()
     }
 
     /// Returns the running counters of each target, by `instance`.
@@ -147,7 +147,7 @@ impl Verifier {
     #[must_use]
     pub fn totals(&self) -> Totals {
         let state = self.state.lock();
-        Totals { series: state.ledger.len() as u64, ..state.totals }
+        Totals { series: state.latest_samples.len() as u64, ..state.totals }
     }
 
     /// Scores a window. Samples still in flight count as gaps, so call this well after the window's end.
@@ -171,7 +171,7 @@ impl Verifier {
     #[must_use]
     pub fn missing_stale(&self, at_ms: i64) -> u64 {
         let state = self.state.lock();
-        state.ledger.missing_stale(|entry| {
+        state.latest_samples.missing_stale(|entry| {
             let target = &state.targets[entry.target as usize];
             let now = target.retired_at.map_or(target.newest_ms, |_| at_ms);
             now - entry.last_ms > 2 * self.interval_ms
@@ -195,20 +195,20 @@ impl Verifier {
     }
 }
 
-impl Accept for Verifier {
-    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, WriteRejection> {
+impl WriteHandler for Verifier {
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<RequestCounts, WriteRejection> {
         let mut state = self.state.lock();
         state.pending.clear();
-        let mut counts = Counts::default();
-        let mut labels = 0;
+        let mut counts = RequestCounts::default();
+        let mut bad_labels = 0;
         let mut foreign = 0;
         for series in wire::series(request) {
-            let (samples, known) = state.read(series?, &self.options, &mut labels)?;
+            let (samples, is_verified) = state.read(series?, &self.options, &mut bad_labels)?;
             counts.series += 1;
             counts.samples += samples;
-            foreign += if known { 0 } else { samples };
+            foreign += if is_verified { 0 } else { samples };
         }
-        state.totals.bad_labels += labels;
+        state.totals.bad_labels += bad_labels;
         if let Some(rejection) = state.validate(self.options.strict) {
             state.totals.refused_requests += 1;
             state.totals.refused_samples += counts.samples;
@@ -241,10 +241,10 @@ impl State {
         &mut self,
         series: Series<'_>,
         options: &VerifierOptions,
-        bad: &mut u64,
+        bad_labels: &mut u64,
     ) -> Result<(u64, bool), Malformed> {
         let parsed = SeriesLabels::read(&series)?;
-        *bad += u64::from(!parsed.in_order);
+        *bad_labels += u64::from(!parsed.is_sorted);
         let is_selected_job = options.job.as_deref().is_none_or(|job| parsed.job == job);
         let instance = parsed.instance.filter(|_| is_selected_job);
         let target = instance.and_then(|instance| self.target(instance, options));
@@ -253,7 +253,7 @@ impl State {
             let sample = sample?;
             samples += 1;
             if let Some(target) = target {
-                let role = role(parsed.metric, parsed.identity, &options.follow);
+                let role = role(parsed.metric, parsed.identity, &options.tracked_metrics);
                 let identity = parsed.identity;
                 self.pending.push(PendingSample {
                     identity,
@@ -274,9 +274,9 @@ impl State {
         let mut rejection = None;
         for pending in &mut self.pending {
             let target = &self.targets[pending.target as usize];
-            pending.flagged =
-                self.ledger.order(pending.identity, pending.ts_ms, pending.bits) != Order::Newer;
-            let Some(kind) = classify_anomaly(&self.ledger, target, pending, &mut self.totals) else {
+            pending.flagged = self.latest_samples.order(pending.identity, pending.ts_ms, pending.bits)
+                != SampleOrder::Newer;
+            let Some(kind) = classify_anomaly(&self.latest_samples, target, pending, &mut self.totals) else {
                 continue;
             };
             rejection.get_or_insert_with(|| {
@@ -289,34 +289,44 @@ impl State {
     /// Stores the pending samples, except resends and out-of-order samples of untracked series.
     fn store(&mut self, arrival_ms: i64) {
         let mut pending = std::mem::take(&mut self.pending);
-        for one in pending.drain(..) {
-            self.store_one(&one, arrival_ms);
+        for pending_sample in pending.drain(..) {
+            self.store_one(&pending_sample, arrival_ms);
         }
         self.pending = pending;
     }
 
-    fn store_one(&mut self, one: &PendingSample, arrival_ms: i64) {
-        let target = &mut self.targets[one.target as usize];
-        let sample = Sample { ts_ms: one.ts_ms, bits: one.bits, arrival_ms };
-        if self.ledger.order(one.identity, one.ts_ms, one.bits) != Order::Newer {
+    fn store_one(&mut self, pending_sample: &PendingSample, arrival_ms: i64) {
+        let target = &mut self.targets[pending_sample.target as usize];
+        let sample = Sample { ts_ms: pending_sample.ts_ms, bits: pending_sample.bits, arrival_ms };
+        if self.latest_samples.order(pending_sample.identity, pending_sample.ts_ms, pending_sample.bits)
+            != SampleOrder::Newer
+        {
             // The sample is invalid but was accepted, or it conflicts with another sample of the same
             // request.
-            if !one.flagged {
-                classify_anomaly(&self.ledger, target, one, &mut self.totals);
+            if !pending_sample.flagged {
+                classify_anomaly(&self.latest_samples, target, pending_sample, &mut self.totals);
             }
-            if target.history(one.role).is_some_and(|h| h.lookup(one.ts_ms, one.bits) == SampleMatch::New) {
-                target.insert(one.role, sample);
+            if target
+                .history(pending_sample.role)
+                .is_some_and(|h| h.lookup(pending_sample.ts_ms, pending_sample.bits) == SampleMatch::New)
+            {
+                target.insert(pending_sample.role, sample);
             }
             return;
         }
-        let Some(mut anomalies) = self.ledger.write(one.identity, one.target, one.ts_ms, one.bits) else {
+        let Some(mut anomalies) = self.latest_samples.write(
+            pending_sample.identity,
+            pending_sample.target,
+            pending_sample.ts_ms,
+            pending_sample.bits,
+        ) else {
             self.totals.unjudged_series_samples += 1;
             return;
         };
-        target.insert(one.role, sample);
+        target.insert(pending_sample.role, sample);
         // A failed scrape legitimately marks all series of the target stale.
         anomalies.false_stale &= !target.scrape_failed(anomalies.marker_ms);
-        if one.role == Role::Probe {
+        if pending_sample.role == SeriesRole::Probe {
             target.live.gaps += anomalies.gaps;
             target.live.duplicates += u64::from(anomalies.duplicate);
         }
@@ -327,28 +337,28 @@ impl State {
 /// Counts a resent, conflicting or out-of-order sample and returns a description, except for a harmless
 /// resend of the latest sample. Resends of older samples are recognized only in tracked series.
 fn classify_anomaly(
-    ledger: &Ledger,
+    latest_samples: &LatestSamples,
     target: &Target,
     sample: &PendingSample,
     totals: &mut Totals,
 ) -> Option<&'static str> {
-    let order = ledger.order(sample.identity, sample.ts_ms, sample.bits);
-    let known = target.history(sample.role).map(|h| h.lookup(sample.ts_ms, sample.bits));
-    match (order, known) {
-        (Order::Newer, _) => None,
-        (Order::Same, _) => {
+    let order = latest_samples.order(sample.identity, sample.ts_ms, sample.bits);
+    let history_match = target.history(sample.role).map(|h| h.lookup(sample.ts_ms, sample.bits));
+    match (order, history_match) {
+        (SampleOrder::Newer, _) => None,
+        (SampleOrder::Same, _) => {
             totals.resends += 1;
             None
         }
-        (Order::Older, Some(SampleMatch::Identical)) => {
+        (SampleOrder::Older, Some(SampleMatch::Identical)) => {
             totals.resends += 1;
             Some("out of order, resend of an earlier sample")
         }
-        (Order::Conflict, _) | (Order::Older, Some(SampleMatch::Conflicting)) => {
+        (SampleOrder::Conflict, _) | (SampleOrder::Older, Some(SampleMatch::Conflicting)) => {
             totals.conflicts += 1;
             Some("conflicting value for timestamp")
         }
-        (Order::Older, _) => {
+        (SampleOrder::Older, _) => {
             totals.disorders += 1;
             Some("out of order")
         }
@@ -363,18 +373,18 @@ struct SeriesLabels<'a> {
     instance: Option<&'a str>,
     job: &'a str,
     /// Whether the labels are sorted and unique.
-    in_order: bool,
+    is_sorted: bool,
 }
 
 impl<'a> SeriesLabels<'a> {
     fn read(series: &Series<'a>) -> Result<Self, Malformed> {
-        let mut parsed = Self { identity: 0, metric: "", instance: None, job: "", in_order: true };
+        let mut parsed = Self { identity: 0, metric: "", instance: None, job: "", is_sorted: true };
         let mut last = "";
         for label in series.labels() {
             let (name, value) = label?;
             parsed.identity =
                 parsed.identity.wrapping_add(xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes())));
-            parsed.in_order &= last < name;
+            parsed.is_sorted &= last < name;
             last = name;
             match name {
                 "__name__" => parsed.metric = value,

@@ -88,7 +88,7 @@ const MAX_LATEST_LINES: usize = 2_000;
 #[derive(Clone)]
 pub struct Logging {
     filter: reload::Handle<Targets, Registry>,
-    output: Arc<Output>,
+    output: Arc<LogOutput>,
     level: Arc<Mutex<Levels>>,
 }
 
@@ -97,7 +97,7 @@ struct Levels {
     /// The level of the `logging` block.
     configured: Level,
     /// The run-time override, with its expiry if it has one.
-    temporary: Option<(Level, Option<Instant>)>,
+    level_override: Option<(Level, Option<Instant>)>,
 }
 
 /// A snapshot of the log level.
@@ -122,11 +122,11 @@ impl Logging {
         let log = tracing_subscriber::registry().with(filter).with(OutputLayer(logging.output.clone()));
         let _ = log.with(spans).try_init();
         let buffered = logging.output.clone();
-        let report = std::panic::take_hook();
+        let default_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             buffered.release(Level::INFO);
             if !stderr::report_panic(panic) {
-                report(panic);
+                default_hook(panic);
             }
         }));
         logging
@@ -141,7 +141,7 @@ impl Logging {
         Self {
             filter,
             output: Arc::default(),
-            level: Arc::new(Mutex::new(Levels { configured: Level::INFO, temporary: None })),
+            level: Arc::new(Mutex::new(Levels { configured: Level::INFO, level_override: None })),
         }
     }
 
@@ -175,14 +175,15 @@ impl Logging {
     /// Overrides the level for a duration, or until the next restart. Requires a tokio runtime.
     pub fn set_level(&self, level: Level, duration: Option<Duration>) {
         let end = duration.map(|duration| Instant::now() + duration);
-        self.level.lock().temporary = Some((level, end));
+        self.level.lock().level_override = Some((level, end));
         self.refresh();
         if let Some(end) = end {
             let this = self.clone();
             tokio::spawn(async move {
                 tokio::time::sleep_until(end).await;
                 // Skip this if another override has replaced this one.
-                let expired = this.level.lock().temporary.take_if(|(_, set)| *set == Some(end)).is_some();
+                let expired =
+                    this.level.lock().level_override.take_if(|(_, expiry)| *expiry == Some(end)).is_some();
                 if expired {
                     this.refresh();
                     tracing::info!("log level reset to the configured level");
@@ -193,7 +194,7 @@ impl Logging {
 
     /// Removes the run-time override.
     pub fn reset_level(&self) {
-        self.level.lock().temporary = None;
+        self.level.lock().level_override = None;
         self.refresh();
     }
 
@@ -230,7 +231,7 @@ impl Logging {
     pub fn level(&self) -> LevelStatus {
         let levels = self.level.lock();
         let remaining = levels
-            .temporary
+            .level_override
             .and_then(|(_, end)| end)
             .map(|end| end.saturating_duration_since(Instant::now()));
         LevelStatus {
@@ -250,21 +251,21 @@ impl Logging {
 
 impl Levels {
     fn effective(&self) -> Level {
-        self.temporary.map_or(self.configured, |(level, _)| level)
+        self.level_override.map_or(self.configured, |(level, _)| level)
     }
 }
 
 fn targets(level: Level) -> Targets {
-    let others = LevelFilter::from_level(level.min(Level::WARN));
+    let dependency_level = LevelFilter::from_level(level.min(Level::WARN));
     Targets::new()
-        .with_default(others)
+        .with_default(dependency_level)
         .with_targets(WORKSPACE_CRATES.iter().map(|&name| (name, level)))
         .with_target(NOISY_CRATE, LevelFilter::ERROR)
         .with_target(spans::TARGET, LevelFilter::INFO)
 }
 
 /// The destinations of log lines.
-struct Output {
+struct LogOutput {
     json: AtomicBool,
     /// Whether lines are being buffered.
     is_buffering: AtomicBool,
@@ -275,7 +276,7 @@ struct Output {
     latest: Mutex<VecDeque<String>>,
 }
 
-impl Default for Output {
+impl Default for LogOutput {
     fn default() -> Self {
         Self {
             json: AtomicBool::new(false),
@@ -288,7 +289,7 @@ impl Default for Output {
     }
 }
 
-impl Output {
+impl LogOutput {
     fn accept(&self, record: Record) {
         self.recent.add(&record);
         if self.is_buffering.load(Ordering::Acquire) {
@@ -310,7 +311,7 @@ impl Output {
         let targets = targets(level);
         for record in buffered
             .drain(..)
-            .filter(|record| targets.would_enable(record.origin.target(), record.origin.level()))
+            .filter(|record| targets.would_enable(record.metadata.target(), record.metadata.level()))
         {
             self.write(&record);
         }
@@ -318,8 +319,8 @@ impl Output {
     }
 
     /// Keeps a line in the recent history, unless it contains user data.
-    fn remember(&self, record: &Record, line: &str) {
-        if record.origin.target() == recent::USER_DATA_TARGET {
+    fn record_latest(&self, record: &Record, line: &str) {
+        if record.metadata.target() == recent::USER_DATA_TARGET {
             return;
         }
         let mut latest = self.latest.lock();
@@ -332,14 +333,14 @@ impl Output {
     fn write(&self, record: &Record) {
         let mut line = record.line(self.json.load(Ordering::Relaxed));
         self.forwarder.add(record, &line);
-        self.remember(record, &line);
+        self.record_latest(record, &line);
         line.push('\n');
         stderr::write(line);
     }
 }
 
 /// A layer that passes each event to the output.
-struct OutputLayer(Arc<Output>);
+struct OutputLayer(Arc<LogOutput>);
 
 /// The component that a span is about.
 struct SpanComponent(String);
@@ -378,7 +379,7 @@ mod tests {
 
     #[test]
     fn component_logs_are_kept_under_its_id() {
-        let output = Arc::new(Output::default());
+        let output = Arc::new(LogOutput::default());
         let log = tracing_subscriber::registry().with(OutputLayer(output.clone()));
         tracing::subscriber::with_default(log, || {
             tracing::error_span!("component", component_id = "a").in_scope(|| tracing::warn!(n = 1, "full"));
@@ -416,14 +417,14 @@ mod tests {
         }
         let debug = targets(Level::DEBUG);
         assert!(debug.would_enable("cluster::node", &Level::DEBUG));
-        for foreign in [
+        for dependency in [
             "h2::codec::framed_read",
             "hyper_util::client",
             "chitchat::server",
             "rustls::conn",
             "a_crate_of_next_year",
         ] {
-            assert!(!debug.would_enable(foreign, &Level::INFO), "{foreign}");
+            assert!(!debug.would_enable(dependency, &Level::INFO), "{dependency}");
         }
         assert!(
             debug.would_enable("rustls::conn", &Level::WARN)

@@ -31,7 +31,7 @@ const INTERNAL: u64 = 1;
 const SERVER: u64 = 2;
 const CLIENT: u64 = 3;
 /// `STATUS_CODE_ERROR`
-const FAILED: u64 = 2;
+const STATUS_ERROR: u64 = 2;
 
 /// A cloneable queue of finished spans.
 #[derive(Clone)]
@@ -156,7 +156,7 @@ impl Visit for OpenSpan {
     fn record_str(&mut self, field: &Field, value: &str) {
         let Self(span) = self;
         match field.name() {
-            "error" => (span.status, span.message) = (FAILED, value.to_owned()),
+            "error" => (span.status, span.message) = (STATUS_ERROR, value.to_owned()),
             "otel.name" => span.name = value.to_owned().into(),
             "otel.kind" => span.kind = if value == "server" { SERVER } else { CLIENT },
             name => span.attributes.push((name.into(), value.to_owned().into())),
@@ -184,11 +184,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
 
     fn on_new_span(&self, attributes: &tracing::span::Attributes<'_>, id: &Id, context: Context<'_, S>) {
         let Some(span) = context.span(id).filter(|_| is_traced(attributes.metadata())) else { return };
-        let outer = span.scope().skip(1).find(|outer| is_traced(outer.metadata()));
-        let ids = match &outer {
-            Some(outer) => {
-                outer.extensions().get::<OpenSpan>().map(|OpenSpan(outer)| (outer.trace, outer.id))
-            }
+        let parent_span = span.scope().skip(1).find(|parent_span| is_traced(parent_span.metadata()));
+        let ids = match &parent_span {
+            Some(parent_span) => parent_span
+                .extensions()
+                .get::<OpenSpan>()
+                .map(|OpenSpan(parent_span)| (parent_span.trace, parent_span.id)),
             None => self.is_sampled().then(|| (rand::random(), 0)),
         };
         let Some((trace, parent)) = ids else { return };
@@ -209,8 +210,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
     fn on_close(&self, id: Id, context: Context<'_, S>) {
         let Some(span) = context.span(&id) else { return };
         let open = span.extensions_mut().remove::<OpenSpan>();
-        if let Some(OpenSpan(ended)) = open {
-            self.add(&Span { end: now(), ..ended });
+        if let Some(OpenSpan(finished)) = open {
+            self.add(&Span { end: now(), ..finished });
         }
     }
 }

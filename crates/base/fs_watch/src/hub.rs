@@ -30,8 +30,8 @@ static WATCHER: LazyLock<Mutex<Option<RecommendedWatcher>>> = LazyLock::new(Mute
 /// Subscribes to changes in `dir`.
 pub(crate) fn subscribe(dir: &Path, subscriber: &Arc<Subscriber>) -> Result<(), String> {
     {
-        let mut all = SUBSCRIBERS.lock();
-        let list = all.entry(dir.to_owned()).or_default();
+        let mut subscribers = SUBSCRIBERS.lock();
+        let list = subscribers.entry(dir.to_owned()).or_default();
         if !list.iter().any(|existing| Arc::ptr_eq(existing, subscriber)) {
             list.push(subscriber.clone());
         }
@@ -50,12 +50,12 @@ pub(crate) fn unsubscribe(dir: &Path, subscriber: &Arc<Subscriber>) {
     // and then lose its watch.
     let mut shared_watcher = WATCHER.lock();
     let is_last = {
-        let mut all = SUBSCRIBERS.lock();
-        let Some(list) = all.get_mut(dir) else { return };
+        let mut subscribers = SUBSCRIBERS.lock();
+        let Some(list) = subscribers.get_mut(dir) else { return };
         list.retain(|existing| !Arc::ptr_eq(existing, subscriber));
         let is_last = list.is_empty();
         if is_last {
-            all.remove(dir);
+            subscribers.remove(dir);
         }
         is_last
     };
@@ -66,18 +66,18 @@ pub(crate) fn unsubscribe(dir: &Path, subscriber: &Arc<Subscriber>) {
 }
 
 fn on_event(event: notify::Result<Event>) {
-    let all = SUBSCRIBERS.lock();
+    let subscribers = SUBSCRIBERS.lock();
     let event = match event {
         Ok(event) if !event.need_rescan() => event,
         // Unknown events were lost, so notify all subscribers.
-        _ => return all.values().flatten().for_each(|subscriber| subscriber.0.notify_one()),
+        _ => return subscribers.values().flatten().for_each(|subscriber| subscriber.0.notify_one()),
     };
     if is_read_only(event.kind) {
         return;
     }
     for path in &event.paths {
         for dir in [Some(path.as_path()), path.parent()].into_iter().flatten() {
-            all.get(dir).into_iter().flatten().for_each(|subscriber| subscriber.0.notify_one());
+            subscribers.get(dir).into_iter().flatten().for_each(|subscriber| subscriber.0.notify_one());
         }
     }
 }

@@ -95,11 +95,12 @@ impl Batch {
     #[must_use]
     pub fn without_rows(self, rows: &[u32], layout: Arc<Layout>) -> Self {
         let is_retained = |row: usize| rows.binary_search(&(row as u32)).is_err();
-        let rank = |row: u32| rows.binary_search(&row).err().map(|before| row - before as u32);
+        let new_row =
+            |row: u32| rows.binary_search(&row).err().map(|removed_before| row - removed_before as u32);
         let details = self
             .details
             .as_deref()
-            .map(|details| details.remap_rows(rank))
+            .map(|details| details.remap_rows(new_row))
             .filter(|details| !details.is_empty());
         Self {
             values: self

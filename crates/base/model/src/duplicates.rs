@@ -15,25 +15,25 @@ const BITS_PER_ROW: usize = 16;
 pub(crate) fn duplicate_rows(layout: &Layout) -> Vec<(u32, u32)> {
     let words = (BITS_PER_ROW * layout.len()).next_power_of_two().max(64) / 64;
     let filter_bit = |hash: u32| ((hash >> 6) as usize % words, 1_u64 << (hash % 64));
-    let (mut once, mut twice) = (vec![0; words], vec![0; words]);
+    let (mut seen_once, mut seen_twice) = (vec![0; words], vec![0; words]);
     for (word, bit) in hashes(layout).map(filter_bit) {
-        twice[word] |= once[word] & bit;
-        once[word] |= bit;
+        seen_twice[word] |= seen_once[word] & bit;
+        seen_once[word] |= bit;
     }
-    if twice.iter().all(|word| *word == 0) {
+    if seen_twice.iter().all(|word| *word == 0) {
         return Vec::new();
     }
     let mut candidates: HashMap<u32, Vec<(u32, SeriesRef<'_>)>> = HashMap::new();
     let mut duplicate_rows = Vec::new();
     for ((row, series), hash) in (0..).zip(layout.iter()).zip(hashes(layout)) {
         let (word, bit) = filter_bit(hash);
-        if twice[word] & bit == 0 {
+        if seen_twice[word] & bit == 0 {
             continue;
         }
-        let same = candidates.entry(hash).or_default();
-        match same.iter().find(|(_, other)| other.iter().eq(series.iter())) {
+        let same_hash = candidates.entry(hash).or_default();
+        match same_hash.iter().find(|(_, other)| other.iter().eq(series.iter())) {
             Some((first, _)) => duplicate_rows.push((row, *first)),
-            None => same.push((row, series)),
+            None => same_hash.push((row, series)),
         }
     }
     duplicate_rows
@@ -53,12 +53,12 @@ pub(crate) fn shared_rows(layout: &Layout, others: &[Arc<Layout>]) -> Vec<u32> {
         for (index, hash) in
             chunk.hashes().iter().enumerate().filter(|(_, hash)| filter & (1 << (*hash % 64)) != 0)
         {
-            let same = rows
+            let equal_rows = rows
                 .get(hash)
                 .into_iter()
                 .flatten()
                 .filter(|(_, series)| series.iter().eq(chunk.series(index).iter()));
-            shared_rows.extend(same.map(|(row, _)| *row));
+            shared_rows.extend(equal_rows.map(|(row, _)| *row));
         }
     }
     shared_rows.sort_unstable();

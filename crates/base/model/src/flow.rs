@@ -223,12 +223,12 @@ impl Capacity {
 pub trait Downstream<S: Signal>: Consume<S> {
     /// [`Capacity::Blocked`] if any queue is blocked, [`Capacity::Full`] only if all are full, else [`Capacity::Available`].
     fn capacity(&self, kind: S::Kind) -> Capacity {
-        let mut all: Option<Capacity> = None;
+        let mut combined: Option<Capacity> = None;
         self.queues(kind, &mut |queue| {
             let capacity = queue.capacity();
-            all = Some(all.map_or(capacity, |all| all.combine(capacity)));
+            combined = Some(combined.map_or(capacity, |combined| combined.combine(capacity)));
         });
-        all.unwrap_or(Capacity::Available)
+        combined.unwrap_or(Capacity::Available)
     }
 
     /// Whether any queue is durable.
@@ -240,9 +240,9 @@ pub trait Downstream<S: Signal>: Consume<S> {
 
     /// Returns whether [`QueueControl::is_acknowledged`] is true for all queues.
     fn is_acknowledged(&self, kind: S::Kind, source: u64) -> bool {
-        let mut all = true;
-        self.queues(kind, &mut |queue| all = all && queue.is_acknowledged(source));
-        all
+        let mut all_acknowledged = true;
+        self.queues(kind, &mut |queue| all_acknowledged = all_acknowledged && queue.is_acknowledged(source));
+        all_acknowledged
     }
 
     /// Calls `action` for every queue, for example to flush, pause or resume it.

@@ -54,12 +54,12 @@ pub struct Item {
 /// Returns whether `text` occurs in the line or in any value. Text of the form `name=value` also matches if
 /// `value` occurs in the value of `name`.
 fn matches_text<'a>(text: &str, line: &str, pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> bool {
-    let is_named = |(name, needle): (&str, &str)| {
+    let matches_label = |(name, needle): (&str, &str)| {
         pairs.clone().any(|(label_name, value)| label_name == name && value.contains(needle))
     };
     line.contains(text)
         || pairs.clone().any(|(_, value)| value.contains(text))
-        || text.split_once('=').is_some_and(is_named)
+        || text.split_once('=').is_some_and(matches_label)
 }
 
 impl Item {

@@ -5,14 +5,14 @@
 #[must_use]
 pub fn repair_json(json: &[u8]) -> Vec<u8> {
     let mut json = String::from_utf8_lossy(json).into_owned().into_bytes();
-    let unit = |json: &[u8], offset: usize| {
+    let code_unit_at = |json: &[u8], offset: usize| {
         let digits = json.get(offset..offset + 6)?.strip_prefix(b"\\u")?;
         u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
     };
     let mut offset = 0;
     while offset < json.len() {
-        offset += match unit(&json, offset) {
-            Some(0xd800..=0xdbff) if matches!(unit(&json, offset + 6), Some(0xdc00..=0xdfff)) => 12,
+        offset += match code_unit_at(&json, offset) {
+            Some(0xd800..=0xdbff) if matches!(code_unit_at(&json, offset + 6), Some(0xdc00..=0xdfff)) => 12,
             Some(0xd800..=0xdfff) => {
                 json[offset..offset + 6].copy_from_slice(b"\\ufffd");
                 6

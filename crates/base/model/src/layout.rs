@@ -44,10 +44,10 @@ impl DuplicateRows {
     /// Iterates over the duplicate rows whose value differs from that of the first row. Receivers accept a
     /// repeated sample, but not two values for one timestamp.
     pub fn conflicts(&self, values: &[f64]) -> impl Iterator<Item = u32> {
-        let differ = |(row, first): &(&u32, &u32)| {
+        let has_different_value = |(row, first): &(&u32, &u32)| {
             values[**row as usize].to_bits() != values[**first as usize].to_bits()
         };
-        self.rows.iter().zip(&self.first).filter(differ).map(|(row, _)| *row)
+        self.rows.iter().zip(&self.first).filter(has_different_value).map(|(row, _)| *row)
     }
 }
 

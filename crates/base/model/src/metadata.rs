@@ -58,20 +58,20 @@ impl Metadata {
     }
 }
 
-static INTERNED: LazyLock<Mutex<Interned>> = LazyLock::new(Mutex::default);
+static INTERNED: LazyLock<Mutex<InternTable>> = LazyLock::new(Mutex::default);
 
 /// The minimum number of entries that triggers a sweep.
 const MIN_SWEEP: usize = 1024;
 
 #[derive(Default)]
-struct Interned {
+struct InternTable {
     hasher: RandomState,
     /// The interned values by hash. On a collision, the later value is not shared.
     by_hash: HashMap<u64, Weak<Metadata>>,
     sweep_at: usize,
 }
 
-impl Interned {
+impl InternTable {
     fn intern(&mut self, metadata: Metadata) -> Arc<Metadata> {
         let hash = self.hasher.hash_one(&metadata);
         if let Some(existing) = self.by_hash.get(&hash).and_then(Weak::upgrade) {
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn unused_metadata_is_swept() {
-        let mut table = Interned::default();
+        let mut table = InternTable::default();
         for n in 0..10 * MIN_SWEEP {
             drop(table.intern(named(&n.to_string())));
         }

@@ -56,7 +56,7 @@ pub fn map_chunk(chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> MappedChunk {
 
 #[derive(Default)]
 struct ChunkOutput {
-    done: Vec<Arc<Chunk>>,
+    finished: Vec<Arc<Chunk>>,
     open: ChunkBuilder,
     rows: Vec<u16>,
     too_wide: u32,
@@ -76,14 +76,19 @@ impl ChunkOutput {
 
     fn finish_chunk(&mut self) {
         if !self.open.is_empty() {
-            self.done.push(Arc::new(self.open.finish()));
+            self.finished.push(Arc::new(self.open.finish()));
         }
     }
 
     fn finish(mut self, len: usize) -> MappedChunk {
         self.finish_chunk();
         let rows = (self.rows.len() < len).then(|| self.rows.into_boxed_slice());
-        MappedChunk { chunks: self.done.into_boxed_slice(), rows, unchanged: false, too_wide: self.too_wide }
+        MappedChunk {
+            chunks: self.finished.into_boxed_slice(),
+            rows,
+            unchanged: false,
+            too_wide: self.too_wide,
+        }
     }
 }
 
@@ -361,14 +366,14 @@ impl LayoutMapper {
 
     fn map_layout(&self, layout: &Arc<Layout>, edit: &mut Edit<'_>) -> Arc<MappedLayout> {
         let mut parts = Vec::with_capacity(layout.chunks().len());
-        let mut admitted = true;
+        let mut all_cached = true;
         for chunk in layout.chunks() {
             let (edited, cached) = self.edited(chunk, edit);
-            admitted &= cached;
+            all_cached &= cached;
             parts.push((chunk.len(), edited));
         }
-        let mapped = Arc::new(assemble(layout, parts));
-        if admitted {
+        let mapped = Arc::new(assemble_layout(layout, parts));
+        if all_cached {
             self.state().cache_layout(layout, &mapped);
         }
         mapped
@@ -450,7 +455,7 @@ fn address(layout: &Arc<Layout>) -> usize {
     Arc::as_ptr(layout).addr()
 }
 
-fn assemble(layout: &Layout, parts: Vec<(usize, ChunkEdit)>) -> MappedLayout {
+fn assemble_layout(layout: &Layout, parts: Vec<(usize, ChunkEdit)>) -> MappedLayout {
     if parts.iter().all(|(_, edited)| matches!(edited, ChunkEdit::Unchanged)) {
         return MappedLayout {
             layout: Arc::new(Layout::default()),
@@ -489,12 +494,12 @@ fn remap_details(details: &Details, gather: &[(usize, ChunkEdit)]) -> Details {
     details.remap_rows(|row| {
         let chunk = starts.partition_point(|(start, _)| *start <= row as usize).checked_sub(1)?;
         let (old_start, new_start) = starts[chunk];
-        let within = row as usize - old_start;
-        let new = match gather[chunk].1.rows() {
-            None => within,
-            Some(rows) => rows.binary_search(&u16::try_from(within).ok()?).ok()?,
+        let row_in_chunk = row as usize - old_start;
+        let new_row_in_chunk = match gather[chunk].1.rows() {
+            None => row_in_chunk,
+            Some(rows) => rows.binary_search(&u16::try_from(row_in_chunk).ok()?).ok()?,
         };
-        Some((new_start + new) as u32)
+        Some((new_start + new_row_in_chunk) as u32)
     })
 }
 

@@ -140,9 +140,9 @@ impl Metrics {
     ) -> Result<(), Error> {
         let mut last = 0;
         let update = move |counter: &IntCounter| {
-            let now = read();
-            counter.inc_by(now.saturating_sub(last));
-            last = now;
+            let current = read();
+            counter.inc_by(current.saturating_sub(last));
+            last = current;
         };
         self.custom(name, help, |opts| CallbackMetric::new(IntCounter::with_opts(opts)?))?
             .set_callback(Box::new(update));

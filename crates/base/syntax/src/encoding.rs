@@ -54,15 +54,15 @@ pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
 
 /// Like [`decode_text`], but keeps a UTF-8 byte-order mark.
 pub(crate) fn decode_keeping_bom(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
-    if let Some(unit) = detect_utf16_without_bom(bytes) {
-        return utf16(bytes, unit);
+    if let Some(decode_unit) = detect_utf16_without_bom(bytes) {
+        return utf16(bytes, decode_unit);
     }
     match BYTE_ORDER_MARKS.iter().find(|(mark, _)| bytes.starts_with(mark)) {
         None => std::str::from_utf8(bytes)
             .map(Cow::Borrowed)
             .map_err(|error| EncodingError::Utf8(error.valid_up_to())),
         Some((_, Encoding::Utf32)) => Err(EncodingError::Utf32),
-        Some((mark, Encoding::Utf16(unit))) => utf16(&bytes[mark.len()..], *unit),
+        Some((mark, Encoding::Utf16(decode_unit))) => utf16(&bytes[mark.len()..], *decode_unit),
     }
 }
 
@@ -79,9 +79,9 @@ const fn detect_utf16_without_bom(bytes: &[u8]) -> Option<CodeUnitDecoder> {
     }
 }
 
-fn utf16(bytes: &[u8], unit: CodeUnitDecoder) -> Result<Cow<'_, str>, EncodingError> {
+fn utf16(bytes: &[u8], decode_unit: CodeUnitDecoder) -> Result<Cow<'_, str>, EncodingError> {
     let (pairs, rest) = bytes.as_chunks::<2>();
-    let units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
+    let units: Vec<u16> = pairs.iter().map(|pair| decode_unit(*pair)).collect();
     let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
     text.map(Cow::Owned).ok_or(EncodingError::Utf16)
 }

@@ -13,8 +13,8 @@ use crate::scope::Scope;
 use crate::suggest::did_you_mean;
 use crate::value::{CallError, Number, Object, Value};
 
-pub(crate) use error::{Failure, conversion_error, secret_error, static_error};
-use error::{fail, fail_on};
+pub(crate) use error::{EvalError, conversion_error, secret_error, static_error};
+use error::{error_at, expression_error};
 
 /// The maximum size of a string that evaluation produces. Nested `replace` calls could otherwise square the
 /// length each time.
@@ -30,17 +30,18 @@ pub fn eval(expr: &Expr, scope: &Scope) -> Result<Value, Diagnostics> {
 }
 
 /// Like [`eval`]. The parser limits the height of trees, which bounds the recursion.
-pub(crate) fn evaluate(expr: &Expr, scope: &Scope) -> Result<Value, Failure> {
+pub(crate) fn evaluate(expr: &Expr, scope: &Scope) -> Result<Value, EvalError> {
     match &expr.kind {
         ExprKind::Literal(literal) => self::literal(expr, literal),
         ExprKind::Identifier(name) => identifier(expr, name, scope),
         ExprKind::Paren(inner) => evaluate(inner, scope),
         ExprKind::Array(items) => {
-            let items: Result<Vec<Value>, Failure> = items.iter().map(|item| evaluate(item, scope)).collect();
+            let items: Result<Vec<Value>, EvalError> =
+                items.iter().map(|item| evaluate(item, scope)).collect();
             items.map(Value::array)
         }
         ExprKind::Object(fields) => {
-            let fields: Result<Object, Failure> = fields
+            let fields: Result<Object, EvalError> = fields
                 .iter()
                 .map(|field| Ok((field.key.name.clone(), evaluate(&field.value, scope)?)))
                 .collect();
@@ -59,7 +60,7 @@ pub(crate) fn evaluate(expr: &Expr, scope: &Scope) -> Result<Value, Failure> {
     }
 }
 
-fn literal(expr: &Expr, literal: &Literal) -> Result<Value, Failure> {
+fn literal(expr: &Expr, literal: &Literal) -> Result<Value, EvalError> {
     match literal.kind {
         LiteralKind::Null => Ok(Value::Null),
         LiteralKind::Bool => Ok(Value::Bool(&*literal.text == "true")),
@@ -72,8 +73,8 @@ fn literal(expr: &Expr, literal: &Literal) -> Result<Value, Failure> {
     }
 }
 
-fn number(expr: &Expr, value: Option<Number>) -> Result<Value, Failure> {
-    value.map(Value::Number).ok_or_else(|| fail_on(expr, "is out of range for a number"))
+fn number(expr: &Expr, value: Option<Number>) -> Result<Value, EvalError> {
+    value.map(Value::Number).ok_or_else(|| expression_error(expr, "is out of range for a number"))
 }
 
 /// Converts bytes to a string value if they are valid UTF-8.
@@ -84,7 +85,7 @@ pub(crate) fn text(bytes: Vec<u8>) -> Value {
     }
 }
 
-fn identifier(expr: &Expr, name: &str, scope: &Scope) -> Result<Value, Failure> {
+fn identifier(expr: &Expr, name: &str, scope: &Scope) -> Result<Value, EvalError> {
     let Some(value) = scope.lookup(name) else {
         let help = did_you_mean(name, scope.names());
         let error = Diagnostic::error(&expr.file, expr.span, format!("identifier {name:?} does not exist"));
@@ -97,30 +98,36 @@ fn identifier(expr: &Expr, name: &str, scope: &Scope) -> Result<Value, Failure> 
     Ok(value.clone())
 }
 
-fn unary(operator: UnaryOp, operand: &Expr, value: &Value) -> Result<Value, Failure> {
+fn unary(operator: UnaryOp, operand: &Expr, value: &Value) -> Result<Value, EvalError> {
     match (operator, value) {
         (UnaryOp::Not, Value::Bool(flag)) => Ok(Value::Bool(!flag)),
         (UnaryOp::Negate, Value::Number(Number::Float(number))) => Ok(Value::Number(Number::Float(-number))),
         (UnaryOp::Negate, Value::Number(number)) => {
             Ok(Value::Number(Number::Int(number.to_i64().wrapping_neg())))
         }
-        (UnaryOp::Not, other) => Err(fail_on(operand, &format!("should be bool, got {}", other.kind()))),
-        (UnaryOp::Negate, other) => Err(fail_on(operand, &format!("should be number, got {}", other.kind()))),
+        (UnaryOp::Not, other) => {
+            Err(expression_error(operand, &format!("should be bool, got {}", other.kind())))
+        }
+        (UnaryOp::Negate, other) => {
+            Err(expression_error(operand, &format!("should be number, got {}", other.kind())))
+        }
     }
 }
 
-fn call(function: &Expr, arguments: &[Expr], scope: &Scope) -> Result<Value, Failure> {
+fn call(function: &Expr, arguments: &[Expr], scope: &Scope) -> Result<Value, EvalError> {
     let callee = match evaluate(function, scope)? {
         Value::Function(callee) => callee,
-        other => return Err(fail_on(function, &format!("should be function, got {}", other.kind()))),
+        other => {
+            return Err(expression_error(function, &format!("should be function, got {}", other.kind())));
+        }
     };
     let values: Vec<Value> =
-        arguments.iter().map(|argument| evaluate(argument, scope)).collect::<Result<_, Failure>>()?;
+        arguments.iter().map(|argument| evaluate(argument, scope)).collect::<Result<_, EvalError>>()?;
     callee.call(&values).map_err(|error| match error {
         CallError::Argument { index, error } => match arguments.get(index) {
             Some(argument) => Box::new(conversion_error(argument, &error)),
-            None => fail_on(function, &error.to_string()),
+            None => expression_error(function, &error.to_string()),
         },
-        other => fail_on(function, &other.to_string()),
+        other => expression_error(function, &other.to_string()),
     })
 }

@@ -20,11 +20,11 @@ const MAX_LINE_BYTES: usize = 400;
 /// See [`Diagnostics::render`].
 pub(crate) fn render(diagnostics: &Diagnostics, sources: &Sources, color: bool) -> String {
     // Mask and split each file once, regardless of its number of diagnostics.
-    let named = diagnostics.iter().filter_map(|diagnostic| {
+    let named_sources = diagnostics.iter().filter_map(|diagnostic| {
         let source = sources.get(&diagnostic.file)?;
         Some((&*diagnostic.file, source))
     });
-    let texts: HashMap<&str, &str> = named.collect();
+    let texts: HashMap<&str, &str> = named_sources.collect();
     let texts: HashMap<&str, Cow<'_, str>> =
         texts.into_iter().map(|(name, source)| (name, mask_secret_attributes(source))).collect();
     let lines: HashMap<&str, Vec<&str>> =
@@ -102,14 +102,14 @@ impl<'a> Excerpt<'a> {
         Some(Self { lines, start, end, number_width: last.to_string().len() })
     }
 
-    const fn multiline(&self) -> bool {
+    const fn is_multiline(&self) -> bool {
         self.end.0 > self.start.0
     }
 
     fn write(&self, out: &mut String) -> fmt::Result {
         out.push('\n');
         for (number, line) in &self.lines {
-            let gutter = match self.multiline() {
+            let gutter = match self.is_multiline() {
                 false => "",
                 true if *number > self.start.0 && *number <= self.end.0 => "| ",
                 true => "  ",
@@ -118,36 +118,38 @@ impl<'a> Excerpt<'a> {
             let padding = if rendered.is_empty() { gutter.trim_end() } else { gutter };
             let text = format!("{number:width$} | {padding}{rendered}", width = self.number_width);
             writeln!(out, "{}", text.trim_end())?;
-            if *number == self.start.0 || (self.multiline() && *number == self.end.0) {
-                self.write_marks(out, *number, line)?;
+            if *number == self.start.0 || (self.is_multiline() && *number == self.end.0) {
+                self.write_markers(out, *number, line)?;
             }
         }
         Ok(())
     }
 
     /// Writes the row of markers below a line.
-    fn write_marks(&self, out: &mut String, number: usize, line: &str) -> fmt::Result {
-        let (lead, blank) = match self.multiline() {
+    fn write_markers(&self, out: &mut String, number: usize, line: &str) -> fmt::Result {
+        let (prefix, blank) = match self.is_multiline() {
             false => ("", ' '),
             true if number == self.start.0 => (" _", '_'),
             true => ("|_", '_'),
         };
-        let from = if number == self.start.0 { self.start.1 } else { 1 };
-        let to = if number == self.end.0 { self.end.1 } else { usize::MAX };
-        let mut marks = String::new();
-        for (index, character) in truncate_line(line).char_indices().take_while(|(index, _)| *index < to) {
+        let first_column = if number == self.start.0 { self.start.1 } else { 1 };
+        let last_column = if number == self.end.0 { self.end.1 } else { usize::MAX };
+        let mut markers = String::new();
+        for (index, character) in
+            truncate_line(line).char_indices().take_while(|(index, _)| *index < last_column)
+        {
             match character {
                 '\r' => {}
-                '\t' | '\u{b}' => marks.extend(std::iter::repeat_n(blank, TAB.len())),
-                _ if index + 1 >= from => marks.push('^'),
-                _ => marks.push(blank),
+                '\t' | '\u{b}' => markers.extend(std::iter::repeat_n(blank, TAB.len())),
+                _ if index + 1 >= first_column => markers.push('^'),
+                _ => markers.push(blank),
             }
         }
         // A span at the line terminator is marked after the last character.
-        if !marks.contains('^') && !self.multiline() {
-            marks.push('^');
+        if !markers.contains('^') && !self.is_multiline() {
+            markers.push('^');
         }
-        writeln!(out, "{:width$} | {lead}{marks}", "", width = self.number_width)
+        writeln!(out, "{:width$} | {prefix}{markers}", "", width = self.number_width)
     }
 }
 

@@ -57,16 +57,16 @@ impl ForeignFormat {
             return None;
         }
         // Top-level keys of the formats: https://grafana.com/docs/alloy/latest/reference/cli/convert/
-        let has = |keys: &[&str]| {
+        let has_any_key = |keys: &[&str]| {
             text.lines().any(|line| {
                 keys.iter().any(|key| line.strip_prefix(key).is_some_and(|rest| rest.starts_with(':')))
             })
         };
         let format = match () {
-            () if has(&["receivers", "exporters", "service"]) => "otelcol",
-            () if has(&["metrics", "logs", "traces", "integrations"]) => "static",
-            () if has(&["clients", "positions"]) => "promtail",
-            () if has(&["scrape_configs", "remote_write", "global"]) => "prometheus",
+            () if has_any_key(&["receivers", "exporters", "service"]) => "otelcol",
+            () if has_any_key(&["metrics", "logs", "traces", "integrations"]) => "static",
+            () if has_any_key(&["clients", "positions"]) => "promtail",
+            () if has_any_key(&["scrape_configs", "remote_write", "global"]) => "prometheus",
             () => return None,
         };
         Some(format!("convert it: `collector convert --source-format={format} --output=config.alloy FILE`"))

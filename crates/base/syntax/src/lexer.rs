@@ -146,7 +146,7 @@ impl<'a> Lexer<'a> {
             }
             Some('#') => self.comment(start),
             Some(character) => {
-                let kind = self.word(character, start);
+                let kind = self.lex_token(character, start);
                 // An illegal character does not affect where the statement ends.
                 if kind != TokenKind::Illegal {
                     self.pending_terminator = kind.ends_statement();
@@ -194,12 +194,12 @@ impl<'a> Lexer<'a> {
             }
             return TokenKind::Comment;
         }
-        let hash = self.peek() == Some('#');
+        let is_hash_comment = self.peek() == Some('#');
         let length = self.rest().find('\n').unwrap_or(self.rest().len());
         let text = self.rest().get(..length).unwrap_or_default().trim_end_matches('\r');
         let portable = text.strip_prefix('#').map(|text| format!("use //{text}, which Alloy also accepts"));
         self.bump_to(self.offset + text.len());
-        if hash {
+        if is_hash_comment {
             let span = Span::new(start, self.position());
             let message = "comments that begin with # are not portable; use //";
             self.diagnostics.push(Diagnostic::warning(&self.file, span, message).with_help(portable));
@@ -211,7 +211,7 @@ impl<'a> Lexer<'a> {
         while self.offset < offset && self.bump().is_some() {}
     }
 
-    fn word(&mut self, first: char, start: Position) -> TokenKind {
+    fn lex_token(&mut self, first: char, start: Position) -> TokenKind {
         match first {
             _ if starts_identifier(first) => self.identifier(),
             '0'..='9' => self.number(start),
@@ -235,8 +235,8 @@ impl<'a> Lexer<'a> {
         use BinaryOp as Op;
         self.bump();
         match first {
-            '|' => self.doubled('|', "missing second | in ||", Op::Or),
-            '&' => self.doubled('&', "missing second & in &&", Op::And),
+            '|' => self.double_char_operator('|', "missing second | in ||", Op::Or),
+            '&' => self.double_char_operator('&', "missing second & in &&", Op::And),
             '!' => self.with_equals(TokenKind::Not, Op::NotEqual),
             '=' => self.with_equals(TokenKind::Assign, Op::Equal),
             '<' => self.with_equals(TokenKind::Binary(Op::Less), Op::LessOrEqual),
@@ -263,15 +263,15 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    fn doubled(&mut self, second: char, message: &str, operator: BinaryOp) -> TokenKind {
+    fn double_char_operator(&mut self, second: char, message: &str, operator: BinaryOp) -> TokenKind {
         if !self.eat(second) {
             self.error(self.position(), message);
         }
         TokenKind::Binary(operator)
     }
 
-    fn with_equals(&mut self, alone: TokenKind, with: BinaryOp) -> TokenKind {
-        if self.eat('=') { TokenKind::Binary(with) } else { alone }
+    fn with_equals(&mut self, without_equals: TokenKind, operator: BinaryOp) -> TokenKind {
+        if self.eat('=') { TokenKind::Binary(operator) } else { without_equals }
     }
 }
 
@@ -283,8 +283,8 @@ fn describe_char(character: char) -> String {
 
 /// The source is shorter than `u32::MAX`, so the conversions are lossless.
 fn position(offset: usize, line: u32, line_start: usize) -> Position {
-    let narrow = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
-    Position { offset: narrow(offset), line, column: narrow(offset - line_start + 1) }
+    let to_u32 = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
+    Position { offset: to_u32(offset), line, column: to_u32(offset - line_start + 1) }
 }
 
 /// Returns whether the rest of the line contains only comments and whitespace. `text` starts with a comment.

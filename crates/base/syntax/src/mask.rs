@@ -166,16 +166,16 @@ pub fn redact_urls(text: &str) -> Cow<'_, str> {
         return text.into();
     }
     secrets.sort_by_key(|secret| secret.start);
-    let (mut redacted, mut copied) = (String::with_capacity(text.len()), 0);
+    let (mut redacted, mut copied_until) = (String::with_capacity(text.len()), 0);
     for secret in secrets {
         // Ranges overlap if a secret parameter contains another URL.
-        if secret.start >= copied {
-            redacted.push_str(&text[copied..secret.start]);
+        if secret.start >= copied_until {
+            redacted.push_str(&text[copied_until..secret.start]);
             redacted.push_str(PLACEHOLDER);
         }
-        copied = copied.max(secret.end);
+        copied_until = copied_until.max(secret.end);
     }
-    redacted.push_str(&text[copied..]);
+    redacted.push_str(&text[copied_until..]);
     redacted.into()
 }
 
@@ -207,20 +207,21 @@ fn mask_ranges(line: &str, secrets: &[Range<usize>], width: fn(char) -> usize) -
 /// secret.
 fn find_userinfo_secrets(line: &str) -> Vec<Range<usize>> {
     let mut secrets = Vec::new();
-    let mut rest = 0;
-    while let Some(open) = line[rest..].find(['"', '`']).map(|at| rest + at) {
+    let mut position = 0;
+    while let Some(open) = line[position..].find(['"', '`']).map(|offset| position + offset) {
         let quote = if line[open..].starts_with('`') { '`' } else { '"' };
         let end = end_of_literal(line, open + 1, quote);
         let text = &line[open + 1..end];
-        let (start, is_url) = text.find("://").map_or((0, false), |at| (at + 3, true));
+        let (start, is_url) = text.find("://").map_or((0, false), |offset| (offset + 3, true));
         let authority = text[start..].split(['/', '?', '#']).next().unwrap_or_default();
-        let login = authority.rsplit_once('@').map(|(login, _)| login);
-        let is_login =
-            |login: &&str| is_url || login.contains(':') && !login.contains([' ', '(', '\\', '|', '"']);
-        if let Some(login) = login.filter(is_login) {
-            secrets.push(userinfo_secret_range(login, open + 1 + start));
+        let userinfo = authority.rsplit_once('@').map(|(userinfo, _)| userinfo);
+        let is_userinfo = |userinfo: &&str| {
+            is_url || userinfo.contains(':') && !userinfo.contains([' ', '(', '\\', '|', '"'])
+        };
+        if let Some(userinfo) = userinfo.filter(is_userinfo) {
+            secrets.push(userinfo_secret_range(userinfo, open + 1 + start));
         }
-        rest = (end + 1).min(line.len());
+        position = (end + 1).min(line.len());
     }
     secrets
 }
@@ -237,19 +238,19 @@ fn userinfo_secret_range(userinfo: &str, start: usize) -> Range<usize> {
 
 /// `http://user:THIS@host` and `http://THIS@host`.
 fn find_url_passwords(line: &str) -> Vec<Range<usize>> {
-    let password = |(scheme, separator): (usize, &str)| {
+    let password_range = |(scheme, separator): (usize, &str)| {
         let start = scheme + separator.len();
         let authority = line[start..].split(['/', '?', '#', '"', '`', ' ', '\t', '\r', '\n']).next()?;
         let (userinfo, _) = authority.rsplit_once('@')?;
         Some(userinfo_secret_range(userinfo, start))
     };
-    line.match_indices("://").filter_map(password).collect()
+    line.match_indices("://").filter_map(password_range).collect()
 }
 
 /// `"host=db password=THIS"`, and `"user:THIS@tcp(host)/"` of MySQL.
 fn find_dsn_passwords(line: &str) -> Vec<Range<usize>> {
-    let key_value_passwords = line.match_indices("password=").map(|(at, name)| {
-        let start = at + name.len();
+    let key_value_passwords = line.match_indices("password=").map(|(offset, name)| {
+        let start = offset + name.len();
         let end = line[start..].find([' ', '&', ';', '"', '`']).map_or(line.len(), |end| start + end);
         start..end
     });
@@ -266,16 +267,16 @@ fn find_dsn_passwords(line: &str) -> Vec<Range<usize>> {
 /// secrets.
 fn find_named_secrets(line: &str) -> Vec<Range<usize>> {
     let mut secrets = Vec::new();
-    let mut rest = 0;
+    let mut position = 0;
     // Tracks the last word, whether the name before the last `=` is secret, and the bracket depth after it.
     let (mut word, mut is_secret, mut depth) = (0..0, false, 0);
-    while let Some(character) = line[rest..].chars().next() {
-        let start = rest;
-        rest += character.len_utf8();
+    while let Some(character) = line[position..].chars().next() {
+        let start = position;
+        position += character.len_utf8();
         match character {
             '"' | '`' | '\'' => {
-                let text = rest..end_of_literal(line, rest, character);
-                rest = (text.end + 1).min(line.len());
+                let text = position..end_of_literal(line, position, character);
+                position = (text.end + 1).min(line.len());
                 if is_secret && !is_env_argument(&line[..start]) {
                     secrets.push(text.clone());
                 }
@@ -289,7 +290,7 @@ fn find_named_secrets(line: &str) -> Vec<Range<usize>> {
             ')' | ']' => depth -= 1,
             ',' if depth == 0 => is_secret = false,
             _ if character.is_alphanumeric() || "_-.".contains(character) => {
-                word = if word.end == start { word.start..rest } else { start..rest };
+                word = if word.end == start { word.start..position } else { start..position };
             }
             _ => {}
         }
@@ -314,10 +315,10 @@ fn may_be_secret_name(name: &str) -> bool {
     let last_word = name.rsplit('_').next().unwrap_or_default();
     let is_misspelled = |(known, limit): &(&str, usize)| {
         // `gitleaks_config` is a path, so `config` is compared with the whole name only.
-        let written = if known.contains('_') || *known == CONFIG { name.as_str() } else { last_word };
+        let candidate = if known.contains('_') || *known == CONFIG { name.as_str() } else { last_word };
         // A plural such as `max_tokens` is another word.
-        let is_plural = written.strip_suffix('s') == Some(*known);
-        !is_plural && written.len().abs_diff(known.len()) <= *limit && distance(written, known) <= *limit
+        let is_plural = candidate.strip_suffix('s') == Some(*known);
+        !is_plural && candidate.len().abs_diff(known.len()) <= *limit && distance(candidate, known) <= *limit
     };
     is_secret_name(&name)
         || OTHER_SECRET_ARGUMENTS.contains(&&*name)
@@ -335,21 +336,24 @@ pub fn is_secret_parameter(name: &str) -> bool {
 /// `"http://host/path?api_key=THIS&x=1"`
 fn find_query_secrets(line: &str) -> Vec<Range<usize>> {
     let first_apostrophe = line.find('\'');
-    let value = |(at, _): (usize, &str)| {
-        let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "_-.".contains(letter);
-        let (name, rest) = line[at + 1..].split_at(line[at + 1..].find(|letter| !is_in_name(letter))?);
+    let secret_value_range = |(offset, _): (usize, &str)| {
+        let is_in_name = |character: char| character.is_ascii_alphanumeric() || "_-.".contains(character);
+        let (name, rest) =
+            line[offset + 1..].split_at(line[offset + 1..].find(|character| !is_in_name(character))?);
         let rest = rest.strip_prefix('=').filter(|_| is_secret_parameter(name) || name == CONFIG)?;
         // An apostrophe is valid in a query, so it ends the value only if it can be a closing quote.
-        let may_be_quoted = first_apostrophe.is_some_and(|apostrophe| apostrophe < at);
-        let ends = |letter: char| {
-            letter.is_ascii_whitespace() || "&#\"`".contains(letter) || letter == '\'' && may_be_quoted
+        let may_be_quoted = first_apostrophe.is_some_and(|apostrophe| apostrophe < offset);
+        let ends_value = |character: char| {
+            character.is_ascii_whitespace()
+                || "&#\"`".contains(character)
+                || character == '\'' && may_be_quoted
         };
         // Trailing punctuation belongs to the message around the URL.
-        let value = rest.split(ends).next()?.trim_end_matches([':', ',', ')']);
-        let start = at + 1 + name.len() + 1;
-        Some(start..start + value.len())
+        let secret_value_range = rest.split(ends_value).next()?.trim_end_matches([':', ',', ')']);
+        let start = offset + 1 + name.len() + 1;
+        Some(start..start + secret_value_range.len())
     };
-    line.match_indices(['?', '&']).filter_map(value).collect()
+    line.match_indices(['?', '&']).filter_map(secret_value_range).collect()
 }
 
 /// Returns whether the literal that follows `before` is the name of an environment variable.

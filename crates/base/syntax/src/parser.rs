@@ -187,15 +187,15 @@ impl<'a> Parser<'a> {
 
     /// Skips to the end of the statement or the enclosing brackets, skipping nested brackets as a whole.
     fn skip_balanced(&mut self) {
-        let mut open = 0_usize;
+        let mut depth = 0_usize;
         while !self.at(TokenKind::Eof) {
             match self.token.kind {
-                TokenKind::LeftBrace | TokenKind::LeftBracket | TokenKind::LeftParen => open += 1,
-                TokenKind::RightBrace | TokenKind::RightBracket | TokenKind::RightParen if open == 0 => {
+                TokenKind::LeftBrace | TokenKind::LeftBracket | TokenKind::LeftParen => depth += 1,
+                TokenKind::RightBrace | TokenKind::RightBracket | TokenKind::RightParen if depth == 0 => {
                     return;
                 }
-                TokenKind::RightBrace | TokenKind::RightBracket | TokenKind::RightParen => open -= 1,
-                TokenKind::Terminator if open == 0 => return,
+                TokenKind::RightBrace | TokenKind::RightBracket | TokenKind::RightParen => depth -= 1,
+                TokenKind::Terminator if depth == 0 => return,
                 _ => {}
             }
             self.advance();
@@ -210,8 +210,8 @@ impl<'a> Parser<'a> {
 }
 
 fn limit_diagnostics(diagnostics: Diagnostics) -> Diagnostics {
-    let surplus = diagnostics.len().saturating_sub(MAX_DIAGNOSTICS);
-    if surplus == 0 {
+    let excess = diagnostics.len().saturating_sub(MAX_DIAGNOSTICS);
+    if excess == 0 {
         return diagnostics;
     }
     // Errors take priority over warnings.

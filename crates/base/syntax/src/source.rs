@@ -24,7 +24,7 @@ pub fn source_from_bytes<'a>(file_name: &str, bytes: &'a [u8]) -> Result<Cow<'a,
             EncodingError::Utf8(_) if bytes.contains(&0) => {
                 (Position::default(), ForeignFormat::Binary.message())
             }
-            EncodingError::Utf8(at) => (position_at(bytes, at), "illegal UTF-8 encoding"),
+            EncodingError::Utf8(offset) => (position_at(bytes, offset), "illegal UTF-8 encoding"),
             EncodingError::Utf16 => (Position::default(), "illegal UTF-16 encoding"),
             EncodingError::Utf32 => (Position::default(), "the file is encoded in UTF-32"),
         };
@@ -47,6 +47,6 @@ fn position_at(bytes: &[u8], offset: usize) -> Position {
     let before = bytes.get(..offset).unwrap_or(bytes);
     let lines = before.iter().filter(|byte| **byte == b'\n').count();
     let column = before.iter().rev().take_while(|byte| **byte != b'\n').count();
-    let narrow = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
-    Position { offset: narrow(offset), line: narrow(lines + 1), column: narrow(column + 1) }
+    let to_u32 = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
+    Position { offset: to_u32(offset), line: to_u32(lines + 1), column: to_u32(column + 1) }
 }

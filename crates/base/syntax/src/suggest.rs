@@ -9,38 +9,38 @@ pub(crate) fn did_you_mean<'a>(name: &'a str, known: impl IntoIterator<Item = &'
 /// letters differ. Ties are broken alphabetically, so that messages are deterministic.
 #[must_use]
 pub fn nearest<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<String> {
-    let near = pairs.into_iter().filter_map(|(written, known)| {
-        let distance = distance(written, known);
-        let limit = (written.chars().count() / 3).max(1);
+    let candidates = pairs.into_iter().filter_map(|(input, known)| {
+        let distance = distance(input, known);
+        let limit = (input.chars().count() / 3).max(1);
         (distance <= limit && distance > 0).then_some((distance, known))
     });
-    near.min().map(|(_, known)| format!("did you mean `{known}`?"))
+    candidates.min().map(|(_, known)| format!("did you mean `{known}`?"))
 }
 
 /// The maximum length of names to compare. No name in the language is longer.
-const MAX_NAME: usize = 100;
+const MAX_NAME_CHARS: usize = 100;
 
 /// Returns the edit distance, counting insertions, deletions, substitutions and adjacent transpositions.
 pub(crate) fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    if a.len().max(b.len()) > MAX_NAME {
+    if a.len().max(b.len()) > MAX_NAME_CHARS {
         return usize::MAX;
     }
-    let mut before_last: Vec<usize> = Vec::new();
-    let mut last: Vec<usize> = (0..=b.len()).collect();
+    let mut second_last_row: Vec<usize> = Vec::new();
+    let mut previous_row: Vec<usize> = (0..=b.len()).collect();
     for i in 1..=a.len() {
         let mut row = vec![i];
         for j in 1..=b.len() {
-            let replaced = last[j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut best = replaced.min(last[j] + 1).min(row[j - 1] + 1);
+            let substitution_cost = previous_row[j - 1] + usize::from(a[i - 1] != b[j - 1]);
+            let mut best = substitution_cost.min(previous_row[j] + 1).min(row[j - 1] + 1);
             if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(before_last[j - 2] + 1);
+                best = best.min(second_last_row[j - 2] + 1);
             }
             row.push(best);
         }
-        before_last = std::mem::replace(&mut last, row);
+        second_last_row = std::mem::replace(&mut previous_row, row);
     }
-    last.last().copied().unwrap_or(usize::MAX)
+    previous_row.last().copied().unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
@@ -73,7 +73,7 @@ mod tests {
         assert_eq!(did_you_mean("jbo", known).as_deref(), Some("did you mean `job`?"));
         assert_eq!(did_you_mean("targets", known), None);
         assert_eq!(did_you_mean("x", []), None);
-        let pairs = |written| ["local.file", "local.fild"].map(|name| (written, name));
+        let pairs = |input| ["local.file", "local.fild"].map(|name| (input, name));
         assert_eq!(
             nearest(pairs("local.fil")).as_deref(),
             Some("did you mean `local.fild`?"),

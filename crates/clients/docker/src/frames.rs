@@ -65,8 +65,8 @@ fn take_chunks(buffer: &mut BytesMut, has_terminal: bool) -> Result<Vec<LogChunk
         }
         return Ok(chunks);
     }
-    while let Some(head) = buffer.first_chunk::<HEADER_SIZE>() {
-        let [stream, 0, 0, 0, length @ ..] = *head else {
+    while let Some(header) = buffer.first_chunk::<HEADER_SIZE>() {
+        let [stream, 0, 0, 0, length @ ..] = *header else {
             return Err("the response is not a container log stream".to_owned());
         };
         let length = u32::from_be_bytes(length) as usize;
@@ -94,13 +94,13 @@ mod tests {
     #[test]
     fn decodes_frames_split_at_any_offset() {
         let log = b"\x01\0\0\0\0\0\0\x02a\n\x02\0\0\0\0\0\0\x03bc\n";
-        for cut in 0..log.len() {
-            let mut buffer = BytesMut::from(&log[..cut]);
+        for split_offset in 0..log.len() {
+            let mut buffer = BytesMut::from(&log[..split_offset]);
             let mut chunks = take_chunks(&mut buffer, false).unwrap();
-            buffer.extend_from_slice(&log[cut..]);
+            buffer.extend_from_slice(&log[split_offset..]);
             chunks.extend(take_chunks(&mut buffer, false).unwrap());
             let decoded: Vec<_> = chunks.iter().map(|chunk| (chunk.is_stderr, &chunk.text[..])).collect();
-            assert_eq!(decoded, [(false, &b"a\n"[..]), (true, b"bc\n")], "split at offset {cut}");
+            assert_eq!(decoded, [(false, &b"a\n"[..]), (true, b"bc\n")], "split at offset {split_offset}");
         }
         assert!(take_chunks(&mut BytesMut::from(&b"HTTP/1.1"[..]), false).is_err());
         let error = take_chunks(&mut BytesMut::from(&b"\x03\0\0\0\0\0\0\x04bad\n"[..]), false).unwrap_err();

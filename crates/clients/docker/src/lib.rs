@@ -173,7 +173,7 @@ impl Engine {
         path: &[&str],
         parameters: &[(&str, &str)],
     ) -> Result<Option<Response<ResponseBody>>, String> {
-        let failed = |error: &dyn ToString| format!("{}: {}", self.host, error.to_string());
+        let host_error = |error: &dyn ToString| format!("{}: {}", self.host, error.to_string());
         let mut url = self.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
@@ -182,15 +182,15 @@ impl Engine {
             url.query_pairs_mut().extend_pairs(parameters);
         }
         let request =
-            Request::get(url.as_str()).body(Full::<Bytes>::default()).map_err(|error| failed(&error))?;
+            Request::get(url.as_str()).body(Full::<Bytes>::default()).map_err(|error| host_error(&error))?;
         let response = timeout(TIMEOUT, self.client.send(request)).await;
-        let response = response.map_err(|_| failed(&format!("no response within {TIMEOUT:?}")))?;
+        let response = response.map_err(|_| host_error(&format!("no response within {TIMEOUT:?}")))?;
         let response = response.map_err(|error| {
             let mut error = error.to_string();
             if error.contains("Permission denied") {
                 error.push_str("; add the collector's user to the group of the socket, usually docker");
             }
-            failed(&error)
+            host_error(&error)
         })?;
         match response.status() {
             StatusCode::OK => Ok(Some(response)),
@@ -200,7 +200,7 @@ impl Engine {
                 let body = body.ok().and_then(Result::ok).unwrap_or_default();
                 let body: String =
                     String::from_utf8_lossy(&body).trim().chars().take(MAX_ERROR_CHARS).collect();
-                Err(failed(&format!("the Docker Engine returned {status}: {body}")))
+                Err(host_error(&format!("the Docker Engine returned {status}: {body}")))
             }
         }
     }

@@ -39,7 +39,7 @@ impl Server {
         Self(child, url.trim().to_owned())
     }
 
-    fn change(&self, number: usize) {
+    fn update_pod(&self, number: usize) {
         let pod = synthetic_pod(number, 1);
         let (namespace, name) = (&pod["metadata"]["namespace"], &pod["metadata"]["name"]);
         let path =
@@ -69,14 +69,14 @@ fn put(address: &str, path: &str, body: &str) {
 }
 
 /// Resident memory of this process in MiB.
-fn memory() -> f64 {
+fn resident_mib() -> f64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse::<f64>().unwrap() / 1024.0
 }
 
 /// CPU time of this process, which Linux counts in hundredths of a second.
-fn cpu() -> Duration {
+fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
     let fields: Vec<&str> = stat.rsplit_once(')').unwrap().1.split_whitespace().collect();
     let ticks: u64 = fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap();
@@ -100,7 +100,7 @@ fn rules() -> Rules {
     Rules::new(rules).unwrap()
 }
 
-fn relabelled(rules: &Rules, targets: &[Labels]) -> Vec<Labels> {
+fn relabel_targets(rules: &Rules, targets: &[Labels]) -> Vec<Labels> {
     let apply = |target: &Labels| {
         let mut labels = target.to_builder();
         rules.apply(&mut labels).then(|| labels.build())
@@ -112,7 +112,7 @@ fn relabelled(rules: &Rules, targets: &[Labels]) -> Vec<Labels> {
 async fn main() {
     let server = Server::start();
     let access = Access::Server { url: server.1.parse().unwrap(), client: Box::default() };
-    let (memory_before, cpu_before, started) = (memory(), cpu(), Instant::now());
+    let (memory_before, cpu_before, started) = (resident_mib(), cpu_time(), Instant::now());
     let mut finder = Finder::<Pod>::new(&access, &Selection::default());
     let targets = loop {
         finder.watches().into_iter().map(AnyView::take_status).for_each(drop);
@@ -121,22 +121,23 @@ async fn main() {
             None => wait_for_change(&mut finder).await,
         }
     };
-    let (discovery_cpu, discovery_memory) = (cpu() - cpu_before, memory() - memory_before);
+    let (discovery_cpu, discovery_memory) = (cpu_time() - cpu_before, resident_mib() - memory_before);
     let elapsed = started.elapsed();
-    let edited = relabelled(&rules(), &targets);
-    let all_memory = memory() - memory_before;
-    let all_cpu = cpu() - cpu_before;
+    let relabeled = relabel_targets(&rules(), &targets);
+    let total_memory = resident_mib() - memory_before;
+    let total_cpu = cpu_time() - cpu_before;
     println!("{PODS} pods, {} targets after {elapsed:?}", targets.len());
     println!(
-        "discovery: {discovery_memory:.0} MiB, {discovery_cpu:?} of CPU; with relabeling: {all_memory:.0} MiB, \
-         {all_cpu:?}"
+        "discovery: {discovery_memory:.0} MiB, {discovery_cpu:?} of CPU; with relabeling: {total_memory:.0} MiB, \
+         {total_cpu:?}"
     );
 
-    let before = cpu();
+    let before = cpu_time();
     let mut last = targets;
     for refresh in 0..REFRESHES {
         let per_refresh = CHANGES / REFRESHES;
-        (refresh * per_refresh..(refresh + 1) * per_refresh).for_each(|number| server.change(number * 97));
+        (refresh * per_refresh..(refresh + 1) * per_refresh)
+            .for_each(|number| server.update_pod(number * 97));
         tokio::time::sleep(Duration::from_millis(50)).await;
         finder.watches().into_iter().map(AnyView::take_status).for_each(drop);
         let targets = finder.targets().unwrap();
@@ -145,10 +146,10 @@ async fn main() {
     }
     println!(
         "one minute with {CHANGES} pod changes: {:?} of CPU, {:.0} MiB",
-        cpu() - before,
-        memory() - memory_before
+        cpu_time() - before,
+        resident_mib() - memory_before
     );
-    drop((edited, last));
-    assert!(all_memory <= MAX_MIB, "memory usage exceeds the budget of {MAX_MIB} MiB");
+    drop((relabeled, last));
+    assert!(total_memory <= MAX_MIB, "memory usage exceeds the budget of {MAX_MIB} MiB");
     assert!(discovery_cpu <= MAX_CPU, "CPU time exceeds the budget of {MAX_CPU:?}");
 }

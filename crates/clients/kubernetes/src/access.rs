@@ -117,9 +117,9 @@ impl Access {
     #[must_use]
     pub fn detect(env: &HostEnvironment) -> Self {
         let home = env.environment.get("HOME").map(|home| Path::new(&home).join(".kube/config"));
-        let listed = env.environment.get("KUBECONFIG").unwrap_or_default();
+        let kubeconfig_paths = env.environment.get("KUBECONFIG").unwrap_or_default();
         let mut existing: Vec<PathBuf> =
-            std::env::split_paths(&listed).filter(|path| path.is_file()).collect();
+            std::env::split_paths(&kubeconfig_paths).filter(|path| path.is_file()).collect();
         if existing.len() > 1 {
             return Self::Kubeconfigs(existing);
         }
@@ -144,7 +144,7 @@ mod tests {
             std::fs::write(dir.join("config"), text).unwrap();
             dir.join("config").display().to_string()
         };
-        let listed = [
+        let kubeconfig_paths = [
             write("empty", ""),
             "/nowhere".to_owned(),
             write(
@@ -159,7 +159,7 @@ mod tests {
                  users: [{name: u, user: {tokenFile: token}}]\n",
             ),
         ];
-        let environment = Environment::from_pairs([("KUBECONFIG", listed.join(":").as_str())]);
+        let environment = Environment::from_pairs([("KUBECONFIG", kubeconfig_paths.join(":").as_str())]);
         let env = HostEnvironment { environment, service_account: PathBuf::new() };
         let Server { url, client, .. } = Access::detect(&env).server(&env).unwrap();
         assert_eq!(url.as_str(), "https://a/");

@@ -59,12 +59,12 @@ impl<O: Object> Changes<O> {
     /// # Errors
     /// Fails if the list request fails.
     pub async fn open(api: Arc<Api>, query: Query, version: &str) -> Result<Self, RequestError> {
-        let first = query.page::<O>(&api, "").await?;
+        let first_page = query.page::<O>(&api, "").await?;
         // A server that was restored from a backup continues from an older version.
-        let is_known = !version.is_empty() && parse_version(version) <= parse_version(&first.version);
+        let is_known = !version.is_empty() && parse_version(version) <= parse_version(&first_page.version);
         let (version, state) = match is_known {
             true => (version, State::Watch(None, Instant::now())),
-            false => ("", State::List(Some(first), String::new())),
+            false => ("", State::List(Some(first_page), String::new())),
         };
         Ok(Self { api, query, version: version.into(), state })
     }
@@ -146,9 +146,9 @@ impl<O: Object> Changes<O> {
     }
 
     /// Processes a line of the watch, and any further lines that are already buffered.
-    fn read_batch(&mut self, first: &[u8]) -> Result<ChangeBatch<O>, RequestError> {
+    fn read_batch(&mut self, first_line: &[u8]) -> Result<ChangeBatch<O>, RequestError> {
         let mut objects = Vec::new();
-        self.process_event(first, &mut objects)?;
+        self.process_event(first_line, &mut objects)?;
         while objects.len() < MAX_BATCH
             && let State::Watch(Some(lines), _) = &mut self.state
             && let Some(line) = lines.next_buffered()

@@ -162,7 +162,7 @@ fn resolve_context(files: &[Kubeconfig]) -> Result<Server, String> {
             }
             None => User::Configured,
         };
-    Ok(Server { url, client: client(cluster, cluster_dir, identity, user_dir)?, user })
+    Ok(Server { url, client: client_config(cluster, cluster_dir, identity, user_dir)?, user })
 }
 
 impl Cluster {
@@ -203,7 +203,7 @@ fn find_named<'a, T: 'a>(
 
 /// Builds the client settings. As in client-go, inline data overrides files, and a token file overrides a
 /// token. Paths are relative to the kubeconfig that contains them.
-fn client(
+fn client_config(
     cluster: &Cluster,
     cluster_dir: &Path,
     user: &Identity,

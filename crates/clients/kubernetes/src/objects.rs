@@ -39,7 +39,7 @@ impl Kind {
             Some(ParsedObject { key, version, object: Arc::new(object) })
         };
         let is_same =
-            |one: &ErasedObject, other: &ErasedObject| one.downcast_ref::<O>() == other.downcast_ref::<O>();
+            |left: &ErasedObject, right: &ErasedObject| left.downcast_ref::<O>() == right.downcast_ref::<O>();
         Self { resource: O::RESOURCE, read, is_same }
     }
 }

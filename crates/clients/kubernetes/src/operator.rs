@@ -89,8 +89,8 @@ pub fn relabel_configs(field: &str, rules: &[Relabeling]) -> Result<Vec<Config>,
     };
     let rules: Vec<Config> = rules.iter().map(rule).collect::<Result<_, String>>()?;
     let is_allowed = |character: char| character.is_ascii_alphanumeric() || "_${}".contains(character);
-    let invalid = rules.iter().position(|rule| !rule.target_label.chars().all(is_allowed));
-    if let Some(index) = invalid {
+    let invalid_index = rules.iter().position(|rule| !rule.target_label.chars().all(is_allowed));
+    if let Some(index) = invalid_index {
         return Err(format!(
             "{field}: rule {}: {:?} is not a valid label name",
             index + 1,

@@ -72,7 +72,7 @@ impl Reflector {
         }
         let is_resuming = self.version.is_some();
         match self.watch().await {
-            Err(error) if !is_resuming && self.version.is_none() && self.may_list_after(&error) => {
+            Err(error) if !is_resuming && self.version.is_none() && self.should_fall_back_to_list(&error) => {
                 let resource = self.kind.resource.plural;
                 tracing::debug!(resource, error = %error, "streaming list failed; using a list request");
                 self.list().await?;
@@ -93,7 +93,7 @@ impl Reflector {
     /// Whether a list request may succeed although the streaming list (KEP 3157) failed. Streaming depends on
     /// the server's version, its feature gates, its etcd and any proxy, and each of them fails in a different
     /// way. Like client-go, the reflector therefore falls back after almost any error.
-    fn may_list_after(&self, error: &RequestError) -> bool {
+    fn should_fall_back_to_list(&self, error: &RequestError) -> bool {
         match error.status {
             // A list request would be rejected too, or would add load to an overloaded server.
             Some(401 | 403 | 404 | 429) => false,
@@ -184,7 +184,7 @@ impl Reflector {
                         let object = self.reuse_unchanged(&key, object);
                         objects.insert(key, object);
                     }
-                    None => self.put(key, object),
+                    None => self.upsert(key, object),
                 }
                 self.record_version(version, initial_set);
             }
@@ -247,16 +247,16 @@ impl Reflector {
     /// Replaces the set.
     fn publish(&self, objects: ObjectMap) {
         self.published.send_modify(|published| {
-            let before = std::mem::take(&mut published.objects);
+            let previous = std::mem::take(&mut published.objects);
             for (key, object) in &objects {
-                match before.get(key) {
+                match previous.get(key) {
                     None => published.events.added += 1,
                     Some(existing) if !Arc::ptr_eq(existing, object) => published.events.updated += 1,
                     Some(_) => {}
                 }
             }
             published.events.deleted +=
-                before.keys().filter(|key| !objects.contains_key(*key)).count() as u64;
+                previous.keys().filter(|key| !objects.contains_key(*key)).count() as u64;
             published.objects = Arc::new(objects);
             published.is_complete = true;
             published.last_error = None;
@@ -264,7 +264,7 @@ impl Reflector {
     }
 
     /// Inserts an object. An unchanged object triggers no notification.
-    fn put(&self, key: Box<str>, object: ErasedObject) {
+    fn upsert(&self, key: Box<str>, object: ErasedObject) {
         self.published.send_if_modified(|published| {
             match published.objects.get(&key) {
                 None => published.events.added += 1,

@@ -167,12 +167,12 @@ impl<'a> Parser<'a> {
             Some((prefix, name)) => (Some(prefix), name),
             None => (None, key),
         };
-        let has_prefix = prefix.is_none_or(|prefix| {
+        let is_prefix_valid = prefix.is_none_or(|prefix| {
             let is_dns_label =
                 |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
             prefix.len() <= 253 && prefix.split('.').all(is_dns_label)
         });
-        if !name.is_empty() && is_name(name) && has_prefix {
+        if !name.is_empty() && is_name(name) && is_prefix_valid {
             return Ok(key.to_owned());
         }
         Err(if key.is_empty() {
@@ -210,9 +210,13 @@ impl<'a> Parser<'a> {
 /// Names and values: at most 63 letters, digits, `-`, `_` and `.`, with a letter or digit at both ends (the
 /// Kubernetes documentation, "Labels and Selectors"). Values may be empty.
 fn is_name(text: &str) -> bool {
-    let inner = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
-    let outer = |character: Option<char>| character.is_none_or(|character| character.is_ascii_alphanumeric());
-    text.len() <= 63 && text.chars().all(inner) && outer(text.chars().next()) && outer(text.chars().last())
+    let is_valid_char = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
+    let is_valid_edge =
+        |character: Option<char>| character.is_none_or(|character| character.is_ascii_alphanumeric());
+    text.len() <= 63
+        && text.chars().all(is_valid_char)
+        && is_valid_edge(text.chars().next())
+        && is_valid_edge(text.chars().last())
 }
 
 /// Checks the syntax of a field selector such as `spec.nodeName=x,status.phase!=Failed`. The API server
@@ -221,8 +225,8 @@ fn is_name(text: &str) -> bool {
 /// # Errors
 /// Names the invalid part.
 pub fn check_fields(selector: &str) -> Result<(), String> {
-    let escaped = selector.replace("\\\\", "").replace("\\,", "").replace("\\=", "");
-    match escaped.split(',').find(|part| !part.trim().is_empty() && !part.contains('=')) {
+    let without_escapes = selector.replace("\\\\", "").replace("\\,", "").replace("\\=", "");
+    match without_escapes.split(',').find(|part| !part.trim().is_empty() && !part.contains('=')) {
         None => Ok(()),
         Some(part) => Err(format!("{part:?} is not a comparison; use field=value or field!=value")),
     }

@@ -108,9 +108,9 @@ impl Tracker {
     pub async fn changed(&mut self) -> Data {
         loop {
             self.wait_until_due().await;
-            let before = self.last.clone();
+            let previous = self.last.clone();
             let data = self.read().await;
-            if self.last != before {
+            if self.last != previous {
                 return data;
             }
         }

@@ -143,15 +143,15 @@ impl Watches {
 
     fn subscribe(&'static self, access: &Access, kind: Kind, query: &Query) -> watch::Receiver<WatchState> {
         let mut running = self.running.lock();
-        let is_match = |known: &ActiveWatch| {
-            (&known.access, &known.resource, &known.query) == (access, &kind.resource, query)
+        let is_match = |active: &ActiveWatch| {
+            (&active.access, &active.resource, &active.query) == (access, &kind.resource, query)
         };
         if let Some(published) =
-            running.iter().find(|known| is_match(known)).and_then(|entry| entry.published.upgrade())
+            running.iter().find(|active| is_match(active)).and_then(|entry| entry.published.upgrade())
         {
             return published.subscribe();
         }
-        running.retain(|known| !is_match(known));
+        running.retain(|active| !is_match(active));
         let (sender, receiver) =
             watch::channel(WatchState { started: Some(Instant::now()), ..WatchState::default() });
         let published = Arc::new(sender);
@@ -168,7 +168,7 @@ impl Watches {
 
     /// Runs a watch until it has had no views for a while.
     async fn run(&self, reflector: Reflector, published: Arc<watch::Sender<WatchState>>) {
-        let unused = async {
+        let wait_until_unused = async {
             loop {
                 published.closed().await;
                 tokio::time::sleep(LINGER_TIME).await;
@@ -182,7 +182,7 @@ impl Watches {
         };
         tokio::select! {
             () = reflector.run() => {}
-            () = unused => {}
+            () = wait_until_unused => {}
         }
     }
 }

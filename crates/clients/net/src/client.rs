@@ -5,9 +5,10 @@ pub(crate) mod body;
 pub(crate) mod connect;
 pub(crate) mod connection;
 pub(crate) mod dial;
+pub(crate) mod dialer;
 pub(crate) mod fetch;
+pub(crate) mod head_normalizer;
 pub(crate) mod headers;
-pub(crate) mod heads;
 pub(crate) mod http2;
 pub(crate) mod internal;
 pub(crate) mod lease;
@@ -18,7 +19,6 @@ pub(crate) mod proxy;
 pub(crate) mod redirect;
 pub(crate) mod resolve;
 pub(crate) mod stream;
-pub(crate) mod wire;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ use http::{HeaderMap, HeaderValue, Request, Response, Uri};
 use http_body::Body as _;
 use http_body_util::Full;
 
-use crate::auth::credentials::{Credentials, basic};
+use crate::auth::credentials::{Credentials, basic_auth_header};
 use crate::config::{CloudAuthConfig, HttpClientConfig};
 use crate::environment::Environment;
 use crate::error::{ConfigError, Error, Step, StepError};
@@ -364,7 +364,7 @@ fn take_userinfo(parts: &mut Parts) -> Result<Option<HeaderValue>, StepError> {
         return Ok(None);
     };
     let (user, password) = userinfo.split_once(':').unwrap_or((userinfo, ""));
-    let header = basic(&decode_userinfo(user), &decode_userinfo(password));
+    let header = basic_auth_header(&decode_userinfo(user), &decode_userinfo(password));
     let invalid_userinfo = || StepError::new(Step::Request, "invalid userinfo in the URL");
     let mut uri = parts.uri.clone().into_parts();
     uri.authority = Some(host.parse::<Authority>().map_err(|_| invalid_userinfo())?);

@@ -18,11 +18,11 @@ const MAX_REPORTED: usize = 1024;
 
 /// The empty credential files that have been logged. Many clients can share a file, and some read it for
 /// every request.
-static REPORTED_EMPTY: Mutex<BTreeMap<PathBuf, Stamp>> = Mutex::new(BTreeMap::new());
+static REPORTED_EMPTY: Mutex<BTreeMap<PathBuf, FileStamp>> = Mutex::new(BTreeMap::new());
 
 /// File metadata that changes when the file is written or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Stamp {
+pub(crate) struct FileStamp {
     modified: Option<SystemTime>,
     len: u64,
     /// The inode number, which detects a replacement with the same size and time, as when Kubernetes swaps
@@ -30,7 +30,7 @@ pub(crate) struct Stamp {
     inode: u64,
 }
 
-impl Stamp {
+impl FileStamp {
     /// Returns the file's current stamp, following symlinks.
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
         std::fs::metadata(path)
@@ -39,7 +39,7 @@ impl Stamp {
     }
 }
 
-impl From<&Metadata> for Stamp {
+impl From<&Metadata> for FileStamp {
     fn from(metadata: &Metadata) -> Self {
         #[cfg(unix)]
         let inode = std::os::unix::fs::MetadataExt::ino(metadata);
@@ -50,10 +50,12 @@ impl From<&Metadata> for Stamp {
 }
 
 /// Reads the text of a whole file, up to 4 MiB.
-pub(crate) fn read(path: &Path) -> Result<(Stamp, String), String> {
+pub(crate) fn read(path: &Path) -> Result<(FileStamp, String), String> {
     let file = File::open(path).map_err(|error| read_error(path, &error))?;
-    let stamp =
-        file.metadata().map(|metadata| Stamp::from(&metadata)).map_err(|error| read_error(path, &error))?;
+    let stamp = file
+        .metadata()
+        .map(|metadata| FileStamp::from(&metadata))
+        .map_err(|error| read_error(path, &error))?;
     let mut content = Vec::new();
     file.take(MAX_FILE + 1).read_to_end(&mut content).map_err(|error| read_error(path, &error))?;
     if content.len() as u64 > MAX_FILE {
@@ -65,7 +67,7 @@ pub(crate) fn read(path: &Path) -> Result<(Stamp, String), String> {
 
 /// Reads a secret: the text without surrounding white space. Logs a warning once for each version of the
 /// file that is empty.
-pub(crate) fn read_secret(path: &Path) -> Result<(Stamp, Secret), String> {
+pub(crate) fn read_secret(path: &Path) -> Result<(FileStamp, Secret), String> {
     let (stamp, text) = read(path)?;
     let secret = Secret::new(text.trim());
     if secret.is_empty() && is_unreported(path, stamp) {
@@ -77,7 +79,7 @@ pub(crate) fn read_secret(path: &Path) -> Result<(Stamp, Secret), String> {
     Ok((stamp, secret))
 }
 
-fn is_unreported(path: &Path, stamp: Stamp) -> bool {
+fn is_unreported(path: &Path, stamp: FileStamp) -> bool {
     let mut reported = REPORTED_EMPTY.lock();
     if reported.len() >= MAX_REPORTED && !reported.contains_key(path) {
         reported.pop_first();
@@ -93,7 +95,7 @@ fn read_error(path: &Path, error: &std::io::Error) -> String {
 #[derive(Debug)]
 pub(crate) struct SecretFile {
     path: PathBuf,
-    cached: Mutex<Option<(Stamp, Secret)>>,
+    cached: Mutex<Option<(FileStamp, Secret)>>,
 }
 
 impl SecretFile {
@@ -103,7 +105,7 @@ impl SecretFile {
 
     /// Returns the content without surrounding whitespace. Costs one `stat` if the file is unchanged.
     pub(crate) fn secret(&self) -> Result<Secret, String> {
-        let stamp = Stamp::read(&self.path)?;
+        let stamp = FileStamp::read(&self.path)?;
         let mut cached = self.cached.lock();
         if let Some((_, secret)) = cached.as_ref().filter(|(cached_stamp, _)| *cached_stamp == stamp) {
             return Ok(secret.clone());
@@ -138,9 +140,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("token");
         let utf16 = "\u{feff}s3cret\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-        for saved in [&b"s3cret"[..], b"s3cret\r\n", b"\xef\xbb\xbfs3cret\r\n", &utf16] {
-            std::fs::write(&path, saved).unwrap();
-            assert_eq!(read_secret(&path).unwrap().1.expose(), "s3cret", "{saved:x?}");
+        for encoded in [&b"s3cret"[..], b"s3cret\r\n", b"\xef\xbb\xbfs3cret\r\n", &utf16] {
+            std::fs::write(&path, encoded).unwrap();
+            assert_eq!(read_secret(&path).unwrap().1.expose(), "s3cret", "{encoded:x?}");
         }
         std::fs::write(&path, b"hunter2\xff").unwrap();
         let error = read_secret(&path).unwrap_err();
@@ -159,9 +161,9 @@ mod tests {
     }
 
     /// Counts warnings.
-    struct Warnings(std::sync::Arc<Mutex<usize>>);
+    struct WarningCounter(std::sync::Arc<Mutex<usize>>);
 
-    impl tracing::Subscriber for Warnings {
+    impl tracing::Subscriber for WarningCounter {
         fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
             *metadata.level() == tracing::Level::WARN
         }
@@ -182,7 +184,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("token");
         let warnings = std::sync::Arc::default();
-        let _subscriber = tracing::subscriber::set_default(Warnings(std::sync::Arc::clone(&warnings)));
+        let _subscriber = tracing::subscriber::set_default(WarningCounter(std::sync::Arc::clone(&warnings)));
         for (content, expected) in [("", 1), ("token", 1), (" \r\n", 2)] {
             std::fs::write(&path, content).unwrap();
             read_secret(&path).unwrap();

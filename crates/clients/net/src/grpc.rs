@@ -31,8 +31,9 @@ pub fn status_code(headers: &HeaderMap) -> Option<u16> {
 
 /// Returns whether a request is a gRPC call.
 pub fn is_call(headers: &HeaderMap) -> bool {
-    let media = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    media.starts_with("application/grpc")
+    let content_type =
+        headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    content_type.starts_with("application/grpc")
 }
 
 /// Extracts the message and its compression from the body of a request or response.

@@ -28,19 +28,19 @@ mod url;
 pub mod xml;
 
 pub use auth::aws::{endpoint as aws_endpoint, region as aws_region, sign_request as aws_signed};
-pub use auth::credentials::{secret_from_env, secret_from_file, without_line_end};
+pub use auth::credentials::{secret_from_env, secret_from_file, trim_if_newline_terminated};
 pub use auth::oauth2::JWT_BEARER;
 pub use auth::{jwt, scram};
 pub use client::api::{Api, ApiError, with_parameter};
 pub use client::body::{BodyError, read_body};
 pub use client::connect::restrict_to_loopback;
 pub use client::connection::ResponseBody;
+pub use client::dialer::{BoxedStream, Dialer, TlsInfo};
 pub use client::fetch::{BufferedResponse, FetchError};
 pub use client::headers::sensitive;
 pub use client::internal::{InternalAddress, InternalConnections, InternalHandler};
 pub use client::liveness::Liveness;
 pub use client::poller::{UrlPoller, UrlPollerConfig};
-pub use client::wire::{Dialer, TlsInfo, Wire};
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
 pub use compression::{BodyEncoding, DecodeError, Decoder, DecompressError, Encoding, OUTPUT_BUFFER};
 pub use config::{

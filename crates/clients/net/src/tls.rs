@@ -20,8 +20,8 @@ use rustls_pki_types::{CertificateDer, ServerName};
 
 use crate::config::{TlsConfig, TlsVersion};
 use crate::error::ConfigError;
-use crate::file::Stamp;
-pub(crate) use explain::explain;
+use crate::file::FileStamp;
+pub(crate) use explain::describe_handshake_error;
 pub(crate) use pem::Pem;
 pub(crate) use provider::provider;
 use verify::{InsecureVerifier, PinningVerifier};
@@ -33,12 +33,12 @@ pub(crate) struct TlsSource {
     server_name: Option<ServerName<'static>>,
     skip_name_check: bool,
     include_system_roots: bool,
-    cached: Mutex<Option<(Vec<Stamp>, Material)>>,
+    cached: Mutex<Option<(Vec<FileStamp>, VersionedTlsConfig)>>,
 }
 
 /// A TLS configuration and its generation.
 #[derive(Clone)]
-pub(crate) struct Material {
+pub(crate) struct VersionedTlsConfig {
     /// Increases whenever the files change.
     pub(crate) generation: u64,
     pub(crate) config: Arc<ClientConfig>,
@@ -87,11 +87,11 @@ impl TlsSource {
     }
 
     /// Returns the configuration for a new connection. Costs one `stat` per file if nothing has changed.
-    pub(crate) fn current(&self) -> Result<Material, ConfigError> {
-        let stamps: Vec<Stamp> = self
+    pub(crate) fn current(&self) -> Result<VersionedTlsConfig, ConfigError> {
+        let stamps: Vec<FileStamp> = self
             .files()
             .map(|(argument, path)| {
-                Stamp::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
+                FileStamp::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
             })
             .collect::<Result<_, _>>()?;
         let mut cached = self.cached.lock();
@@ -99,7 +99,7 @@ impl TlsSource {
             return Ok(material.clone());
         }
         let generation = cached.as_ref().map_or(0, |(_, old)| old.generation + 1);
-        let material = Material { generation, config: Arc::new(self.build()?) };
+        let material = VersionedTlsConfig { generation, config: Arc::new(self.build()?) };
         *cached = Some((stamps, material.clone()));
         Ok(material)
     }
@@ -198,9 +198,9 @@ fn system_roots() -> Result<Arc<RootCertStore>, ConfigError> {
 }
 
 fn versions(min: Option<TlsVersion>) -> &'static [&'static SupportedProtocolVersion] {
-    static ONLY_13: [&SupportedProtocolVersion; 1] = [&version::TLS13];
+    static TLS13_ONLY: [&SupportedProtocolVersion; 1] = [&version::TLS13];
     match min {
-        Some(TlsVersion::Tls13) => &ONLY_13,
+        Some(TlsVersion::Tls13) => &TLS13_ONLY,
         _ => rustls::ALL_VERSIONS,
     }
 }

@@ -173,8 +173,8 @@ syntax::impl_text_value!(ProxyUrl);
 /// Percent-decodes the userinfo of a URL.
 pub(crate) fn decode_userinfo(text: &str) -> String {
     // Escape `+`, `&` and `=`, which are special to the form decoder but literal in userinfo.
-    let plain = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-    form_urlencoded::parse(plain.as_bytes()).next().map_or_else(String::new, |(name, _)| name.into_owned())
+    let escaped = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
+    form_urlencoded::parse(escaped.as_bytes()).next().map_or_else(String::new, |(name, _)| name.into_owned())
 }
 
 #[cfg(test)]
@@ -200,22 +200,22 @@ mod tests {
 
     #[test]
     fn rejects_invalid_urls_without_echoing_them() {
-        for (text, part) in [
+        for (text, expected) in [
             ("ftp://u:hunter2@h", "scheme \"ftp\"; only http and https"),
             ("hunter2", "is not a URL"),
             ("unix:///hunter2", "scheme \"unix\""),
         ] {
             let error = text.parse::<HttpUrl>().unwrap_err();
-            assert!(error.contains(part) && !error.contains("hunter2"), "{error}");
+            assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
         }
-        for (text, part) in [
+        for (text, expected) in [
             ("ftp://proxy:3128", "scheme \"ftp\"; only http, https, socks5 and socks5h"),
             ("unix:/proxy", "scheme \"unix\""),
             ("proxy:port", "write http://host:port"),
             ("socks5://", "has no host"),
         ] {
             let error = text.parse::<ProxyUrl>().unwrap_err();
-            assert!(error.contains(part), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
         assert!("".parse::<ProxyUrl>().unwrap().parsed().is_none());
     }

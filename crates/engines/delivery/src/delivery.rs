@@ -24,10 +24,10 @@ use crate::worker::{DrainResult, UnstartedQueue, Worker};
 const SPILL_AFTER: Duration = Duration::from_millis(500);
 /// With a disk, the memory limit divided by this is for outgoing batches. The rest buffers data while the
 /// disk is slow or failing.
-const FRONT_PART: usize = 8;
+const FRONT_DIVISOR: usize = 8;
 /// The limit for outgoing batches while requests fail. It holds a few requests for each shard that is likely
 /// to run.
-const FRONT_WHILE_FAILING: usize = 2 << 20;
+const FRONT_BYTES_WHILE_FAILING: usize = 2 << 20;
 
 /// A running endpoint. It sends each source's data in order, retries until the receiver has accepted or
 /// rejected it, and keeps it on disk meanwhile. Dropping it without [`Delivery::shutdown`] loses what is only
@@ -169,8 +169,8 @@ impl<P: Payload> Delivery<P> {
         let until = Instant::now() + deadline;
         // The main queue stops first, because it moves data to the partitions until then.
         let (mut drained, log) = self.main.stop(deadline, close).await;
-        let (in_partitions, partitions) = self.partitions.stop(until).await;
-        drained += in_partitions;
+        let (partitions_drained, partitions) = self.partitions.stop(until).await;
+        drained += partitions_drained;
         self.endpoint().log_suppressed_losses();
         Undelivered { drained, log, partitions }
     }
@@ -187,8 +187,8 @@ fn limits(config: &Config) -> Limits {
     let min_bytes =
         config.queue.capacity.saturating_mul(config.queue.max_shards).saturating_mul(size_of::<f64>());
     let total = config.buffer.memory_bytes.max(min_bytes);
-    let front = if disk { (config.buffer.memory_bytes / FRONT_PART).max(min_bytes) } else { total };
-    let front_while_failing = front.min(FRONT_WHILE_FAILING);
+    let front = if disk { (config.buffer.memory_bytes / FRONT_DIVISOR).max(min_bytes) } else { total };
+    let front_while_failing = front.min(FRONT_BYTES_WHILE_FAILING);
     Limits {
         front,
         front_while_failing,

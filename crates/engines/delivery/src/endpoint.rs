@@ -96,9 +96,9 @@ impl<P: Payload> Endpoint<P> {
         self.counters.pending.set(usage.pending);
         self.counters.queue_bytes.set(usage.bytes as i64);
         self.counters.paused.set(usage.held_rows as i64);
-        let safe = queue.take_ready_to_ack();
+        let ready_to_ack = queue.take_ready_to_ack();
         drop(queue);
-        safe.iter().for_each(P::acknowledge);
+        ready_to_ack.iter().for_each(P::acknowledge);
         self.wake(&wake);
     }
 

@@ -43,7 +43,7 @@ const MEMORY_BYTES: usize = 32 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// The maximum number of isolated payloads whose age is tracked. Further ones stay until the disk quota
 /// evicts them.
-const MAX_AGES: usize = 100_000;
+const MAX_TRACKED_AGES: usize = 100_000;
 /// An age this high belongs to a payload that has left the isolation queue.
 const STALE_AGE: Duration = Duration::from_secs(2 * 3600);
 
@@ -319,10 +319,10 @@ impl<P: Payload> Partitions<P> {
         if let Some(at) = times.get(&id) {
             return at.elapsed();
         }
-        if times.len() >= MAX_AGES {
+        if times.len() >= MAX_TRACKED_AGES {
             times.retain(|_, at| at.elapsed() < STALE_AGE);
         }
-        if times.len() < MAX_AGES {
+        if times.len() < MAX_TRACKED_AGES {
             times.insert(id, Instant::now());
         }
         Duration::ZERO

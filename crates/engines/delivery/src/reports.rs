@@ -33,7 +33,7 @@ pub(crate) struct HealthState {
     retry_log: LogRateLimiter,
     reject_log: LogRateLimiter,
     /// Rows that were rejected, and rows that are unconfirmed, since `reject_log` last passed a message.
-    unlogged: (usize, usize),
+    suppressed_losses: (usize, usize),
     isolate_log: LogRateLimiter,
     warning_log: LogRateLimiter,
     partition_log: LogRateLimiter,
@@ -154,10 +154,10 @@ impl<P: Payload> Endpoint<P> {
     fn report_loss(&self, event: &str, (lost, unconfirmed): (usize, usize), message: &str) {
         let mut health = self.health.lock();
         health.rejections.record_rejection(Failure::now(message), Instant::now());
-        health.unlogged.0 += lost;
-        health.unlogged.1 += unconfirmed;
+        health.suppressed_losses.0 += lost;
+        health.suppressed_losses.1 += unconfirmed;
         if let Some(suppressed) = health.reject_log.check(Instant::now(), REJECTION_LOG_INTERVAL) {
-            let (lost, unconfirmed) = std::mem::take(&mut health.unlogged);
+            let (lost, unconfirmed) = std::mem::take(&mut health.suppressed_losses);
             error!(
                 parent: &self.span,
                 remote_name = &*self.name,
@@ -174,7 +174,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Logs the losses that the rate limit of the log has suppressed.
     pub(crate) fn log_suppressed_losses(&self) {
-        let (lost, unconfirmed) = std::mem::take(&mut self.health.lock().unlogged);
+        let (lost, unconfirmed) = std::mem::take(&mut self.health.lock().suppressed_losses);
         if lost + unconfirmed > 0 {
             error!(
                 parent: &self.span,

@@ -67,7 +67,7 @@ impl Response {
 
     /// The connection failed, or the request timed out.
     #[must_use]
-    pub const fn missing(message: String) -> Self {
+    pub const fn transport_error(message: String) -> Self {
         Self::new(Outcome::Failed, 0, message)
     }
 
@@ -95,7 +95,7 @@ impl Response {
 
 /// Texts with which a 400 means 404: VictoriaMetrics and VictoriaLogs (`lib/httpserver`), vmauth
 /// (`app/vmauth`), and Go's `net/http` when a TLS port receives plain text.
-const WRONG_URL: [&str; 3] =
+const WRONG_URL_MESSAGES: [&str; 3] =
     ["unsupported path requested", "missing route for", "Client sent an HTTP request to an HTTPS server"];
 
 /// Texts with which a 400 is about the credentials or the connection: vmauth, nginx, and Go servers that fail
@@ -110,7 +110,7 @@ const TRANSPORT_ERRORS: [&str; 6] = [
 ];
 
 /// Texts with which another status means 413.
-const SIZE_LIMITS: [&str; 8] = [
+const SIZE_LIMIT_MESSAGES: [&str; 8] = [
     // grpc-go (`rpc_util.go`); Loki, Tempo and Cortex pass it on with 400, 429 or 500.
     "message larger than max",
     "after decompression larger than max",
@@ -128,11 +128,11 @@ const SIZE_LIMITS: [&str; 8] = [
 
 /// Less specific texts with the same meaning, such as those of grpc-java, tonic and this collector. They
 /// count only with 429, which stands for `RESOURCE_EXHAUSTED`; with 400 they are often about a single value.
-const GENERIC_SIZE_LIMITS: [&str; 4] =
+const GENERIC_SIZE_LIMIT_MESSAGES: [&str; 4] =
     ["too large", "larger than", "exceeds maximum size", "expands to more than"];
 
 /// Texts of receivers that store the valid rows of a request and respond with 400, 409 or 422.
-const PARTIAL_WRITES: [&str; 10] = [
+const PARTIAL_WRITE_MESSAGES: [&str; 10] = [
     // Mimir and Cortex.
     "err-mimir-",
     "user=",
@@ -151,7 +151,8 @@ const PARTIAL_WRITES: [&str; 10] = [
 
 /// Texts of cardinality limits, which come with 429. Waiting does not help, and the rows of existing streams
 /// and series were stored: Loki (`StreamLimitErrorMsg`) and Mimir (`activeSeriesLimitedMsgFormat`).
-const CARDINALITY_LIMITS: [&str; 2] = ["active stream limit exceeded", "exceeded the active series limit"];
+const CARDINALITY_LIMIT_MESSAGES: [&str; 2] =
+    ["active stream limit exceeded", "exceeded the active series limit"];
 
 /// Classifies a response by its HTTP status and the beginning of its text.
 #[must_use]
@@ -161,10 +162,12 @@ pub fn classify(status: u16, text: &str) -> Outcome {
         413 => Outcome::TooLarge,
         _ if is_web_page(text) || is_wrong_url(status, text) => Outcome::Failed,
         200..=299 => Outcome::Accepted,
-        400 | 429 | 500 if contains_any(&SIZE_LIMITS) => Outcome::TooLarge,
-        400 | 409 | 422 if contains_any(&PARTIAL_WRITES) => Outcome::Partial(RejectedRows::AtLeast(1)),
-        429 if contains_any(&CARDINALITY_LIMITS) => Outcome::Partial(RejectedRows::AtLeast(1)),
-        429 if contains_any(&GENERIC_SIZE_LIMITS) => Outcome::TooLarge,
+        400 | 429 | 500 if contains_any(&SIZE_LIMIT_MESSAGES) => Outcome::TooLarge,
+        400 | 409 | 422 if contains_any(&PARTIAL_WRITE_MESSAGES) => {
+            Outcome::Partial(RejectedRows::AtLeast(1))
+        }
+        429 if contains_any(&CARDINALITY_LIMIT_MESSAGES) => Outcome::Partial(RejectedRows::AtLeast(1)),
+        429 if contains_any(&GENERIC_SIZE_LIMIT_MESSAGES) => Outcome::TooLarge,
         400 if !text.contains('{') && contains_any(&TRANSPORT_ERRORS) => Outcome::Failed,
         400 | 409 | 422 => Outcome::Rejected,
         _ => Outcome::Failed,
@@ -180,7 +183,7 @@ pub fn is_web_page(text: &str) -> bool {
 /// Whether a 400 is about the URL. Errors about the data quote label sets, which may contain any text.
 #[must_use]
 pub fn is_wrong_url(status: u16, text: &str) -> bool {
-    status == 400 && !text.contains('{') && WRONG_URL.iter().any(|marker| text.contains(marker))
+    status == 400 && !text.contains('{') && WRONG_URL_MESSAGES.iter().any(|marker| text.contains(marker))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Larger requests are tried again after this time. A limit may be raised, and testing it is cheap.
-const RETRY_AFTER: Duration = Duration::from_secs(600);
+const LIMIT_TTL: Duration = Duration::from_secs(600);
 /// The lowest limit that is learned. Real receivers accept at least this much.
 pub(crate) const MIN_LIMIT: usize = 16 << 10;
 
@@ -34,7 +34,7 @@ impl LearnedSizeLimit {
         if state.limit.is_some_and(|(current, until)| now < until && current < limit) {
             return false;
         }
-        state.limit = Some(((size.min(limit) / 2).max(MIN_LIMIT), now + RETRY_AFTER));
+        state.limit = Some(((size.min(limit) / 2).max(MIN_LIMIT), now + LIMIT_TTL));
         !std::mem::replace(&mut state.is_reported, true)
     }
 
@@ -70,10 +70,10 @@ mod tests {
         let size_limit = LearnedSizeLimit::default();
         let now = Instant::now();
         size_limit.lower(2 * MIB, usize::MAX, now);
-        assert_eq!(size_limit.limit(now + RETRY_AFTER / 2), MIB);
-        assert_eq!(size_limit.limit(now + RETRY_AFTER), usize::MAX);
-        assert!(!size_limit.lower(2 * MIB, usize::MAX, now + RETRY_AFTER), "reported only once");
-        assert_eq!(size_limit.limit(now + RETRY_AFTER), MIB);
+        assert_eq!(size_limit.limit(now + LIMIT_TTL / 2), MIB);
+        assert_eq!(size_limit.limit(now + LIMIT_TTL), usize::MAX);
+        assert!(!size_limit.lower(2 * MIB, usize::MAX, now + LIMIT_TTL), "reported only once");
+        assert_eq!(size_limit.limit(now + LIMIT_TTL), MIB);
     }
 
     #[test]

@@ -66,7 +66,7 @@ impl Codec for PlainCodec {
     }
 
     fn decode(&self, content: &[u8]) -> Result<Rows, MalformedRecord> {
-        let head = PlainCodec.read(content)?.ok_or(MalformedRecord)?;
-        Ok(Rows { source: head.source, time: head.time, rows: head.rows as usize })
+        let header = PlainCodec.read(content)?.ok_or(MalformedRecord)?;
+        Ok(Rows { source: header.source, time: header.time, rows: header.rows as usize })
     }
 }

@@ -100,13 +100,13 @@ impl<P: Payload> Worker<P> {
         self.endpoint.update_queue(close);
         // A lane whose shard has panicked never drains.
         let deadline = if self.endpoint.own_status().crashed.is_some() { Duration::ZERO } else { deadline };
-        let in_time = tokio::select! {
+        let drained_in_time = tokio::select! {
             biased;
             () = self.endpoint.wait_until_idle() => true,
             () = sleep(deadline) => false,
             () = self.wait_until_receiver_down(), if self.spool.is_some() => false,
         };
-        if !in_time && self.endpoint.own_status().retrying.is_none() {
+        if !drained_in_time && self.endpoint.own_status().retrying.is_none() {
             self.endpoint.with_queue(Queue::halt);
             // Data that is still unsent afterwards is counted below.
             let _completed = timeout(FINAL_RESPONSE_TIMEOUT, self.endpoint.wait_until_idle()).await;
@@ -168,7 +168,7 @@ async fn supervised<P: Payload, T>(endpoint: Arc<Endpoint<P>>, task: impl Future
 /// Adjusts the number of shards, and runs the periodic work of the protocol and the partitions.
 async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
     let ShardContext { queue: endpoint, protocol, config, role, partitions, .. } = &*context;
-    let mut sizing = ShardSizer::new(config.min_shards, config.max_shards);
+    let mut sizer = ShardSizer::new(config.min_shards, config.max_shards);
     let mut ticks = interval_at(Instant::now() + sizing::INTERVAL, sizing::INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -182,7 +182,7 @@ async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
             partitions.remove_drained().await;
         }
         let lanes = endpoint.with_queue(|queue| queue.lanes());
-        let recommendation = sizing.evaluate(lanes, endpoint.observe(config.max_samples_per_send));
+        let recommendation = sizer.evaluate(lanes, endpoint.observe(config.max_samples_per_send));
         endpoint.counters.shards_desired.set(recommendation.desired as i64);
         if let Some(wanted) = recommendation.change {
             endpoint.update_queue(|queue| queue.set_lanes(wanted));

@@ -88,7 +88,7 @@ fn bytes_per_sample() {
             usage.bytes as f64 / samples,
         );
         if message == Message::V1 {
-            println!("  Prometheus encoding: {:.2}", as_prometheus(&batches(300), max_samples));
+            println!("  Prometheus encoding: {:.2}", prometheus_bytes_per_sample(&batches(300), max_samples));
         }
     }
 }
@@ -105,7 +105,7 @@ fn rare_changes() {
         let host = Host::new(0, 0);
         let encoder = encoder(Message::V1);
         let mut scratch = Scratch::default();
-        let mut spent = Duration::ZERO;
+        let mut elapsed = Duration::ZERO;
         let mut bytes = 0;
         let ticks = 2000;
         let mut offsets = vec![0.0; host.layout.len()];
@@ -117,14 +117,14 @@ fn rare_changes() {
             batch.values = batch.values.iter().zip(&offsets).map(|(value, offset)| value + offset).collect();
             let started = Instant::now();
             bytes += request(&encoder, &batch, &mut scratch).len();
-            spent += started.elapsed();
+            elapsed += started.elapsed();
         }
         let usage = encoder.template_usage();
         let samples = ticks as f64 * host.layout.len() as f64;
         println!(
             "  once in {every}: {:.1} ns/sample, {:.2} B/sample; per chunk and 1000 sends {:.1} built, \
              {:.1} widened",
-            spent.as_nanos() as f64 / samples,
+            elapsed.as_nanos() as f64 / samples,
             bytes as f64 / samples,
             usage.built as f64 / 2.0 / 2.0,
             usage.widened as f64 / 2.0 / 2.0,
@@ -147,7 +147,7 @@ fn samples(batches: &[Batch]) -> f64 {
 }
 
 /// Returns the compressed bytes per sample that Prometheus would send for these batches.
-fn as_prometheus(batches: &[Batch], max_samples: usize) -> f64 {
+fn prometheus_bytes_per_sample(batches: &[Batch], max_samples: usize) -> f64 {
     let all: Vec<TimeSeries> = batches
         .iter()
         .flat_map(|batch| {
@@ -179,10 +179,10 @@ fn template(bencher: Bencher<'_, '_>, message: Message) {
 /// Encodes series with a template and per-series timestamps.
 #[divan::bench]
 fn template_with_own_timestamps(bencher: Bencher<'_, '_>) {
-    let own = |batch: &mut Batch| {
+    let set_row_timestamps = |batch: &mut Batch| {
         batch.timestamps = Some((0..batch.len()).map(|i| batch.timestamp - i as i64).collect())
     };
-    bench_ticks(bencher, Message::V1, own);
+    bench_ticks(bencher, Message::V1, set_row_timestamps);
 }
 
 /// Measures the additional cost of zstd.
@@ -273,20 +273,21 @@ fn request(encoder: &Encoder, batch: &Batch, scratch: &mut Scratch) -> Bytes {
 
 /// Returns the requests that shards would build from these batches.
 fn requests(encoder: &Encoder, batches: &[Batch]) -> Vec<Bytes> {
-    let mut done = Vec::new();
+    let mut bodies = Vec::new();
     let mut scratch = Scratch::default();
-    let mut open = encoder.new_request(0, &mut scratch);
+    let mut current_request = encoder.new_request(0, &mut scratch);
     for batch in batches {
         let mut row = 0;
         while row < batch.len() {
-            row = encoder.add(&mut open, batch, row, i64::MIN, &mut scratch);
+            row = encoder.add(&mut current_request, batch, row, i64::MIN, &mut scratch);
             if row < batch.len() {
-                done.push(
-                    std::mem::replace(&mut open, encoder.new_request(0, &mut scratch)).finish(&mut scratch),
+                bodies.push(
+                    std::mem::replace(&mut current_request, encoder.new_request(0, &mut scratch))
+                        .finish(&mut scratch),
                 );
             }
         }
     }
-    done.push(open.finish(&mut scratch));
-    done
+    bodies.push(current_request.finish(&mut scratch));
+    bodies
 }

@@ -94,8 +94,8 @@ pub(crate) fn validate_batch(batch: &Batch) -> Result<(), &'static str> {
 }
 
 /// Whether `list` is in row order, without duplicates if `unique_rows`, and within `rows`.
-fn is_valid_row_list<T>(list: &[(u32, T)], rows: usize, once: bool) -> bool {
-    let ordered = list.is_sorted_by(|a, b| a.0 < b.0 || !once && a.0 == b.0);
+fn is_valid_row_list<T>(list: &[(u32, T)], rows: usize, unique_rows: bool) -> bool {
+    let ordered = list.is_sorted_by(|a, b| a.0 < b.0 || !unique_rows && a.0 == b.0);
     ordered && list.last().is_none_or(|(row, _)| (*row as usize) < rows)
 }
 

@@ -29,7 +29,7 @@ pub struct RequestInfo {
 
 /// Mimir responds with 202 and this text to the replica that it has not elected
 /// (`pkg/distributor/errors.go`).
-const OTHER_REPLICA: &str = "replicas did not match";
+const REPLICA_MISMATCH_MESSAGE: &str = "replicas did not match";
 
 /// Prometheus rejects a whole 1.0 request with one of these texts (`storage/remote/write_handler.go`).
 const PROMETHEUS_ERRORS: [&str; 4] =
@@ -58,17 +58,17 @@ pub fn classify(response: &Response, request: RequestInfo) -> Classification {
     let unwritten = unwritten(response, request).map(|unwritten| unwritten.samples + unwritten.histograms);
     let is_about_samples = matches!(outcome, Outcome::Partial(_))
         || PROMETHEUS_ERRORS.iter().any(|error| text.starts_with(error));
-    let may_be_encoding = unwritten.is_none() && !is_about_samples && !(confirmed && is_web_page(text));
+    let may_be_encoding_error = unwritten.is_none() && !is_about_samples && !(confirmed && is_web_page(text));
     Classification::Data(match (response.status, outcome, unwritten) {
         (_, Outcome::TooLarge, _) => outcome,
-        (202, ..) if text.contains(OTHER_REPLICA) => Outcome::Accepted,
+        (202, ..) if text.contains(REPLICA_MISMATCH_MESSAGE) => Outcome::Accepted,
         (415, ..) if v2 || zstd => return Classification::UnsupportedEncoding(UnsupportedPart::Unknown),
         // A receiver that cannot decode a request reports it as malformed. One that supports 2.0 must report
         // what it wrote.
-        (400, ..) if may_be_encoding && v2 => {
+        (400, ..) if may_be_encoding_error && v2 => {
             return Classification::UnsupportedEncoding(UnsupportedPart::Unknown);
         }
-        (400, ..) if may_be_encoding && zstd && !confirmed => {
+        (400, ..) if may_be_encoding_error && zstd && !confirmed => {
             return Classification::UnsupportedEncoding(UnsupportedPart::Compression);
         }
         // A 1.0 receiver that ignores the content type decodes a 2.0 message as empty, and accepts it. Mimir

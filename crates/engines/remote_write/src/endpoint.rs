@@ -73,7 +73,7 @@ impl Delivery {
         let mut endpoint_metrics = None;
         let opened = OpenedDelivery::new(&config.queue_config(), |url| {
             let metrics = metrics.endpoint(&config.name, url);
-            metrics.resume();
+            metrics.restore_previous_values();
             let counters = metrics.counters(config.content);
             endpoint_metrics = Some(metrics);
             counters

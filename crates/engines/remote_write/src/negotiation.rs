@@ -13,7 +13,7 @@ use crate::encode::Message;
 
 /// The delay before an unsupported encoding is tried again. Receivers get upgraded, and an attempt costs up
 /// to three retried requests.
-const RETRY_AFTER: Duration = Duration::from_secs(3600);
+const RENEGOTIATE_AFTER: Duration = Duration::from_secs(3600);
 
 /// An encoding that the receiver has accepted is abandoned only if it is not understood for this long. A
 /// single such response usually comes from a proxy.
@@ -75,7 +75,7 @@ struct State {
     /// Since when the confirmed encoding has not been understood.
     failing_since: Option<Instant>,
     /// Whether the receiver is known not to decompress zstd, whatever the message.
-    no_zstd: bool,
+    zstd_unsupported: bool,
     /// When to try the configured encoding again.
     retry_at: Option<Instant>,
     /// The previously negotiated encoding, so that the same result is not logged again.
@@ -102,7 +102,7 @@ impl Negotiation {
                 current: preferred,
                 confirmed: false,
                 failing_since: None,
-                no_zstd: false,
+                zstd_unsupported: false,
                 retry_at: None,
                 previous: None,
             }),
@@ -117,7 +117,7 @@ impl Negotiation {
                 current: self.preferred,
                 confirmed: false,
                 failing_since: None,
-                no_zstd: false,
+                zstd_unsupported: false,
                 retry_at: None,
                 previous: Some(state.current),
             };
@@ -151,12 +151,12 @@ impl Negotiation {
         if state.confirmed && now - *state.failing_since.get_or_insert(now) < FALLBACK_GRACE {
             return NegotiationAction::Retry;
         }
-        state.no_zstd |= part == UnsupportedPart::Compression;
-        let Some(fallback) = self.fallback(encoding, part, state.no_zstd) else {
+        state.zstd_unsupported |= part == UnsupportedPart::Compression;
+        let Some(fallback) = self.fallback(encoding, part, state.zstd_unsupported) else {
             return NegotiationAction::Retry;
         };
         (state.current, state.confirmed) = (fallback, false);
-        state.retry_at.get_or_insert(now + RETRY_AFTER);
+        state.retry_at.get_or_insert(now + RENEGOTIATE_AFTER);
         NegotiationAction::Resend {
             abandoned: state.previous.is_none_or(|previous| previous == encoding).then_some(encoding),
         }
@@ -164,13 +164,19 @@ impl Negotiation {
 
     /// Returns the fallback for `encoding`: the same message with snappy, then the older message with the
     /// compressions in the same order.
-    fn fallback(&self, encoding: Encoding, part: UnsupportedPart, no_zstd: bool) -> Option<Encoding> {
+    fn fallback(
+        &self,
+        encoding: Encoding,
+        part: UnsupportedPart,
+        zstd_unsupported: bool,
+    ) -> Option<Encoding> {
         let may_be_compression =
             encoding.compression == Compression::Zstd && part != UnsupportedPart::Message;
         match (may_be_compression, encoding.message) {
             (true, message) => Some(Encoding { message, compression: Compression::Snappy }),
             (false, Message::V2) if part != UnsupportedPart::Compression => {
-                let compression = if no_zstd { Compression::Snappy } else { self.preferred.compression };
+                let compression =
+                    if zstd_unsupported { Compression::Snappy } else { self.preferred.compression };
                 Some(Encoding { message: Message::V1, compression })
             }
             _ => None,
@@ -192,24 +198,24 @@ mod tests {
     }
 
     /// Returns the encodings that are tried if the receiver rejects each without details.
-    fn tried(preferred: Encoding) -> Vec<Encoding> {
+    fn attempted_encodings(preferred: Encoding) -> Vec<Encoding> {
         let negotiation = Negotiation::new(preferred);
         let now = Instant::now();
-        let mut tried = vec![preferred];
+        let mut attempted_encodings = vec![preferred];
         while negotiation.record_unsupported(negotiation.current(now).0, UnsupportedPart::Unknown, now)
             != NegotiationAction::Retry
         {
-            tried.push(negotiation.current(now).0);
+            attempted_encodings.push(negotiation.current(now).0);
         }
-        tried
+        attempted_encodings
     }
 
     #[test]
     fn fallbacks_are_tried_in_order_down_to_v1_snappy() {
-        assert_eq!(tried(V1), [V1]);
-        assert_eq!(tried(V1_ZSTD), [V1_ZSTD, V1]);
-        assert_eq!(tried(V2), [V2, V1]);
-        assert_eq!(tried(V2_ZSTD), [V2_ZSTD, V2, V1_ZSTD, V1]);
+        assert_eq!(attempted_encodings(V1), [V1]);
+        assert_eq!(attempted_encodings(V1_ZSTD), [V1_ZSTD, V1]);
+        assert_eq!(attempted_encodings(V2), [V2, V1]);
+        assert_eq!(attempted_encodings(V2_ZSTD), [V2_ZSTD, V2, V1_ZSTD, V1]);
     }
 
     #[test]
@@ -273,8 +279,8 @@ mod tests {
         let start = Instant::now();
         negotiation.record_unsupported(V2, UnsupportedPart::Message, start);
         negotiation.record_accepted(V1);
-        assert_eq!(negotiation.current(start + RETRY_AFTER / 2).0, V1);
-        let later = start + RETRY_AFTER;
+        assert_eq!(negotiation.current(start + RENEGOTIATE_AFTER / 2).0, V1);
+        let later = start + RENEGOTIATE_AFTER;
         assert_eq!(negotiation.current(later), (V2, false));
         assert_eq!(
             negotiation.record_unsupported(V2, UnsupportedPart::Message, later),
@@ -282,9 +288,9 @@ mod tests {
             "the fallback was already logged"
         );
         assert!(!negotiation.record_accepted(V1));
-        let later = later + RETRY_AFTER;
+        let later = later + RENEGOTIATE_AFTER;
         assert_eq!(negotiation.current(later).0, V2);
         assert!(negotiation.record_accepted(V2), "an upgrade of the receiver is logged");
-        assert_eq!(negotiation.current(later + 2 * RETRY_AFTER), (V2, true));
+        assert_eq!(negotiation.current(later + 2 * RENEGOTIATE_AFTER), (V2, true));
     }
 }

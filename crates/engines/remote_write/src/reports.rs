@@ -70,13 +70,13 @@ impl Reporter {
 
     /// Reports native histograms that the endpoint is not configured to send.
     pub fn report_disabled_histograms(&self, histograms: usize) {
-        self.metrics.disabled.inc_by(histograms as u64);
+        self.metrics.disabled_histograms.inc_by(histograms as u64);
         if self.disabled_log.lock().check(Instant::now(), HISTOGRAM_LOG_INTERVAL).is_some() {
             warn!(
                 parent: &self.parent,
                 remote_name = &*self.name,
                 url = &*self.url,
-                dropped_total = self.metrics.disabled.get(),
+                dropped_total = self.metrics.disabled_histograms.get(),
                 "dropping native histograms; set send_native_histograms = true to send them"
             );
         }
@@ -89,7 +89,7 @@ impl Reporter {
                 parent: &self.parent,
                 remote_name = &*self.name,
                 url = &*self.url,
-                dropped_total = self.metrics.unsupported.get(),
+                dropped_total = self.metrics.unsupported_histograms.get(),
                 "dropping histograms with custom buckets; they require remote write 2.0 (protobuf_message)"
             );
         }

@@ -105,7 +105,7 @@ pub const VICTORIA_METRICS_VERSION: HeaderName =
 /// The header with the number of previous attempts.
 pub const RETRY_ATTEMPT: HeaderName = HeaderName::from_static("retry-attempt");
 /// The headers with the written samples, histograms and exemplars. They are mandatory in 2.0.
-const WRITTEN: [&str; 3] = [
+const WRITTEN_HEADERS: [&str; 3] = [
     "x-prometheus-remote-write-samples-written",
     "x-prometheus-remote-write-histograms-written",
     "x-prometheus-remote-write-exemplars-written",
@@ -115,7 +115,7 @@ const WRITTEN: [&str; 3] = [
 #[must_use]
 pub fn written(headers: &HeaderMap) -> WrittenCounts {
     let header = |name: &str| headers.get(name)?.to_str().ok()?.trim().parse().ok();
-    let [samples, histograms, exemplars] = WRITTEN.map(header);
+    let [samples, histograms, exemplars] = WRITTEN_HEADERS.map(header);
     WrittenCounts { samples, histograms, exemplars }
 }
 
@@ -152,14 +152,14 @@ pub(crate) fn excerpt(text: &str) -> &str {
 mod tests {
     use super::*;
 
-    fn texts(message: Message, compression: Compression) -> Vec<(String, String)> {
+    fn header_pairs(message: Message, compression: Compression) -> Vec<(String, String)> {
         let headers = headers("collector/1.2", Encoding { message, compression });
-        let mut texts: Vec<_> = headers
+        let mut header_pairs: Vec<_> = headers
             .iter()
             .map(|(name, value)| (name.to_string(), value.to_str().unwrap().to_owned()))
             .collect();
-        texts.sort();
-        texts
+        header_pairs.sort();
+        header_pairs
     }
 
     fn expected(encoding: &str, content_type: &str, version: (&str, &str)) -> Vec<(String, String)> {
@@ -177,14 +177,17 @@ mod tests {
         let prometheus = |version| ("x-prometheus-remote-write-version", version);
         let v2 = "application/x-protobuf;proto=io.prometheus.write.v2.Request";
         assert_eq!(
-            texts(Message::V1, Compression::Snappy),
+            header_pairs(Message::V1, Compression::Snappy),
             expected("snappy", "application/x-protobuf", prometheus("0.1.0"))
         );
-        assert_eq!(texts(Message::V2, Compression::Snappy), expected("snappy", v2, prometheus("2.0.0")));
-        assert_eq!(texts(Message::V2, Compression::Zstd), expected("zstd", v2, prometheus("2.0.0")));
+        assert_eq!(
+            header_pairs(Message::V2, Compression::Snappy),
+            expected("snappy", v2, prometheus("2.0.0"))
+        );
+        assert_eq!(header_pairs(Message::V2, Compression::Zstd), expected("zstd", v2, prometheus("2.0.0")));
         let victoria_metrics = ("x-victoriametrics-remote-write-version", "1");
         assert_eq!(
-            texts(Message::V1, Compression::Zstd),
+            header_pairs(Message::V1, Compression::Zstd),
             expected("zstd", "application/x-protobuf", victoria_metrics)
         );
     }
@@ -201,14 +204,14 @@ mod tests {
         };
         assert!(!written(&[("content-length", "0")]).is_reported());
         assert_eq!(
-            written(&[(WRITTEN[0], "7")]),
+            written(&[(WRITTEN_HEADERS[0], "7")]),
             WrittenCounts { samples: Some(7), ..WrittenCounts::default() }
         );
         assert_eq!(
-            written(&[(WRITTEN[1], "0"), (WRITTEN[2], " 2 ")]),
+            written(&[(WRITTEN_HEADERS[1], "0"), (WRITTEN_HEADERS[2], " 2 ")]),
             WrittenCounts { samples: None, histograms: Some(0), exemplars: Some(2) }
         );
-        assert!(!written(&[(WRITTEN[0], "many")]).is_reported());
+        assert!(!written(&[(WRITTEN_HEADERS[0], "many")]).is_reported());
     }
 
     #[test]

@@ -79,12 +79,12 @@ impl Protocol for Sender {
     ) -> BuiltRequest<EncodedRequest> {
         let (encoding, _) = self.negotiation.current(Instant::now());
         let encoder = self.encoders.for_message(encoding.message);
-        let oldest = self.oldest();
+        let min_timestamp = self.min_timestamp();
         let mut request = encoder.new_request(shard.last_bytes + shard.last_bytes / 8, &mut shard.scratch);
         request.limit(max_bytes);
         let (mut rows, mut first) = (0, None);
         for (QueuedBatch(batch), from) in payloads {
-            let to = encoder.add(&mut request, &batch, from, oldest, &mut shard.scratch);
+            let to = encoder.add(&mut request, &batch, from, min_timestamp, &mut shard.scratch);
             rows += to - from;
             let is_full = to < batch.len();
             first.get_or_insert((batch.layout, from));
@@ -169,7 +169,7 @@ impl Protocol for Sender {
 
 impl Sender {
     /// The oldest timestamp that is sent, in milliseconds.
-    fn oldest(&self) -> i64 {
+    fn min_timestamp(&self) -> i64 {
         let limit = self.config.queue.sample_age_limit;
         if limit.is_zero() {
             return i64::MIN;
@@ -207,7 +207,7 @@ impl Sender {
         sent: Tally,
         encoding: Encoding,
     ) -> delivery::Response {
-        let Ok(response) = result else { return delivery::Response::missing(describe(result)) };
+        let Ok(response) = result else { return delivery::Response::transport_error(describe(result)) };
         let now = Instant::now();
         let (current, confirmed) = self.negotiation.current(now);
         let outcome = match classify(

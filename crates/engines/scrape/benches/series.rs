@@ -29,13 +29,13 @@ fn main() {
     let fixed = size_of::<TargetSeries>();
     println!(
         "{series} series: layout {:.1} B/series, state {:.1} B/series, and {fixed} B per target",
-        per(layout, series),
-        per(state, series)
+        bytes_per_series(layout, series),
+        bytes_per_series(state, series)
     );
     divan::main();
 }
 
-fn per(bytes: usize, series: usize) -> f64 {
+fn bytes_per_series(bytes: usize, series: usize) -> f64 {
     bytes as f64 / series as f64
 }
 
@@ -115,7 +115,7 @@ fn shuffled(bencher: Bencher) {
 }
 
 #[divan::bench]
-fn one_series_comes_and_goes(bencher: Bencher) {
+fn one_series_added_and_removed(bencher: Bencher) {
     let body = corpus::body(1);
     let with =
         body.replacen("node_cpu_seconds_total{cpu=\"7\"", "extra 1\nnode_cpu_seconds_total{cpu=\"7\"", 1);

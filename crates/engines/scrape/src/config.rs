@@ -153,7 +153,7 @@ impl Config {
     /// Returns whether the series state remains valid when the configuration changes from `self` to `other`,
     /// like `reusableCache` in Prometheus. The HTTP client is not compared.
     #[must_use]
-    pub fn keeps_series(&self, other: &Self) -> bool {
+    pub fn preserves_series_state(&self, other: &Self) -> bool {
         let cache_relevant = |config: &Self| Self {
             scrape_interval: Duration::ZERO,
             scrape_timeout: Duration::ZERO,
@@ -220,7 +220,7 @@ mod tests {
         let changed = |change: fn(&mut Config)| {
             let mut other = config();
             change(&mut other);
-            config().keeps_series(&other)
+            config().preserves_series_state(&other)
         };
         assert!(changed(|c| c.scrape_interval = Duration::from_secs(5)));
         assert!(changed(|c| c.rules.sample_limit = 5));

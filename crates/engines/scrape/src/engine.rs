@@ -14,9 +14,9 @@ mod owned;
 mod release;
 mod schedule;
 mod set;
+mod task;
 #[cfg(test)]
 mod tests;
-mod work;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -126,7 +126,7 @@ pub struct ReleasedState {
 
 /// A summary of a job's targets and their health.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Overview {
+pub struct JobOverview {
     /// The number of targets in the set.
     pub targets: usize,
     /// The targets that this node scrapes.
@@ -247,9 +247,9 @@ impl Engine {
             .inspect_err(|_| metrics.reloads_failed.inc())?;
         current.job = Arc::new(job);
         current.job.report_target_limit(metrics);
-        let synced = self.sync(&mut current);
+        let sync_result = self.sync(&mut current);
         metrics.reload_length.observe(&interval, start.elapsed().as_secs_f64());
-        Ok(synced)
+        Ok(sync_result)
     }
 
     /// Builds the targets again, because [`Slots::aliases`] has changed.
@@ -264,16 +264,16 @@ impl Engine {
         let timeouts = current.targets.iter().map(|target| target.timeout);
         current.longest_timeout = timeouts.fold(current.longest_timeout, Duration::max);
         current.dropped = set.dropped.into();
-        current.dropped_count = set.synced.failures.len() + set.synced.duplicates;
+        current.dropped_count = set.sync_result.failures.len() + set.sync_result.duplicates;
         current.collision = set.collision;
-        current.invalid = set.synced.failures.first().map(|(_, error)| DroppedTargets {
-            count: set.synced.failures.len(),
+        current.invalid = set.sync_result.failures.first().map(|(_, error)| DroppedTargets {
+            count: set.sync_result.failures.len(),
             discovered: current.discovered.len(),
             reason: error.to_string().into(),
         });
-        current.job.record_sync(&self.shared.deps.metrics, &set.synced, start.elapsed());
-        self.shared.inbox.set(current.job.clone(), current.targets.clone());
-        set.synced
+        current.job.record_sync(&self.shared.deps.metrics, &set.sync_result, start.elapsed());
+        self.shared.inbox.set_targets(current.job.clone(), current.targets.clone());
+        set.sync_result
     }
 
     /// Assigns a key and all of its targets to this node, starting at `first_slot`; see
@@ -285,19 +285,19 @@ impl Engine {
     /// A key that is not in the target set is kept with its state until [`Engine::disown`],
     /// [`Engine::retire`] or [`Engine::release`]. A target that joins an owned key starts at the next slot.
     pub fn own(&self, key: u64, first_slot: u64, state: Option<Bytes>) {
-        self.shared.inbox.command(key, Command::Own { first_slot, state });
+        self.shared.inbox.push_command(key, Command::Own { first_slot, state });
     }
 
     /// Removes a key and its targets from this node. No staleness markers are sent, because another node
     /// continues the series.
     pub fn disown(&self, key: u64) {
-        self.shared.inbox.command(key, Command::Disown);
+        self.shared.inbox.push_command(key, Command::Disown);
     }
 
     /// Removes a key whose targets have left the set and that no other node continues. The series get
     /// staleness markers at their next slot.
     pub fn retire(&self, key: u64) {
-        self.shared.inbox.command(key, Command::Retire);
+        self.shared.inbox.push_command(key, Command::Retire);
     }
 
     /// Removes all keys from this node, like [`Engine::disown`].
@@ -337,17 +337,17 @@ impl Engine {
 
     /// Summarizes the job. This visits every target.
     #[must_use]
-    pub fn overview(&self) -> Overview {
+    pub fn overview(&self) -> JobOverview {
         let (targets, mut overview) = {
             let current = self.shared.current.lock();
             let (invalid, collision) = (current.invalid.clone(), current.collision.clone());
             let targets = current.targets.clone();
-            let overview = Overview {
+            let overview = JobOverview {
                 targets: targets.len(),
                 dropped: current.dropped_count,
                 invalid,
                 collision,
-                ..Overview::default()
+                ..JobOverview::default()
             };
             (targets, overview)
         };

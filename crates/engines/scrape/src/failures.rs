@@ -32,7 +32,7 @@ impl FailureLog {
     ///
     /// # Errors
     /// Fails if the file cannot be opened or created.
-    pub(crate) fn configured(
+    pub(crate) fn open_or_reuse(
         path: Option<&Path>,
         current: Option<&Arc<Self>>,
         dropped_lines: &IntCounter,
@@ -141,7 +141,7 @@ mod tests {
     async fn logs_retrieval_failures_but_not_content_errors() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("failures.log");
-        let log = FailureLog::configured(Some(&path), None, &counter()).unwrap().unwrap();
+        let log = FailureLog::open_or_reuse(Some(&path), None, &counter()).unwrap().unwrap();
         log.write("http://a/metrics", &ScrapeError::TargetLimit { targets: 2, limit: 1 });
         log.write("http://a/metrics", &crate::series::SeriesError::NoName.into());
         log.write("http://a/metrics", &failure("connection \"refused\"\n"));
@@ -159,25 +159,25 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("failures.log");
         std::fs::write(&path, "{}\n").unwrap();
-        let log = FailureLog::configured(Some(&path), None, &counter()).unwrap().unwrap();
+        let log = FailureLog::open_or_reuse(Some(&path), None, &counter()).unwrap().unwrap();
         log.write("t", &failure("one"));
         assert_eq!(lines(&path, 2).await[1]["msg"], "one");
         std::fs::rename(&path, dir.path().join("old")).unwrap();
         log.write("t", &failure("two"));
         assert_eq!(lines(&path, 1).await[0]["msg"], "two");
-        let reused = FailureLog::configured(Some(&path), Some(&log), &counter()).unwrap().unwrap();
+        let reused = FailureLog::open_or_reuse(Some(&path), Some(&log), &counter()).unwrap().unwrap();
         assert!(Arc::ptr_eq(&log, &reused));
-        assert!(FailureLog::configured(None, Some(&log), &counter()).unwrap().is_none());
+        assert!(FailureLog::open_or_reuse(None, Some(&log), &counter()).unwrap().is_none());
     }
 
     #[tokio::test]
     async fn unwritable_file_fails_on_open_and_is_counted_later() {
         let dir = tempfile::tempdir().unwrap();
         let subdir = dir.path().join("logs");
-        assert!(FailureLog::configured(Some(&subdir.join("failures.log")), None, &counter()).is_err());
+        assert!(FailureLog::open_or_reuse(Some(&subdir.join("failures.log")), None, &counter()).is_err());
         std::fs::create_dir(&subdir).unwrap();
         let dropped_lines = counter();
-        let log = FailureLog::configured(Some(&subdir.join("failures.log")), None, &dropped_lines)
+        let log = FailureLog::open_or_reuse(Some(&subdir.join("failures.log")), None, &dropped_lines)
             .unwrap()
             .unwrap();
         std::fs::remove_dir_all(&subdir).unwrap();
@@ -191,7 +191,7 @@ mod tests {
     async fn lines_dropped_on_full_queue_are_counted() {
         let dir = tempfile::tempdir().unwrap();
         let dropped_lines = counter();
-        let log = FailureLog::configured(Some(&dir.path().join("failures.log")), None, &dropped_lines)
+        let log = FailureLog::open_or_reuse(Some(&dir.path().join("failures.log")), None, &dropped_lines)
             .unwrap()
             .unwrap();
         // The writer task cannot run until this task yields.

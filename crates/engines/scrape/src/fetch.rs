@@ -20,7 +20,7 @@ pub use transport::{ResponseFuture, Transport, TransportError};
 
 use crate::pool::{BufferPool, Inflaters, WorkBuffers};
 use crate::protocol::{ContentTypeError, ScrapeProtocol, check_content_type};
-use crate::series::{Counts, Format, ScrapeOutput, SeriesError, Session, TargetSeries};
+use crate::series::{Format, SampleCounts, ScrapeOutput, SeriesError, Session, TargetSeries};
 use model::duration;
 use one_shot::MAX_COMPRESSED;
 
@@ -149,15 +149,15 @@ pub(crate) struct FetchOptions {
 
 /// The result of a scrape.
 #[derive(Debug)]
-pub(crate) struct Outcome {
+pub(crate) struct FetchOutcome {
     pub(crate) result: Result<ScrapeOutput, ScrapeError>,
-    pub(crate) counts: Counts,
+    pub(crate) counts: SampleCounts,
     /// Decoded bytes of the body; −1 if the limit was breached, 0 if the scrape failed otherwise.
     pub(crate) body_size: i64,
 }
 
-impl Outcome {
-    pub(crate) fn failed(error: ScrapeError, counts: Counts) -> Self {
+impl FetchOutcome {
+    pub(crate) fn failed(error: ScrapeError, counts: SampleCounts) -> Self {
         let body_size = if matches!(error, ScrapeError::BodySize { .. }) { -1 } else { 0 };
         Self { result: Err(error), counts, body_size }
     }
@@ -170,13 +170,13 @@ pub(crate) async fn scrape(
     options: FetchOptions,
     (series, timestamp): (&mut TargetSeries, i64),
     pool: &BufferPool,
-) -> Outcome {
+) -> FetchOutcome {
     let deadline = Instant::now() + options.timeout;
     let timed_out = |response_started| ScrapeError::Timeout { after: options.timeout, response_started };
     let response = match timeout_at(deadline, transport.send(request.build())).await {
         Ok(Ok(response)) => response,
-        Ok(Err(error)) => return Outcome::failed(error.into(), Counts::default()),
-        Err(_) => return Outcome::failed(timed_out(false), Counts::default()),
+        Ok(Err(error)) => return FetchOutcome::failed(error.into(), SampleCounts::default()),
+        Err(_) => return FetchOutcome::failed(timed_out(false), SampleCounts::default()),
     };
     let content_type = response.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let format = check_content_type(content_type, options.fallback);
@@ -219,21 +219,25 @@ struct ResponseReader<'a> {
 }
 
 impl ResponseReader<'_> {
-    fn outcome(self, read: Result<(), ScrapeError>) -> Outcome {
+    fn outcome(self, read: Result<(), ScrapeError>) -> FetchOutcome {
         let body_size = i64::try_from(self.decoded).unwrap_or(i64::MAX);
         let counts = self.session.counts();
-        let explain = |error| match (error, self.compression) {
+        let to_scrape_error = |error| match (error, self.compression) {
             (SeriesError::Syntax(_) | SeriesError::Protobuf(_), Some(compression)) => {
                 ScrapeError::Encoding(compression)
             }
             (error, _) => error.into(),
         };
         match read.map(|()| self.session.finish()) {
-            Ok(Ok(scraped)) => Outcome { counts: scraped.counts, result: Ok(scraped), body_size },
+            Ok(Ok(scraped)) => FetchOutcome { counts: scraped.counts, result: Ok(scraped), body_size },
             // As in Prometheus, the size is reported even if the content is invalid.
-            Ok(Err((error, counts))) => Outcome { result: Err(explain(error)), counts, body_size },
-            Err(ScrapeError::Series(error)) => Outcome { result: Err(explain(error)), counts, body_size },
-            Err(error) => Outcome::failed(error, counts),
+            Ok(Err((error, counts))) => {
+                FetchOutcome { result: Err(to_scrape_error(error)), counts, body_size }
+            }
+            Err(ScrapeError::Series(error)) => {
+                FetchOutcome { result: Err(to_scrape_error(error)), counts, body_size }
+            }
+            Err(error) => FetchOutcome::failed(error, counts),
         }
     }
 
@@ -287,24 +291,24 @@ impl ResponseReader<'_> {
         B: Body<Data = Bytes> + Unpin,
         B::Error: std::fmt::Display,
     {
-        let Inflaters { one_shot, gunzip, collected } = inflaters;
-        collected.clear();
+        let Inflaters { one_shot, gunzip, collected: compressed } = inflaters;
+        compressed.clear();
         let mut next_data = next_chunk(body).await?;
         while let Some(data) = &next_data
-            && collected.len() + data.len() <= MAX_COMPRESSED
+            && compressed.len() + data.len() <= MAX_COMPRESSED
         {
-            collected.extend_from_slice(data);
+            compressed.extend_from_slice(data);
             next_data = next_chunk(body).await?;
         }
         if next_data.is_none()
-            && self.inflate_one_shot(collected, one_shot.get_or_insert_with(OneShotInflater::new))?
+            && self.inflate_one_shot(compressed, one_shot.get_or_insert_with(OneShotInflater::new))?
         {
             return Ok(());
         }
         let gunzip = gunzip.get_or_insert_with(|| Box::new(Decoder::new(Encoding::Gzip)));
         gunzip.reset();
-        let mut compressed_size = collected.len() as u64;
-        self.inflate(collected, gunzip).await?;
+        let mut compressed_size = compressed.len() as u64;
+        self.inflate(compressed, gunzip).await?;
         while let Some(data) = next_data {
             compressed_size += data.len() as u64;
             // Corrupt data may never produce output, so the compressed size is limited too.

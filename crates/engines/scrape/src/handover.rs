@@ -421,12 +421,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_bytes_do_not_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200), index in 0_usize..200, good in any::<bool>()) {
-            if good {
-                let mut damaged = Handover::encode(&[handover(1, 5), handover(2, 2)], 10_000).unwrap().to_vec();
-                let index = index % damaged.len();
-                damaged[index] = bytes.first().copied().unwrap_or(0);
-                bytes = damaged;
+        fn arbitrary_bytes_do_not_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..200), index in 0_usize..200, start_from_valid in any::<bool>()) {
+            if start_from_valid {
+                let mut corrupted = Handover::encode(&[handover(1, 5), handover(2, 2)], 10_000).unwrap().to_vec();
+                let index = index % corrupted.len();
+                corrupted[index] = bytes.first().copied().unwrap_or(0);
+                bytes = corrupted;
             }
             let _ = Handover::decode(&bytes);
         }

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use hashbrown::HashMap;
 use model::Labels;
 
-use crate::target::{Health, Status, Target};
+use crate::target::{Health, Target, TargetStatus};
 
-/// The number of single-target lines per kind and [`MINUTE`]. Beyond it, one line summarizes the targets.
+/// The number of single-target lines per kind and [`RATE_LIMIT_WINDOW`]. Beyond it, one line summarizes the targets.
 const MAX_LINES_PER_MINUTE: usize = 3;
-const MINUTE: Duration = Duration::from_secs(60);
+const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(60);
 /// How long a repeatedly failing target must be up before its recovery is logged.
 const STABLE_PERIOD: Duration = Duration::from_secs(600);
 
@@ -120,7 +120,7 @@ pub struct TargetJournal {
     samples_dropped: RateLimit,
     dropped: ChangeTracker,
     collision: ChangeTracker,
-    checks: u64,
+    check_count: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -136,7 +136,7 @@ enum Problem {
 #[derive(Debug, Default)]
 struct ProblemState {
     /// Whether the problem was logged and its end was not.
-    open: bool,
+    is_logged: bool,
     /// How often the problem was logged.
     log_count: u32,
     /// When the problem was last resolved.
@@ -170,11 +170,11 @@ struct RateLimit {
 
 impl RateLimit {
     /// Returns how many lines may be logged for `targets` targets: one each, one summary, or none yet.
-    fn lines(&mut self, targets: usize, now: Instant) -> usize {
+    fn acquire_lines(&mut self, targets: usize, now: Instant) -> usize {
         if targets == 0 {
             return 0;
         }
-        if self.window_start.is_none_or(|window_start| now - window_start >= MINUTE) {
+        if self.window_start.is_none_or(|window_start| now - window_start >= RATE_LIMIT_WINDOW) {
             *self = Self { window_start: Some(now), logged: 0 };
         }
         if self.logged + targets <= MAX_LINES_PER_MINUTE {
@@ -202,7 +202,7 @@ impl ChangeTracker {
         let suppressed = self
             .last
             .as_ref()
-            .is_some_and(|(last, logged_at)| **last == *condition || now - *logged_at < MINUTE);
+            .is_some_and(|(last, logged_at)| **last == *condition || now - *logged_at < RATE_LIMIT_WINDOW);
         if !suppressed {
             self.last = Some((condition.into(), now));
         }
@@ -213,7 +213,7 @@ impl ChangeTracker {
 impl TargetJournal {
     /// Returns the events since the last check.
     pub(crate) fn poll_targets(&mut self, targets: &[Arc<Target>], now: Instant) -> Vec<TargetEvent> {
-        self.checks += 1;
+        self.check_count += 1;
         let (mut down, mut recovered, mut samples_dropped) =
             (PendingEvents::default(), PendingEvents::default(), PendingEvents::default());
         for target in targets {
@@ -231,7 +231,7 @@ impl TargetJournal {
                 }
             }
         }
-        self.problems.retain(|_, record| record.last_check == self.checks);
+        self.problems.retain(|_, record| record.last_check == self.check_count);
         let mut events = Vec::new();
         if self.try_log(
             &down,
@@ -267,13 +267,13 @@ impl TargetJournal {
     /// down.
     fn record(&mut self, id: (u64, Problem), is_active: bool, now: Instant) -> bool {
         let record = self.problems.entry(id).or_default();
-        record.last_check = self.checks;
+        record.last_check = self.check_count;
         if is_active {
             record.resolved_at = None;
-            return !record.open;
+            return !record.is_logged;
         }
         let resolved_for = now - *record.resolved_at.get_or_insert(now);
-        if record.open && id.1 == Problem::Down {
+        if record.is_logged && id.1 == Problem::Down {
             return record.log_count <= 1 || resolved_for >= STABLE_PERIOD;
         }
         if resolved_for >= STABLE_PERIOD {
@@ -288,17 +288,17 @@ impl TargetJournal {
         pending: &PendingEvents,
         events: &mut Vec<TargetEvent>,
         now: Instant,
-        rate: impl Fn(&mut Self) -> &mut RateLimit,
-        line: impl Fn(usize, Box<str>, Box<str>) -> TargetEvent,
+        rate_limit: impl Fn(&mut Self) -> &mut RateLimit,
+        make_event: impl Fn(usize, Box<str>, Box<str>) -> TargetEvent,
     ) -> bool {
-        let lines = rate(self).lines(pending.ids.len(), now);
+        let lines = rate_limit(self).acquire_lines(pending.ids.len(), now);
         let targets_per_line = if lines == pending.ids.len() { 1 } else { pending.ids.len() };
         events.extend(
             pending
                 .examples
                 .iter()
                 .take(lines)
-                .map(|(url, reason)| line(targets_per_line, url.clone(), reason.clone())),
+                .map(|(url, reason)| make_event(targets_per_line, url.clone(), reason.clone())),
         );
         lines > 0
     }
@@ -306,7 +306,7 @@ impl TargetJournal {
     fn mark_logged(&mut self, pending: &PendingEvents, is_active: bool) {
         for id in &pending.ids {
             if let Some(record) = self.problems.get_mut(id) {
-                record.open = is_active;
+                record.is_logged = is_active;
                 record.log_count += u32::from(is_active);
             }
         }
@@ -336,7 +336,7 @@ impl TargetJournal {
 
 /// Returns each kind of problem with its reason, if the target has it. While a target is down, nothing new is
 /// known about its samples.
-fn problems_of<'a>(status: &'a Status, target: &'a Target) -> [(Problem, Option<&'a str>); 3] {
+fn problems_of<'a>(status: &'a TargetStatus, target: &'a Target) -> [(Problem, Option<&'a str>); 3] {
     let down = (status.health == Health::Down).then_some(&*status.last_error);
     let samples = Some(&*status.warning).filter(|warning| !warning.is_empty());
     [(Problem::Down, down), (Problem::Samples, samples), (Problem::Label, target.label_warning.as_deref())]

@@ -15,7 +15,7 @@ use crate::slots::Slots;
 use crate::target::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME, Target};
 
 /// The terminator of each name and value. This byte never occurs in UTF-8.
-const END: u8 = 0xff;
+const TERMINATOR: u8 = 0xff;
 
 /// The labels to add to, or remove from, the default inputs of a target's key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub struct KeyHint {
 
 /// The identity that a target has inherited from an earlier configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Alias {
+pub struct KeyAlias {
     /// Replaces [`Target::key`].
     pub key: u64,
     /// Becomes [`Target::domain`].
@@ -146,7 +146,7 @@ impl HashInput<'_> {
     fn push(&mut self, name: &[&str], value: &[&str]) {
         for parts in [name, value] {
             parts.iter().for_each(|part| self.bytes.extend_from_slice(part.as_bytes()));
-            self.bytes.push(END);
+            self.bytes.push(TERMINATOR);
         }
     }
 }

@@ -78,15 +78,15 @@ mod zone;
 pub use address::{redact_label, redact_labels, redact_value, redacted_url, url};
 pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
 pub use engine::{
-    Dependencies, DropReason, DroppedTarget, Engine, Overview, Ownership, ReleasedState, StopReason,
+    Dependencies, DropReason, DroppedTarget, Engine, JobOverview, Ownership, ReleasedState, StopReason,
     SyncResult,
 };
 pub use fetch::FailureKind;
 pub use handover::{Handover, HandoverError};
 pub use journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
-pub use key::{Alias, KeyHint, KeyLabels};
+pub use key::{KeyAlias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};
 pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
 pub use registry::{PoolTargets, Registration, TargetRegistry, TargetSource};
 pub use slots::{Clock, NetworkState, Slots, StandaloneSlots, SystemClock};
-pub use target::{Health, Status, Target, TargetError};
+pub use target::{Health, Target, TargetError, TargetStatus};

@@ -8,10 +8,10 @@
 pub(crate) fn parse(header: &str) -> Option<&str> {
     let (media_type, mut rest) = header.split_at(header.find(';').unwrap_or(header.len()));
     let media_type = media_type.trim();
-    check(media_type)?;
+    validate(media_type)?;
     let mut params: Vec<(String, String)> = Vec::new();
     while !rest.trim_start().is_empty() {
-        let Some((name, value, after)) = param(rest) else {
+        let Some((name, value, after)) = parse_param(rest) else {
             // A single trailing semicolon is allowed.
             return (rest.trim() == ";").then_some(media_type);
         };
@@ -24,19 +24,19 @@ pub(crate) fn parse(header: &str) -> Option<&str> {
     Some(media_type)
 }
 
-fn check(media_type: &str) -> Option<()> {
-    let (kind, rest) = token(media_type);
+fn validate(media_type: &str) -> Option<()> {
+    let (kind, rest) = split_token(media_type);
     let subtype = rest.strip_prefix('/');
     let valid = !kind.is_empty()
         && (rest.is_empty()
-            || subtype.is_some_and(|subtype| !subtype.is_empty() && token(subtype).1.is_empty()));
+            || subtype.is_some_and(|subtype| !subtype.is_empty() && split_token(subtype).1.is_empty()));
     valid.then_some(())
 }
 
 /// Parses a parameter that starts with its semicolon. Returns its lowercase name, its value and the remaining
 /// text.
-fn param(text: &str) -> Option<(String, String, &str)> {
-    let (name, rest) = token(text.trim_start().strip_prefix(';')?.trim_start());
+fn parse_param(text: &str) -> Option<(String, String, &str)> {
+    let (name, rest) = split_token(text.trim_start().strip_prefix(';')?.trim_start());
     let rest = rest.trim_start().strip_prefix('=')?.trim_start();
     let (value, after) = value(rest)?;
     if name.is_empty() {
@@ -47,7 +47,7 @@ fn param(text: &str) -> Option<(String, String, &str)> {
 
 fn value(text: &str) -> Option<(String, &str)> {
     let Some(quoted) = text.strip_prefix('"') else {
-        let (value, rest) = token(text);
+        let (value, rest) = split_token(text);
         return if value.is_empty() { None } else { Some((value.to_owned(), rest)) };
     };
     let mut value = String::new();
@@ -64,7 +64,7 @@ fn value(text: &str) -> Option<(String, &str)> {
 }
 
 /// Splits the text into its leading token and the rest.
-fn token(text: &str) -> (&str, &str) {
+fn split_token(text: &str) -> (&str, &str) {
     text.split_at(text.find(|char: char| !char.is_ascii_graphic() || is_special(char)).unwrap_or(text.len()))
 }
 

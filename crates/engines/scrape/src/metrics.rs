@@ -8,7 +8,7 @@ use prometheus::{
     CounterVec, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntGauge, Opts, Registry,
 };
 
-use crate::series::{Counts, DroppedCounts};
+use crate::series::{DroppedCounts, SampleCounts};
 pub use summary::Summaries;
 
 /// The buckets of Prometheus' classic `*_length_histogram_seconds` metrics.
@@ -43,13 +43,13 @@ pub struct Metrics {
     pub(crate) invalid: IntCounter,
     pub(crate) duration: Histogram,
     pub(crate) owned: IntGauge,
-    pub(crate) moved: IntCounter,
-    pub(crate) skipped: IntCounter,
+    pub(crate) targets_moved: IntCounter,
+    pub(crate) slots_skipped: IntCounter,
     pub(crate) slots_denied: IntCounter,
-    pub(crate) rejected: IntCounter,
+    pub(crate) rejected_batches: IntCounter,
     pub(crate) rejected_samples: IntCounter,
     pub(crate) exemplars_out_of_order: IntCounter,
-    pub(crate) failures_lost: IntCounter,
+    pub(crate) failure_log_lines_lost: IntCounter,
     pub(crate) failures_discarded: IntCounter,
     pub(crate) not_converted: IntCounter,
     pub(crate) exemplars_rejected: IntCounter,
@@ -156,11 +156,11 @@ impl Metrics {
                 .durations("prometheus_target_scrape_duration_seconds", "Total duration of a scrape.")?,
             owned: registrar
                 .gauge("prometheus_scrape_targets_gauge", "Number of targets that this node scrapes.")?,
-            moved: registrar.counter(
+            targets_moved: registrar.counter(
                 "prometheus_scrape_targets_moved_total",
                 "Total number of targets moved from this node to another node.",
             )?,
-            skipped: registrar.counter(
+            slots_skipped: registrar.counter(
                 "collector_scrape_slots_skipped_total",
                 "Total number of slots skipped because the previous scrape took too long.",
             )?,
@@ -168,7 +168,7 @@ impl Metrics {
                 "collector_scrape_slots_held_back_total",
                 "Total number of slots skipped because another node may own the target.",
             )?,
-            rejected: registrar.counter(
+            rejected_batches: registrar.counter(
                 "collector_scrape_batches_refused_total",
                 "Total number of batches rejected by the receivers.",
             )?,
@@ -195,7 +195,7 @@ impl Metrics {
                 "Total number of failed scrapes discarded because this node was partitioned from its \
                  cluster.",
             )?,
-            failures_lost: registrar.counter(
+            failure_log_lines_lost: registrar.counter(
                 "collector_scrape_failure_log_lines_lost_total",
                 "Total number of failed scrapes that could not be written to scrape_failure_log_file.",
             )?,
@@ -203,7 +203,7 @@ impl Metrics {
     }
 
     /// Adds the sample counts of a scrape.
-    pub(crate) fn count(&self, counts: &Counts) {
+    pub(crate) fn record_counts(&self, counts: &SampleCounts) {
         add([
             (&self.duplicates, counts.duplicates),
             (&self.out_of_order, counts.out_of_order),
@@ -213,7 +213,7 @@ impl Metrics {
     }
 
     /// Adds the histograms and exemplars that a successful scrape dropped.
-    pub(crate) fn count_dropped(&self, dropped: &DroppedCounts) {
+    pub(crate) fn record_dropped(&self, dropped: &DroppedCounts) {
         add([
             (&self.not_converted, dropped.not_converted),
             (&self.exemplars_rejected, dropped.exemplars_rejected),
@@ -295,12 +295,17 @@ mod tests {
     #[test]
     fn counts_are_added() {
         let metrics = Metrics::register(&Registry::new()).unwrap();
-        let counts =
-            Counts { duplicates: 1, out_of_order: 2, out_of_bounds: 3, invalid: 7, ..Counts::default() };
+        let counts = SampleCounts {
+            duplicates: 1,
+            out_of_order: 2,
+            out_of_bounds: 3,
+            invalid: 7,
+            ..SampleCounts::default()
+        };
         let dropped = DroppedCounts { not_converted: 4, exemplars_rejected: 5, exemplars_out_of_order: 6 };
         for _ in 0..2 {
-            metrics.count(&counts);
-            metrics.count_dropped(&dropped);
+            metrics.record_counts(&counts);
+            metrics.record_dropped(&dropped);
         }
         let samples = [&metrics.duplicates, &metrics.out_of_order, &metrics.out_of_bounds];
         let others = [&metrics.not_converted, &metrics.exemplars_rejected, &metrics.exemplars_out_of_order];

@@ -58,18 +58,18 @@ impl ScrapeProtocol {
     }
 
     fn media_type(self) -> &'static str {
-        let (media_type, _) = self.row().2.split_once(';').unwrap_or((self.row().2, ""));
+        let (media_type, _) = self.table_entry().2.split_once(';').unwrap_or((self.table_entry().2, ""));
         media_type
     }
 
-    fn row(self) -> &'static (Self, &'static str, &'static str) {
+    fn table_entry(self) -> &'static (Self, &'static str, &'static str) {
         PROTOCOLS.iter().find(|(protocol, ..)| *protocol == self).unwrap_or(&PROTOCOLS[4])
     }
 }
 
 impl fmt::Display for ScrapeProtocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.row().1)
+        f.write_str(self.table_entry().1)
     }
 }
 
@@ -87,7 +87,7 @@ impl FromStr for ScrapeProtocol {
         PROTOCOLS
             .iter()
             .find(|(_, candidate, _)| *candidate == name)
-            .map(|row| row.0)
+            .map(|table_entry| table_entry.0)
             .ok_or_else(|| UnknownProtocol(name.to_owned()))
     }
 }
@@ -124,7 +124,7 @@ pub(crate) fn accept(protocols: &[ScrapeProtocol], escaping: Escaping) -> String
     let mut weight = PROTOCOLS.len() + 1;
     let mut header = String::new();
     for protocol in protocols {
-        header.push_str(protocol.row().2);
+        header.push_str(protocol.table_entry().2);
         // Older versions of the formats have no escaping.
         if matches!(protocol, ScrapeProtocol::PrometheusText1_0_0 | ScrapeProtocol::OpenMetricsText1_0_0) {
             header.push_str(";escaping=");

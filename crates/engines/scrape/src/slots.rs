@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
 
-use crate::key::{Alias, KeyHint};
+use crate::key::{KeyAlias, KeyHint};
 
 /// The wall clock that defines the slots.
 pub trait Clock: Send + Sync {
@@ -42,14 +42,14 @@ pub trait Slots: Send + Sync {
 
     /// Returns the targets that use an inherited identity, by their own key. The engine calls it whenever
     /// it builds its targets; `hints` describes all of them.
-    fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> HashMap<u64, Alias> {
+    fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> HashMap<u64, KeyAlias> {
         let _ = hints;
         HashMap::new()
     }
 
     /// Returns whether this node's own network worked during a scrape that got no response. The engine calls
     /// it repeatedly until the result is [`NetworkState::Working`] or [`NetworkState::Restored`].
-    fn network(&self, start: Instant, end: Instant) -> NetworkState {
+    fn network_state(&self, start: Instant, end: Instant) -> NetworkState {
         let _ = (start, end);
         NetworkState::Working
     }
@@ -101,7 +101,7 @@ impl Timetable {
     }
 
     /// The nominal instant of a slot.
-    pub(crate) fn instant(&self, slot: u64) -> i64 {
+    pub(crate) fn slot_start_ms(&self, slot: u64) -> i64 {
         i64::try_from(slot).unwrap_or(i64::MAX).saturating_mul(self.interval).saturating_add(self.phase)
     }
 
@@ -123,7 +123,10 @@ mod tests {
     #[test]
     fn slots_start_at_phase_plus_interval() {
         let table = Timetable::new(300, 1000);
-        assert_eq!([table.instant(0), table.instant(1), table.instant(7)], [300, 1300, 7300]);
+        assert_eq!(
+            [table.slot_start_ms(0), table.slot_start_ms(1), table.slot_start_ms(7)],
+            [300, 1300, 7300]
+        );
         for (now, slot, next) in
             [(0, 0, 0), (299, 0, 0), (300, 0, 1), (1299, 0, 1), (1300, 1, 2), (7999, 7, 8)]
         {
@@ -134,8 +137,8 @@ mod tests {
     #[test]
     fn extreme_arguments_are_clamped() {
         assert_eq!(Timetable::new(5, 0).interval_ms(), 1);
-        assert_eq!(Timetable::new(1500, 1000).instant(0), 500);
-        assert_eq!(Timetable::new(0, u64::MAX).instant(u64::MAX), i64::MAX);
+        assert_eq!(Timetable::new(1500, 1000).slot_start_ms(0), 500);
+        assert_eq!(Timetable::new(0, u64::MAX).slot_start_ms(u64::MAX), i64::MAX);
     }
 
     #[test]

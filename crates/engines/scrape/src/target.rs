@@ -107,12 +107,12 @@ impl Health {
 
 /// The scrape status of a target on this node.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Status {
+pub struct TargetStatus {
     /// The result of the last scrape.
     pub health: Health,
     /// When the health last changed on this node, in milliseconds since the epoch, or 0 before the first
     /// scrape.
-    pub since: i64,
+    pub health_changed_at: i64,
     /// Why the last scrape failed, empty if it didn't.
     pub last_error: Box<str>,
     /// The kind of that failure, if a setting of the job can remedy it.
@@ -138,7 +138,7 @@ pub struct Status {
 /// The fixed cost of a scrape (request, response and bookkeeping), expressed in samples.
 const SCRAPE_COST_IN_SAMPLES: u64 = 100;
 
-impl Status {
+impl TargetStatus {
     /// The samples per scrape that count towards this node's load. A moving target counts on one node at a
     /// time.
     #[must_use]
@@ -149,7 +149,7 @@ impl Status {
     /// Returns the target's load at this interval in samples per minute, or `None` unless its last scrape
     /// here succeeded. A cluster uses it to balance targets.
     #[must_use]
-    pub fn work_per_minute(&self, interval: Duration) -> Option<u64> {
+    pub fn load_per_minute(&self, interval: Duration) -> Option<u64> {
         let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX).max(1);
         (self.health == Health::Up)
             .then(|| (self.samples as u64 + SCRAPE_COST_IN_SAMPLES) * 60_000 / interval_ms)
@@ -185,7 +185,7 @@ pub struct Target {
     /// The histogram forms to ingest.
     pub histograms: HistogramForms,
     /// Shared by the versions of a target.
-    pub(crate) status: Arc<Mutex<Status>>,
+    pub(crate) status: Arc<Mutex<TargetStatus>>,
 }
 
 impl Target {
@@ -266,13 +266,13 @@ impl Target {
 
     /// Replaces the status, for tests of code that displays targets.
     #[must_use]
-    pub fn with_status(self, status: Status) -> Self {
+    pub fn with_status(self, status: TargetStatus) -> Self {
         Self { status: Arc::new(Mutex::new(status)), ..self }
     }
 
     /// Returns the scrape status.
     #[must_use]
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> TargetStatus {
         self.status.lock().clone()
     }
 
@@ -363,8 +363,11 @@ fn params<'a>(discovered: &'a Labels, config: &'a Config) -> BTreeMap<&'a str, V
 /// that gives a target an invalid label must not cause the loss of its samples.
 fn public_labels(discovered: &Labels, config: &Config, address: &str) -> (Labels, Option<Box<str>>) {
     let mut labels = discovered.to_builder();
-    let names =
-        if config.rules.names == NameValidation::Utf8 { NameScheme::Utf8 } else { NameScheme::Legacy };
+    let names = if config.rules.name_validation == NameValidation::Utf8 {
+        NameScheme::Utf8
+    } else {
+        NameScheme::Legacy
+    };
     let mut invalid = Vec::new();
     labels.retain(|name, _| {
         let public = !name.starts_with(RESERVED);
@@ -413,7 +416,7 @@ mod tests {
         assert_eq!(target.labels.to_string(), r#"{instance="h:9100", job="jobs", team="a"}"#);
         assert_eq!(&*target.url, "http://h:9100/metrics");
         assert_eq!((target.interval, target.timeout), (Duration::from_secs(60), Duration::from_secs(10)));
-        assert_eq!(target.status(), Status::default());
+        assert_eq!(target.status(), TargetStatus::default());
     }
 
     #[test]
@@ -466,7 +469,8 @@ mod tests {
         let legacy = target(&labels).unwrap();
         assert_eq!(legacy.labels.to_string(), r#"{instance="h", job="jobs", ok="2"}"#);
         assert!(legacy.label_warning.unwrap().contains("label \"n_x-y\": not a valid name"));
-        let config = Config { rules: Rules { names: NameValidation::Utf8, ..Rules::default() }, ..config() };
+        let config =
+            Config { rules: Rules { name_validation: NameValidation::Utf8, ..Rules::default() }, ..config() };
         let kept = Target::new(&labels.into_iter().collect(), &config).unwrap();
         assert_eq!((kept.labels.get("n_x-y"), kept.label_warning), (Some("1"), None));
     }

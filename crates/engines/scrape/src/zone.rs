@@ -28,8 +28,8 @@ impl Engine {
     #[must_use]
     pub fn zones(&self) -> Vec<(u64, Arc<str>)> {
         let targets = self.targets();
-        let held = targets.iter().filter(|target| target.status().owned);
-        held.filter_map(|target| Some((target.key, target.zone()?.into()))).collect()
+        let owned = targets.iter().filter(|target| target.status().owned);
+        owned.filter_map(|target| Some((target.key, target.zone()?.into()))).collect()
     }
 }
 

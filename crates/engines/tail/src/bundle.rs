@@ -24,19 +24,19 @@ pub(crate) struct Bundle {
 struct Line {
     time: i64,
     /// The start and end of the line in the text.
-    from: usize,
-    to: usize,
+    start: usize,
+    end: usize,
     stream: u32,
 }
 
 impl Bundle {
     /// Adds the lines of a piece.
     pub fn add(&mut self, entries: &[Entry<'_>], stream: Labels, receipt: Receipt) {
-        let number = self.streams.len() as u32; // a bundle has few streams
+        let stream_index = self.streams.len() as u32; // a bundle has few streams
         for entry in entries {
-            let from = self.text.len();
+            let start = self.text.len();
             self.text.push_str(entry.line);
-            self.lines.push(Line { time: entry.time, from, to: self.text.len(), stream: number });
+            self.lines.push(Line { time: entry.time, start, end: self.text.len(), stream: stream_index });
         }
         self.streams.push(stream);
         self.receipts.push(receipt);
@@ -51,16 +51,21 @@ impl Bundle {
     }
 
     /// Forwards all lines. If any part is lost, all pieces are read again with the same timestamps.
-    pub fn forward(&mut self, next: &dyn Consume<Logs>) {
+    pub fn forward(&mut self, downstream: &dyn Consume<Logs>) {
         let receipt = Receipt::by_stream(std::mem::take(&mut self.receipts));
         let entry = |line: &Line| Entry {
             time: line.time,
-            line: &self.text[line.from..line.to],
+            line: &self.text[line.start..line.end],
             stream: line.stream,
             metadata: 0,
         };
         let entries: Vec<Entry<'_>> = self.lines.iter().map(entry).collect();
-        next.consume(Lines { entries: &entries, streams: &self.streams, metadata: &[], receipt: &receipt });
+        downstream.consume(Lines {
+            entries: &entries,
+            streams: &self.streams,
+            metadata: &[],
+            receipt: &receipt,
+        });
         receipt.acknowledge();
         self.text.clear();
         self.lines.clear();
@@ -77,15 +82,15 @@ mod tests {
 
     #[test]
     fn pieces_keep_labels_and_times_and_are_acknowledged() {
-        let next = CollectedLines::with(MockQueue::default());
+        let downstream = CollectedLines::with(MockQueue::default());
         let (mut bundle, x, y) = (Bundle::default(), Ledger::new(0), Ledger::new(0));
         let stream = |file: &str| [("file", file)].into_iter().collect::<Labels>();
         let entry = |time, line| Entry { time, line, stream: 0, metadata: 0 };
         bundle.add(&[entry(1, "a"), entry(2, "b")], stream("x"), x.replayable_receipt(4));
         bundle.add(&[entry(1, "c")], stream("y"), y.replayable_receipt(2));
-        bundle.forward(&next);
+        bundle.forward(&downstream);
         let received: Vec<_> =
-            next.take().into_iter().map(|line| (line.time, line.text, line.labels)).collect();
+            downstream.take().into_iter().map(|line| (line.time, line.text, line.labels)).collect();
         let line = |time, text: &str, file| (time, text.to_owned(), stream(file).to_string());
         assert_eq!(received, [line(1, "a", "x"), line(2, "b", "x"), line(1, "c", "y")]);
         assert!(bundle.is_empty() && (x.acknowledged(), y.acknowledged()) == (4, 2));

@@ -79,7 +79,7 @@ pub(crate) struct Fingerprint {
 }
 
 impl Fingerprint {
-    pub fn of(text: &[u8]) -> Self {
+    pub fn from_bytes(text: &[u8]) -> Self {
         let text = &text[..text.len().min(HEAD_LEN)];
         Self { length: text.len(), hash: xxh3_64(text) }
     }
@@ -98,17 +98,17 @@ impl Fingerprint {
 /// A read buffer that is reused without being cleared.
 #[derive(Default)]
 pub(crate) struct Buffer {
-    memory: Vec<u8>,
+    bytes: Vec<u8>,
     length: usize,
 }
 
 impl Buffer {
     /// Returns a slice of `length` bytes to read into.
     fn slice_mut(&mut self, length: usize) -> &mut [u8] {
-        if self.memory.len() < length {
-            self.memory.resize(length, 0);
+        if self.bytes.len() < length {
+            self.bytes.resize(length, 0);
         }
-        &mut self.memory[..length]
+        &mut self.bytes[..length]
     }
 }
 
@@ -116,11 +116,11 @@ impl Deref for Buffer {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        &self.memory[..self.length]
+        &self.bytes[..self.length]
     }
 }
 
-pub(crate) enum Content {
+pub(crate) enum FileContent {
     Plain(File),
     Compressed(Box<Compressed>),
 }
@@ -135,7 +135,7 @@ pub(crate) struct Compressed {
     buffered: Vec<u8>,
 }
 
-impl Content {
+impl FileContent {
     pub fn open(path: &Path, format: Option<Format>) -> io::Result<Self> {
         let file = open(path)?;
         let Some(format) = format else { return Ok(Self::Plain(file)) };
@@ -154,7 +154,7 @@ impl Content {
     pub fn read(&mut self, offset: u64, max_len: usize, buffer: &mut Buffer) -> io::Result<()> {
         match self {
             Self::Plain(file) => {
-                buffer.length = fill(file, offset, buffer.slice_mut(max_len))?;
+                buffer.length = read_full_at(file, offset, buffer.slice_mut(max_len))?;
                 Ok(())
             }
             Self::Compressed(compressed) => {
@@ -190,8 +190,8 @@ impl Content {
     pub fn head(&mut self) -> io::Result<Vec<u8>> {
         let mut head = Buffer::default();
         self.read(0, HEAD_LEN, &mut head)?;
-        head.memory.truncate(head.length);
-        Ok(head.memory)
+        head.bytes.truncate(head.length);
+        Ok(head.bytes)
     }
 }
 
@@ -199,7 +199,7 @@ impl Content {
 /// write to the file system's journal. Only the owner and root may use this flag (open(2)).
 fn open(path: &Path) -> io::Result<File> {
     #[cfg(test)]
-    crate::races::access();
+    crate::races::before_fs_access();
     #[cfg(target_os = "linux")]
     if let Ok(file) = File::options().read(true).custom_flags(libc::O_NOATIME).open(path) {
         return Ok(file);
@@ -208,9 +208,9 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 /// Reads until `buffer` is full or the file ends, and returns the number of bytes read.
-pub(crate) fn fill(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+pub(crate) fn read_full_at(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
     #[cfg(test)]
-    crate::races::access();
+    crate::races::before_fs_access();
     let mut length = 0;
     while length < buffer.len() {
         match file.read_at(&mut buffer[length..], offset + length as u64) {
@@ -272,7 +272,7 @@ mod tests {
             let path = dir.path().join("compressed");
             std::fs::write(&path, &compressed).unwrap();
             assert_eq!(Format::detect(&compressed), Some(format).filter(|format| *format != Format::Zlib));
-            let mut content = Content::open(&path, Some(format)).unwrap();
+            let mut content = FileContent::open(&path, Some(format)).unwrap();
             let mut buffer = Buffer::default();
             for (offset, max_len) in [(0, 10), (5, 10), (100_000, 50), (3, 7), (199_990, 100), (300_000, 5)] {
                 content.read(offset, max_len, &mut buffer).unwrap();
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn fingerprint_matches_a_file_that_has_grown() {
-        let head = Fingerprint::of(b"first line\n");
+        let head = Fingerprint::from_bytes(b"first line\n");
         assert!(
             head.matches(b"first line\nsecond")
                 && !head.matches(b"first")

@@ -13,12 +13,12 @@ use model::logs::Logs;
 
 use crate::bundle::Bundle;
 use crate::content::Buffer;
-use crate::follow::{Follower, ReadProblem, TargetLabels, nanoseconds};
+use crate::follow::{Follower, ReadProblem, TargetLabels, unix_nanos};
 use crate::lines::TextProblem;
 use crate::options::Options;
 use crate::position_index::PositionIndex;
 use crate::positions::Positions;
-use crate::reader::Round;
+use crate::reader::PollRound;
 
 /// The retry interval under backpressure.
 const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
@@ -43,10 +43,10 @@ pub struct Target {
 /// Receives progress notifications for files.
 pub trait Observer {
     /// Called after lines of a path were forwarded. `read` and `size` are in bytes.
-    fn read(&mut self, path: &Arc<str>, lines: u64, read: u64, size: u64);
+    fn on_read(&mut self, path: &Arc<str>, lines: u64, read: u64, size: u64);
 
     /// Called when a path is no longer tailed.
-    fn removed(&mut self, path: &str);
+    fn on_removed(&mut self, path: &str);
 }
 
 /// The state of a tailed file.
@@ -73,7 +73,7 @@ struct DrainingTarget {
 }
 
 /// Files that are followed.
-pub struct Files {
+pub struct TailedFiles {
     index: PositionIndex,
     options: Options,
     /// By path and labels.
@@ -88,7 +88,7 @@ pub struct Files {
     save_error: Option<io::Error>,
 }
 
-impl Files {
+impl TailedFiles {
     /// Resumes from the positions stored in `dir`.
     ///
     /// # Errors
@@ -136,10 +136,10 @@ impl Files {
     /// Replaces the set of targets with the paths and labels that `enumerate` yields, so that they need not all be
     /// in memory at once.
     pub fn follow_each(&mut self, now: Instant, enumerate: impl FnOnce(&mut dyn FnMut(&str, &Labels))) {
-        self.followers.iter_mut().for_each(|follower| follower.is_wanted = false);
-        let mut last = None;
-        enumerate(&mut |path, labels| self.add_target(path, labels, &mut last, now));
-        for follower in self.followers.extract_if(|follower| !follower.is_wanted) {
+        self.followers.iter_mut().for_each(|follower| follower.is_targeted = false);
+        let mut last_labels = None;
+        enumerate(&mut |path, labels| self.add_target(path, labels, &mut last_labels, now));
+        for follower in self.followers.extract_if(|follower| !follower.is_targeted) {
             self.draining.insert(
                 target(&follower),
                 DrainingTarget { follower, deadline: now + DRAIN_TIME, is_finished: false },
@@ -147,12 +147,12 @@ impl Files {
         }
     }
 
-    /// Adds or keeps a target. `last` caches the labels of the previous path, which are usually the same.
+    /// Adds or keeps a target. `last_labels` caches the labels of the previous path, which are usually the same.
     fn add_target(
         &mut self,
         path: &str,
         labels: &Labels,
-        last: &mut Option<Arc<TargetLabels>>,
+        last_labels: &mut Option<Arc<TargetLabels>>,
         now: Instant,
     ) {
         let Self { followers, draining, hasher, options, .. } = self;
@@ -161,74 +161,85 @@ impl Files {
             |follower| &*follower.path == path && follower.target_labels.labels == *labels,
             |follower| hasher.hash_one((&*follower.path, &follower.target_labels.labels)),
         );
-        let new = || {
+        let create_follower = || {
             let target = Target { path: path.into(), labels: labels.clone() };
             if let Some(draining) = draining.remove(&target) {
                 return draining.follower;
             }
-            let target_labels = last.take().filter(|target_labels| target_labels.labels == *labels);
+            let target_labels = last_labels.take().filter(|target_labels| target_labels.labels == *labels);
             let new_labels =
                 || Arc::new(TargetLabels { key: (options.format_key)(labels).into(), labels: target.labels });
             Box::new(Follower::new(target.path, target_labels.unwrap_or_else(new_labels), now))
         };
-        let follower = entry.or_insert_with(new).into_mut();
-        follower.is_wanted = true;
-        follower.reconsider();
-        *last = Some(follower.target_labels.clone());
+        let follower = entry.or_insert_with(create_follower).into_mut();
+        follower.is_targeted = true;
+        follower.recheck_skipped();
+        *last_labels = Some(follower.target_labels.clone());
     }
 
     /// Polls the files that are due and forwards their new lines. Returns the delay until the next round.
     pub fn poll_round(
         &mut self,
         now: Instant,
-        next: &dyn Consume<Logs>,
+        downstream: &dyn Consume<Logs>,
         observer: &mut dyn Observer,
     ) -> Duration {
         let Self { index, options, followers, draining, buffer, bundle, .. } = self;
-        let time = nanoseconds(SystemTime::now());
+        let time = unix_nanos(SystemTime::now());
         let path_label = options.path_label;
-        let mut poll_round =
-            Round { next, buffer, bundle, path_label, now: time, lines: 0, split_lines: 0, save_error: None };
-        let (mut retry_delay, mut grown) = (None, 0);
-        let draining_now = draining.values_mut().filter(|draining| !draining.is_finished);
-        let draining_now = draining_now.map(|draining| (&mut draining.follower, draining.deadline <= now));
-        for (follower, is_last) in due(followers, now).map(|follower| (follower, false)).chain(draining_now) {
+        let mut round = PollRound {
+            downstream,
+            buffer,
+            bundle,
+            path_label,
+            now: time,
+            lines: 0,
+            split_lines: 0,
+            save_error: None,
+        };
+        let (mut retry_delay, mut grown_files) = (None, 0);
+        let active_draining = draining.values_mut().filter(|draining| !draining.is_finished);
+        let active_draining =
+            active_draining.map(|draining| (&mut draining.follower, draining.deadline <= now));
+        for (follower, is_last) in
+            due(followers, now).map(|follower| (follower, false)).chain(active_draining)
+        {
             if follower.next_poll <= now {
                 follower.poll(index, options, now);
             } else if !follower.has_more && !is_last {
                 continue;
             }
-            if next.capacity(()) != Capacity::Available
+            if downstream.capacity(()) != Capacity::Available
                 || follower.readers.iter().any(|reader| reader.is_paused())
             {
                 retry_delay.get_or_insert(BACKPRESSURE_RETRY.min(options.min_poll_interval));
                 follower.has_more = true;
                 continue;
             }
-            let lines = poll_round.lines;
-            follower.read(index, options, now, is_last, &mut poll_round);
+            let lines_before = round.lines;
+            follower.read(index, options, now, is_last, &mut round);
             if follower.has_more {
                 retry_delay = Some(Duration::ZERO);
             }
-            if poll_round.lines > lines
+            if round.lines > lines_before
                 && let Some(reader) = follower.readers.back()
             {
-                grown += 1;
-                observer.read(
+                grown_files += 1;
+                observer.on_read(
                     &follower.path,
-                    poll_round.lines - lines,
+                    round.lines - lines_before,
                     reader.offset,
                     reader.last_stat.0.max(reader.offset),
                 );
             }
         }
-        poll_round.flush(&mut index.positions);
-        self.split_lines += poll_round.split_lines;
-        self.save_error = poll_round.save_error;
+        round.flush(&mut index.positions);
+        self.split_lines += round.split_lines;
+        self.save_error = round.save_error;
         self.end_round(now, observer);
         let min_interval = self.options.min_poll_interval;
         retry_delay.unwrap_or_else(|| {
-            (DELAY_PER_GROWN_FILE * grown).clamp(min_interval, min_interval.saturating_mul(4))
+            (DELAY_PER_GROWN_FILE * grown_files).clamp(min_interval, min_interval.saturating_mul(4))
         })
     }
 
@@ -250,7 +261,7 @@ impl Files {
             for follower in &self.followers {
                 removed_paths.remove(&follower.path);
             }
-            removed_paths.iter().for_each(|path| observer.removed(path));
+            removed_paths.iter().for_each(|path| observer.on_removed(path));
         }
         if self.last_cleanup + CLEANUP_INTERVAL <= now {
             self.last_cleanup = now;

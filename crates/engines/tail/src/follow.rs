@@ -11,14 +11,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use model::Labels;
 
-use crate::content::{Buffer, Content, Fingerprint, Format, SIGNATURE_LEN, unsupported_format};
+use crate::content::{Buffer, FileContent, Fingerprint, Format, SIGNATURE_LEN, unsupported_format};
 use crate::generations::{self, FileId};
-use crate::identity::{Checkpoint, CurrentFile, Match, is_prefix};
+use crate::identity::{Checkpoint, ContentMatch, CurrentFile, is_prefix};
 use crate::lines::{TextEncoding, TextProblem};
 use crate::mark::Mark;
-use crate::options::{Options, Start};
+use crate::options::{Options, StartPosition};
 use crate::position_index::{PositionClaim, PositionIndex, PositionLookup};
-use crate::reader::{Reader, Round, open_files};
+use crate::reader::{FileReader, PollRound, open_files};
 use crate::recovery::{OpenedFile, Recovery, recover};
 
 /// How long a renamed file is still read, because writers may keep it open.
@@ -50,7 +50,7 @@ struct SkippedFile {
 }
 
 impl SkippedFile {
-    fn from_reader(reader: &Reader, problem: Option<ReadProblem>) -> Box<Self> {
+    fn from_reader(reader: &FileReader, problem: Option<ReadProblem>) -> Box<Self> {
         Box::new(Self { inode: reader.mark.inode, size: reader.last_stat.0, problem, is_read: true })
     }
 }
@@ -60,36 +60,36 @@ pub(crate) struct Follower {
     pub path: Arc<str>,
     pub target_labels: Arc<TargetLabels>,
     /// The readers, from the oldest file to the current one.
-    pub readers: VecDeque<Reader>,
+    pub readers: VecDeque<FileReader>,
     pub problem: Option<Box<ReadProblem>>,
     /// A problem with the current file's encoding or line endings.
     pub text_problem: Option<TextProblem>,
     skipped: Option<Box<SkippedFile>>,
     /// Since when the file has not been read because it may be a copy of another target.
-    deferred: Option<Instant>,
+    deferred_since: Option<Instant>,
     /// How many polls in a row a rotation has interrupted.
-    interrupted: u8,
+    interrupted_polls: u8,
     /// When the file was last seen to grow.
     last_growth: Instant,
     pub next_poll: Instant,
     /// Whether unread data remains because of the time limit or backpressure.
     pub has_more: bool,
     /// Whether the path was in the last target update.
-    pub is_wanted: bool,
+    pub is_targeted: bool,
 }
 
 /// Why a file is not read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadProblem {
     /// The cause, with a remedy where there is one.
-    pub text: String,
+    pub message: String,
     /// Whether the user must act. Otherwise the condition may be intended.
-    pub is_fault: bool,
+    pub needs_action: bool,
 }
 
 impl ReadProblem {
     fn fault(cause: impl ToString) -> Self {
-        Self { text: cause.to_string(), is_fault: true }
+        Self { message: cause.to_string(), needs_action: true }
     }
 }
 
@@ -102,12 +102,12 @@ impl Follower {
             problem: None,
             text_problem: None,
             skipped: None,
-            deferred: None,
-            interrupted: 0,
+            deferred_since: None,
+            interrupted_polls: 0,
             last_growth: now,
             next_poll: now,
             has_more: false,
-            is_wanted: true,
+            is_targeted: true,
         }
     }
 
@@ -117,7 +117,7 @@ impl Follower {
     }
 
     /// Re-examines a skipped file, because another follower may have released it.
-    pub fn reconsider(&mut self) {
+    pub fn recheck_skipped(&mut self) {
         self.skipped.take_if(|skipped| !skipped.is_read);
     }
 
@@ -126,7 +126,7 @@ impl Follower {
         let result = match fs::metadata(&*self.path) {
             Ok(metadata) if metadata.is_file() => match self.check_file(&metadata, index, options, now) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {
-                    self.interrupted = self.interrupted.saturating_add(1);
+                    self.interrupted_polls = self.interrupted_polls.saturating_add(1);
                     self.next_poll = now + options.min_poll_interval;
                     return;
                 }
@@ -146,7 +146,7 @@ impl Follower {
             }
             Err(error) => Err(ReadProblem::fault(error)),
         };
-        self.interrupted = 0;
+        self.interrupted_polls = 0;
         let skipped = self.skipped.as_ref().and_then(|skipped| skipped.problem.clone());
         self.problem = result.err().or(skipped).map(Box::new);
         let idle_interval = now.saturating_duration_since(self.last_growth) / IDLE_DIVISOR;
@@ -157,8 +157,8 @@ impl Follower {
     }
 
     /// Interrupts the poll if a rotation has invalidated its findings. The next poll starts over.
-    fn require(&self, is_consistent: bool) -> io::Result<()> {
-        if is_consistent || self.interrupted >= MAX_INTERRUPTED {
+    fn ensure_consistent(&self, is_consistent: bool) -> io::Result<()> {
+        if is_consistent || self.interrupted_polls >= MAX_INTERRUPTED {
             Ok(())
         } else {
             Err(io::ErrorKind::Interrupted.into())
@@ -166,11 +166,13 @@ impl Follower {
     }
 
     /// Opens the file at the path, which must still be the one that `metadata` describes.
-    fn open(&self, metadata: &Metadata, format: Option<Format>) -> io::Result<Content> {
-        let content = Content::open(Path::new(&*self.path), format);
-        self.require(!content.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound))?;
+    fn open(&self, metadata: &Metadata, format: Option<Format>) -> io::Result<FileContent> {
+        let content = FileContent::open(Path::new(&*self.path), format);
+        self.ensure_consistent(
+            !content.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound),
+        )?;
         let content = content?;
-        self.require(content.inode()? == metadata.ino())?;
+        self.ensure_consistent(content.inode()? == metadata.ino())?;
         Ok(content)
     }
 
@@ -182,7 +184,7 @@ impl Follower {
         index: &mut PositionIndex,
     ) -> io::Result<Recovery> {
         let recovered = recover(index, &self.target_labels.key, &self.path, metadata.ino(), unfinished);
-        self.require(recovered.is_consistent)?;
+        self.ensure_consistent(recovered.is_consistent)?;
         Ok(recovered)
     }
 
@@ -216,8 +218,8 @@ impl Follower {
             return self.handle_replacement(metadata, index, options, now);
         }
         last.rotated_at = None;
-        let seen = (metadata.size(), modified(metadata));
-        if options.format.is_some() || last.last_stat == seen {
+        let current_stat = (metadata.size(), modified(metadata));
+        if options.format.is_some() || last.last_stat == current_stat {
             return Ok(());
         }
         let is_shorter = metadata.size() < last.offset.max(last.last_stat.0);
@@ -230,11 +232,11 @@ impl Follower {
         let old_head = last.mark.head;
         if old_head.length > 0 {
             last.extend_head()?;
-        } else if last.mark.modified != seen.1 || metadata.size() > 0 {
+        } else if last.mark.modified != current_stat.1 || metadata.size() > 0 {
             self.read_unseen_copies(metadata, index, options, now)?;
         }
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
-        (last.last_stat, last.mark.modified, last.at_end) = (seen, seen.1, false);
+        (last.last_stat, last.mark.modified, last.at_end) = (current_stat, current_stat.1, false);
         if self.has_more {
             last.mark.read_ahead(&mut last.content)?;
         }
@@ -255,7 +257,7 @@ impl Follower {
     ) -> io::Result<()> {
         let mut content = self.open(metadata, None)?;
         // The head is read before the lookup, so that the next poll detects any later truncation.
-        let head = Fingerprint::of(&content.head()?);
+        let head = Fingerprint::from_bytes(&content.head()?);
         let mut copies = self.recover(metadata, &[], index)?.missed;
         copies.retain(|copy| copy.has_rotated_name);
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
@@ -268,7 +270,7 @@ impl Follower {
         self.readers.pop_back();
         self.read_missed(copies, index, options, now);
         let id = FileId::from_metadata(metadata);
-        self.read_new(content, id, new_mark(id, head, 0, modified(metadata)), index, options);
+        self.start_new_reader(content, id, new_mark(id, head, 0, modified(metadata)), index, options);
         Ok(())
     }
 
@@ -340,22 +342,22 @@ impl Follower {
         let position = current.find(index, &self.target_labels.key, &path)?;
         let is_unknown = matches!(position, PositionLookup::NotFound);
         if self.readers.is_empty() {
-            let unfinished = index.unfinished(&self.target_labels.key, &path);
+            let unfinished = index.claim_unfinished(&self.target_labels.key, &path);
             // The last known file may be finished, and another one may have been created and rotated since.
-            let is_another = is_unknown && !index.marks(&self.target_labels.key, &path).is_empty();
-            if is_another || !unfinished.is_empty() {
+            let is_new_file = is_unknown && !index.marks(&self.target_labels.key, &path).is_empty();
+            if is_new_file || !unfinished.is_empty() {
                 self.catch_up(unfinished, metadata, index, options, now)?;
             }
         }
         // A copy appears before its original is truncated. The original's follower then claims the copy.
         if is_unknown
-            && is_fresh(metadata)
+            && is_recently_created(metadata)
             && current.may_be_copy(index, &self.target_labels.key, &path)
-            && now < *self.deferred.get_or_insert(now) + ROTATION_GRACE
+            && now < *self.deferred_since.get_or_insert(now) + ROTATION_GRACE
         {
             return Ok(());
         }
-        self.deferred = None;
+        self.deferred_since = None;
         let CurrentFile { id, head, mut content, .. } = current;
         match position {
             PositionLookup::Held => self.skip(metadata, None),
@@ -370,11 +372,12 @@ impl Follower {
             PositionLookup::NotFound => {
                 let is_first =
                     self.readers.is_empty() && index.marks(&self.target_labels.key, &path).is_empty();
-                let start = if is_first { self.start(metadata, options) } else { Start::At(0) };
-                let safe = match start {
-                    Start::At(offset) => offset,
-                    Start::End => last_line(&mut content, metadata.size(), &head, options)?,
-                    Start::Never => {
+                let start_position =
+                    if is_first { self.start_position(metadata, options) } else { StartPosition::At(0) };
+                let start_offset = match start_position {
+                    StartPosition::At(offset) => offset,
+                    StartPosition::End => last_line_offset(&mut content, metadata.size(), &head, options)?,
+                    StartPosition::Skip => {
                         self.skip(
                             metadata,
                             Some(ReadProblem::fault("failed to read the file's previous position")),
@@ -382,8 +385,8 @@ impl Follower {
                         return Ok(());
                     }
                 };
-                let mark = new_mark(id, Fingerprint::of(&head), safe, modified(metadata));
-                self.read_new(content, id, mark, index, options);
+                let mark = new_mark(id, Fingerprint::from_bytes(&head), start_offset, modified(metadata));
+                self.start_new_reader(content, id, mark, index, options);
             }
         }
         // A compressed file is not decompressed again while it has this size.
@@ -405,17 +408,17 @@ impl Follower {
         }));
     }
 
-    fn add_reader(&mut self, content: Content, mut claim: PositionClaim, mark: Mark, options: &Options) {
+    fn add_reader(&mut self, content: FileContent, mut claim: PositionClaim, mark: Mark, options: &Options) {
         if claim.path == self.path {
             claim.path = self.path.clone(); // share the allocation
         }
-        self.readers.push_back(Reader::new(content, claim, mark, options.encoding));
+        self.readers.push_back(FileReader::new(content, claim, mark, options.encoding));
     }
 
     /// Starts reading a file that has no stored position.
-    fn read_new(
+    fn start_new_reader(
         &mut self,
-        mut content: Content,
+        mut content: FileContent,
         id: FileId,
         mut mark: Mark,
         index: &mut PositionIndex,
@@ -428,18 +431,18 @@ impl Follower {
     }
 
     /// Returns the start offset for a file that has no stored position.
-    fn start(&self, metadata: &Metadata, options: &Options) -> Start {
+    fn start_position(&self, metadata: &Metadata, options: &Options) -> StartPosition {
         // A file that is younger than the component has no old lines.
         let is_new = metadata.created().is_ok_and(|created| created >= options.started_at);
         if is_new {
-            return Start::At(0);
+            return StartPosition::At(0);
         }
         let is_plain = options.format.is_none();
         match (options.legacy_positions)(&self.path, &self.target_labels.key) {
-            Some(Start::At(offset)) if is_plain && offset > metadata.size() => Start::At(0),
-            Some(start) if is_plain || start != Start::End => start,
-            None if is_plain && options.from_end => Start::End,
-            _ => Start::At(0),
+            Some(StartPosition::At(offset)) if is_plain && offset > metadata.size() => StartPosition::At(0),
+            Some(start_position) if is_plain || start_position != StartPosition::End => start_position,
+            None if is_plain && options.from_end => StartPosition::End,
+            _ => StartPosition::At(0),
         }
     }
 
@@ -469,7 +472,7 @@ impl Follower {
             let Some((OpenedFile { id, mut content, .. }, match_kind)) = located else { continue };
             move_to_copy(&mut mark, &mut content, id, match_kind);
             index.record_move(claim.slot, &self.target_labels.key, id);
-            index.positions.set(claim.slot, &mark.text());
+            index.positions.set(claim.slot, &mark.encode());
             self.add_reader(content, claim, mark, options);
             self.mark_rotated(now);
         }
@@ -487,7 +490,7 @@ impl Follower {
     ) {
         for OpenedFile { id, head, content, .. } in missed {
             // Its modification time is not one at which it is known to have been at the path.
-            self.read_new(content, id, new_mark(id, head, 0, 0), index, options);
+            self.start_new_reader(content, id, new_mark(id, head, 0, 0), index, options);
             self.mark_rotated(now);
         }
     }
@@ -504,7 +507,7 @@ impl Follower {
     ) -> io::Result<()> {
         let mut content = self.open(metadata, None)?;
         // The head is read before the lookup, so that the next poll detects any later truncation.
-        let head = Fingerprint::of(&content.head()?);
+        let head = Fingerprint::from_bytes(&content.head()?);
         let Some(last) = self.readers.back() else { return Ok(()) };
         let Recovery { mut located, missed, .. } = self.recover(metadata, &[&last.mark], index)?;
         let Some(mut last) = self.readers.pop_back() else { return Ok(()) };
@@ -530,7 +533,7 @@ impl Follower {
         }
         self.read_missed(missed, index, options, now);
         let mark = new_mark(FileId::from_metadata(metadata), head, 0, modified(metadata));
-        self.read_new(content, FileId::from_metadata(metadata), mark, index, options);
+        self.start_new_reader(content, FileId::from_metadata(metadata), mark, index, options);
         Ok(())
     }
 
@@ -542,11 +545,11 @@ impl Follower {
         options: &Options,
         now: Instant,
         is_last: bool,
-        round: &mut Round<'_>,
+        round: &mut PollRound<'_>,
     ) {
         let is_compressed = options.format.is_some();
         // A renamed file may still be written until a newer file exists.
-        let is_finished = |reader: &Reader, has_next: bool| {
+        let is_finished = |reader: &FileReader, has_next: bool| {
             let is_past_grace =
                 is_last || reader.rotated_at.is_some_and(|rotated_at| rotated_at + ROTATION_GRACE <= now);
             is_compressed || (is_past_grace && (reader.is_deleted() || (has_next && !is_last)))
@@ -556,7 +559,7 @@ impl Follower {
         let mut newest = 0;
         for (position, reader) in self.readers.iter_mut().enumerate() {
             // Files that are read in one round must not share timestamps, or Loki drops their equal lines.
-            reader.mark.newest = reader.mark.newest.max(newest);
+            reader.mark.newest_time = reader.mark.newest_time.max(newest);
             let previous_offset = reader.offset;
             let is_finished = is_finished(reader, position < last);
             if let Err(error) =
@@ -572,7 +575,7 @@ impl Follower {
                 self.skipped = Some(SkippedFile::from_reader(reader, Some(problem)));
                 reader.at_end = true;
             }
-            newest = reader.mark.newest;
+            newest = reader.mark.newest_time;
             self.text_problem = reader.text_problem;
             if reader.offset > previous_offset {
                 self.last_growth = now;
@@ -601,32 +604,32 @@ impl Follower {
 }
 
 /// The position of a file that has none yet.
-fn new_mark(id: FileId, head: Fingerprint, safe: u64, modified: i64) -> Mark {
-    let mut mark = Mark::new(id.inode, head, safe, nanoseconds(SystemTime::now()));
+fn new_mark(id: FileId, head: Fingerprint, start_offset: u64, modified: i64) -> Mark {
+    let mut mark = Mark::new(id.inode, head, start_offset, unix_nanos(SystemTime::now()));
     mark.modified = modified;
     mark
 }
 
 /// Transfers a position to the rotated file that was found for it.
-fn move_to_copy(mark: &mut Mark, copy: &mut Content, id: FileId, match_kind: Match) {
+fn move_to_copy(mark: &mut Mark, copy: &mut FileContent, id: FileId, match_kind: ContentMatch) {
     mark.inode = id.inode;
-    if match_kind == Match::Shorter {
+    if match_kind == ContentMatch::Shorter {
         let end = copy.size().ok().flatten();
         mark.checkpoint = end.and_then(|end| Checkpoint::read(copy, end).ok()?).unwrap_or_default();
     }
 }
 
 fn modified(metadata: &Metadata) -> i64 {
-    metadata.modified().map_or(0, nanoseconds)
+    metadata.modified().map_or(0, unix_nanos)
 }
 
 /// Returns whether a file was created recently.
-fn is_fresh(metadata: &Metadata) -> bool {
+fn is_recently_created(metadata: &Metadata) -> bool {
     metadata.created().is_ok_and(|created| created.elapsed().is_ok_and(|age| age < ROTATION_GRACE))
 }
 
 /// Returns the offset at which the last line of a file starts.
-fn last_line(content: &mut Content, size: u64, head: &[u8], options: &Options) -> io::Result<u64> {
+fn last_line_offset(content: &mut FileContent, size: u64, head: &[u8], options: &Options) -> io::Result<u64> {
     let from = size.saturating_sub(LAST_LINE_SEARCH_BYTES) & !1;
     let mut last = Buffer::default();
     content.read(from, LAST_LINE_SEARCH_BYTES as usize, &mut last)?;
@@ -647,10 +650,10 @@ fn compression_problem(head: &[u8]) -> Option<ReadProblem> {
         }
         (None, None) => return None,
     };
-    Some(ReadProblem { text, is_fault: false })
+    Some(ReadProblem { message: text, needs_action: false })
 }
 
-pub(crate) fn nanoseconds(time: SystemTime) -> i64 {
+pub(crate) fn unix_nanos(time: SystemTime) -> i64 {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
 }

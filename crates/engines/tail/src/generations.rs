@@ -7,9 +7,9 @@ use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use crate::content::{Content, Format};
-use crate::follow::nanoseconds;
-use crate::identity::{Match, compare};
+use crate::content::{FileContent, Format};
+use crate::follow::unix_nanos;
+use crate::identity::{ContentMatch, compare};
 use crate::mark::Mark;
 
 /// The extensions of compressed files.
@@ -57,16 +57,18 @@ pub(crate) struct Generation {
 impl Generation {
     /// Returns whether this is the file with this mark, or a copy of it. An empty file never matches.
     pub fn matches(&self, mark: &Mark) -> bool {
-        self.compare(mark) == Match::Same
+        self.compare(mark) == ContentMatch::Same
     }
 
     /// Compares the content with a position. A file that cannot be read matches no position.
-    pub fn compare(&self, mark: &Mark) -> Match {
+    pub fn compare(&self, mark: &Mark) -> ContentMatch {
         if mark.head.length == 0 || !mark.head.matches(&self.head) {
-            return Match::Different;
+            return ContentMatch::Different;
         }
-        let content = Content::open(&self.path, self.format);
-        content.and_then(|mut content| compare(mark, &self.head, &mut content)).unwrap_or(Match::Different)
+        let content = FileContent::open(&self.path, self.format);
+        content
+            .and_then(|mut content| compare(mark, &self.head, &mut content))
+            .unwrap_or(ContentMatch::Different)
     }
 
     /// Whether the file is known to have existed before `time`.
@@ -100,18 +102,18 @@ impl Snapshot {
 pub(crate) fn list(path: &Path) -> (Vec<Generation>, Snapshot) {
     let log = resolve_links(path);
     let entries = entries(&log, &is_generation_name);
-    let mut all: Vec<Generation> =
+    let mut files: Vec<Generation> =
         entries.iter().filter_map(|(path, metadata)| open(path, metadata, &log)).collect();
-    let sources: HashSet<PathBuf> = all.iter().map(|file| file.path.clone()).collect();
+    let sources: HashSet<PathBuf> = files.iter().map(|file| file.path.clone()).collect();
     // A compressed file is incomplete, or a duplicate, as long as its source exists.
-    let has_source = |file: &Generation| {
+    let has_uncompressed_source = |file: &Generation| {
         file.path.to_str().is_some_and(|path| {
             strip_compression(path) != path && sources.contains(Path::new(strip_compression(path)))
         })
     };
-    all.retain(|file| !has_source(file));
-    sort(&mut all);
-    (all, Snapshot { log, entries })
+    files.retain(|file| !has_uncompressed_source(file));
+    sort(&mut files);
+    (files, Snapshot { log, entries })
 }
 
 /// Calls `find` with the rotated files of a log, and again if a rotation has interfered.
@@ -174,7 +176,7 @@ fn name_rank(path: &Path) -> i128 {
 /// The regular files next to `log` whose names `is_wanted` accepts, sorted by name.
 fn entries(log: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> Vec<(PathBuf, fs::Metadata)> {
     #[cfg(test)]
-    crate::races::access();
+    crate::races::before_fs_access();
     let (Some(directory), Some(name)) = (log.parent(), log.file_name().and_then(|name| name.to_str())) else {
         return Vec::new();
     };
@@ -193,7 +195,7 @@ fn entries(log: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> Vec<(PathBuf, 
 /// Returns `None` if the file cannot be read, or is an archive whose start has not been written yet.
 fn open(path: &Path, metadata: &fs::Metadata, log: &Path) -> Option<Generation> {
     let (name, log) = (path.file_name()?.to_str()?, log.file_name()?.to_str()?);
-    let head = |format| Content::open(path, format).and_then(|mut content| content.head()).ok();
+    let head = |format| FileContent::open(path, format).and_then(|mut content| content.head()).ok();
     let start = head(None)?;
     let format = Format::detect(&start);
     if format.is_none() && strip_compression(name) != name {
@@ -202,8 +204,8 @@ fn open(path: &Path, metadata: &fs::Metadata, log: &Path) -> Option<Generation> 
     Some(Generation {
         path: path.to_owned(),
         id: FileId::from_metadata(metadata),
-        modified: nanoseconds(metadata.modified().ok()?),
-        created: metadata.created().ok().map(nanoseconds),
+        modified: unix_nanos(metadata.modified().ok()?),
+        created: metadata.created().ok().map(unix_nanos),
         has_rotated_name: is_rotated_name(log, name),
         format,
         head: if format.is_some() { head(format)? } else { start },
@@ -213,7 +215,7 @@ fn open(path: &Path, metadata: &fs::Metadata, log: &Path) -> Option<Generation> 
 }
 
 fn strip_compression(name: &str) -> &str {
-    COMPRESSED_EXTENSIONS.iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name)
+    COMPRESSED_EXTENSIONS.iter().find_map(|extension| name.strip_suffix(extension)).unwrap_or(name)
 }
 
 fn scheme(name: &str) -> String {
@@ -229,7 +231,7 @@ fn scheme(name: &str) -> String {
 }
 
 /// Returns the logs of which this path could be a rotated file.
-pub(crate) fn origins(path: &Path) -> Vec<String> {
+pub(crate) fn possible_origins(path: &Path) -> Vec<String> {
     let Some(name) = path.file_name().and_then(|name| name.to_str()) else { return Vec::new() };
     let without_number = |text: &str| {
         let rest = text.trim_end_matches(|char: char| char.is_ascii_digit() || ".-_:T".contains(char));
@@ -238,7 +240,7 @@ pub(crate) fn origins(path: &Path) -> Vec<String> {
     let suffix_origin = without_number(strip_compression(name));
     let infix_origin = strip_compression(name)
         .rsplit_once('.')
-        .and_then(|(stem, end)| Some(format!("{}.{end}", without_number(stem)?)));
+        .and_then(|(stem, extension)| Some(format!("{}.{extension}", without_number(stem)?)));
     let names =
         suffix_origin.into_iter().chain(infix_origin).filter(|origin| is_generation_name(origin, name));
     names.filter_map(|origin| path.with_file_name(origin).into_os_string().into_string().ok()).collect()
@@ -253,8 +255,8 @@ fn is_generation_name(name: &str, other: &str) -> bool {
             && text.bytes().any(|byte| byte.is_ascii_digit())
             && text.bytes().all(|byte| byte.is_ascii_digit() || b".-_:T".contains(&byte))
     };
-    let (stem, end) = name.rfind('.').filter(|at| *at > 0).map_or((name, ""), |at| name.split_at(at));
-    let infix = other.strip_prefix(stem).and_then(|rest| rest.strip_suffix(end));
+    let (stem, extension) = name.rfind('.').filter(|at| *at > 0).map_or((name, ""), |at| name.split_at(at));
+    let infix = other.strip_prefix(stem).and_then(|rest| rest.strip_suffix(extension));
     other.strip_prefix(name).is_some_and(is_number) || infix.is_some_and(is_number)
 }
 
@@ -314,8 +316,8 @@ mod tests {
             assert!(!is_generation_name("app.log", other), "{other}");
         }
         assert!(is_generation_name("messages", "messages-20260131"));
-        assert_eq!(origins(Path::new("/a/app.log.1")), ["/a/app.log"]);
-        assert_eq!(origins(Path::new("/a/app-2026-01-31.log")), ["/a/app.log"]);
-        assert!(origins(Path::new("/a/app.log")).is_empty());
+        assert_eq!(possible_origins(Path::new("/a/app.log.1")), ["/a/app.log"]);
+        assert_eq!(possible_origins(Path::new("/a/app-2026-01-31.log")), ["/a/app.log"]);
+        assert!(possible_origins(Path::new("/a/app.log")).is_empty());
     }
 }

@@ -18,11 +18,11 @@ const MAX_ERRORS: usize = 10;
 
 /// A pattern for paths.
 #[derive(Debug)]
-struct Glob(Vec<Vec<Part>>);
+struct Glob(Vec<Vec<PathSegment>>);
 
 /// One path component of a pattern.
 #[derive(Debug)]
-enum Part {
+enum PathSegment {
     Name(String),
     Wildcard(GlobMatcher),
     /// `**`
@@ -31,13 +31,13 @@ enum Part {
 
 /// A file search with its filters.
 #[derive(Debug)]
-pub struct Search {
+pub struct FileSearch {
     pattern: Glob,
     exclude: Option<Glob>,
     max_age: Duration,
 }
 
-impl Search {
+impl FileSearch {
     /// Creates a search for `pattern` that excludes files that match `exclude` or were not modified within
     /// `max_age`. An empty `exclude` and a zero `max_age` exclude nothing.
     ///
@@ -95,16 +95,18 @@ impl Glob {
 
 /// Splits a pattern into components from the root. `..` removes the previous component, as in Go's
 /// `filepath.Abs`.
-fn parts(pattern: &str) -> Result<Vec<Part>, String> {
+fn parts(pattern: &str) -> Result<Vec<PathSegment>, String> {
     let mut parts = Vec::new();
     if Path::new(pattern).is_relative() {
         // The names in the working directory's path are literal, even if they contain pattern characters.
         let current = std::env::current_dir().map_err(|error| error.to_string())?;
-        parts.extend(current.iter().skip(1).map(|name| Part::Name(name.to_string_lossy().into_owned())));
+        parts.extend(
+            current.iter().skip(1).map(|name| PathSegment::Name(name.to_string_lossy().into_owned())),
+        );
     }
     for component in Path::new(pattern).components() {
         match component {
-            Component::Normal(name) => parts.push(Part::new(&name.to_string_lossy())?),
+            Component::Normal(name) => parts.push(PathSegment::new(&name.to_string_lossy())?),
             Component::ParentDir => drop(parts.pop()),
             _ => {}
         }
@@ -112,7 +114,7 @@ fn parts(pattern: &str) -> Result<Vec<Part>, String> {
     Ok(parts)
 }
 
-impl Part {
+impl PathSegment {
     fn new(text: &str) -> Result<Self, String> {
         if text == "**" {
             return Ok(Self::Recursive);
@@ -133,10 +135,10 @@ impl Part {
     }
 }
 
-fn parts_match(parts: &[Part], names: &[&str]) -> bool {
+fn parts_match(parts: &[PathSegment], names: &[&str]) -> bool {
     match (parts, names) {
         ([], []) => true,
-        ([Part::Recursive, rest @ ..], _) => {
+        ([PathSegment::Recursive, rest @ ..], _) => {
             parts_match(rest, names)
                 || names.split_first().is_some_and(|(_, names)| parts_match(parts, names))
         }
@@ -147,18 +149,18 @@ fn parts_match(parts: &[Part], names: &[&str]) -> bool {
 
 /// Expands the braces of a pattern.
 fn expand(pattern: &str, out: &mut Vec<String>) -> Result<(), &'static str> {
-    let Some((before, choices, after)) = braces(pattern)? else {
+    let Some((before, alternatives, after)) = split_braces(pattern)? else {
         out.push(pattern.to_owned());
         return if out.len() > MAX_PATTERNS { Err("the braces expand to too many patterns") } else { Ok(()) };
     };
-    choices.into_iter().try_for_each(|choice| expand(&format!("{before}{choice}{after}"), out))
+    alternatives.into_iter().try_for_each(|alternative| expand(&format!("{before}{alternative}{after}"), out))
 }
 
 /// Splits a pattern at its first braces into the prefix, the alternatives and the suffix.
 #[expect(clippy::type_complexity, reason = "used once")]
-fn braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str> {
+fn split_braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str> {
     let (mut open, mut depth, mut from) = (None, 0, 0);
-    let mut choices = Vec::new();
+    let mut alternatives = Vec::new();
     let mut chars = pattern.char_indices();
     while let Some((at, char)) = chars.next() {
         match char {
@@ -171,14 +173,18 @@ fn braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str
                 }
             }
             ',' if depth == 1 => {
-                choices.push(&pattern[from..at]);
+                alternatives.push(&pattern[from..at]);
                 from = at + 1;
             }
             '}' if depth > 0 => {
                 depth -= 1;
                 if depth == 0 {
-                    choices.push(&pattern[from..at]);
-                    return Ok(Some((&pattern[..open.unwrap_or_default()], choices, &pattern[at + 1..])));
+                    alternatives.push(&pattern[from..at]);
+                    return Ok(Some((
+                        &pattern[..open.unwrap_or_default()],
+                        alternatives,
+                        &pattern[at + 1..],
+                    )));
                 }
             }
             _ => {}
@@ -189,7 +195,7 @@ fn braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str
 
 /// A running search.
 struct Walk<'a> {
-    search: &'a Search,
+    search: &'a FileSearch,
     visit: &'a mut dyn FnMut(&Path),
     match_count: usize,
     errors: Vec<String>,
@@ -198,18 +204,18 @@ struct Walk<'a> {
 impl Walk<'_> {
     /// Matches `parts` under `dir`. `ancestors` lists the directories entered through `**`, to detect symbolic
     /// link cycles.
-    fn walk(&mut self, dir: &Path, parts: &[Part], ancestors: &mut Vec<(u64, u64)>) {
+    fn walk(&mut self, dir: &Path, parts: &[PathSegment], ancestors: &mut Vec<(u64, u64)>) {
         let Some((part, rest)) = parts.split_first() else { return };
         match part {
-            Part::Name(name) => self.enter(&dir.join(name), false, rest, ancestors),
-            Part::Wildcard(pattern) => self.entries(dir, &mut |walk, name, is_file| {
+            PathSegment::Name(name) => self.enter(&dir.join(name), false, rest, ancestors),
+            PathSegment::Wildcard(pattern) => self.entries(dir, &mut |walk, name, is_file| {
                 if pattern.is_match(name) {
                     walk.enter(&dir.join(name), is_file, rest, ancestors);
                 }
             }),
-            Part::Recursive => {
-                let Ok(match_count) = fs::metadata(dir) else { return };
-                let current = (match_count.dev(), match_count.ino());
+            PathSegment::Recursive => {
+                let Ok(metadata) = fs::metadata(dir) else { return };
+                let current = (metadata.dev(), metadata.ino());
                 if ancestors.contains(&current) {
                     return;
                 }
@@ -231,21 +237,20 @@ impl Walk<'_> {
     }
 
     /// Continues the search at `path`. `is_file` comes from the directory entry, which saves a `stat` call.
-    fn enter(&mut self, path: &Path, is_file: bool, rest: &[Part], ancestors: &mut Vec<(u64, u64)>) {
+    fn enter(&mut self, path: &Path, is_file: bool, rest: &[PathSegment], ancestors: &mut Vec<(u64, u64)>) {
         if !rest.is_empty() {
             return self.walk(path, rest, ancestors);
         }
-        let Search { exclude, max_age, .. } = self.search;
+        let FileSearch { exclude, max_age, .. } = self.search;
         if self.match_count >= MAX_FILES || exclude.as_ref().is_some_and(|exclude| exclude.matches(path)) {
             return;
         }
         if !is_file || !max_age.is_zero() {
             // A file without a modification time counts as new.
-            let age = |match_count: &fs::Metadata| match_count.modified().ok()?.elapsed().ok();
+            let age = |metadata: &fs::Metadata| metadata.modified().ok()?.elapsed().ok();
             match fs::metadata(path) {
-                Ok(match_count)
-                    if match_count.is_file()
-                        && (max_age.is_zero() || age(&match_count) <= Some(*max_age)) => {}
+                Ok(metadata)
+                    if metadata.is_file() && (max_age.is_zero() || age(&metadata) <= Some(*max_age)) => {}
                 Ok(_) => return,
                 Err(error) => return self.record_error(path, &error),
             }
@@ -296,20 +301,18 @@ mod tests {
         std::os::unix::fs::symlink(&root, root.join("x/circle")).unwrap();
         std::os::unix::fs::symlink(root.join("nothing"), root.join("dangling.log")).unwrap();
         let find = |pattern: &str| -> Vec<String> {
-            let search = Search::new(&format!("{}/{pattern}", root.display()), "", Duration::ZERO).unwrap();
-            let metadata = search.find();
-            assert!(metadata.errors.is_empty(), "{metadata:?}");
-            assert!(
-                metadata.files.iter().all(|path| search.pattern.matches(path)),
-                "{pattern}: {metadata:?}"
-            );
-            let short = |path: &PathBuf| path.strip_prefix(&root).unwrap().display().to_string();
-            metadata.files.iter().map(short).filter(|path| !path.contains("circle")).collect()
+            let search =
+                FileSearch::new(&format!("{}/{pattern}", root.display()), "", Duration::ZERO).unwrap();
+            let matches = search.find();
+            assert!(matches.errors.is_empty(), "{matches:?}");
+            assert!(matches.files.iter().all(|path| search.pattern.matches(path)), "{pattern}: {matches:?}");
+            let relative = |path: &PathBuf| path.strip_prefix(&root).unwrap().display().to_string();
+            matches.files.iter().map(relative).filter(|path| !path.contains("circle")).collect()
         };
         assert_eq!(find("*.log"), [".b.log", "a.log"]);
         assert_eq!(find("**/*.log"), [".b.log", "a.log", "x/c.log", "x/y/d.log", "z/[f].log"]);
         assert_eq!(find("x/y/.././*.log"), ["x/c.log"]);
-        assert_eq!(Search::new("../tail/Cargo.*", "", Duration::ZERO).unwrap().find().files.len(), 1);
+        assert_eq!(FileSearch::new("../tail/Cargo.*", "", Duration::ZERO).unwrap().find().files.len(), 1);
         assert_eq!(find("x/**"), ["x/c.log", "x/y/d.log", "x/y/e.txt"]);
         assert_eq!(find("{x/y,z}/*.{log,txt}"), ["x/y/d.log", "x/y/e.txt", "z/[f].log"]);
         assert_eq!(find("[a-c].lo?"), ["a.log"]);
@@ -328,10 +331,11 @@ mod tests {
         }
         let old = std::time::SystemTime::now() - Duration::from_secs(100);
         fs::File::open(path("old.log")).unwrap().set_modified(old).unwrap();
-        let [all, compressed] = ["*", "*.{gz,zip}"].map(|name| path(name).display().to_string());
+        let [all_pattern, compressed] = ["*", "*.{gz,zip}"].map(|name| path(name).display().to_string());
         let find = |exclude: &str, max_age| {
-            let metadata = Search::new(&all, exclude, Duration::from_secs(max_age)).unwrap().find();
-            metadata.files.len()
+            let matches =
+                FileSearch::new(&all_pattern, exclude, Duration::from_secs(max_age)).unwrap().find();
+            matches.files.len()
         };
         assert_eq!([find("", 0), find(&compressed, 0), find(&compressed, 50), find("", 500)], [4, 3, 2, 4]);
     }

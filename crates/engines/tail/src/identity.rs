@@ -13,14 +13,14 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::content::{Buffer, Content};
-use crate::follow::nanoseconds;
+use crate::content::{Buffer, FileContent};
+use crate::follow::unix_nanos;
 use crate::generations::{self, FileId, Generation};
 use crate::mark::Mark;
 use crate::position_index::{PositionClaim, PositionIndex, PositionLookup};
 
 /// The number of bytes that a checkpoint covers.
-pub(crate) const WINDOW: usize = 1024;
+pub(crate) const CHECKPOINT_WINDOW: usize = 1024;
 /// Unrelated logs can share a header, but not one of this size.
 pub(crate) const MAX_HEADER: u64 = 64 << 10;
 /// How long a file may still be written after it was copied, in nanoseconds.
@@ -28,7 +28,7 @@ const COPY_LAG: i64 = Duration::from_secs(10).as_nanos() as i64;
 /// Late writes can reorder only the most recent rotated files.
 const RECENT_FILES: usize = 4;
 
-/// A hash of the [`WINDOW`] bytes before an offset, or of all bytes before it if there are fewer.
+/// A hash of the [`CHECKPOINT_WINDOW`] bytes before an offset, or of all bytes before it if there are fewer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
     /// The offset; 0 if there is no checkpoint.
@@ -38,8 +38,8 @@ pub(crate) struct Checkpoint {
 
 impl Checkpoint {
     /// Reads the checkpoint at `end`. Returns `None` if the file is shorter.
-    pub fn read(content: &mut Content, end: u64) -> io::Result<Option<Self>> {
-        let length = end.min(WINDOW as u64);
+    pub fn read(content: &mut FileContent, end: u64) -> io::Result<Option<Self>> {
+        let length = end.min(CHECKPOINT_WINDOW as u64);
         let mut window = Buffer::default();
         content.read(end - length, length as usize, &mut window)?;
         Ok((window.len() as u64 == length).then(|| Self { end, hash: xxh3_64(&window) }))
@@ -47,13 +47,13 @@ impl Checkpoint {
 
     /// Moves the checkpoint of an uncompressed file past any header, ahead of reading. This identifies a
     /// file whose lines are held back by backpressure.
-    fn read_ahead(&mut self, content: &mut Content) -> io::Result<()> {
+    fn read_ahead(&mut self, content: &mut FileContent) -> io::Result<()> {
         if self.end > MAX_HEADER {
             return Ok(());
         }
         let Some(size) = content.size()?.filter(|size| *size > self.end) else { return Ok(()) };
         let end = size.min(MAX_HEADER + 1);
-        let length = end.min(WINDOW as u64);
+        let length = end.min(CHECKPOINT_WINDOW as u64);
         let mut window = Buffer::default();
         content.read(end - length, length as usize, &mut window)?;
         // Preallocated space and an unfinished last line may still be overwritten.
@@ -68,11 +68,11 @@ impl Checkpoint {
     /// The checkpoint stays where it is if the two do not cover the new window.
     pub fn advance(&mut self, window: &[u8], piece: &[u8], end: u64) {
         let Some(added) = end.checked_sub(self.end).filter(|added| *added > 0) else { return };
-        let length = end.min(WINDOW as u64) as usize;
+        let length = end.min(CHECKPOINT_WINDOW as u64) as usize;
         if piece.len() >= length {
             *self = Self { end, hash: xxh3_64(&piece[piece.len() - length..]) };
         } else if added <= piece.len() as u64 && window.len() + added as usize >= length {
-            let (added, mut bytes) = (added as usize, [0; WINDOW]);
+            let (added, mut bytes) = (added as usize, [0; CHECKPOINT_WINDOW]);
             let retained = length - added;
             bytes[..retained].copy_from_slice(&window[window.len() - retained..]);
             bytes[retained..length].copy_from_slice(&piece[piece.len() - added..]);
@@ -84,7 +84,7 @@ impl Checkpoint {
 impl Mark {
     /// Moves the checkpoint ahead of reading, unless the file has been truncated since its head was hashed.
     /// Both hashes must describe the same content, or no file would match the position.
-    pub fn read_ahead(&mut self, content: &mut Content) -> io::Result<()> {
+    pub fn read_ahead(&mut self, content: &mut FileContent) -> io::Result<()> {
         let mut checkpoint = self.checkpoint;
         checkpoint.read_ahead(content)?;
         if checkpoint != self.checkpoint && self.head.matches(&content.head()?) {
@@ -96,7 +96,7 @@ impl Mark {
 
 /// How the content of a file relates to a position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Match {
+pub(crate) enum ContentMatch {
     /// The file contains the bytes that were read.
     Same,
     /// The file has the same start, but ends before the position.
@@ -105,22 +105,22 @@ pub(crate) enum Match {
 }
 
 /// Compares a file, whose first bytes are `head`, with a position.
-pub(crate) fn compare(mark: &Mark, head: &[u8], content: &mut Content) -> io::Result<Match> {
+pub(crate) fn compare(mark: &Mark, head: &[u8], content: &mut FileContent) -> io::Result<ContentMatch> {
     if !mark.head.matches(head) {
-        return Ok(Match::Different);
+        return Ok(ContentMatch::Different);
     }
     // Positions that were stored without a checkpoint allow only a check of the length.
-    let is_stored = mark.checkpoint.end > 0;
-    let end = if is_stored { mark.checkpoint.end } else { mark.acknowledged };
+    let has_checkpoint = mark.checkpoint.end > 0;
+    let end = if has_checkpoint { mark.checkpoint.end } else { mark.acknowledged };
     Ok(match Checkpoint::read(content, end)? {
-        None => Match::Shorter,
-        Some(result) if is_stored && result != mark.checkpoint => Match::Different,
-        Some(_) => Match::Same,
+        None => ContentMatch::Shorter,
+        Some(result) if has_checkpoint && result != mark.checkpoint => ContentMatch::Different,
+        Some(_) => ContentMatch::Same,
     })
 }
 
 /// Whether `other` starts with the whole content of the uncompressed file `part`.
-pub(crate) fn is_prefix(part: &mut Content, other: &mut Content) -> io::Result<bool> {
+pub(crate) fn is_prefix(part: &mut FileContent, other: &mut FileContent) -> io::Result<bool> {
     let Some(size) = part.size()? else { return Ok(false) };
     Ok(other.head()?.starts_with(&part.head()?)
         && Checkpoint::read(part, size)? == Checkpoint::read(other, size)?)
@@ -132,21 +132,21 @@ pub(crate) struct CurrentFile {
     /// Nanoseconds since the epoch; `None` if the file system does not record it.
     created: Option<i64>,
     pub head: Vec<u8>,
-    pub content: Content,
+    pub content: FileContent,
 }
 
 impl CurrentFile {
-    pub fn new(metadata: &Metadata, head: Vec<u8>, content: Content) -> Self {
+    pub fn new(metadata: &Metadata, head: Vec<u8>, content: FileContent) -> Self {
         Self {
             id: FileId::from_metadata(metadata),
-            created: metadata.created().ok().map(nanoseconds),
+            created: metadata.created().ok().map(unix_nanos),
             head,
             content,
         }
     }
 
     pub fn matches(&mut self, mark: &Mark) -> io::Result<bool> {
-        Ok(compare(mark, &self.head, &mut self.content)? == Match::Same)
+        Ok(compare(mark, &self.head, &mut self.content)? == ContentMatch::Same)
     }
 
     /// Finds the file's position: by inode, or else by path if the file has a new inode, as after a restore.
@@ -170,13 +170,13 @@ impl CurrentFile {
             return Ok(result);
         }
         let restored = match self.restored(index, labels, path)? {
-            None => self.restored_after_rotation(index, labels, path)?,
+            None => self.find_restored_after_rotation(index, labels, path)?,
             restored => restored,
         };
         let Some((claim, mark)) = restored else { return Ok(PositionLookup::NotFound) };
         let mark = mark.with_inode(self.id.inode);
         index.record_move(claim.slot, labels, self.id);
-        index.positions.set(claim.slot, &mark.text());
+        index.positions.set(claim.slot, &mark.encode());
         Ok(PositionLookup::Idle(claim, mark))
     }
 
@@ -187,7 +187,7 @@ impl CurrentFile {
         labels: &str,
         path: &str,
     ) -> io::Result<Option<(PositionClaim, Mark)>> {
-        let Some(stored) = index.stored(labels, path).into_iter().next() else { return Ok(None) };
+        let Some(stored) = index.stored_positions(labels, path).into_iter().next() else { return Ok(None) };
         let mark = &stored.mark;
         // A short match is common among the runs of one job. It counts only where inodes are unreliable:
         // across a restart, or if only the device number has changed.
@@ -207,19 +207,21 @@ impl CurrentFile {
         generations::search(Path::new(path), |mut files| {
             files.retain(|file| file.modified >= mark.modified);
             let rotated = RotatedFiles::new(files, self.id.inode, index.marks(labels, path));
-            rotated.locate(mark, index, labels, path).is_some_and(|(_, match_kind)| match_kind == Match::Same)
+            rotated
+                .locate(mark, index, labels, path)
+                .is_some_and(|(_, match_kind)| match_kind == ContentMatch::Same)
         })
     }
 
     /// The position that this file got under the name it had before its rotation.
-    fn restored_after_rotation(
+    fn find_restored_after_rotation(
         &mut self,
         index: &mut PositionIndex,
         labels: &str,
         path: &str,
     ) -> io::Result<Option<(PositionClaim, Mark)>> {
-        for origin in generations::origins(Path::new(path)) {
-            for stored in index.stored(labels, &origin) {
+        for origin in generations::possible_origins(Path::new(path)) {
+            for stored in index.stored_positions(labels, &origin) {
                 let is_candidate = stored.is_from_disk && !stored.is_held && stored.mark.head.length > 0;
                 if !is_candidate || !self.matches(&stored.mark)? {
                     continue;
@@ -246,14 +248,16 @@ impl CurrentFile {
     /// Whether this file can be the copy that `copytruncate` makes of a file that is being read. The reader
     /// of the original takes the copy over when it detects the truncation.
     pub fn may_be_copy(&mut self, index: &PositionIndex, labels: &str, path: &str) -> bool {
-        generations::origins(Path::new(path)).iter().any(|origin| {
-            let Some(stored) = index.stored(labels, origin).into_iter().find(|stored| stored.is_held) else {
+        generations::possible_origins(Path::new(path)).iter().any(|origin| {
+            let Some(stored) =
+                index.stored_positions(labels, origin).into_iter().find(|stored| stored.is_held)
+            else {
                 return false;
             };
             let mut check = || -> io::Result<bool> {
-                let mut original = Content::open(Path::new(origin), None)?;
+                let mut original = FileContent::open(Path::new(origin), None)?;
                 Ok(is_prefix(&mut self.content, &mut original)?
-                    || compare(&stored.mark, &original.head()?, &mut original)? != Match::Same)
+                    || compare(&stored.mark, &original.head()?, &mut original)? != ContentMatch::Same)
             };
             check().unwrap_or(false)
         })
@@ -289,10 +293,10 @@ impl RotatedFiles {
         index: &mut PositionIndex,
         labels: &str,
         path: &str,
-    ) -> Option<(&Generation, Match)> {
+    ) -> Option<(&Generation, ContentMatch)> {
         let is_original = |file: &&Generation| file.id.inode == mark.inode && self.has_position(file, mark);
         if let Some(original) = self.files.iter().find(is_original) {
-            return Some((original, Match::Same));
+            return Some((original, ContentMatch::Same));
         }
         let (mut same, mut shorter) = (None, None);
         for file in &self.files {
@@ -301,23 +305,23 @@ impl RotatedFiles {
                 && (file.has_rotated_name
                     || mark.checkpoint.end > MAX_HEADER
                     || !file.is_created_before(mark.modified));
-            let result = if is_plausible { file.compare(mark) } else { Match::Different };
-            if result == Match::Different || self.is_known(file, index, labels, path) {
+            let result = if is_plausible { file.compare(mark) } else { ContentMatch::Different };
+            if result == ContentMatch::Different || self.has_own_position(file, index, labels, path) {
                 continue;
             }
             // Of several positions that match a file, the one that covers the most bytes owns it.
             let is_better = |other: &Mark| {
                 let is_longer = other.checkpoint.end > mark.checkpoint.end;
-                (is_longer || result == Match::Shorter) && file.matches(other)
+                (is_longer || result == ContentMatch::Shorter) && file.matches(other)
             };
             if self.marks.iter().any(is_better) {
                 continue;
             }
             match result {
-                Match::Same if mark.modified > 0 && file.modified >= mark.modified => {
+                ContentMatch::Same if mark.modified > 0 && file.modified >= mark.modified => {
                     return Some((file, result));
                 }
-                Match::Same => same = Some((file, result)),
+                ContentMatch::Same => same = Some((file, result)),
                 _ if file.may_be_early_copy(mark) => shorter = Some((file, result)),
                 _ => {}
             }
@@ -338,7 +342,13 @@ impl RotatedFiles {
     }
 
     /// Whether a file has a position under its own inode.
-    fn is_known(&self, file: &Generation, index: &mut PositionIndex, labels: &str, path: &str) -> bool {
+    fn has_own_position(
+        &self,
+        file: &Generation,
+        index: &mut PositionIndex,
+        labels: &str,
+        path: &str,
+    ) -> bool {
         let result = index.find(labels, path, file.id, &mut |mark| Ok(self.has_position(file, mark)));
         !matches!(result, Ok(PositionLookup::NotFound)) || self.claimed.borrow().contains(&file.id)
     }
@@ -361,8 +371,12 @@ impl RotatedFiles {
                 later.filter(has_same_scheme).collect()
             }
             None => {
-                let read = self.marks.iter().map(|mark| mark.newest).max().unwrap_or(i64::MAX);
-                self.files.iter().filter(|file| file.has_rotated_name && file.modified > read).collect()
+                let newest_line_time =
+                    self.marks.iter().map(|mark| mark.newest_time).max().unwrap_or(i64::MAX);
+                self.files
+                    .iter()
+                    .filter(|file| file.has_rotated_name && file.modified > newest_line_time)
+                    .collect()
             }
         };
         // A file that existed while another one was at the path is a separate log. The exception is a file
@@ -372,13 +386,13 @@ impl RotatedFiles {
         };
         missed.retain(|file| {
             (!file.is_created_before(last_seen) || was_empty(file))
-                && !self.is_known(file, index, labels, path)
+                && !self.has_own_position(file, index, labels, path)
         });
         for mark in self.marks.iter().take(RECENT_FILES) {
             if missed.iter().any(|file| file.matches(mark))
-                && let Some((owned, _)) = self.locate(mark, index, labels, path)
+                && let Some((located, _)) = self.locate(mark, index, labels, path)
             {
-                missed.retain(|file| file.id != owned.id);
+                missed.retain(|file| file.id != located.id);
             }
         }
         missed
@@ -415,7 +429,7 @@ mod tests {
             pieces in proptest::collection::vec((1_usize..1500, 0_usize..300), 1..12),
         ) {
             let text: Vec<u8> = (0..5000_u32).flat_map(u32::to_le_bytes).collect();
-            let window = |end: usize| &text[end.saturating_sub(WINDOW)..end];
+            let window = |end: usize| &text[end.saturating_sub(CHECKPOINT_WINDOW)..end];
             let (mut checkpoint, mut end) = (Checkpoint::default(), 0_usize);
             for (length, overlap) in pieces {
                 let piece = &text[end.saturating_sub(overlap)..end + length];

@@ -8,14 +8,14 @@ use model::{Receipt, Throttle};
 use parking_lot::Mutex;
 
 /// The outstanding tickets of a source, in order. `P` is the position type.
-pub struct Ledger<P>(Arc<Mutex<Inner<P>>>);
+pub struct Ledger<P>(Arc<Mutex<LedgerState<P>>>);
 
-struct Inner<P> {
+struct LedgerState<P> {
     acknowledged: P,
     /// The end of each outstanding part, and whether it is acknowledged.
     outstanding: VecDeque<(P, bool)>,
     /// The number of the first outstanding part.
-    first: u64,
+    first_sequence: u64,
     /// Whether a part was lost, so that all outstanding parts must be forwarded again.
     is_lost: bool,
     throttle: Throttle,
@@ -27,7 +27,13 @@ impl<P: Clone + Send + 'static> Ledger<P> {
         // Keep the allocation small, because thousands of files may have one part each.
         let outstanding = VecDeque::with_capacity(1);
         let throttle = Throttle::default();
-        Self(Arc::new(Mutex::new(Inner { acknowledged, outstanding, first: 0, is_lost: false, throttle })))
+        Self(Arc::new(Mutex::new(LedgerState {
+            acknowledged,
+            outstanding,
+            first_sequence: 0,
+            is_lost: false,
+            throttle,
+        })))
     }
 
     /// Returns a receipt for the next part, which ends at `end`.
@@ -50,9 +56,9 @@ impl<P: Clone + Send + 'static> Ledger<P> {
 
     fn ticket(&self, end: P) -> Ticket<P> {
         let mut inner = self.0.lock();
-        let number = inner.first + inner.outstanding.len() as u64;
+        let sequence = inner.first_sequence + inner.outstanding.len() as u64;
         inner.outstanding.push_back((end, false));
-        Ticket { ledger: self.0.clone(), number }
+        Ticket { ledger: self.0.clone(), sequence }
     }
 
     /// Returns the position up to which everything is acknowledged.
@@ -77,7 +83,7 @@ impl<P: Clone + Send + 'static> Ledger<P> {
         if !std::mem::take(&mut inner.is_lost) {
             return None;
         }
-        inner.first += inner.outstanding.len() as u64;
+        inner.first_sequence += inner.outstanding.len() as u64;
         inner.outstanding.clear();
         Some(inner.acknowledged.clone())
     }
@@ -85,26 +91,26 @@ impl<P: Clone + Send + 'static> Ledger<P> {
 
 /// An outstanding part.
 struct Ticket<P> {
-    ledger: Arc<Mutex<Inner<P>>>,
-    number: u64,
+    ledger: Arc<Mutex<LedgerState<P>>>,
+    sequence: u64,
 }
 
 impl<P> Ticket<P> {
     fn acknowledge(self, is_acked: bool) {
-        self.ledger.lock().acknowledge(self.number, is_acked);
+        self.ledger.lock().acknowledge(self.sequence, is_acked);
     }
 }
 
-impl<P> Inner<P> {
-    fn acknowledge(&mut self, number: u64, is_acked: bool) {
+impl<P> LedgerState<P> {
+    fn acknowledge(&mut self, sequence: u64, is_acked: bool) {
         // Ignore tickets from before a loss.
-        let Some(position) = number.checked_sub(self.first) else { return };
+        let Some(position) = sequence.checked_sub(self.first_sequence) else { return };
         let Some((_, is_part_acked)) = self.outstanding.get_mut(position as usize) else { return };
         *is_part_acked = is_acked;
         self.is_lost |= !is_acked;
         while let Some((end, _)) = self.outstanding.pop_front_if(|(_, is_acked)| *is_acked) {
             self.acknowledged = end;
-            self.first += 1;
+            self.first_sequence += 1;
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tails log files across renames, truncation and compression, and stores the position up to which their
 //! lines are acknowledged.
 //!
-//! The crate has no threads or tasks. The caller repeatedly runs a round on [`Files`], which polls the files
+//! The crate has no threads or tasks. The caller repeatedly runs a round on [`TailedFiles`], which polls the files
 //! that are due and forwards their new lines.
 
 mod bundle;
@@ -25,11 +25,11 @@ mod slots;
 
 pub use content::Format;
 pub use encoding_rs::Encoding;
-pub use files::{FileState, Files, Observer, Target};
+pub use files::{FileState, Observer, TailedFiles, Target};
 pub use follow::ReadProblem;
-pub use glob::{Matches, Search};
+pub use glob::{FileSearch, Matches};
 pub use ledger::Ledger;
 pub use lines::TextProblem;
-pub use options::{LegacyPositions, Options, Start};
-pub use positions::{Entry, Positions};
+pub use options::{LegacyPositions, Options, StartPosition};
+pub use positions::{PositionEntry, Positions};
 pub use slots::Slot;

@@ -119,14 +119,14 @@ impl TextEncoding {
     }
 
     /// Decodes complete lines, and keeps the offset of each.
-    pub fn split(self, bytes: &[u8]) -> Text<'_> {
+    pub fn split(self, bytes: &[u8]) -> DecodedText<'_> {
         if self.encoding == UTF_8
             && let Ok(text) = simdutf8::basic::from_utf8(bytes)
         {
-            return Text::Plain(text);
+            return DecodedText::Plain(text);
         }
         let mut lines = Vec::new();
-        let mut from = 0;
+        let mut start = 0;
         let ends: Vec<usize> = match self.newline().len() {
             1 => memchr_iter(b'\n', bytes).map(|at| at + 1).collect(),
             width => {
@@ -135,27 +135,27 @@ impl TextEncoding {
             }
         };
         for newline in ends.into_iter().chain([bytes.len()]) {
-            if from < newline {
-                lines.push((from, self.decode(&bytes[from..newline])));
+            if start < newline {
+                lines.push((start, self.decode(&bytes[start..newline])));
             }
-            from = newline;
+            start = newline;
         }
-        Text::Decoded(lines)
+        DecodedText::Decoded(lines)
     }
 }
 
 /// The text of some lines.
-pub(crate) enum Text<'a> {
+pub(crate) enum DecodedText<'a> {
     /// Valid UTF-8, borrowed from the buffer.
     Plain(&'a str),
     /// Lines that were decoded individually, with their offsets.
     Decoded(Vec<(usize, Cow<'a, str>)>),
 }
 
-impl Text<'_> {
+impl DecodedText<'_> {
     /// Whether decoding has replaced invalid bytes.
     pub fn has_invalid_bytes(&self) -> bool {
-        let Text::Decoded(lines) = self else { return false };
+        let DecodedText::Decoded(lines) = self else { return false };
         lines
             .iter()
             .any(|(_, line)| matches!(line, Cow::Owned(line) if line.contains(char::REPLACEMENT_CHARACTER)))
@@ -164,21 +164,23 @@ impl Text<'_> {
     /// Returns the lines as entries. Each byte of offset adds a nanosecond, because Loki deduplicates entries
     /// with the same time and text.
     pub fn entries(&self, time: i64) -> Vec<Entry<'_>> {
-        let entry = |from: usize, line| {
-            let time = time.saturating_add(from as i64);
+        let entry = |start: usize, line| {
+            let time = time.saturating_add(start as i64);
             Some(Entry { time, line: trim_line(line)?, stream: 0, metadata: 0 })
         };
         match self {
-            Text::Decoded(lines) => lines.iter().filter_map(|(from, line)| entry(*from, line)).collect(),
-            Text::Plain(text) => {
+            DecodedText::Decoded(lines) => {
+                lines.iter().filter_map(|(start, line)| entry(*start, line)).collect()
+            }
+            DecodedText::Plain(text) => {
                 let mut entries = Vec::with_capacity(text.len() / 128 + 1);
-                let mut from = 0;
+                let mut start = 0;
                 for end in memchr_iter(b'\n', text.as_bytes()) {
-                    entries.extend(entry(from, &text[from..end]));
-                    from = end + 1;
+                    entries.extend(entry(start, &text[start..end]));
+                    start = end + 1;
                 }
-                if from < text.len() {
-                    entries.extend(entry(from, &text[from..]));
+                if start < text.len() {
+                    entries.extend(entry(start, &text[start..]));
                 }
                 entries
             }

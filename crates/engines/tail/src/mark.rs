@@ -10,7 +10,7 @@ use crate::identity::Checkpoint;
 const SPAN_MERGE_NANOS: i64 = 100_000_000;
 
 /// The suffix of the position of a finished file.
-const DONE: &str = " done";
+const DONE_SUFFIX: &str = " done";
 
 /// A range of forwarded lines. A line at `from + n` has the time `time + n`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,14 +33,14 @@ pub(crate) struct Mark {
     /// A boxed slice, because each of thousands of files usually has at most one span.
     spans: Box<[Span]>,
     /// The time of the newest line, or slightly later. No new line gets an earlier time.
-    pub newest: i64,
+    pub newest_time: i64,
     /// Whether the file was read to its end and is no longer written.
     pub is_done: bool,
 }
 
 impl Mark {
-    pub fn new(inode: u64, head: Fingerprint, acknowledged: u64, newest: i64) -> Self {
-        Self { inode, head, acknowledged, newest, ..Self::default() }
+    pub fn new(inode: u64, head: Fingerprint, acknowledged: u64, newest_time: i64) -> Self {
+        Self { inode, head, acknowledged, newest_time, ..Self::default() }
     }
 
     /// Returns the position for the same content in another file.
@@ -49,12 +49,12 @@ impl Mark {
     }
 
     /// Returns the end of the span that contains `offset`, which limits a repeated read.
-    pub fn limit(&self, offset: u64) -> Option<u64> {
+    pub fn span_end(&self, offset: u64) -> Option<u64> {
         self.span_at(offset).map(|span| span.to)
     }
 
     /// Returns and records the timestamp of the line at `offset`. `to` is the end of the read.
-    pub fn time(&mut self, offset: u64, to: u64, now: i64) -> i64 {
+    pub fn assign_timestamp(&mut self, offset: u64, to: u64, now: i64) -> i64 {
         if let Some(span) = self.span_at(offset) {
             return span.time + (offset - span.from) as i64;
         }
@@ -63,14 +63,14 @@ impl Mark {
             let next = last.time + (offset - last.from) as i64;
             if (next..next + SPAN_MERGE_NANOS).contains(&now) {
                 last.to = to;
-                self.newest = next + length;
+                self.newest_time = next + length;
                 return next;
             }
         }
-        let time = now.max(self.newest);
-        self.newest = time + length;
-        self.spans = [&*self.spans, &[Span { from: offset, to, time }]].concat().into();
-        time
+        let assign_timestamp = now.max(self.newest_time);
+        self.newest_time = assign_timestamp + length;
+        self.spans = [&*self.spans, &[Span { from: offset, to, time: assign_timestamp }]].concat().into();
+        assign_timestamp
     }
 
     /// Advances the acknowledged offset, and drops the spans before it.
@@ -86,48 +86,52 @@ impl Mark {
         spans.take_while(|span| span.to > offset).find(|span| span.from <= offset).copied()
     }
 
-    pub fn text(&self) -> String {
+    pub fn encode(&self) -> String {
         let Fingerprint { length, hash } = self.head;
-        let mut text = String::with_capacity(144 + 48 * self.spans.len());
-        let _ = write!(text, "{} {length} {hash:x} {} {}", self.inode, self.acknowledged, self.newest);
+        let mut encode = String::with_capacity(144 + 48 * self.spans.len());
+        let _ = write!(encode, "{} {length} {hash:x} {} {}", self.inode, self.acknowledged, self.newest_time);
         // These two are written as spans that end at 0. Versions without them discard such spans, so the
         // position survives a downgrade.
         if self.checkpoint.end > 0 {
-            let _ = write!(text, " {}-0@{}", self.checkpoint.end, self.checkpoint.hash.cast_signed());
+            let _ = write!(encode, " {}-0@{}", self.checkpoint.end, self.checkpoint.hash.cast_signed());
         }
         if self.modified > 0 {
-            let _ = write!(text, " 0-0@{}", self.modified);
+            let _ = write!(encode, " 0-0@{}", self.modified);
         }
-        for Span { from, to, time } in &self.spans {
-            let _ = write!(text, " {from}-{to}@{time}"); // cannot fail
+        for Span { from, to, time: assign_timestamp } in &self.spans {
+            let _ = write!(encode, " {from}-{to}@{assign_timestamp}"); // cannot fail
         }
         if self.is_done {
-            text.push_str(DONE);
+            encode.push_str(DONE_SUFFIX);
         }
-        text
+        encode
     }
 
-    pub fn parse(text: &str) -> Option<Self> {
-        let open = text.strip_suffix(DONE);
-        let mut words = open.unwrap_or(text).split(' ');
+    pub fn parse(encode: &str) -> Option<Self> {
+        let without_done_suffix = encode.strip_suffix(DONE_SUFFIX);
+        let mut words = without_done_suffix.unwrap_or(encode).split(' ');
         let inode = words.next()?.parse().ok()?;
         let head = Fingerprint {
             length: words.next()?.parse().ok()?,
             hash: u64::from_str_radix(words.next()?, 16).ok()?,
         };
         let mut mark = Self::new(inode, head, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-        mark.is_done = open.is_some();
+        mark.is_done = without_done_suffix.is_some();
         let span = |word: &str| {
-            let (range, time) = word.split_once('@')?;
+            let (range, assign_timestamp) = word.split_once('@')?;
             let (from, to) = range.split_once('-')?;
-            Some(Span { from: from.parse().ok()?, to: to.parse().ok()?, time: time.parse().ok()? })
+            Some(Span {
+                from: from.parse().ok()?,
+                to: to.parse().ok()?,
+                time: assign_timestamp.parse().ok()?,
+            })
         };
         let mut spans = Vec::new();
         for word in words {
             match span(word)? {
-                Span { from: 0, to: 0, time } => mark.modified = time,
-                Span { from, to: 0, time } => {
-                    mark.checkpoint = Checkpoint { end: from, hash: time.cast_unsigned() };
+                Span { from: 0, to: 0, time: assign_timestamp } => mark.modified = assign_timestamp,
+                Span { from, to: 0, time: assign_timestamp } => {
+                    mark.checkpoint = Checkpoint { end: from, hash: assign_timestamp.cast_unsigned() };
                 }
                 span => spans.push(span),
             }
@@ -144,17 +148,17 @@ mod tests {
 
     #[test]
     fn reread_lines_keep_their_timestamps() {
-        let mut mark = Mark::new(7, Fingerprint::of(b"x"), 0, 0);
-        assert_eq!(mark.time(0, 100, 1_000), 1_000);
-        assert_eq!(mark.time(100, 200, 2_000_000_000), 2_000_000_000);
+        let mut mark = Mark::new(7, Fingerprint::from_bytes(b"x"), 0, 0);
+        assert_eq!(mark.assign_timestamp(0, 100, 1_000), 1_000);
+        assert_eq!(mark.assign_timestamp(100, 200, 2_000_000_000), 2_000_000_000);
         mark.acknowledge(50);
         (mark.checkpoint, mark.modified) = (Checkpoint { end: 200, hash: u64::MAX - 1 }, 5);
-        let mut reparsed = Mark::parse(&mark.text()).unwrap();
+        let mut reparsed = Mark::parse(&mark.encode()).unwrap();
         assert_eq!(reparsed, mark);
-        assert_eq!((reparsed.limit(50), reparsed.limit(200)), (Some(100), None));
-        assert_eq!(reparsed.time(50, 100, 9), 1_050);
-        assert_eq!(reparsed.time(150, 200, 9), 2_000_000_050);
-        assert_eq!(reparsed.time(200, 300, 9), 2_000_000_100, "timestamps must not decrease");
+        assert_eq!((reparsed.span_end(50), reparsed.span_end(200)), (Some(100), None));
+        assert_eq!(reparsed.assign_timestamp(50, 100, 9), 1_050);
+        assert_eq!(reparsed.assign_timestamp(150, 200, 9), 2_000_000_050);
+        assert_eq!(reparsed.assign_timestamp(200, 300, 9), 2_000_000_100, "timestamps must not decrease");
     }
 
     proptest! {
@@ -164,9 +168,9 @@ mod tests {
             let (mut offset, mut now, mut last) = (0, 0, -1);
             for (length, gap) in reads {
                 now += gap;
-                let time = mark.time(offset, offset + length, now);
+                let time = mark.assign_timestamp(offset, offset + length, now);
                 prop_assert!(time > last);
-                prop_assert_eq!(mark.time(offset, offset + length, now + 5), time);
+                prop_assert_eq!(mark.assign_timestamp(offset, offset + length, now + 5), time);
                 last = time + length as i64 - 1;
                 offset += length;
             }

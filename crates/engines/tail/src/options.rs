@@ -10,17 +10,17 @@ use crate::content::Format;
 
 /// Returns the start for a file without a stored position, given its path and labels, or `None` if it is
 /// unknown.
-pub type LegacyPositions = Arc<dyn Fn(&str, &str) -> Option<Start> + Send + Sync>;
+pub type LegacyPositions = Arc<dyn Fn(&str, &str) -> Option<StartPosition> + Send + Sync>;
 
 /// Where to start reading a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum StartPosition {
     /// At this byte offset.
     At(u64),
     /// At the end, so that only new lines are read.
     End,
     /// It is not read.
-    Never,
+    Skip,
 }
 
 /// The options for reading files.

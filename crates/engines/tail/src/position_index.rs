@@ -12,7 +12,7 @@ use hashbrown::HashMap;
 
 use crate::generations::FileId;
 use crate::mark::Mark;
-use crate::positions::{Entry, Positions};
+use crate::positions::{PositionEntry, Positions};
 use crate::slots::{Slot, Slots};
 
 /// How long a position is kept after its file disappears. Volumes can return, and rotated files may be
@@ -77,7 +77,7 @@ impl PositionIndex {
             slots_by_key: BTreeSet::new(),
             missing_since: HashMap::new(),
         };
-        let inode = |(slot, entry): (Slot, &Entry)| Some((slot, Mark::parse(&entry.value)?.inode));
+        let inode = |(slot, entry): (Slot, &PositionEntry)| Some((slot, Mark::parse(&entry.value)?.inode));
         for (slot, inode) in index.positions.iter().filter_map(inode).collect::<Vec<_>>() {
             index.register(slot, inode, None);
         }
@@ -101,7 +101,7 @@ impl PositionIndex {
 
     /// Adds a position for a new file, and claims it.
     pub fn add(&mut self, path: &str, labels: &str, mark: &Mark, id: FileId) -> PositionClaim {
-        let slot = self.positions.add(&format!("{path}\n{labels}"), &mark.text());
+        let slot = self.positions.add(&format!("{path}\n{labels}"), &mark.encode());
         self.register(slot, mark.inode, Some(id.device));
         self.claim(slot)
     }
@@ -184,24 +184,24 @@ impl PositionIndex {
     }
 
     /// Claims the unfinished files of a path that no reader holds, oldest first.
-    pub fn unfinished(&mut self, labels: &str, path: &str) -> Vec<(PositionClaim, Mark)> {
-        let mut unfinished = Vec::new();
+    pub fn claim_unfinished(&mut self, labels: &str, path: &str) -> Vec<(PositionClaim, Mark)> {
+        let mut claim_unfinished = Vec::new();
         for slot in self.slots(key(labels, path)) {
-            let is_open = |mark: &Mark| !mark.is_done && mark.head.length > 0 && !self.is_held(slot);
-            let Some(mark) = self.mark(slot).filter(is_open) else { continue };
-            unfinished.push((self.claim(slot), mark));
+            let is_unfinished = |mark: &Mark| !mark.is_done && mark.head.length > 0 && !self.is_held(slot);
+            let Some(mark) = self.mark(slot).filter(is_unfinished) else { continue };
+            claim_unfinished.push((self.claim(slot), mark));
         }
-        unfinished.reverse();
-        unfinished
+        claim_unfinished.reverse();
+        claim_unfinished
     }
 
     /// The positions that were created under a path, from the newest to the oldest.
-    pub fn stored(&self, labels: &str, path: &str) -> Vec<StoredPosition> {
-        let stored = |slot| {
+    pub fn stored_positions(&self, labels: &str, path: &str) -> Vec<StoredPosition> {
+        let stored_positions = |slot| {
             let is_from_disk = self.records.get(slot)?.device.is_none();
             Some(StoredPosition { slot, mark: self.mark(slot)?, is_held: self.is_held(slot), is_from_disk })
         };
-        self.slots(key(labels, path)).filter_map(stored).collect()
+        self.slots(key(labels, path)).filter_map(stored_positions).collect()
     }
 
     /// Returns the marks of the files that were read under this path.
@@ -251,12 +251,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap());
         let id = |device| FileId { device, inode: 7 };
-        let claim = index.add("/a", "l", &Mark::new(7, Fingerprint::of(b""), 0, 0), id(1));
+        let claim = index.add("/a", "l", &Mark::new(7, Fingerprint::from_bytes(b""), 0, 0), id(1));
         assert!(matches!(find(&mut index, "/b", id(1)), PositionLookup::Held), "the file is held open");
         assert!(matches!(find(&mut index, "/b", id(2)), PositionLookup::NotFound), "on another device");
         drop(claim);
         assert!(matches!(find(&mut index, "/a", id(1)), PositionLookup::NotFound), "the file was empty");
-        assert!(index.unfinished("l", "/a").is_empty());
+        assert!(index.claim_unfinished("l", "/a").is_empty());
     }
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap());
         let id = FileId { device: 1, inode: 7 };
-        drop(index.add("/a\nb", "l", &Mark::new(7, Fingerprint::of(b"text"), 4, 0), id));
+        drop(index.add("/a\nb", "l", &Mark::new(7, Fingerprint::from_bytes(b"text"), 4, 0), id));
         index.positions.save().unwrap();
         let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap());
         assert!(matches!(
@@ -278,9 +278,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap());
         let mut add = |path, inode| {
-            index.add(path, "l", &Mark::new(inode, Fingerprint::of(b"x"), 0, 0), FileId { device: 1, inode })
+            index.add(
+                path,
+                "l",
+                &Mark::new(inode, Fingerprint::from_bytes(b"x"), 0, 0),
+                FileId { device: 1, inode },
+            )
         };
-        let (_read, _) = (add("/nowhere/a", 7), add("/nowhere/b", 8));
+        let (_held, _) = (add("/nowhere/a", 7), add("/nowhere/b", 8));
         let now = Instant::now();
         index.remove_expired(now);
         index.remove_expired(now + RETENTION);

@@ -20,7 +20,7 @@ const RETAINED_BUFFER_BYTES: usize = 64 << 10;
 
 /// A stored position.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct PositionEntry {
     /// Identifies the source. It never changes.
     pub key: Box<str>,
     /// The position. Both fields may contain newlines.
@@ -31,8 +31,8 @@ pub struct Entry {
 pub struct Positions {
     dir: PathBuf,
     file: Option<File>,
-    entries: Slots<Entry>,
-    next: u32,
+    entries: Slots<PositionEntry>,
+    next_slot: u32,
     /// Changes that are not in the file yet.
     changes: String,
     /// The size of the file in bytes.
@@ -57,7 +57,7 @@ impl Positions {
             dir: dir.to_owned(),
             file: None,
             entries: Slots::new(),
-            next: 0,
+            next_slot: 0,
             changes: String::new(),
             file_size: text.len() as u64,
             compact_threshold: MIN_COMPACT_BYTES,
@@ -85,21 +85,21 @@ impl Positions {
     }
 
     /// Iterates over all entries.
-    pub fn iter(&self) -> impl Iterator<Item = (Slot, &Entry)> {
+    pub fn iter(&self) -> impl Iterator<Item = (Slot, &PositionEntry)> {
         self.entries.iter()
     }
 
     /// Returns the entry of a slot.
     #[must_use]
-    pub fn get(&self, slot: Slot) -> Option<&Entry> {
+    pub fn get(&self, slot: Slot) -> Option<&PositionEntry> {
         self.entries.get(slot)
     }
 
     /// Adds a position.
     pub fn add(&mut self, key: &str, value: &str) -> Slot {
-        let slot = Slot(self.next);
-        self.next += 1;
-        self.entries.insert(slot, Entry { key: key.into(), value: value.into() });
+        let slot = Slot(self.next_slot);
+        self.next_slot += 1;
+        self.entries.insert(slot, PositionEntry { key: key.into(), value: value.into() });
         line(&mut self.changes, slot, '=', key);
         line(&mut self.changes, slot, ' ', value);
         slot
@@ -142,8 +142,8 @@ impl Positions {
 
     fn append(&mut self) -> io::Result<()> {
         if self.file_size > self.compact_threshold {
-            let live = self.entries.iter().map(|(_, entry)| entry.key.len() + entry.value.len() + 32);
-            self.compact_threshold = MIN_COMPACT_BYTES.max(4 * live.sum::<usize>() as u64);
+            let live_sizes = self.entries.iter().map(|(_, entry)| entry.key.len() + entry.value.len() + 32);
+            self.compact_threshold = MIN_COMPACT_BYTES.max(4 * live_sizes.sum::<usize>() as u64);
         }
         if self.file_size > self.compact_threshold {
             return self.rewrite();
@@ -171,11 +171,11 @@ impl Positions {
             line(&mut text, slot, ' ', &entry.value);
         }
         fs::create_dir_all(&self.dir)?;
-        let new = self.dir.join(format!("{FILE_NAME}.new"));
-        let mut file = File::create(&new)?;
+        let temp_path = self.dir.join(format!("{FILE_NAME}.new"));
+        let mut file = File::create(&temp_path)?;
         file.write_all(text.as_bytes())?;
         file.sync_data()?;
-        fs::rename(new, self.dir.join(FILE_NAME))?;
+        fs::rename(temp_path, self.dir.join(FILE_NAME))?;
         self.file = None;
         self.file_size = text.len() as u64;
         self.changes.clear();
@@ -190,10 +190,10 @@ impl Positions {
         }
         let end = rest.find(|c: char| !c.is_ascii_digit())?;
         let slot = Slot(rest[..end].parse().ok()?);
-        self.next = self.next.max(slot.0 + 1);
+        self.next_slot = self.next_slot.max(slot.0 + 1);
         let text = unescape(&rest[end + 1..]);
         match rest.as_bytes()[end] {
-            b'=' => self.entries.insert(slot, Entry { key: text, value: "".into() }),
+            b'=' => self.entries.insert(slot, PositionEntry { key: text, value: "".into() }),
             b' ' => self.entries.get_mut(slot)?.value = text,
             b'-' => drop(self.entries.remove(slot)),
             _ => return None,
@@ -232,10 +232,10 @@ mod tests {
     use proptest::prelude::*;
 
     fn sorted_entries(positions: &Positions) -> Vec<(String, String)> {
-        let mut all: Vec<_> =
+        let mut entries: Vec<_> =
             positions.iter().map(|(_, entry)| (entry.key.to_string(), entry.value.to_string())).collect();
-        all.sort();
-        all
+        entries.sort();
+        entries
     }
 
     #[test]

@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 use flate2::write::GzEncoder;
 use testkit::{CollectedLines, MockQueue};
 
-use crate::{Files, Observer, Options, Target};
+use crate::{Observer, Options, TailedFiles, Target};
 
 thread_local! {
     static HOOK: RefCell<Option<Box<dyn FnMut()>>> = const { RefCell::new(None) };
 }
 
 /// Marks a file system access, before which a test can change the files.
-pub(crate) fn access() {
+pub(crate) fn before_fs_access() {
     HOOK.with_borrow_mut(|hook| hook.as_mut().map(|hook| hook()));
 }
 
@@ -67,8 +67,8 @@ impl Writer {
             }
             Step::Shift => {
                 for number in (1..=self.steps / self.cycle.len()).rev() {
-                    let end = if self.path(&format!(".{number}")).exists() { "" } else { ".gz" };
-                    let name = |number: usize| self.path(&format!(".{number}{end}"));
+                    let extension = if self.path(&format!(".{number}")).exists() { "" } else { ".gz" };
+                    let name = |number: usize| self.path(&format!(".{number}{extension}"));
                     fs::rename(name(number), name(number + 1)).unwrap();
                 }
             }
@@ -98,9 +98,9 @@ impl Writer {
 struct NoopObserver;
 
 impl Observer for NoopObserver {
-    fn read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}
+    fn on_read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}
 
-    fn removed(&mut self, _: &str) {}
+    fn on_removed(&mut self, _: &str) {}
 }
 
 /// The numbers of steps that the writer takes in each phase of a run.
@@ -121,16 +121,16 @@ fn run(cycle: &'static [Step], case: Case, access_index: usize) -> bool {
     let mut writer = Writer { directory: directory.path().to_owned(), cycle, steps: 0, lines: Vec::new() };
     // The first rotated file is older than the first start, and must not be read.
     writer.advance(cycle.len());
-    let old = writer.lines.len();
+    let skipped_lines = writer.lines.len();
     let target = Target { path: writer.path("").to_str().unwrap().into(), labels: model::Labels::default() };
     let (sink, mut now) = (CollectedLines::with(MockQueue::default()), Instant::now());
     let start = |now| {
-        let mut files = Files::open(&directory.path().join("data"), Options::default()).unwrap();
+        let mut files = TailedFiles::open(&directory.path().join("data"), Options::default()).unwrap();
         files.follow([target.clone()], now);
         files
     };
     let mut files = start(now);
-    let mut poll = |files: &mut Files| {
+    let mut poll = |files: &mut TailedFiles| {
         now += Duration::from_secs(1);
         files.poll_round(now, &sink, &mut NoopObserver);
     };
@@ -168,7 +168,7 @@ fn run(cycle: &'static [Step], case: Case, access_index: usize) -> bool {
     poll(&mut files);
     poll(&mut files);
     let lines: Vec<String> = sink.take().into_iter().map(|line| line.text).collect();
-    assert_eq!(lines, writer.lines[old..], "{case:?}, access {access_index}");
+    assert_eq!(lines, writer.lines[skipped_lines..], "{case:?}, access {access_index}");
     is_reached
 }
 

@@ -12,8 +12,8 @@ use model::logs::{Lines, Logs};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bundle::{Bundle, MAX_PIECE_BYTES};
-use crate::content::{Buffer, Content, Fingerprint, HEAD_LEN, fill};
-use crate::identity::{Checkpoint, MAX_HEADER, WINDOW};
+use crate::content::{Buffer, FileContent, Fingerprint, HEAD_LEN, read_full_at};
+use crate::identity::{CHECKPOINT_WINDOW, Checkpoint, MAX_HEADER};
 use crate::ledger::Ledger;
 use crate::lines::{TextEncoding, TextProblem};
 use crate::mark::Mark;
@@ -30,8 +30,8 @@ const LINE_END: usize = 4;
 const BYTES_PER_TURN: usize = 1 << 20;
 
 /// The context and the results of a polling round.
-pub(crate) struct Round<'a> {
-    pub next: &'a dyn Consume<Logs>,
+pub(crate) struct PollRound<'a> {
+    pub downstream: &'a dyn Consume<Logs>,
     pub buffer: &'a mut Buffer,
     pub bundle: &'a mut Bundle,
     /// The name of the label for the file path.
@@ -46,10 +46,10 @@ pub(crate) struct Round<'a> {
     pub save_error: Option<io::Error>,
 }
 
-impl Round<'_> {
+impl PollRound<'_> {
     /// Forwards the bundled lines.
     pub fn flush(&mut self, positions: &mut Positions) {
-        flush(self.bundle, self.next, positions, &mut self.save_error);
+        flush(self.bundle, self.downstream, positions, &mut self.save_error);
     }
 }
 
@@ -57,7 +57,7 @@ impl Round<'_> {
 /// timestamps after a crash.
 fn flush(
     bundle: &mut Bundle,
-    next: &dyn Consume<Logs>,
+    downstream: &dyn Consume<Logs>,
     positions: &mut Positions,
     save_error: &mut Option<io::Error>,
 ) {
@@ -65,7 +65,7 @@ fn flush(
         *save_error = Some(error);
     }
     if !bundle.is_empty() {
-        bundle.forward(next);
+        bundle.forward(downstream);
     }
 }
 
@@ -76,14 +76,14 @@ pub(crate) fn open_files() -> usize {
     OPEN_FILES.load(Ordering::Relaxed)
 }
 
-impl Drop for Reader {
+impl Drop for FileReader {
     fn drop(&mut self) {
         OPEN_FILES.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-pub(crate) struct Reader {
-    pub content: Content,
+pub(crate) struct FileReader {
+    pub content: FileContent,
     pub claim: PositionClaim,
     pub mark: Mark,
     /// The offset up to which lines were forwarded.
@@ -92,7 +92,7 @@ pub(crate) struct Reader {
     ledger: Option<Ledger<u64>>,
     /// The encoding, which is known once the file is not empty.
     encoding: Option<TextEncoding>,
-    configured: &'static Encoding,
+    configured_encoding: &'static Encoding,
     pub at_end: bool,
     /// When the path stopped referring to this file.
     pub rotated_at: Option<Instant>,
@@ -101,8 +101,13 @@ pub(crate) struct Reader {
     pub text_problem: Option<TextProblem>,
 }
 
-impl Reader {
-    pub fn new(content: Content, claim: PositionClaim, mark: Mark, configured: &'static Encoding) -> Self {
+impl FileReader {
+    pub fn new(
+        content: FileContent,
+        claim: PositionClaim,
+        mark: Mark,
+        configured_encoding: &'static Encoding,
+    ) -> Self {
         OPEN_FILES.fetch_add(1, Ordering::Relaxed);
         Self {
             content,
@@ -111,7 +116,7 @@ impl Reader {
             mark,
             ledger: None,
             encoding: None,
-            configured,
+            configured_encoding,
             at_end: false,
             rotated_at: None,
             last_stat: (0, 0),
@@ -120,49 +125,49 @@ impl Reader {
     }
 
     /// Continues reading the same content from another file.
-    pub fn replace(&mut self, content: Content, inode: u64) {
+    pub fn replace(&mut self, content: FileContent, inode: u64) {
         self.content = content;
         self.mark.inode = inode;
         self.last_stat = (0, 0);
         self.at_end = false;
     }
 
-    /// Reads to the end of the file or of this turn. `finish` means that the file is complete, so an
+    /// Reads to the end of the file or of this turn. `is_final` means that the file is complete, so an
     /// unterminated last line is forwarded too.
     pub fn read(
         &mut self,
         labels: &Labels,
         positions: &mut Positions,
-        finish: bool,
-        round: &mut Round<'_>,
+        is_final: bool,
+        round: &mut PollRound<'_>,
     ) -> io::Result<()> {
         if let Some(acknowledged) = self.ledger.as_ref().and_then(Ledger::take_lost) {
             self.offset = acknowledged;
             self.at_end = false;
         }
-        if self.at_end && self.rotated_at.is_none() && !finish {
+        if self.at_end && self.rotated_at.is_none() && !is_final {
             return Ok(());
         }
         // A file that was empty at the last poll may have been copied and truncated since. The next poll
         // checks that before any line is read.
-        let is_plain = matches!(self.content, Content::Plain(_));
-        if is_plain && self.mark.head.length == 0 && self.rotated_at.is_none() && !finish {
+        let is_plain = matches!(self.content, FileContent::Plain(_));
+        if is_plain && self.mark.head.length == 0 && self.rotated_at.is_none() && !is_final {
             self.at_end = true;
             return Ok(());
         }
-        let mut turn = 0;
-        while turn < BYTES_PER_TURN && !self.is_paused() {
+        let mut bytes_read = 0;
+        while bytes_read < BYTES_PER_TURN && !self.is_paused() {
             let Some(encoding) = self.encoding(round.buffer)? else {
                 self.at_end = true;
                 return Ok(());
             };
             self.init_checkpoint(positions)?;
-            let length = self.read_piece(encoding, finish, round)?;
+            let length = self.read_piece(encoding, is_final, round)?;
             if length == 0 {
                 return Ok(());
             }
             // The file may have been truncated and rewritten, even to the same length.
-            let mut window = [0; WINDOW];
+            let mut window = [0; CHECKPOINT_WINDOW];
             let Some(window) = self.verified_window(&mut window)? else {
                 self.at_end = true;
                 self.last_stat = (0, 0); // forces a check at the next poll
@@ -170,8 +175,8 @@ impl Reader {
             };
             self.mark.checkpoint.advance(window, &round.buffer[..length], self.offset + length as u64);
             self.forward(encoding, length, labels, positions, round)?;
-            turn += length;
-            if self.at_end && !finish {
+            bytes_read += length;
+            if self.at_end && !is_final {
                 return Ok(());
             }
         }
@@ -184,7 +189,7 @@ impl Reader {
         if self.encoding.is_none() {
             self.content.read(0, 4, buffer)?;
             if !buffer.is_empty() {
-                let encoding = TextEncoding::detect(buffer, self.configured);
+                let encoding = TextEncoding::detect(buffer, self.configured_encoding);
                 self.text_problem = encoding.is_unmarked_utf16(buffer).then_some(TextProblem::Utf16);
                 self.encoding = Some(encoding);
                 self.offset = self.offset.max(TextEncoding::bom_len(buffer) as u64);
@@ -197,12 +202,12 @@ impl Reader {
     fn read_piece(
         &mut self,
         encoding: TextEncoding,
-        finish: bool,
-        round: &mut Round<'_>,
+        is_final: bool,
+        round: &mut PollRound<'_>,
     ) -> io::Result<usize> {
         // A repeated read uses the original boundaries, so that its lines keep their timestamps.
-        let limit = self.mark.limit(self.offset).map(|to| (to - self.offset) as usize);
-        let unread_len = if limit.is_none() && !finish { self.unread_len() } else { None };
+        let limit = self.mark.span_end(self.offset).map(|to| (to - self.offset) as usize);
+        let unread_len = if limit.is_none() && !is_final { self.unread_len() } else { None };
         for max_len in [PIECE_BYTES, MAX_LINE + LINE_END] {
             let max_len = limit.or(unread_len).map_or(max_len, |limit| limit.min(max_len));
             self.content.read(self.offset, max_len, round.buffer)?;
@@ -217,7 +222,7 @@ impl Reader {
                 self.text_problem.get_or_insert(TextProblem::CarriageReturns);
             }
             if self.at_end || limit == Some(max_len) {
-                return Ok(if finish || limit.is_some() { round.buffer.len() } else { 0 });
+                return Ok(if is_final || limit.is_some() { round.buffer.len() } else { 0 });
             }
         }
         round.split_lines += 1;
@@ -227,7 +232,7 @@ impl Reader {
     /// Returns the unread bytes as of the last poll, which saves a read to detect the end. The next poll
     /// finds any later data, as long as the path refers to this file.
     fn unread_len(&self) -> Option<usize> {
-        let is_polled = self.rotated_at.is_none() && matches!(self.content, Content::Plain(_));
+        let is_polled = self.rotated_at.is_none() && matches!(self.content, FileContent::Plain(_));
         let unread_len = usize::try_from(self.last_stat.0.checked_sub(self.offset)?).ok()?;
         (is_polled && unread_len > 0).then_some(unread_len)
     }
@@ -238,10 +243,10 @@ impl Reader {
         length: usize,
         labels: &Labels,
         positions: &mut Positions,
-        round: &mut Round<'_>,
+        round: &mut PollRound<'_>,
     ) -> io::Result<()> {
         let end = self.offset + length as u64;
-        let time = self.mark.time(self.offset, end, round.now);
+        let time = self.mark.assign_timestamp(self.offset, end, round.now);
         if end > self.mark.head.length as u64 {
             self.extend_head()?;
         }
@@ -266,20 +271,25 @@ impl Reader {
             return Ok(());
         }
         // The bundle may contain earlier lines of this file.
-        flush(round.bundle, round.next, positions, &mut round.save_error);
+        flush(round.bundle, round.downstream, positions, &mut round.save_error);
         let receipt = ledger.replayable_receipt(end);
-        round.next.consume(Lines { entries: &entries, streams: &[stream], metadata: &[], receipt: &receipt });
+        round.downstream.consume(Lines {
+            entries: &entries,
+            streams: &[stream],
+            metadata: &[],
+            receipt: &receipt,
+        });
         receipt.acknowledge();
         Ok(())
     }
 
     /// Extends the head hash, because a longer head identifies the file more reliably.
     pub fn extend_head(&mut self) -> io::Result<()> {
-        if !self.mark.head.is_full() && matches!(self.content, Content::Plain(_)) {
+        if !self.mark.head.is_full() && matches!(self.content, FileContent::Plain(_)) {
             let head = self.content.head()?;
             // After a truncation, the old hash is needed to find the copy.
             if self.mark.head.matches(&head) {
-                self.mark.head = Fingerprint::of(&head);
+                self.mark.head = Fingerprint::from_bytes(&head);
             }
         }
         Ok(())
@@ -289,7 +299,7 @@ impl Reader {
     /// mark.
     fn init_checkpoint(&mut self, positions: &mut Positions) -> io::Result<()> {
         if self.mark.checkpoint.end < self.offset
-            && matches!(self.content, Content::Plain(_))
+            && matches!(self.content, FileContent::Plain(_))
             && self.is_unchanged()?
             && let Some(checkpoint) = Checkpoint::read(&mut self.content, self.offset)?
         {
@@ -301,14 +311,14 @@ impl Reader {
 
     /// The bytes that the checkpoint covers, or `None` if they have changed. A compressed file does not
     /// change, and yields no bytes because it cannot be read backwards.
-    fn verified_window<'a>(&self, window: &'a mut [u8; WINDOW]) -> io::Result<Option<&'a [u8]>> {
-        let Content::Plain(file) = &self.content else { return Ok(Some(&[])) };
+    fn verified_window<'a>(&self, window: &'a mut [u8; CHECKPOINT_WINDOW]) -> io::Result<Option<&'a [u8]>> {
+        let FileContent::Plain(file) = &self.content else { return Ok(Some(&[])) };
         let Checkpoint { end, hash } = self.mark.checkpoint;
         if end == 0 {
             return Ok(self.has_same_head()?.then_some(&[]));
         }
-        let window = &mut window[..end.min(WINDOW as u64) as usize];
-        let is_complete = fill(file, end - window.len() as u64, window)? == window.len();
+        let window = &mut window[..end.min(CHECKPOINT_WINDOW as u64) as usize];
+        let is_complete = read_full_at(file, end - window.len() as u64, window)? == window.len();
         Ok((is_complete && xxh3_64(window) == hash).then_some(window))
     }
 
@@ -322,7 +332,7 @@ impl Reader {
                 self.ledger = None;
             }
         }
-        positions.set(self.claim.slot, &self.mark.text());
+        positions.set(self.claim.slot, &self.mark.encode());
     }
 
     /// Returns whether the acknowledged offset is ahead of the stored position.
@@ -333,8 +343,8 @@ impl Reader {
     /// Returns whether the file has no links left. A compressed file always counts as deleted.
     pub fn is_deleted(&self) -> bool {
         match &self.content {
-            Content::Plain(file) => file.metadata().is_ok_and(|metadata| metadata.nlink() == 0),
-            Content::Compressed(_) => true,
+            FileContent::Plain(file) => file.metadata().is_ok_and(|metadata| metadata.nlink() == 0),
+            FileContent::Compressed(_) => true,
         }
     }
 
@@ -350,7 +360,7 @@ impl Reader {
 
     /// Whether the file still contains the bytes that were read.
     pub fn is_unchanged(&self) -> io::Result<bool> {
-        Ok(self.has_same_head()? && self.verified_window(&mut [0; WINDOW])?.is_some())
+        Ok(self.has_same_head()? && self.verified_window(&mut [0; CHECKPOINT_WINDOW])?.is_some())
     }
 
     /// Returns a new checkpoint at the same offset, if the file is longer than a header and starts as before.
@@ -365,9 +375,9 @@ impl Reader {
 
     /// Returns whether the file's head is unchanged. Compressed files are assumed not to change.
     fn has_same_head(&self) -> io::Result<bool> {
-        let Content::Plain(file) = &self.content else { return Ok(true) };
+        let FileContent::Plain(file) = &self.content else { return Ok(true) };
         let mut head = [0; HEAD_LEN];
-        let length = fill(file, 0, &mut head[..self.mark.head.length.min(HEAD_LEN)])?;
+        let length = read_full_at(file, 0, &mut head[..self.mark.head.length.min(HEAD_LEN)])?;
         Ok(self.mark.head.matches(&head[..length]))
     }
 }

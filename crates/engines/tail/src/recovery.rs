@@ -8,9 +8,9 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use crate::content::{Content, Fingerprint};
+use crate::content::{FileContent, Fingerprint};
 use crate::generations::{self, FileId, Generation};
-use crate::identity::{Match, RotatedFiles, is_prefix};
+use crate::identity::{ContentMatch, RotatedFiles, is_prefix};
 use crate::mark::Mark;
 use crate::position_index::PositionIndex;
 
@@ -19,15 +19,15 @@ pub(crate) struct OpenedFile {
     pub id: FileId,
     pub head: Fingerprint,
     pub has_rotated_name: bool,
-    pub content: Content,
+    pub content: FileContent,
 }
 
 impl OpenedFile {
     fn new(file: &Generation) -> Option<Self> {
-        let content = Content::open(&file.path, file.format).ok()?;
+        let content = FileContent::open(&file.path, file.format).ok()?;
         Some(Self {
             id: file.id,
-            head: Fingerprint::of(&file.head),
+            head: Fingerprint::from_bytes(&file.head),
             has_rotated_name: file.has_rotated_name,
             content,
         })
@@ -37,52 +37,52 @@ impl OpenedFile {
 /// The result of a lookup.
 pub(crate) struct Recovery {
     /// The file of each unfinished position, if it still exists.
-    pub located: Vec<Option<(OpenedFile, Match)>>,
+    pub located: Vec<Option<(OpenedFile, ContentMatch)>>,
     /// The files that have no position yet, from the oldest to the newest.
     pub missed: Vec<OpenedFile>,
     /// No file was created, renamed or removed during the lookup.
     pub is_consistent: bool,
 }
 
-/// Looks up the files of the `unfinished` positions, and the files that were rotated after them. `current`
+/// Looks up the files of the `unfinished` positions, and the files that were rotated after them. `current_inode`
 /// is the inode of the file at `path`.
 pub(crate) fn recover(
     index: &mut PositionIndex,
     labels: &str,
     path: &str,
-    current: u64,
+    current_inode: u64,
     unfinished: &[&Mark],
 ) -> Recovery {
     let log = Path::new(path);
     let marks = index.marks(labels, path);
-    let may_be_copied = marks.iter().any(|mark| mark.inode == current);
+    let may_be_copied = marks.iter().any(|mark| mark.inode == current_inode);
     let (files, snapshot) = generations::list(log);
-    let rotated = RotatedFiles::new(files, current, marks);
+    let rotated = RotatedFiles::new(files, current_inode, marks);
     let mut missed = rotated.missed(index, labels, path);
     let mut located = Vec::new();
     for mark in unfinished {
         let mut renamed = None;
-        let found = rotated.locate(mark, index, labels, path).or_else(|| {
-            if mark.inode != current {
+        let matched = rotated.locate(mark, index, labels, path).or_else(|| {
+            if mark.inode != current_inode {
                 renamed = generations::find_by_mark(log, mark);
             }
-            renamed.as_ref().map(|file| (file, Match::Same))
+            renamed.as_ref().map(|file| (file, ContentMatch::Same))
         });
-        if let Some((file, _)) = found {
+        if let Some((file, _)) = matched {
             rotated.claim(file.id);
             missed.retain(|other| other.id != file.id);
         }
-        located.push(found.and_then(|(file, match_kind)| Some((OpenedFile::new(file)?, match_kind))));
+        located.push(matched.and_then(|(file, match_kind)| Some((OpenedFile::new(file)?, match_kind))));
     }
     let mut missed: Vec<OpenedFile> = missed.into_iter().filter_map(OpenedFile::new).collect();
     // Between the copy and the truncation of `copytruncate`, the lines are read from the original.
     missed.pop_if(|newest| {
         may_be_copied
-            && Content::open(log, None)
+            && FileContent::open(log, None)
                 .and_then(|mut original| is_prefix(&mut newest.content, &mut original))
                 .unwrap_or(false)
     });
     let is_consistent =
-        snapshot.is_current() && fs::metadata(log).is_ok_and(|metadata| metadata.ino() == current);
+        snapshot.is_current() && fs::metadata(log).is_ok_and(|metadata| metadata.ino() == current_inode);
     Recovery { located, missed, is_consistent }
 }

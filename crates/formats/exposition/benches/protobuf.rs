@@ -239,7 +239,7 @@ fn plain_series(bencher: Bencher) {
 }
 
 #[divan::bench]
-fn plain_series_learnt(bencher: Bencher) {
+fn plain_series_first_scrape(bencher: Bencher) {
     let body = plain(7);
     bencher.counter(BytesCount::of_slice(&body)).bench_local(|| {
         let mut parser = ProtobufParser::default();

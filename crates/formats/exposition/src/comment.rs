@@ -44,7 +44,7 @@ pub(crate) fn read(
         Some([b'T', b'Y', b'P', b'E', b' ' | b'\t']) => (Keyword::Type, 5),
         Some([b'U', b'N', b'I', b'T', b' ' | b'\t']) => (Keyword::Unit, 5),
         _ if text.get(word) == Some(&0) => return Ok(Comment::EndOfBody),
-        _ => match keyword_with_nuls(&text[word..newline]) {
+        _ => match match_keyword_with_nuls(&text[word..newline]) {
             Some(found) => found,
             None => return Ok(Comment::Plain(newline)),
         },
@@ -59,7 +59,7 @@ pub(crate) fn read(
 
 /// Matches a keyword with NULs between its letters, which Prometheus skips. Returns the keyword and its
 /// length.
-fn keyword_with_nuls(line: &[u8]) -> Option<(Keyword, usize)> {
+fn match_keyword_with_nuls(line: &[u8]) -> Option<(Keyword, usize)> {
     let words: [(&[u8], _); 2] = [(b"HELP", Keyword::Help), (b"TYPE", Keyword::Type)];
     words.into_iter().find_map(|(word, keyword)| {
         let len = word
@@ -128,9 +128,11 @@ fn validate_help(text: &[u8], name: usize, newline: usize) -> Result<Comment<'_>
 fn plain_type(line: &[u8]) -> Option<MetricType> {
     let space = memchr::memrchr(b' ', line)?;
     let kind = metric_type(&line[space + 1..])?;
-    let other = |bytes: &[u8]| bytes.iter().fold(false, |other, &byte| other | !is_metric_byte(byte));
+    let has_invalid_byte = |bytes: &[u8]| {
+        bytes.iter().fold(false, |has_invalid_byte, &byte| has_invalid_byte | !is_metric_byte(byte))
+    };
     let (blocks, rest) = line[..space].as_chunks::<16>();
-    (!blocks.iter().any(|block| other(block)) && !other(rest)).then_some(kind)
+    (!blocks.iter().any(|block| has_invalid_byte(block)) && !has_invalid_byte(rest)).then_some(kind)
 }
 
 /// Like [`continues_metric`], but uses comparisons, which vectorize, instead of a lookup table.

@@ -31,7 +31,7 @@ pub fn open_metrics_float(value: f64) -> String {
     if value.fract() == 0.0 && value.abs() < 1e6 {
         return format!("{}.0", value as i64);
     }
-    let (mantissa, exponent) = shortest(value);
+    let (mantissa, exponent) = shortest_digits(value);
     if PLAIN_EXPONENTS.contains(&exponent) {
         return format_plain(&mantissa, exponent);
     }
@@ -43,7 +43,7 @@ pub fn open_metrics_float(value: f64) -> String {
 
 /// Returns the shortest mantissa that round-trips, with a decimal point after its first digit, and the
 /// decimal exponent. On a tie, Go chooses the even digit, while the standard library rounds up.
-fn shortest(value: f64) -> (String, i32) {
+fn shortest_digits(value: f64) -> (String, i32) {
     // The fast path for counters. Floats in this range are at most 1 apart, so every digit is needed.
     if value.fract() == 0.0 && value.abs() < MAX_EXACT_INTEGER {
         let mut digits = (value as i64).to_string();

@@ -77,18 +77,18 @@ impl ClassicHistograms {
         self.reset_histogram();
     }
 
-    /// Calls `parse` with a visitor that converts histograms and forwards events to `visitor`. `keep` selects
+    /// Calls `parse` with a visitor that converts histograms and forwards events to `visitor`. `keep_classic` selects
     /// whether the classic series are also forwarded.
     ///
     /// # Errors
     /// Returns the error of `parse`, or that of `visitor` if it rejects a converted histogram.
     pub fn with_converter<V: Visitor>(
         &mut self,
-        keep: bool,
+        keep_classic: bool,
         visitor: &mut V,
         parse: impl FnOnce(&mut ConvertingVisitor<'_, V>) -> Result<(), Error<V::Error>>,
     ) -> Result<(), Error<V::Error>> {
-        let mut converting = ConvertingVisitor { state: self, keep, inner: visitor, rejected: None };
+        let mut converting = ConvertingVisitor { state: self, keep_classic, inner: visitor, rejected: None };
         let parsed = parse(&mut converting);
         match converting.rejected {
             Some(rejected) => Err(Error::Rejected(rejected)),
@@ -207,7 +207,7 @@ fn learn<V: Visitor>(visitor: &mut V, text: &[u8]) -> Result<u32, V::Error> {
 #[derive(Debug)]
 pub struct ConvertingVisitor<'a, V: Visitor> {
     state: &'a mut ClassicHistograms,
-    keep: bool,
+    keep_classic: bool,
     inner: &'a mut V,
     /// A visitor error that could not be returned immediately.
     rejected: Option<V::Error>,
@@ -215,7 +215,7 @@ pub struct ConvertingVisitor<'a, V: Visitor> {
 
 impl<V: Visitor> ConvertingVisitor<'_, V> {
     /// Ends the histogram that is being collected.
-    fn close(&mut self) {
+    fn close_histogram(&mut self) {
         if self.rejected.is_none() {
             self.rejected = self.state.emit(self.inner).err();
         }
@@ -223,17 +223,17 @@ impl<V: Visitor> ConvertingVisitor<'_, V> {
 
     /// Makes a cached line the current one and returns its row. The visitor is consulted only if the line is
     /// forwarded.
-    fn enter(&mut self, index: usize, text: &[u8]) -> Option<u32> {
+    fn enter_line(&mut self, index: usize, text: &[u8]) -> Option<u32> {
         let line = self.state.lines.get(index);
         if self.state.collecting.is_some_and(|group| group != line.group) {
-            self.close();
+            self.close_histogram();
         }
         self.state.current = Some(index);
         if self.is_hidden(line.part) { Some(HIDDEN_ROW) } else { lookup_row(self.inner, text) }
     }
 
     fn is_hidden(&self, part: Part) -> bool {
-        !self.keep && part != Part::Other
+        !self.keep_classic && part != Part::Other
     }
 
     /// Returns the histogram part of the current line.
@@ -257,7 +257,7 @@ impl<V: Visitor> Visitor for ConvertingVisitor<'_, V> {
             return self.inner.expected(text);
         }
         let index = self.state.lines.expected(text, self.state.section)?;
-        self.enter(index, text)
+        self.enter_line(index, text)
     }
 
     fn find(&mut self, text: &[u8]) -> Option<u32> {
@@ -266,7 +266,7 @@ impl<V: Visitor> Visitor for ConvertingVisitor<'_, V> {
             return self.inner.find(text);
         }
         let index = self.state.lines.find(text, self.state.section)?;
-        self.enter(index, text)
+        self.enter_line(index, text)
     }
 
     fn learn(&mut self, series: Series<'_>) -> Result<u32, Self::Error> {
@@ -287,7 +287,7 @@ impl<V: Visitor> Visitor for ConvertingVisitor<'_, V> {
                     })
                 }
             };
-            if let Some(row) = self.enter(index, series.text()) {
+            if let Some(row) = self.enter_line(index, series.text()) {
                 return Ok(row);
             }
         }
@@ -337,7 +337,7 @@ impl<V: Visitor> Visitor for ConvertingVisitor<'_, V> {
     }
 
     fn metadata(&mut self, entry: Entry<'_>) {
-        self.close();
+        self.close_histogram();
         if let Entry::Type { family, kind } = entry {
             self.state.set_section(kind, Some(family));
         }
@@ -348,7 +348,7 @@ impl<V: Visitor> Visitor for ConvertingVisitor<'_, V> {
 
     #[inline]
     fn expected_comments(&mut self, rest: &[u8]) -> Option<Comments> {
-        self.close();
+        self.close_histogram();
         let comments = self.inner.expected_comments(rest)?;
         if let Some(kind) = comments.kind {
             let family =

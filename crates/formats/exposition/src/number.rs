@@ -251,8 +251,8 @@ mod tests {
             ("18446744073709551616", 18_446_744_073_709_551_616.0),
         ];
         for (text, expected) in cases {
-            let got = parse_value(text.as_bytes()).unwrap_or_else(|error| panic!("{text}: {error}"));
-            assert_eq!(got.to_bits(), expected.to_bits(), "{text}");
+            let actual = parse_value(text.as_bytes()).unwrap_or_else(|error| panic!("{text}: {error}"));
+            assert_eq!(actual.to_bits(), expected.to_bits(), "{text}");
         }
     }
 
@@ -355,11 +355,11 @@ mod tests {
         #[test]
         fn short_decimals_match_std(text in "-?[0-9]{1,12}(\\.[0-9]{0,10})?([eE][+-]?[0-9]{1,3})?") {
             let expected: f64 = text.parse().unwrap();
-            let got = parse_value(text.as_bytes());
+            let actual = parse_value(text.as_bytes());
             if expected.is_infinite() {
-                prop_assert_eq!(got.map(f64::to_bits), Err(NumberError::Range));
+                prop_assert_eq!(actual.map(f64::to_bits), Err(NumberError::Range));
             } else {
-                prop_assert_eq!(got.map(f64::to_bits), Ok(expected.to_bits()));
+                prop_assert_eq!(actual.map(f64::to_bits), Ok(expected.to_bits()));
             }
         }
     }

@@ -144,11 +144,11 @@ impl Parser {
             self.append_carry(&bytes[..=newline], visitor)?;
             bytes = &bytes[newline + 1..];
             if self.carry.len() >= self.retry_at {
-                self.retry(visitor)?;
+                self.parse_carry(visitor)?;
             }
         }
         if self.ended {
-            return self.after_end(bytes);
+            return self.check_after_end(bytes);
         }
         let used = self.lines(bytes, visitor)?;
         if !self.ended {
@@ -171,7 +171,7 @@ impl Parser {
         if self.carry.last().is_some_and(|last| *last != b'\n') {
             self.carry.push(b'\n');
         }
-        self.retry(visitor)?;
+        self.parse_carry(visitor)?;
         if !self.carry.is_empty() {
             return Err(self.error(&self.carry, Reason::Unterminated));
         }
@@ -183,7 +183,7 @@ impl Parser {
     }
 
     /// Checks input that follows the end marker.
-    fn after_end<E>(&self, bytes: &[u8]) -> Result<(), Error<E>> {
+    fn check_after_end<E>(&self, bytes: &[u8]) -> Result<(), Error<E>> {
         if self.format == Format::PrometheusText {
             return Ok(());
         }
@@ -201,7 +201,7 @@ impl Parser {
         let remaining = (self.max_line + 2).saturating_sub(self.carry.len());
         self.carry.extend_from_slice(&bytes[..bytes.len().min(remaining)]);
         if len(&self.carry) > self.max_line && self.retry_at > 0 && memchr(b'\n', &self.carry).is_some() {
-            self.retry(visitor)?;
+            self.parse_carry(visitor)?;
             if remaining < bytes.len() && !self.ended {
                 return self.append_carry(&bytes[remaining..], visitor);
             }
@@ -213,7 +213,7 @@ impl Parser {
     }
 
     /// Parses the lines in the carry buffer.
-    fn retry<V: Visitor>(&mut self, visitor: &mut V) -> Result<(), Error<V::Error>> {
+    fn parse_carry<V: Visitor>(&mut self, visitor: &mut V) -> Result<(), Error<V::Error>> {
         let carry = std::mem::take(&mut self.carry);
         let used = self.lines(&carry, visitor);
         self.carry = carry;

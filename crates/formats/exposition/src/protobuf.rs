@@ -118,7 +118,7 @@ impl ProtobufParser {
     pub fn feed<V: Visitor>(&mut self, mut bytes: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
         while !self.carry.is_empty() {
             // Complete either the length prefix, one byte at a time, or the message.
-            let (start, end) = match self.frame(&self.carry)? {
+            let (start, end) = match self.find_frame(&self.carry)? {
                 Some((start, end)) => (start, end),
                 None => (0, self.carry.len() + 1),
             };
@@ -130,13 +130,13 @@ impl ProtobufParser {
             }
             if start > 0 {
                 let mut carry = std::mem::take(&mut self.carry);
-                self.message(&carry[start..], visitor)?;
+                self.parse_message(&carry[start..], visitor)?;
                 carry.clear();
                 self.carry = carry;
             }
         }
-        while let Some((start, end)) = self.frame(bytes)?.filter(|(_, end)| *end <= bytes.len()) {
-            self.message(&bytes[start..end], visitor)?;
+        while let Some((start, end)) = self.find_frame(bytes)?.filter(|(_, end)| *end <= bytes.len()) {
+            self.parse_message(&bytes[start..end], visitor)?;
             bytes = &bytes[end..];
         }
         self.carry.extend_from_slice(bytes);
@@ -153,7 +153,7 @@ impl ProtobufParser {
 
     /// Returns the start and end of the first message in `bytes`, or `None` if its length prefix is
     /// incomplete.
-    fn frame<E>(&self, bytes: &[u8]) -> Result<Option<(usize, usize)>, Error<E>> {
+    fn find_frame<E>(&self, bytes: &[u8]) -> Result<Option<(usize, usize)>, Error<E>> {
         let mut length = 0;
         for (index, byte) in bytes.iter().take(MAX_LENGTH_BYTES).enumerate() {
             length |= u64::from(byte & 0x7f) << (7 * index);
@@ -167,9 +167,14 @@ impl ProtobufParser {
         if bytes.len() < MAX_LENGTH_BYTES { Ok(None) } else { Err(self.error(b"", ProtobufReason::Length)) }
     }
 
-    fn message<V: Visitor>(&mut self, message: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
+    fn parse_message<V: Visitor>(
+        &mut self,
+        parse_message: &[u8],
+        visitor: &mut V,
+    ) -> Result<(), Error<V::Error>> {
         let mut family = Family::default();
-        let result = family.read(message).map_err(Abort::from).and_then(|()| self.family(&family, visitor));
+        let result =
+            family.read(parse_message).map_err(Abort::from).and_then(|()| self.family(&family, visitor));
         result.map_err(|abort| match abort {
             Abort::Invalid(reason) => self.error(family.name, reason),
             Abort::Rejected(error) => Error::Rejected(error),

@@ -36,12 +36,12 @@ impl SeriesText {
     pub(crate) fn label(&mut self, name: &str, value: &str) {
         self.bytes.push(if self.braced { b',' } else { b'{' });
         self.braced = true;
-        let quote = !is_plain(name, |_| false);
-        self.bytes.extend(quote.then_some(b'"'));
+        let needs_quotes = !is_plain(name, |_| false);
+        self.bytes.extend(needs_quotes.then_some(b'"'));
         let start = self.bytes.len();
         self.push_escaped(name);
         let name = self.span(start);
-        self.bytes.extend(quote.then_some(b'"'));
+        self.bytes.extend(needs_quotes.then_some(b'"'));
         self.bytes.extend_from_slice(b"=\"");
         let start = self.bytes.len();
         self.push_escaped(value);

@@ -170,13 +170,13 @@ impl Spans {
             pos = brace;
         }
         match text.get(pos) {
-            Some(b'{') => self.braces(text, pos + 1),
+            Some(b'{') => self.lex_braces(text, pos + 1),
             Some(_) => Err(Reason::Start.into()),
             None => Err(LexError::Incomplete),
         }
     }
 
-    fn braces(&mut self, text: &[u8], mut pos: usize) -> Result<usize, LexError> {
+    fn lex_braces(&mut self, text: &[u8], mut pos: usize) -> Result<usize, LexError> {
         let mut token = next_token(text, &mut pos)?;
         loop {
             let (name, quoted) = match token {

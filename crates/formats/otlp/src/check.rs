@@ -103,7 +103,7 @@ fn check_packed(field_type: FieldType, mut packed: Reader<'_>) -> Result<(), Mal
 /// Copies a message, replacing invalid UTF-8 with U+FFFD. Clients in several languages truncate strings in
 /// the middle of a character.
 pub(crate) fn repair_utf8(mut rest: Reader<'_>, message: &'static Message, depth: u32, out: &mut Vec<u8>) {
-    while let (from, Ok(Some((number, value)))) = (rest.rest(), rest.field()) {
+    while let (field_start, Ok(Some((number, value)))) = (rest.rest(), rest.field()) {
         let field_type = message.field(number).map(|field| field.field_type);
         match (field_type, value) {
             (Some(FieldType::Text), Value::Bytes(text)) => {
@@ -112,7 +112,7 @@ pub(crate) fn repair_utf8(mut rest: Reader<'_>, message: &'static Message, depth
             (Some(FieldType::Message(inner)), Value::Bytes(content)) if depth > 0 => {
                 write::message(number, out, |out| repair_utf8(content, inner, depth - 1, out));
             }
-            _ => out.extend_from_slice(&from[..from.len() - rest.rest().len()]),
+            _ => out.extend_from_slice(&field_start[..field_start.len() - rest.rest().len()]),
         }
     }
 }
@@ -128,11 +128,11 @@ mod tests {
         fn fast_path_accepts_only_valid_attributes(
             key in "[a-z]{0,140}",
             text in "[a-zü]{0,140}",
-            damage in proptest::option::of((0_usize..20, any::<u8>())),
+            corruption in proptest::option::of((0_usize..20, any::<u8>())),
         ) {
             let mut pair = Vec::new();
             crate::value::write_pair(&key, &text.as_str().into(), &mut pair);
-            if let Some((at, byte)) = damage.filter(|(at, _)| *at < pair.len()) {
+            if let Some((at, byte)) = corruption.filter(|(at, _)| *at < pair.len()) {
                 pair[at] = byte;
             }
             prop_assert!(!is_plain_pair(&pair) || check(&pair, &KEY_VALUE).is_ok());

@@ -119,13 +119,13 @@ pub fn metric(
 /// Writes an integer data point.
 pub fn count(
     pairs: &EncodedAttributes,
-    span: TimeRange,
+    time_range: TimeRange,
     count: u64,
     exemplars: &[Exemplar],
     out: &mut Vec<u8>,
 ) {
     write::message(1, out, |out| {
-        span.write(out);
+        time_range.write(out);
         exemplars.iter().for_each(|exemplar| write::message(5, out, |out| exemplar.write(out)));
         write::fixed64(6, count, out);
         out.extend_from_slice(&pairs.0);
@@ -186,14 +186,14 @@ impl Histogram {
     pub fn write(
         &self,
         pairs: &EncodedAttributes,
-        span: TimeRange,
+        time_range: TimeRange,
         exemplars: &[Exemplar],
         bounds: &[f64],
         out: &mut Vec<u8>,
     ) {
         write::message(1, out, |out| match self {
             Self::Explicit(Buckets { sum, counts }) => {
-                span.write(out);
+                time_range.write(out);
                 write::fixed64(4, counts.iter().sum(), out);
                 write::fixed64(5, sum.to_bits(), out);
                 write::bytes(
@@ -211,7 +211,7 @@ impl Histogram {
             }
             Self::Exponential(exponential) => {
                 pairs.write(EXPONENTIAL_ATTRIBUTES, out);
-                span.write(out);
+                time_range.write(out);
                 exponential.write(out);
                 exemplars.iter().for_each(|exemplar| write::message(11, out, |out| exemplar.write(out)));
             }
@@ -270,11 +270,11 @@ impl Exponential {
         let mut merged = VecDeque::with_capacity(self.counts.len() / 2 + 1);
         let offset = self.offset >> 1;
         for (at, count) in self.counts.iter().enumerate() {
-            let to = (((self.offset + at as i32) >> 1) - offset) as usize;
-            if merged.len() <= to {
-                merged.resize(to + 1, 0);
+            let merged_index = (((self.offset + at as i32) >> 1) - offset) as usize;
+            if merged.len() <= merged_index {
+                merged.resize(merged_index + 1, 0);
             }
-            merged[to] += count;
+            merged[merged_index] += count;
         }
         (self.offset, self.counts) = (offset, merged);
         self.scale = self.scale.map(|scale| scale - 1);
@@ -308,7 +308,7 @@ mod tests {
     fn encoded_metrics_are_valid_otlp() {
         let mut pairs = EncodedAttributes::default();
         pairs.push("a", &1.into());
-        let span = TimeRange { start: 1, end: 2 };
+        let time_range = TimeRange { start: 1, end: 2 };
         let exemplars = [Exemplar { time: 2, value: 0.5, trace: vec![1; 16], span: vec![2; 8] }];
         let mut out = Vec::new();
         let bounds = [1.0, 10.0];
@@ -318,16 +318,16 @@ mod tests {
         });
         resource(&[], "s", &mut out, |out| {
             metric("calls", ["", ""], (MetricKind::Sum, true), out, |out| {
-                count(&pairs, span, 7, &exemplars, out)
+                count(&pairs, time_range, 7, &exemplars, out)
             });
             for histogram in &histograms {
                 metric("d", ["", "s"], (histogram.shape(), false), out, |out| {
-                    histogram.write(&pairs, span, &exemplars, &bounds, out)
+                    histogram.write(&pairs, time_range, &exemplars, &bounds, out)
                 });
             }
         });
-        let checked = Telemetry::validate(Kind::Metrics, Bytes::from(out.clone())).unwrap();
-        assert_eq!(checked.items(), 3);
+        let validated = Telemetry::validate(Kind::Metrics, Bytes::from(out.clone())).unwrap();
+        assert_eq!(validated.items(), 3);
         let json = crate::to_json(Kind::Metrics, &out);
         for part in [
             r#""asInt":"7""#,

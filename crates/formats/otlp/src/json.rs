@@ -83,11 +83,11 @@ struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
 /// files, but the Go collector accepts them, so this does too.
 fn matches_field_name(name: &str, key: &str) -> bool {
     let mut key = key.chars();
-    let same = name.chars().all(|letter| match key.next() {
+    let prefix_matches = name.chars().all(|letter| match key.next() {
         Some('_') => key.next().is_some_and(|next| next.to_ascii_uppercase() == letter),
         next => next == Some(letter),
     });
-    same && key.next().is_none()
+    prefix_matches && key.next().is_none()
 }
 
 /// Transcodes a repeated field.

@@ -176,8 +176,8 @@ impl<'a> Message<'a> {
             return fields_of(&added.fields).last().map(|(_, value)| value.into_owned());
         }
         let (mut rest, mut found) = (self.content, None);
-        while let Some(from) = seek(rest, number) {
-            let mut reader = Reader::new(from);
+        while let Some(field_start) = seek(rest, number) {
+            let mut reader = Reader::new(field_start);
             let Ok(Some((_, value))) = reader.field() else { break };
             (rest, found) = (reader.rest(), Some(value));
         }
@@ -283,14 +283,14 @@ impl<'a> Message<'a> {
     /// Returns all attributes.
     #[must_use]
     pub fn attributes(&self, number: u32) -> Vec<(Cow<'a, str>, Value<'a>)> {
-        let mut all = Vec::new();
+        let mut pairs = Vec::new();
         self.for_each_field(&mut |other, field| {
             if other == number {
-                all.push(value::raw_pair(field));
+                pairs.push(value::raw_pair(field));
             }
             true
         });
-        all
+        pairs
     }
 
     /// Replaces an attribute, or appends it if it is new.
@@ -446,8 +446,8 @@ mod tests {
         ) {
             let content = message(&[("a", 1.into()), ("b", "x".into())][..existing]);
             let (mut closed, mut open) = (Message::new(&content), Message::without(&content, |_| false));
-            for (sets, key, value) in edits {
-                if sets {
+            for (is_set, key, value) in edits {
+                if is_set {
                     closed.set_attribute(9, &key, &Value::Int(value));
                     open.set_attribute(9, &key, &Value::Int(value));
                 } else {

@@ -28,9 +28,9 @@ pub(crate) fn items(telemetry: &Telemetry) -> impl Iterator<Item = ItemRef<'_>> 
 }
 
 fn labels<'a>(resource: &Message<'a>, item: &Message<'a>, field: u32) -> Labels<'a> {
-    let own = item.attributes(field);
-    let all = resource.attributes(1).into_iter().chain(own);
-    all.map(|(name, value)| (name, value.to_text().into_owned().into())).collect()
+    let item_attributes = item.attributes(field);
+    let attributes = resource.attributes(1).into_iter().chain(item_attributes);
+    attributes.map(|(name, value)| (name, value.to_text().into_owned().into())).collect()
 }
 
 fn debug_item<'a>(
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
     use crate::from_json;
 
-    fn read(kind: Kind, json: &str) -> Vec<String> {
+    fn render_json(kind: Kind, json: &str) -> Vec<String> {
         let telemetry = Telemetry::validate(kind, from_json(kind, json.as_bytes()).unwrap().into()).unwrap();
         let items = items(&telemetry).map(|item| item.to_item());
         items.map(|item| format!("{} {} {}", item.time, item.text, item.labels)).collect()
@@ -108,7 +108,7 @@ mod tests {
     fn renders_spans_logs_and_metrics() {
         let resource = r#""resource":{"attributes":[{"key":"service.name","value":{"stringValue":"shop"}}]}"#;
         let span = r#"{"name":"GET /","spanId":"00000000000000a1","startTimeUnixNano":"5000000","endTimeUnixNano":"7500000","status":{"code":2}}"#;
-        let rendered = read(
+        let rendered = render_json(
             Kind::Traces,
             &format!(r#"{{"resourceSpans":[{{{resource},"scopeSpans":[{{"spans":[{span}]}}]}}]}}"#),
         );
@@ -117,14 +117,14 @@ mod tests {
             [r#"5 GET / (2.5ms, failed) {service.name="shop", span_id="00000000000000a1"}"#]
         );
         let record = r#"{"timeUnixNano":"1000000","severityNumber":9,"body":{"stringValue":"hello"}}"#;
-        let rendered = read(
+        let rendered = render_json(
             Kind::Logs,
             &format!(r#"{{"resourceLogs":[{{{resource},"scopeLogs":[{{"logRecords":[{record}]}}]}}]}}"#),
         );
         assert_eq!(rendered, [r#"1 hello {service.name="shop", severity="INFO"}"#]);
         let metric =
             r#"{"name":"sent","unit":"By","sum":{"dataPoints":[{"timeUnixNano":"1000000","asInt":"7"}]}}"#;
-        let rendered = read(
+        let rendered = render_json(
             Kind::Metrics,
             &format!(r#"{{"resourceMetrics":[{{{resource},"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#),
         );

@@ -162,12 +162,12 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
         let open = OpenMessage::new([1, 2][depth], varint_len(content.len() as u64), &mut self.out);
         let header_at = self.out.len();
         let mut header_len = self.write_header(depth, header_at, 0);
-        let (mut inner, mut kept) = (0, 0);
+        let (mut child_count, mut retained_count) = (0, 0);
         for content in group.children() {
-            inner += 1;
-            kept += usize::from(self.rewrite_child(content, depth));
+            child_count += 1;
+            retained_count += usize::from(self.rewrite_child(content, depth));
         }
-        if inner > 0 && kept == 0 {
+        if child_count > 0 && retained_count == 0 {
             open.remove(&mut self.out);
             return false;
         }
@@ -235,18 +235,18 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
         let header_at = self.out.len();
         self.entry.metric.write(&mut self.out);
         let header_end = self.out.len();
-        let inner = OpenMessage::new(shape as u32, varint_len(data.len() as u64), &mut self.out);
-        let (mut points, mut kept) = (0, 0);
+        let open_data = OpenMessage::new(shape as u32, varint_len(data.len() as u64), &mut self.out);
+        let (mut points, mut retained_count) = (0, 0);
         for (_, point) in length_delimited_fields(Reader::new(data)).filter(|(number, _)| *number == 1) {
             points += 1;
-            kept += usize::from(self.rewrite_item(1, point));
+            retained_count += usize::from(self.rewrite_item(1, point));
         }
-        if points > 0 && kept == 0 {
+        if points > 0 && retained_count == 0 {
             open.remove(&mut self.out);
             return false;
         }
         self.entry.data.write(&mut self.out);
-        inner.close(&mut self.out);
+        open_data.close(&mut self.out);
         self.is_changed |= self.entry.data.is_changed() || self.entry.metric.is_changed();
         if self.entry.metric.is_changed() {
             let mut header = Vec::new();

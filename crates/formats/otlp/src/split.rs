@@ -14,7 +14,7 @@ impl Telemetry {
     #[must_use]
     pub fn split(self, max_items: usize, max_bytes: usize) -> Vec<Self> {
         let kind = self.kind();
-        let (mut pieces, mut last) = (Vec::new(), Self::empty(kind));
+        let (mut pieces, mut current) = (Vec::new(), Self::empty(kind));
         let (mut items, mut bytes) = (0, 0);
         for part in self.into_parts() {
             if part.items == 0 {
@@ -23,25 +23,25 @@ impl Telemetry {
             }
             if part.items + items <= max_items && part.bytes.len() + bytes <= max_bytes {
                 (items, bytes) = (items + part.items, bytes + part.bytes.len());
-                last.push(part);
+                current.push(part);
                 continue;
             }
             let capacity = (max_items.saturating_sub(items), max_bytes.saturating_sub(bytes));
             for piece in split_part(kind, &part, capacity, (max_items, max_bytes)) {
                 if piece.items + items > max_items || piece.bytes.len() + bytes > max_bytes {
-                    let full = replace(&mut last, Self::empty(kind));
+                    let full = replace(&mut current, Self::empty(kind));
                     if !full.is_empty() {
                         pieces.push(full);
                     }
                     (items, bytes) = (0, 0);
                 }
                 (items, bytes) = (items + piece.items, bytes + piece.bytes.len());
-                last.push(piece);
+                current.push(piece);
             }
             part.receipt.acknowledge(); // the pieces hold their own receipts
         }
-        if !last.is_empty() {
-            pieces.push(last);
+        if !current.is_empty() {
+            pieces.push(current);
         }
         pieces
     }
@@ -129,9 +129,9 @@ impl<'a> Splitter<'a> {
         let before = (self.out.len(), self.items);
         let open = OpenMessage::new(number, 3, &mut self.out);
         let mut rest = Reader::new(content);
-        while let (from, Ok(Some((number, _)))) = (rest.rest(), rest.field()) {
+        while let (field_start, Ok(Some((number, _)))) = (rest.rest(), rest.field()) {
             if self.classify_field(depth, number).is_none() {
-                self.out.extend_from_slice(&from[..from.len() - rest.rest().len()]);
+                self.out.extend_from_slice(&field_start[..field_start.len() - rest.rest().len()]);
             }
         }
         self.frames.push(Frame { number, content, open, before });

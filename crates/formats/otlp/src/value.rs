@@ -93,8 +93,9 @@ impl<'a> Value<'a> {
             Self::Bytes(bytes) => Value::Bytes(bytes.into_owned().into()),
             Self::List(values) => Value::List(values.into_iter().map(Value::into_owned).collect()),
             Self::Map(pairs) => {
-                let own = |(key, value): (Cow<'_, str>, Self)| (key.into_owned().into(), value.into_owned());
-                Value::Map(pairs.into_iter().map(own).collect())
+                let to_owned_pair =
+                    |(key, value): (Cow<'_, str>, Self)| (key.into_owned().into(), value.into_owned());
+                Value::Map(pairs.into_iter().map(to_owned_pair).collect())
             }
         }
     }
@@ -265,13 +266,13 @@ pub(crate) fn key(content: &[u8]) -> &[u8] {
 
 /// Whether a `KeyValue` has this key.
 #[inline]
-pub(crate) fn has_key(pair: &[u8], wanted: &str) -> bool {
+pub(crate) fn has_key(pair: &[u8], expected_key: &str) -> bool {
     match pair {
         // The key is usually short and the first field.
         [0x0a, len @ ..0x80, rest @ ..] => {
-            usize::from(*len) == wanted.len() && rest.starts_with(wanted.as_bytes())
+            usize::from(*len) == expected_key.len() && rest.starts_with(expected_key.as_bytes())
         }
-        _ => key(pair) == wanted.as_bytes(),
+        _ => key(pair) == expected_key.as_bytes(),
     }
 }
 

@@ -40,7 +40,7 @@ impl Condition {
 #[derive(Debug)]
 pub(crate) enum Predicate {
     Constant(bool),
-    Compared(Box<(Expression, Comparison, Expression)>),
+    Comparison(Box<(Expression, Comparison, Expression)>),
     Call(Box<Converter>),
     Not(Box<Predicate>),
     All(Vec<Predicate>),
@@ -48,8 +48,8 @@ pub(crate) enum Predicate {
 }
 
 impl Predicate {
-    pub(crate) fn compile(logic: &BoolExpr, compiler: Compiler) -> Result<Self, CompileError> {
-        Ok(match logic {
+    pub(crate) fn compile(expr: &BoolExpr, compiler: Compiler) -> Result<Self, CompileError> {
+        Ok(match expr {
             BoolExpr::Or(terms) => Self::compile_terms(terms, true, compiler)?,
             BoolExpr::And(terms) => Self::compile_terms(terms, false, compiler)?,
             BoolExpr::Not(inner) => match Self::compile(inner, compiler)? {
@@ -62,7 +62,7 @@ impl Predicate {
                 if let (Expression::Constant(left), Expression::Constant(right)) = (&left, &right) {
                     return Ok(Self::Constant(comparison.evaluate(left, right)));
                 }
-                Self::Compared(Box::new((left, comparison, right)))
+                Self::Comparison(Box::new((left, comparison, right)))
             }
             BoolExpr::Plain(node) => match &node.kind {
                 NodeKind::Call(call) => Self::Call(Box::new(compiler.converter(call)?)),
@@ -88,25 +88,25 @@ impl Predicate {
         })
     }
 
-    pub(crate) fn evaluate(&self, view: EvalContext<'_, '_>) -> Result<bool, RunError> {
+    pub(crate) fn evaluate(&self, eval_context: EvalContext<'_, '_>) -> Result<bool, RunError> {
         match self {
             Self::Constant(flag) => Ok(*flag),
-            Self::Compared(sides) => {
-                let (left, comparison, right) = sides.as_ref();
-                let left = left.eval(view)?;
+            Self::Comparison(operands) => {
+                let (left, comparison, right) = operands.as_ref();
+                let left = left.eval(eval_context)?;
                 match right {
                     Expression::Constant(right) => Ok(comparison.evaluate(&left, right)),
-                    _ => Ok(comparison.evaluate(&left, &right.eval(view)?)),
+                    _ => Ok(comparison.evaluate(&left, &right.eval(eval_context)?)),
                 }
             }
-            Self::Call(call) => match call.eval(view)? {
+            Self::Call(call) => match call.eval(eval_context)? {
                 Datum::Plain(Value::Bool(flag)) => Ok(flag),
                 other => other.type_mismatch("a boolean from a function used as a condition"),
             },
-            Self::Not(predicate) => predicate.evaluate(view).map(|flag| !flag),
+            Self::Not(predicate) => predicate.evaluate(eval_context).map(|flag| !flag),
             Self::All(predicates) => {
                 for predicate in predicates {
-                    if !predicate.evaluate(view)? {
+                    if !predicate.evaluate(eval_context)? {
                         return Ok(false);
                     }
                 }
@@ -114,7 +114,7 @@ impl Predicate {
             }
             Self::Any(predicates) => {
                 for predicate in predicates {
-                    if predicate.evaluate(view)? {
+                    if predicate.evaluate(eval_context)? {
                         return Ok(true);
                     }
                 }

@@ -123,38 +123,38 @@ impl Expression {
     }
 
     /// Evaluates the expression. A path to a missing value yields `nil`.
-    pub(crate) fn eval<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    pub(crate) fn eval<'v>(&'v self, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
         match self {
             Self::Constant(datum) => Ok(constant(datum)),
-            Self::Path(path) => path.read(view),
-            Self::Call(call) => call.eval(view),
+            Self::Path(path) => path.read(eval_context),
+            Self::Call(call) => call.eval(eval_context),
             Self::List(elements) => {
-                let values = elements.iter().map(|element| element.eval(view)?.into_value());
+                let values = elements.iter().map(|element| element.eval(eval_context)?.into_value());
                 Ok(Datum::Plain(Value::List(values.collect::<Result<_, _>>()?)))
             }
             Self::Map(elements) => {
                 let pair = |(key, value): &'v (Box<str>, Self)| {
-                    Ok((key.as_ref().into(), value.eval(view)?.into_value()?))
+                    Ok((key.as_ref().into(), value.eval(eval_context)?.into_value()?))
                 };
                 Ok(Datum::Plain(Value::Map(elements.iter().map(pair).collect::<Result<_, RunError>>()?)))
             }
-            Self::Negated(inner) => number::negate(&inner.eval(view)?),
+            Self::Negated(inner) => number::negate(&inner.eval(eval_context)?),
             Self::Arithmetic(operands) => {
                 let (left, operator, right) = operands.as_ref();
-                number::apply_operator(&left.eval(view)?, *operator, &right.eval(view)?)
+                number::apply_operator(&left.eval(eval_context)?, *operator, &right.eval(eval_context)?)
             }
         }
     }
 }
 
 impl Converter {
-    pub(crate) fn eval<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    pub(crate) fn eval<'v>(&'v self, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
         let Implementation::Converter(function) = self.definition.implementation else {
             return Err("this function does not return a value".into());
         };
-        let mut datum = function(&self.arguments, view)?;
+        let mut datum = function(&self.arguments, eval_context)?;
         for key in &self.keys {
-            datum = index_strictly(datum, key, view)?;
+            datum = index_strictly(datum, key, eval_context)?;
         }
         Ok(datum)
     }
@@ -164,18 +164,18 @@ impl Converter {
 fn index_strictly<'v>(
     datum: Datum<'v>,
     key: &'v Key,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
     match datum {
         Datum::Plain(Value::Map(pairs)) => {
-            let name = key.name(view)?;
+            let name = key.name(eval_context)?;
             let found = pairs.into_iter().find(|(other, _)| *other == name);
             found
                 .map(|(_, value)| Datum::Plain(value))
                 .ok_or_else(|| format!("the result has no key {name:?}").into())
         }
         Datum::Plain(Value::List(mut values)) => {
-            let index = key.index(values.len(), view)?;
+            let index = key.index(values.len(), eval_context)?;
             Ok(Datum::Plain(values.swap_remove(index)))
         }
         other => other.type_mismatch("a list or a map to index"),

@@ -25,17 +25,17 @@ pub fn infer<'t>(
     let mut texts = Vec::new();
     for (at, text) in statements.into_iter().enumerate() {
         let mut names = UsedNames::default();
-        let read = parser::statement(text).map(|tree| {
+        let parsed = parser::statement(text).map(|tree| {
             names.call(&tree.edit);
-            tree.condition.iter().for_each(|condition| names.logic(condition));
+            tree.condition.iter().for_each(|condition| names.bool_expr(condition));
         });
-        read.map_err(|error| error.in_text(text).in_item("statement", at + 1))?;
+        parsed.map_err(|error| error.in_text(text).in_item("statement", at + 1))?;
         texts.push(("statement", at + 1, text, names));
     }
     for (at, text) in conditions.into_iter().enumerate() {
         let mut names = UsedNames::default();
-        let read = parser::condition(text).map(|tree| names.logic(&tree));
-        read.map_err(|error| error.in_text(text).in_item("condition", at + 1))?;
+        let parsed = parser::condition(text).map(|tree| names.bool_expr(&tree));
+        parsed.map_err(|error| error.in_text(text).in_item("condition", at + 1))?;
         texts.push(("condition", at + 1, text, names));
     }
     let mut lowest: Option<Context> = None;
@@ -60,13 +60,14 @@ pub fn infer<'t>(
     };
     let defines_all =
         |context: Context| texts.iter().all(|(.., names)| names.first_undefined(context).is_none());
-    let below = Context::ALL.into_iter().filter(|context| context.applies_to(kind) && *context != lowest);
-    let mut below =
-        below.filter(|context| context.prefixes().iter().any(|(name, ..)| *name == lowest.name()));
+    let lower_contexts =
+        Context::ALL.into_iter().filter(|context| context.applies_to(kind) && *context != lowest);
+    let mut lower_contexts =
+        lower_contexts.filter(|context| context.prefixes().iter().any(|(name, ..)| *name == lowest.name()));
     if defines_all(lowest) {
         return Ok(lowest);
     }
-    if let Some(context) = below.find(|context| defines_all(*context)) {
+    if let Some(context) = lower_contexts.find(|context| defines_all(*context)) {
         return Ok(context);
     }
     for (item_kind, number, text, names) in &texts {
@@ -108,8 +109,8 @@ fn path_context(path: &Path, kind: Kind) -> Result<Context, CompileError> {
                 )
             }
             None => {
-                let own = example_context(kind).name();
-                format!("`{name}` must start with a context name, such as `{own}.{name}`")
+                let example = example_context(kind).name();
+                format!("`{name}` must start with a context name, such as `{example}.{name}`")
             }
         };
         CompileError::new(path.at, message)
@@ -138,10 +139,10 @@ impl UsedNames {
         call.keys.iter().for_each(|key| self.node(key));
     }
 
-    fn logic(&mut self, logic: &BoolExpr) {
-        match logic {
-            BoolExpr::Or(terms) | BoolExpr::And(terms) => terms.iter().for_each(|term| self.logic(term)),
-            BoolExpr::Not(inner) => self.logic(inner),
+    fn bool_expr(&mut self, bool_expr: &BoolExpr) {
+        match bool_expr {
+            BoolExpr::Or(terms) | BoolExpr::And(terms) => terms.iter().for_each(|term| self.bool_expr(term)),
+            BoolExpr::Not(inner) => self.bool_expr(inner),
             BoolExpr::Comparison(left, _, right) => {
                 self.node(left);
                 self.node(right);

@@ -78,10 +78,13 @@ fn next(text: &str) -> Result<(Token<'_>, usize), String> {
     if has_dot && integer_digits + fraction > 0 {
         let mut len = integer_digits + 1 + fraction;
         if matches!(text.as_bytes().get(len), Some(b'e' | b'E')) {
-            let signed = usize::from(matches!(text.as_bytes().get(len + 1), Some(b'+' | b'-')));
-            let digits =
-                if len + 1 + signed <= text.len() { count(len + 1 + signed, u8::is_ascii_digit) } else { 0 };
-            len += if digits > 0 { 1 + signed + digits } else { 0 };
+            let sign_len = usize::from(matches!(text.as_bytes().get(len + 1), Some(b'+' | b'-')));
+            let digits = if len + 1 + sign_len <= text.len() {
+                count(len + 1 + sign_len, u8::is_ascii_digit)
+            } else {
+                0
+            };
+            len += if digits > 0 { 1 + sign_len + digits } else { 0 };
         }
         return Ok((Token::Double(&text[..len]), len));
     }

@@ -148,8 +148,8 @@ fn unknown_path_error(path: &Path, name: &str, group: &str, context: Context) ->
     let message = format!("`{group}` has no field `{name}`");
     let fields = groups.iter().find(|(name, ..)| *name == group).map_or(&[][..], |(.., fields)| fields);
     let prefixes = groups.iter().map(|(name, ..)| *name).filter(|_| path.fields.len() > 1);
-    let own = fields.iter().map(|(candidate, _)| (name, *candidate));
-    let pairs = own.chain(prefixes.map(|start| (first.name.as_str(), start)));
+    let field_pairs = fields.iter().map(|(candidate, _)| (name, *candidate));
+    let pairs = field_pairs.chain(prefixes.map(|start| (first.name.as_str(), start)));
     let message = match syntax::nearest(pairs) {
         Some(suggestion) => format!("{message}; {suggestion}"),
         None => with_suggestion(message, name, ["cache"]),
@@ -170,20 +170,24 @@ impl Key {
     }
 
     /// Evaluates the key as a map key.
-    pub(crate) fn name<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
+    pub(crate) fn name<'v>(&'v self, eval_context: EvalContext<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
         match self {
             Self::Name(name) => Ok(Cow::Borrowed(name)),
             Self::Index(_) => Err("a map key must be a string, not a number".into()),
-            Self::Computed(key) => key.eval(view)?.into_text(),
+            Self::Computed(key) => key.eval(eval_context)?.into_text(),
         }
     }
 
     /// Evaluates the key as an index into a list of length `len`.
-    pub(crate) fn index<'v>(&'v self, len: usize, view: EvalContext<'_, 'v>) -> Result<usize, RunError> {
+    pub(crate) fn index<'v>(
+        &'v self,
+        len: usize,
+        eval_context: EvalContext<'_, 'v>,
+    ) -> Result<usize, RunError> {
         let index = match self {
             Self::Name(_) => return Err("a list index must be a number, not a string".into()),
             Self::Index(index) => *index,
-            Self::Computed(key) => key.eval(view)?.into_int()?,
+            Self::Computed(key) => key.eval(eval_context)?.into_int()?,
         };
         let index = usize::try_from(index).ok().filter(|index| *index < len);
         index.ok_or_else(|| format!("index out of bounds for a list of length {len}").into())
@@ -194,19 +198,19 @@ impl Key {
 pub(crate) fn descend<'v>(
     mut value: Value<'v>,
     keys: &'v [Key],
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
     for key in keys {
         value = match value {
             Value::Map(pairs) => {
-                let name = key.name(view)?;
+                let name = key.name(eval_context)?;
                 match pairs.into_iter().find(|(other, _)| *other == name) {
                     Some((_, value)) => value,
                     None => return Ok(crate::datum::NIL),
                 }
             }
             Value::List(mut values) => {
-                let index = key.index(values.len(), view)?;
+                let index = key.index(values.len(), eval_context)?;
                 values.swap_remove(index)
             }
             other => return Err(format!("{} cannot be indexed", crate::datum::type_name(&other)).into()),
@@ -224,15 +228,15 @@ pub(crate) fn store_at<'v>(
     mut root: &mut Value<'v>,
     keys: &'v [Key],
     value: Value<'v>,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
 ) -> Result<(), RunError> {
     for key in keys {
         if *root == Value::Empty {
-            *root = new_container(key, view)?;
+            *root = new_container(key, eval_context)?;
         }
         root = match root {
             Value::Map(pairs) => {
-                let name = key.name(view)?;
+                let name = key.name(eval_context)?;
                 let at = pairs.iter().position(|(other, _)| *other == name).unwrap_or(pairs.len());
                 if at == pairs.len() {
                     pairs.push((name, Value::Empty));
@@ -240,7 +244,7 @@ pub(crate) fn store_at<'v>(
                 &mut pairs[at].1
             }
             Value::List(values) => {
-                let index = key.index(values.len(), view)?;
+                let index = key.index(values.len(), eval_context)?;
                 &mut values[index]
             }
             other => return Err(format!("{} cannot be indexed", crate::datum::type_name(other)).into()),
@@ -251,11 +255,11 @@ pub(crate) fn store_at<'v>(
 }
 
 /// Creates an empty map or list that `key` can index.
-fn new_container<'v>(key: &'v Key, view: EvalContext<'_, 'v>) -> Result<Value<'v>, RunError> {
+fn new_container<'v>(key: &'v Key, eval_context: EvalContext<'_, 'v>) -> Result<Value<'v>, RunError> {
     let index = match key {
         Key::Name(_) => return Ok(Value::Map(Vec::new())),
         Key::Index(index) => *index,
-        Key::Computed(key) => match key.eval(view)? {
+        Key::Computed(key) => match key.eval(eval_context)? {
             Datum::Plain(Value::Text(_)) => return Ok(Value::Map(Vec::new())),
             other => other.into_int()?,
         },

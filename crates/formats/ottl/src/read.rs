@@ -12,11 +12,11 @@ use crate::points::{self, data_of};
 
 impl ResolvedPath {
     /// Returns the value, or `nil` if it is missing.
-    pub(crate) fn read<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-        let Some(access) = self.access else { return self.read_cache(view) };
-        let message = view.message(self.part);
+    pub(crate) fn read<'v>(&'v self, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+        let Some(access) = self.access else { return self.read_cache(eval_context) };
+        let message = eval_context.message(self.part);
         Ok(match access {
-            Access::Attributes(number) => return self.attributes(message, number, view),
+            Access::Attributes(number) => return self.attributes(message, number, eval_context),
             Access::Text(number) => text(message, number),
             Access::Count(number) | Access::Flags(number, _) => (message.number(number) as u32 as i64).into(),
             Access::Enum(number) => (message.number(number) as i32 as i64).into(),
@@ -28,7 +28,7 @@ impl ResolvedPath {
             Access::IdText(number, _) => otlp::hex(&id::<8>(message, number)).into(),
             Access::Value(number) => {
                 let value = message.value(number).unwrap_or_default();
-                return descend(value, &self.keys, view);
+                return descend(value, &self.keys, eval_context);
             }
             Access::ValueText(number) => {
                 Datum::Plain(Value::Text(stringify(&message.value(number).unwrap_or_default())))
@@ -38,23 +38,23 @@ impl ResolvedPath {
             Access::StatusMessage => Message::new(&message.bytes(15)).text(2).into_owned().into(),
             Access::Messages(number) => messages(self.name, message, number),
             Access::TraceState => self.trace_state(message),
-            Access::EventIndex => match view.scratch.event {
+            Access::EventIndex => match eval_context.scratch.event {
                 Some(index) => (index as i64).into(),
                 None => return Err("the span event index is not set".into()),
             },
-            Access::Metric(field) => self.metric(field, view),
-            Access::Point(field) => return self.point(field, view),
+            Access::Metric(field) => self.metric(field, eval_context),
+            Access::Point(field) => return self.point(field, eval_context),
         })
     }
 
-    fn read_cache<'v>(&'v self, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-        let cache = &view.scratch.cache;
+    fn read_cache<'v>(&'v self, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+        let cache = &eval_context.scratch.cache;
         let Some((first, rest)) = self.keys.split_first() else {
             return Ok(Datum::Plain(Value::Map(cache.clone())));
         };
-        let name = first.name(view)?;
+        let name = first.name(eval_context)?;
         match cache.iter().find(|(key, _)| *key == name) {
-            Some((_, value)) => descend(value.clone(), rest, view),
+            Some((_, value)) => descend(value.clone(), rest, eval_context),
             None => Ok(NIL),
         }
     }
@@ -63,14 +63,14 @@ impl ResolvedPath {
         &'v self,
         message: &Message<'v>,
         number: u32,
-        view: EvalContext<'_, 'v>,
+        eval_context: EvalContext<'_, 'v>,
     ) -> Result<Datum<'v>, RunError> {
         let Some((first, rest)) = self.keys.split_first() else {
             return Ok(Datum::Plain(Value::Map(message.attributes(number))));
         };
-        match message.attribute(number, &first.name(view)?) {
+        match message.attribute(number, &first.name(eval_context)?) {
             Some(value) if rest.is_empty() => Ok(Datum::Plain(value)),
-            Some(value) => descend(value, rest, view),
+            Some(value) => descend(value, rest, eval_context),
             None => Ok(NIL),
         }
     }
@@ -84,8 +84,8 @@ impl ResolvedPath {
         members.find(|(name, _)| *name == key.as_ref()).map_or("", |(_, value)| value).to_owned().into()
     }
 
-    fn metric<'v>(&self, field: MetricField, view: EvalContext<'_, 'v>) -> Datum<'v> {
-        let (shape, data) = data_of(self.part, view.entry);
+    fn metric<'v>(&self, field: MetricField, eval_context: EvalContext<'_, 'v>) -> Datum<'v> {
+        let (shape, data) = data_of(self.part, eval_context.entry);
         let Some(shape) = shape else { return if field == MetricField::Type { 0.into() } else { NIL } };
         match field {
             MetricField::Type => points::type_of(shape).into(),
@@ -100,11 +100,15 @@ impl ResolvedPath {
         }
     }
 
-    fn point<'v>(&'v self, field: PointField, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-        let message = &view.entry.item;
-        let Some(number) = points::number(field, view.entry.shape) else { return Ok(NIL) };
+    fn point<'v>(
+        &'v self,
+        field: PointField,
+        eval_context: EvalContext<'_, 'v>,
+    ) -> Result<Datum<'v>, RunError> {
+        let message = &eval_context.entry.item;
+        let Some(number) = points::number(field, eval_context.entry.shape) else { return Ok(NIL) };
         Ok(match field {
-            PointField::Attributes => return self.attributes(message, number, view),
+            PointField::Attributes => return self.attributes(message, number, eval_context),
             PointField::Double | PointField::Sum => Datum::double(message.double(number).unwrap_or_default()),
             PointField::Int | PointField::Count | PointField::ZeroCount => {
                 (message.number(number) as i64).into()

@@ -22,12 +22,12 @@ impl ResolvedPath {
         scratch: &mut Scratch,
         datum: Datum<'v>,
     ) -> Result<(), RunError> {
-        let Some(access) = self.access else { return self.put_cache(entry, scratch, datum) };
+        let Some(access) = self.access else { return self.write_cache(entry, scratch, datum) };
         match access {
-            Access::Attributes(number) => return self.put_attributes(number, entry, scratch, datum),
-            Access::Value(number) => return self.put_value(number, entry, scratch, datum),
-            Access::Point(field) => return self.put_point(field, entry, scratch, datum),
-            Access::Metric(field) => return self.put_metric(field, entry, datum),
+            Access::Attributes(number) => return self.write_attributes(number, entry, scratch, datum),
+            Access::Value(number) => return self.write_value(number, entry, scratch, datum),
+            Access::Point(field) => return self.write_point(field, entry, scratch, datum),
+            Access::Metric(field) => return self.write_metric(field, entry, datum),
             _ => {}
         }
         let message = message_mut(entry, self.part);
@@ -80,14 +80,14 @@ impl ResolvedPath {
                 let text = datum.into_text()?;
                 edit_nested(message, 15, |status| set_text(status, 2, text));
             }
-            Access::Messages(number) => put_messages(message, number, self.name, datum)?,
-            Access::TraceState => self.put_trace_state(message, datum)?,
+            Access::Messages(number) => write_messages(message, number, self.name, datum)?,
+            Access::TraceState => self.write_trace_state(message, datum)?,
             _ => return Err("the event index is read-only".into()),
         }
         Ok(())
     }
 
-    fn put_cache<'v, 'a: 'v>(
+    fn write_cache<'v, 'a: 'v>(
         &'v self,
         entry: &Entry<'a>,
         scratch: &mut Scratch,
@@ -112,7 +112,7 @@ impl ResolvedPath {
         Ok(())
     }
 
-    fn put_attributes<'v, 'a: 'v>(
+    fn write_attributes<'v, 'a: 'v>(
         &'v self,
         number: u32,
         entry: &mut Entry<'a>,
@@ -125,12 +125,12 @@ impl ResolvedPath {
             message_mut(entry, self.part).set_attributes(number, &pairs);
             return Ok(());
         };
-        let view = EvalContext { entry, scratch };
-        let name = first.name(view)?;
+        let eval_context = EvalContext { entry, scratch };
+        let name = first.name(eval_context)?;
         let mut value = datum.into_value()?;
         if !rest.is_empty() {
-            let mut root = view.message(self.part).attribute(number, &name).unwrap_or_default();
-            store_at(&mut root, rest, value, view)?;
+            let mut root = eval_context.message(self.part).attribute(number, &name).unwrap_or_default();
+            store_at(&mut root, rest, value, eval_context)?;
             value = root;
         }
         check_depth(&value, MAX_DEPTH)?;
@@ -139,7 +139,7 @@ impl ResolvedPath {
     }
 
     /// Writes a log record's body.
-    fn put_value<'v, 'a: 'v>(
+    fn write_value<'v, 'a: 'v>(
         &'v self,
         number: u32,
         entry: &mut Entry<'a>,
@@ -148,12 +148,12 @@ impl ResolvedPath {
     ) -> Result<(), RunError> {
         let mut value = datum.into_value()?;
         if !self.keys.is_empty() {
-            let view = EvalContext { entry, scratch };
-            let mut root = view.message(self.part).value(number).unwrap_or_default();
+            let eval_context = EvalContext { entry, scratch };
+            let mut root = eval_context.message(self.part).value(number).unwrap_or_default();
             if !matches!(root, Value::Map(_) | Value::List(_)) {
                 return Err(format!("{} cannot be indexed", crate::datum::type_name(&root)).into());
             }
-            store_at(&mut root, &self.keys, value, view)?;
+            store_at(&mut root, &self.keys, value, eval_context)?;
             value = root;
         }
         check_depth(&value, MAX_DEPTH)?;
@@ -161,7 +161,7 @@ impl ResolvedPath {
         Ok(())
     }
 
-    fn put_trace_state(&self, message: &mut Message<'_>, datum: Datum<'_>) -> Result<(), RunError> {
+    fn write_trace_state(&self, message: &mut Message<'_>, datum: Datum<'_>) -> Result<(), RunError> {
         let value = datum.into_text()?;
         let Some(Key::Name(key)) = self.keys.first() else {
             set_text(message, 3, value);
@@ -178,7 +178,7 @@ impl ResolvedPath {
         Ok(())
     }
 
-    fn put_metric(
+    fn write_metric(
         &self,
         field: MetricField,
         entry: &mut Entry<'_>,
@@ -205,13 +205,13 @@ impl ResolvedPath {
             MetricField::DataPoints if self.part == EntryPart::Metric => {
                 return Err("cannot replace the data points of a metric while editing one of them".into());
             }
-            MetricField::DataPoints => put_messages(&mut data, 1, points::point_type_name(shape), datum)?,
+            MetricField::DataPoints => write_messages(&mut data, 1, points::point_type_name(shape), datum)?,
         }
-        put_data(self.part, entry, shape, data);
+        write_data(self.part, entry, shape, data);
         Ok(())
     }
 
-    fn put_point<'v, 'a: 'v>(
+    fn write_point<'v, 'a: 'v>(
         &'v self,
         field: PointField,
         entry: &mut Entry<'a>,
@@ -224,7 +224,7 @@ impl ResolvedPath {
             );
         };
         if field == PointField::Attributes {
-            return self.put_attributes(number, entry, scratch, datum);
+            return self.write_attributes(number, entry, scratch, datum);
         }
         let shape = entry.shape;
         let point = &mut entry.item;
@@ -262,8 +262,8 @@ impl ResolvedPath {
                 ints(datum)?.into_iter().for_each(|count| write::varint(count, &mut packed));
                 edit_nested(point, number, |buckets| buckets.set(2, Some(FieldValue::Bytes(packed.into()))));
             }
-            PointField::Buckets(_) => put_messages(point, number, "buckets", datum)?,
-            _ => put_messages(point, number, self.name, datum)?,
+            PointField::Buckets(_) => write_messages(point, number, "buckets", datum)?,
+            _ => write_messages(point, number, self.name, datum)?,
         }
         Ok(())
     }
@@ -285,7 +285,7 @@ fn check_depth(value: &Value<'_>, remaining: usize) -> Result<(), RunError> {
 }
 
 /// Writes back a metric's data message.
-pub(crate) fn put_data<'a>(part: EntryPart, entry: &mut Entry<'a>, shape: MetricKind, data: Message<'a>) {
+pub(crate) fn write_data<'a>(part: EntryPart, entry: &mut Entry<'a>, shape: MetricKind, data: Message<'a>) {
     if part == EntryPart::Metric {
         entry.data = data;
     } else {
@@ -364,7 +364,7 @@ fn edit_nested(message: &mut Message<'_>, number: u32, edit: impl FnOnce(&mut Me
 }
 
 /// Replaces a repeated field with messages of the same type.
-fn put_messages(
+fn write_messages(
     message: &mut Message<'_>,
     number: u32,
     type_name: &'static str,

@@ -90,18 +90,18 @@ impl<S: Signal> Backlog<S> {
 
 impl<S: Signal> Lane<S> {
     fn all_have_capacity(&mut self, kind: S::Kind, next: &dyn Consume<S>) -> bool {
-        let mut all = true;
+        let mut all_available = true;
         next.queues(kind, &mut |queue| {
             let capacity = queue.capacity();
-            all &=
+            all_available &=
                 capacity == Capacity::Available || capacity == Capacity::Full && queue.is_transient_buffer();
         });
-        self.full_since = if all { None } else { self.full_since.or_else(|| Some(Instant::now())) };
-        all
+        self.full_since = if all_available { None } else { self.full_since.or_else(|| Some(Instant::now())) };
+        all_available
     }
 
     fn forward(&mut self, next: &dyn Consume<S>, is_stopping: bool) {
-        let mut forced = 0;
+        let mut forced_bytes = 0;
         while let Some(&Chunk { kind, bytes, queued_at, .. }) = self.chunks.front() {
             if !self.all_have_capacity(kind, next) {
                 let is_stalled = self.full_since.is_some_and(|since| since.elapsed() >= STALL_TIMEOUT);
@@ -114,10 +114,10 @@ impl<S: Signal> Lane<S> {
                     (is_stalled || is_overdue || is_lagging) && next.capacity(kind) == Capacity::Available;
                 if !skips_full_queues {
                     let cannot_wait = is_stopping && is_stalled || is_overdue && self.bytes > MAX_BYTES;
-                    if !cannot_wait || forced >= FORCED_BYTES {
+                    if !cannot_wait || forced_bytes >= FORCED_BYTES {
                         return;
                     }
-                    forced += bytes;
+                    forced_bytes += bytes;
                 }
             }
             self.bytes -= bytes;

@@ -308,7 +308,7 @@ impl<C: Component> Context<C> {
                     Event::Debug(reply) => reply.send(info),
                     Event::Stop(_) => return WorkOutcome::Stop,
                 },
-                done = &mut work => return WorkOutcome::Done(done),
+                output = &mut work => return WorkOutcome::Done(output),
             }
         }
     }

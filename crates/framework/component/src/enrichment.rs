@@ -60,7 +60,7 @@ mod tests {
         assert_eq!(enrich(&[], &[("node", "a")]), r#"{host="a", node="a", rack="1", zone="2"}"#);
         assert_eq!(enrich(&["rack"], &[("node", "a"), ("rack", "0")]), r#"{node="a", rack="1"}"#);
         assert_eq!(enrich(&[], &[("node", "b")]), r#"{node="b"}"#);
-        let same = Enrichment::new(&[target], "host", "", &["zone".to_owned()]);
-        assert_eq!(same.enrich(&[("host", "a")].into_iter().collect()).get("zone"), Some("2"));
+        let same_label = Enrichment::new(&[target], "host", "", &["zone".to_owned()]);
+        assert_eq!(same_label.enrich(&[("host", "a")].into_iter().collect()).get("zone"), Some("2"));
     }
 }

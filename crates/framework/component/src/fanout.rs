@@ -199,12 +199,12 @@ mod tests {
 
     #[test]
     fn full_receiver_does_not_block_others_and_closed_is_counted() {
-        let ((good, received), (bad, full)) = (receiver("good"), receiver("bad"));
+        let ((healthy, received), (saturated, full)) = (receiver("good"), receiver("bad"));
         full.set_capacity(Capacity::Full);
         let setup = setup();
-        let fanout = Fanout::new(vec![good, bad.clone()], &setup).unwrap();
+        let fanout = Fanout::new(vec![healthy, saturated.clone()], &setup).unwrap();
         assert_eq!(fanout.send(batch()), Ok(()));
-        bad.clear();
+        saturated.clear();
         fanout.consume(batch());
         assert_eq!((received.len(), full.len()), (2, 0));
         assert_eq!(
@@ -215,9 +215,9 @@ mod tests {
 
     #[test]
     fn send_delivers_to_all_receivers_or_none() {
-        let ((good, received), (bad, full)) = (receiver("good"), receiver("bad"));
+        let ((healthy, received), (saturated, full)) = (receiver("good"), receiver("bad"));
         full.set_capacity(Capacity::Blocked);
-        let fanout = Fanout::new(vec![good, bad], &setup()).unwrap();
+        let fanout = Fanout::new(vec![healthy, saturated], &setup()).unwrap();
         assert_eq!(fanout.send(batch()), Err(Capacity::Blocked));
         assert!(received.is_empty());
         full.set_capacity(Capacity::Full);

@@ -221,10 +221,10 @@ mod tests {
         cell.degraded("ok");
         assert!(cell.get().is_degraded && cell.get().state == HealthState::Healthy);
         cell.unhealthy("1 is down");
-        let broken = cell.get();
-        assert!(broken.state == HealthState::Unhealthy && broken.since >= first.since);
+        let unhealthy = cell.get();
+        assert!(unhealthy.state == HealthState::Unhealthy && unhealthy.since >= first.since);
         cell.unhealthy("2 are down");
-        assert_eq!((cell.get().message.as_str(), cell.get().since), ("2 are down", broken.since));
+        assert_eq!((cell.get().message.as_str(), cell.get().since), ("2 are down", unhealthy.since));
     }
 
     #[test]

@@ -58,22 +58,22 @@ struct Slot<S: Signal> {
 #[derive(Default)]
 struct SlotState {
     /// When the slot was closed. A closed slot may still hold a consumer.
-    closed: Option<Instant>,
+    closed_at: Option<Instant>,
     /// Since when the component has no working instance. Filling the slot does not end this.
-    suspended: Option<Instant>,
+    suspended_at: Option<Instant>,
     /// The instance that fails if the consumer panics.
     supervisor: WeakSupervisor,
 }
 
 impl<S: Signal> Slot<S> {
     fn new(owner: Box<str>) -> Self {
-        let state = Mutex::new(SlotState { closed: Some(Instant::now()), ..SlotState::default() });
+        let state = Mutex::new(SlotState { closed_at: Some(Instant::now()), ..SlotState::default() });
         Self { owner, consumer: ArcSwapOption::empty(), state }
     }
 
     fn closed_since(&self) -> Option<Instant> {
         let state = self.state.lock();
-        state.suspended.or(state.closed)
+        state.suspended_at.or(state.closed_at)
     }
 
     /// Calls into the consumer. A panic fails the slot's component instead of the caller, and returns false.
@@ -92,15 +92,15 @@ impl<S: Signal> SupervisedInput for Slot<S> {
     fn suspend(&self, owner: &Supervisor) {
         let mut state = self.state.lock();
         if state.supervisor.is(owner) {
-            let since = *state.closed.get_or_insert_with(Instant::now);
-            state.suspended.get_or_insert(since);
+            let since = *state.closed_at.get_or_insert_with(Instant::now);
+            state.suspended_at.get_or_insert(since);
         }
     }
 
     fn resume(&self, owner: &Supervisor) {
         let mut state = self.state.lock();
         state.supervisor = owner.downgrade();
-        state.suspended = state.suspended.filter(|_| owner.has_failed());
+        state.suspended_at = state.suspended_at.filter(|_| owner.has_failed());
     }
 }
 
@@ -129,7 +129,7 @@ impl<S: Signal> Receiver<S> {
     /// Installs `consumer` and opens the slot.
     pub fn fill(&self, consumer: impl Consume<S> + 'static) {
         self.slot.consumer.store(Some(Arc::new(Box::new(consumer))));
-        self.slot.state.lock().closed = None;
+        self.slot.state.lock().closed_at = None;
     }
 
     /// Installs the consumer of a component at the end of a pipeline, and publishes its input to live
@@ -142,7 +142,7 @@ impl<S: Signal> Receiver<S> {
     /// Stops accepting data. The consumer stays in place, so its queues still report whether their data has
     /// been acknowledged.
     pub fn close(&self) {
-        self.slot.state.lock().closed.get_or_insert_with(Instant::now);
+        self.slot.state.lock().closed_at.get_or_insert_with(Instant::now);
     }
 
     /// Closes the slot and drops its consumer.
@@ -307,33 +307,33 @@ mod tests {
     #[test]
     fn accepts_data_only_between_fill_and_close() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
-        let collected = MockQueue::default();
+        let queue = MockQueue::default();
         receiver.consume(batch());
         assert_eq!(receiver.capacity(()), Capacity::Blocked, "a new slot blocks until it is filled");
-        receiver.fill(collected.clone());
+        receiver.fill(queue.clone());
         receiver.consume(batch());
         assert_eq!(receiver.capacity(()), Capacity::Available);
         receiver.close();
         receiver.consume(batch());
-        assert_eq!((receiver.capacity(()), collected.len()), (Capacity::Blocked, 1));
-        receiver.fill(collected.clone());
+        assert_eq!((receiver.capacity(()), queue.len()), (Capacity::Blocked, 1));
+        receiver.fill(queue.clone());
         receiver.consume(batch());
-        assert_eq!(collected.len(), 2);
+        assert_eq!(queue.len(), 2);
     }
 
     #[test]
     fn long_closed_receiver_stops_blocking_sources() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
-        receiver.slot.state.lock().closed = Instant::now().checked_sub(REPLACEMENT_GRACE_PERIOD);
+        receiver.slot.state.lock().closed_at = Instant::now().checked_sub(REPLACEMENT_GRACE_PERIOD);
         assert_eq!(receiver.capacity(()), Capacity::Full);
     }
 
     #[test]
     fn closed_receiver_reports_unacknowledged_data() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
-        let collected = MockQueue::default();
-        collected.pause(1);
-        receiver.fill(collected);
+        let queue = MockQueue::default();
+        queue.pause(1);
+        receiver.fill(queue);
         receiver.close();
         assert!(!receiver.is_acknowledged((), 1) && receiver.is_acknowledged((), 2));
         receiver.clear();

@@ -106,7 +106,7 @@ impl Registration {
     /// [`TestDoubles`] service.
     #[must_use]
     pub fn test_double(&self) -> Self {
-        Self { build: build_double, ..*self }
+        Self { build: build_test_double, ..*self }
     }
 
     /// Whether the component exports a [`ModuleSource`], which is meant for the runtime and cannot be
@@ -149,7 +149,7 @@ impl Registration {
 #[derive(Clone)]
 pub struct TestDoubles(pub Arc<dyn Fn(&str) -> Value + Send + Sync>);
 
-fn build_double(
+fn build_test_double(
     _: &Arc<dyn ErasedArguments>,
     host: Host,
     supervisor: Supervisor,
@@ -205,9 +205,10 @@ fn start<C: Component>(
     let (component, exports) = span.in_scope(|| setup.supervisor.build(|| C::build(arguments, &setup)))?;
     let exports = (!setup.defer_exports.load(Ordering::Relaxed)).then_some(exports);
     let value = exports.as_ref().map(Block::to_value);
-    let (debug, debug_in) = mpsc::channel(MAX_DEBUG_REQUESTS);
-    let (stop, stop_in) = watch::channel(None);
-    let context = Context::<C>::new(setup.clone(), updates.clone(), debug_in, stop_in, exports, on_export);
+    let (debug, debug_receiver) = mpsc::channel(MAX_DEBUG_REQUESTS);
+    let (stop, stop_receiver) = watch::channel(None);
+    let context =
+        Context::<C>::new(setup.clone(), updates.clone(), debug_receiver, stop_receiver, exports, on_export);
     let update: SendUpdate = |updates, arguments| {
         let has_expected_type = (*arguments).as_any_ref().is::<C::Arguments>();
         if has_expected_type {

@@ -9,7 +9,7 @@ use model::relabel::{
 use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 
 /// The name of the capsule in messages.
-const RULES: &str = "RelabelRules";
+const CAPSULE_NAME: &str = "RelabelRules";
 
 /// A relabelling rule, equivalent to Prometheus' `relabel_config`.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -93,7 +93,7 @@ pub struct RelabelRules(pub Arc<Rules>);
 
 impl Capsule for RelabelRules {
     fn type_name(&self) -> &str {
-        RULES
+        CAPSULE_NAME
     }
 
     fn equals(&self, other: &dyn Capsule) -> bool {
@@ -107,11 +107,11 @@ impl Capsule for RelabelRules {
 
 impl FromValue for RelabelRules {
     fn from_value(value: &Value) -> Result<Self, ValueError> {
-        syntax::capsule_from_value::<Self>(value, RULES).map(|rules| (*rules).clone())
+        syntax::capsule_from_value::<Self>(value, CAPSULE_NAME).map(|rules| (*rules).clone())
     }
 
     fn type_name() -> String {
-        RULES.to_owned()
+        CAPSULE_NAME.to_owned()
     }
 
     fn placeholder() -> Option<Self> {

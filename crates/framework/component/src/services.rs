@@ -13,9 +13,9 @@ impl Services {
     /// Adds a service, replacing any existing service of the same type.
     #[must_use]
     pub fn with<T: Any + Send + Sync>(self, service: T) -> Self {
-        let mut all = (*self.0).clone();
-        all.insert(TypeId::of::<T>(), Arc::new(service));
-        Self(Arc::new(all))
+        let mut services = (*self.0).clone();
+        services.insert(TypeId::of::<T>(), Arc::new(service));
+        Self(Arc::new(services))
     }
 
     /// Returns the service of type `T`, if there is one.

@@ -138,7 +138,7 @@ impl Tap {
     /// Subscribes to matching items until the returned receiver is dropped.
     #[must_use]
     pub fn subscribe(&self, filter: TapFilter) -> mpsc::Receiver<TapEvent> {
-        let (sender, event) = mpsc::channel(VIEWER_BUFFER);
+        let (sender, receiver) = mpsc::channel(VIEWER_BUFFER);
         let mut viewers = self.0.viewers.lock();
         viewers.retain(|viewer| !viewer.sender.is_closed());
         viewers.push(Viewer {
@@ -150,7 +150,7 @@ impl Tap {
             published: 0,
         });
         self.0.viewer_count.store(viewers.len(), Ordering::Relaxed);
-        event
+        receiver
     }
 
     /// Whether the component supports live debugging. Some components neither receive nor forward data.
@@ -260,8 +260,8 @@ mod tests {
     use model::flow::Samples;
     use testkit::batch;
 
-    fn count_events(event: &mut mpsc::Receiver<TapEvent>) -> usize {
-        std::iter::from_fn(|| event.try_recv().ok()).count()
+    fn count_events(receiver: &mut mpsc::Receiver<TapEvent>) -> usize {
+        std::iter::from_fn(|| receiver.try_recv().ok()).count()
     }
 
     #[test]

@@ -21,8 +21,8 @@ pub(crate) fn apply<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanou
     if T::Signal::split_around(&data, 0).is_some() {
         return trace_items(transform, data, next, tap);
     }
-    let edits = transform.edit(&mut LabelsBuilder::default()).is_some();
-    if edits {
+    let edits_labels_only = transform.edit(&mut LabelsBuilder::default()).is_some();
+    if edits_labels_only {
         tap.sample::<T::Signal>(&data, |item| trace_label_edit(transform, item));
         transform.apply(data, &next.without_tap());
     } else {

@@ -45,12 +45,12 @@ impl<M: Mirror> Component for MirrorComponent<M> {
             |resource: Resource| Permission::watch(resource.group, resource.plural, PermissionScope::Cluster);
         let selects_namespaces =
             arguments.is_none_or(|arguments| !M::source(arguments).namespaces.text().is_empty());
-        let mut all = vec![watch(M::Object::RESOURCE)];
+        let mut permissions = vec![watch(M::Object::RESOURCE)];
         if selects_namespaces {
-            all.push(watch(Namespace::RESOURCE));
+            permissions.push(watch(Namespace::RESOURCE));
         }
-        all.extend(M::permissions());
-        all
+        permissions.extend(M::permissions());
+        permissions
     }
 
     fn build(arguments: M::Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
@@ -74,14 +74,14 @@ impl<M: Mirror> Component for MirrorComponent<M> {
         let mut failure_log = FailureLog::default();
         loop {
             match context.run_until_event(&info, self.next_reconciliation()).await {
-                WorkOutcome::Done(applied) => {
-                    info = applied.info;
-                    let failures = applied.failures.into_iter().take(MAX_REPORTED_FAILURES);
+                WorkOutcome::Done(result) => {
+                    info = result.info;
+                    let failures = result.failures.into_iter().take(MAX_REPORTED_FAILURES);
                     let failures: Vec<String> = failures.map(|failure| failure.message).collect();
                     let failures = failures.join("; ");
                     failure_log.update(context.setup().id(), &failures);
                     if failures.is_empty() {
-                        context.health().healthy(applied.summary);
+                        context.health().healthy(result.summary);
                     } else {
                         context.health().unhealthy(failures);
                     }
@@ -132,10 +132,10 @@ impl<M: Mirror> MirrorComponent<M> {
             let (watch_failures, missing) = objects.watch_problems();
             let watch_failures = watch_failures.into_iter().map(Failure::transient);
             if let Some(objects) = objects.all() {
-                let mut applied = self.mirror.apply(&self.arguments, &objects).await;
-                self.schedule_next(trigger, &applied.failures);
-                applied.failures.extend(watch_failures);
-                return applied;
+                let mut result = self.mirror.apply(&self.arguments, &objects).await;
+                self.schedule_next(trigger, &result.failures);
+                result.failures.extend(watch_failures);
+                return result;
             }
             self.next_sync = Instant::now() + BACKOFF_RANGE.1;
             let failures: Vec<Failure> = watch_failures.collect();
@@ -161,10 +161,10 @@ impl<M: Mirror> MirrorComponent<M> {
         }
     }
 
-    fn count_config_updates(&self, times: u64) {
+    fn count_config_updates(&self, count: u64) {
         let name = format!("{}_config_updates_total", M::METRICS);
         if let Ok(updates) = self.metrics.counter(&name, "Number of configuration updates.") {
-            updates.inc_by(times);
+            updates.inc_by(count);
         }
     }
 

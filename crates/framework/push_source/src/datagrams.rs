@@ -14,7 +14,7 @@ const RECEIVE_BUFFER_BYTES: usize = 1 << 20;
 /// The maximum size of a datagram.
 const MAX_DATAGRAM_BYTES: usize = 64 << 10;
 /// The maximum number of datagrams per batch.
-const MAX_BATCH: usize = 500;
+const MAX_BATCH_DATAGRAMS: usize = 500;
 
 /// A socket that is read in batches.
 pub struct DatagramSocket {
@@ -47,7 +47,7 @@ impl DatagramSocket {
             if self.socket.readable().await.is_err() {
                 return received;
             }
-            while received.len() < MAX_BATCH
+            while received.len() < MAX_BATCH_DATAGRAMS
                 && let Ok((length, from)) = self.socket.try_recv_from(&mut self.buffer)
             {
                 received.push((canonical(from).ip(), self.buffer[..length].to_vec()));
@@ -87,9 +87,9 @@ impl Sockets {
     }
 
     pub fn listen(&mut self, address: &str) -> Result<(), BuildError> {
-        let failed = |error: io::Error| BuildError::new(format!("cannot listen on {address}: {error}"));
-        let mut datagrams = DatagramSocket::listen(address).map_err(failed)?;
-        let local = datagrams.address().map_err(failed)?;
+        let listen_error = |error: io::Error| BuildError::new(format!("cannot listen on {address}: {error}"));
+        let mut datagrams = DatagramSocket::listen(address).map_err(listen_error)?;
+        let local = datagrams.address().map_err(listen_error)?;
         let (handler, listen_address) = (self.handler.clone(), address.to_owned());
         let reader = component::spawn(async move {
             loop {

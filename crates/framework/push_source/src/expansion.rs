@@ -2,9 +2,9 @@
 
 use super::rejection::Rejection;
 
-/// Repeated labels may take this many times the size of the decompressed body, within [`REPEATED_BYTES`].
-const FACTOR: usize = 64;
-const REPEATED_BYTES: (usize, usize) = (64 << 20, 1 << 30);
+/// Repeated labels may take this many times the size of the decompressed body, within [`LIMIT_BOUNDS`].
+const MAX_EXPANSION_FACTOR: usize = 64;
+const LIMIT_BOUNDS: (usize, usize) = (64 << 20, 1 << 30);
 
 /// Checks the size that a request has once every item carries its own copy of its labels, as it may in a
 /// stage or a queue. `groups` yields the bytes of each label set and the number of items that share it.
@@ -15,10 +15,10 @@ pub fn check_repeated_labels(
     body_bytes: usize,
     groups: impl Iterator<Item = (usize, usize)>,
 ) -> Result<(), Rejection> {
-    let limit = body_bytes.saturating_mul(FACTOR).clamp(REPEATED_BYTES.0, REPEATED_BYTES.1);
+    let limit = body_bytes.saturating_mul(MAX_EXPANSION_FACTOR).clamp(LIMIT_BOUNDS.0, LIMIT_BOUNDS.1);
     let bytes = groups.map(|(labels, items)| labels.saturating_mul(items)).fold(0, usize::saturating_add);
     if bytes > limit {
-        return Err(Rejection::ExpandsTooMuch(format!(
+        return Err(Rejection::ExpansionLimit(format!(
             "the labels take {bytes} bytes when repeated for each item, but the limit is {limit}; \
              send smaller requests"
         )));

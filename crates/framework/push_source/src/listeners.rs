@@ -76,19 +76,19 @@ impl Listeners {
         configs: &[HttpServerConfig],
         timeout: Duration,
     ) -> Result<(), BuildError> {
-        let wanted = |server: &Server| configs.iter().any(|config| server.listens_on(config));
+        let is_configured = |server: &Server| configs.iter().any(|config| server.listens_on(config));
         let (mut retained, mut removed): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.running).into_iter().partition(|(_, server)| wanted(server));
-        let outcome = self.apply_configs(configs, &mut retained, &mut removed, timeout).await;
+            std::mem::take(&mut self.running).into_iter().partition(|(_, server)| is_configured(server));
+        let result = self.apply_configs(configs, &mut retained, &mut removed, timeout).await;
         self.running = retained;
-        if outcome.is_ok() {
+        if result.is_ok() {
             // Another component may take over an address in the same reload.
             join_all(removed.iter_mut().map(|(_, server)| server.close(timeout))).await;
             removed.into_iter().for_each(|(_, server)| drop(tokio::spawn(server.shutdown(timeout))));
         } else {
             self.running.extend(removed);
         }
-        outcome
+        result
     }
 
     async fn apply_configs(

@@ -30,14 +30,14 @@ use super::rejection::Rejection;
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum time for requests in progress at shutdown, which is below the application's deadline for
 /// components.
-const MAX_SHUTDOWN: Duration = Duration::from_secs(12);
+const MAX_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(12);
 /// The maximum total size of the request bodies in progress, in bytes.
 const MAX_IN_FLIGHT_BYTES: usize = 128 << 20;
 /// Bodies of at least this size, about 200 times the usual, are processed on a blocking thread so that they
 /// do not delay other tasks.
 const LARGE_BODY_BYTES: usize = 256 << 10;
 /// The maximum number of large bodies processed at once. Each can take 32 MiB when decompressed.
-const MAX_CONCURRENT_LARGE: usize = 2;
+const MAX_CONCURRENT_LARGE_BODIES: usize = 2;
 
 /// A component that receives pushed data.
 pub trait Push: Sized + Send + Sync + 'static {
@@ -46,11 +46,11 @@ pub trait Push: Sized + Send + Sync + 'static {
     /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// The name prefix of the server's metrics, as in Alloy.
-    const METRICS: &'static str;
+    const METRICS_PREFIX: &'static str;
     /// Whether a request requires capacity in every receiver instead of in at least one.
-    const WAITS_FOR_ALL: bool = false;
+    const REQUIRES_CAPACITY_IN_ALL: bool = false;
     /// How often [`Push::tick`] is called.
-    const TICK: Duration = Duration::from_secs(60);
+    const TICK_INTERVAL: Duration = Duration::from_secs(60);
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
     /// The debug info for the UI.
@@ -74,7 +74,7 @@ pub trait Push: Sized + Send + Sync + 'static {
 
     /// Returns how long requests in progress may take at shutdown.
     fn shutdown_timeout(_arguments: &Self::Arguments) -> Duration {
-        MAX_SHUTDOWN
+        MAX_SHUTDOWN_TIMEOUT
     }
 
     /// Returns the downstream receivers.
@@ -87,7 +87,7 @@ pub trait Push: Sized + Send + Sync + 'static {
     fn route(path: &str) -> &'static str;
 
     /// Returns the UDP listen addresses, each as `HOST:PORT`.
-    fn datagrams(_arguments: &Self::Arguments) -> Vec<String> {
+    fn udp_addresses(_arguments: &Self::Arguments) -> Vec<String> {
         Vec::new()
     }
 
@@ -112,7 +112,7 @@ pub struct PushState<P: Push> {
     pub id: Box<str>,
     downstream: ArcSwap<Fanout<P::Signal>>,
     memory: MemoryBudget,
-    large_permits: Semaphore,
+    large_body_permits: Semaphore,
     /// The reason why the last request was rejected, if none has been accepted since.
     backpressure: Mutex<Option<Capacity>>,
     supervisor: Supervisor,
@@ -130,8 +130,12 @@ impl<P: Push> PushState<P> {
     /// # Errors
     /// Fails if there is no capacity.
     pub fn check_capacity(&self, kind: <P::Signal as Signal>::Kind) -> Result<(), Rejection> {
-        let next = self.downstream();
-        self.admit(if P::WAITS_FOR_ALL { next.capacity_in_all(kind) } else { next.capacity(kind) })
+        let downstream = self.downstream();
+        self.admit(if P::REQUIRES_CAPACITY_IN_ALL {
+            downstream.capacity_in_all(kind)
+        } else {
+            downstream.capacity(kind)
+        })
     }
 
     /// Admits or rejects a request based on a capacity that the component determined itself.
@@ -183,7 +187,7 @@ impl<P: Push> PushState<P> {
         if size < LARGE_BODY_BYTES {
             return process(self);
         }
-        let _permit = self.large_permits.acquire().await; // never closed
+        let _permit = self.large_body_permits.acquire().await; // never closed
         let shared = self.clone();
         let processed = tokio::task::spawn_blocking(move || process(&shared)).await;
         processed.unwrap_or(Err(Rejection::Downstream(Capacity::Blocked))) // The runtime is shutting down.
@@ -239,28 +243,29 @@ impl<P: Push> Component for PushComponent<P> {
     }
 
     fn build(arguments: P::Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
-        let next = Fanout::new(P::outputs(&arguments), setup).map_err(BuildError::new)?;
+        let downstream = Fanout::new(P::outputs(&arguments), setup).map_err(BuildError::new)?;
         let state = Arc::new(PushState {
             push: P::new(&arguments, setup)?,
             id: setup.id().into(),
-            downstream: ArcSwap::from_pointee(next),
+            downstream: ArcSwap::from_pointee(downstream),
             memory: MemoryBudget::new(MAX_IN_FLIGHT_BYTES),
-            large_permits: Semaphore::new(MAX_CONCURRENT_LARGE),
+            large_body_permits: Semaphore::new(MAX_CONCURRENT_LARGE_BODIES),
             backpressure: Mutex::default(),
             supervisor: setup.supervisor().clone(),
         });
-        let metrics = ServerMetrics::register(P::METRICS, setup.registry()).map_err(BuildError::new)?;
+        let metrics =
+            ServerMetrics::register(P::METRICS_PREFIX, setup.registry()).map_err(BuildError::new)?;
         let listeners = Listeners::start(&P::servers(&arguments), metrics, state.clone())?;
         let shared = state.clone();
         let handler =
             move |address: &str, from, datagram: &[u8]| P::handle_datagram(&shared, address, from, datagram);
         let mut sockets = Sockets::new(Arc::new(handler));
-        P::datagrams(&arguments).iter().try_for_each(|address| sockets.listen(address))?;
+        P::udp_addresses(&arguments).iter().try_for_each(|address| sockets.listen(address))?;
         Ok((Self { arguments, state, listeners, sockets }, NoExports {}))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        let mut ticks = tokio::time::interval(P::TICK);
+        let mut ticks = tokio::time::interval(P::TICK_INTERVAL);
         ticks.reset(); // skip the immediate first tick
         let mut health_ticks = tokio::time::interval(HEALTH_INTERVAL);
         let mut rejected = None;
@@ -334,7 +339,7 @@ impl<P: Push> PushComponent<P> {
     /// # Errors
     /// Fails if a server cannot be started or changed. The previous arguments stay in effect.
     pub async fn update(&mut self, arguments: P::Arguments, setup: &Setup) -> Result<(), BuildError> {
-        let next = Fanout::new(P::outputs(&arguments), setup).map_err(BuildError::new)?;
+        let downstream = Fanout::new(P::outputs(&arguments), setup).map_err(BuildError::new)?;
         if let Err(error) = self.listen(&arguments).await {
             // Some listeners may have changed before the one that failed.
             if let Err(error) = self.listen(&self.arguments.clone()).await {
@@ -343,17 +348,17 @@ impl<P: Push> PushComponent<P> {
             return Err(error);
         }
         self.state.push.update(&arguments);
-        self.state.downstream.store(Arc::new(next));
+        self.state.downstream.store(Arc::new(downstream));
         self.arguments = arguments;
         Ok(())
     }
 
     async fn listen(&mut self, arguments: &P::Arguments) -> Result<(), BuildError> {
         self.listeners.reconfigure(&P::servers(arguments), self.shutdown_timeout()).await?;
-        self.sockets.set_addresses(&P::datagrams(arguments)).await
+        self.sockets.set_addresses(&P::udp_addresses(arguments)).await
     }
 
     fn shutdown_timeout(&self) -> Duration {
-        P::shutdown_timeout(&self.arguments).min(MAX_SHUTDOWN)
+        P::shutdown_timeout(&self.arguments).min(MAX_SHUTDOWN_TIMEOUT)
     }
 }

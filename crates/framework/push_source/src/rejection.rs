@@ -13,7 +13,7 @@ const RETRY_AFTER_SECONDS: HeaderValue = HeaderValue::from_static("1");
 pub enum Rejection {
     /// The method is not POST.
     #[error("only POST is supported")]
-    Method,
+    MethodNotAllowed,
     /// The request uses an unsupported format or feature.
     #[error("{0}")]
     Unsupported(String),
@@ -25,7 +25,7 @@ pub enum Rejection {
     BodyRead(#[from] ReadError),
     /// The body is within its limit, but the data that it expands to is not.
     #[error("{0}")]
-    ExpandsTooMuch(String),
+    ExpansionLimit(String),
     /// There is no downstream capacity for the data.
     #[error("a downstream receiver rejected the data: {0}; retry the request")]
     Downstream(Capacity),
@@ -36,10 +36,10 @@ impl Rejection {
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
-            Self::Method => "method",
+            Self::MethodNotAllowed => "method",
             Self::Unsupported(_) => "unsupported",
             Self::Malformed(_) => "malformed",
-            Self::BodyRead(ReadError::TooLarge { .. }) | Self::ExpandsTooMuch(_) => "too_large",
+            Self::BodyRead(ReadError::TooLarge { .. }) | Self::ExpansionLimit(_) => "too_large",
             Self::BodyRead(ReadError::Busy) => "busy",
             Self::BodyRead(ReadError::Timeout) => "late",
             Self::BodyRead(_) => "broken",
@@ -49,9 +49,9 @@ impl Rejection {
 
     fn status(&self) -> StatusCode {
         match self {
-            Self::Method => StatusCode::METHOD_NOT_ALLOWED,
+            Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unsupported(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            Self::BodyRead(ReadError::TooLarge { .. }) | Self::ExpandsTooMuch(_) => {
+            Self::BodyRead(ReadError::TooLarge { .. }) | Self::ExpansionLimit(_) => {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
             Self::BodyRead(ReadError::Timeout) => StatusCode::REQUEST_TIMEOUT,
@@ -72,7 +72,7 @@ impl Rejection {
         if self.is_retryable() {
             response.headers_mut().insert(RETRY_AFTER, RETRY_AFTER_SECONDS);
         }
-        if matches!(self, Self::Method) {
+        if matches!(self, Self::MethodNotAllowed) {
             response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
         }
         response
@@ -95,10 +95,10 @@ mod tests {
     #[test]
     fn only_retryable_rejections_set_retry_after() {
         for (rejection, status, retryable) in [
-            (Rejection::Method, 405, false),
+            (Rejection::MethodNotAllowed, 405, false),
             (Rejection::Malformed("x".into()), 400, false),
             (Rejection::BodyRead(ReadError::TooLarge { limit: 1 }), 413, false),
-            (Rejection::ExpandsTooMuch("x".into()), 413, false),
+            (Rejection::ExpansionLimit("x".into()), 413, false),
             (Rejection::BodyRead(ReadError::Timeout), 408, false),
             (Rejection::BodyRead(ReadError::Interrupted("x".into())), 400, false),
             (Rejection::BodyRead(ReadError::Busy), 503, true),

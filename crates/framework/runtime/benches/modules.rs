@@ -78,7 +78,7 @@ impl Harness {
 }
 
 /// Generates 100 custom components, each with a chain of 20 components.
-fn custom() -> String {
+fn custom_components_config() -> String {
     let inner = |n: usize| match n {
         0 => "bench.node \"n0\" { value = argument.in.value }\n".to_owned(),
         n => format!("bench.node \"n{n}\" {{ value = bench.node.n{}.out }}\n", n - 1),
@@ -102,7 +102,7 @@ fn items(value: usize) -> String {
 
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn first_load_of_2000_components(bencher: divan::Bencher<'_, '_>) {
-    let text = custom();
+    let text = custom_components_config();
     bencher.with_inputs(Harness::new).bench_local_values(|harness| {
         harness.load(&text);
         harness
@@ -111,7 +111,7 @@ fn first_load_of_2000_components(bencher: divan::Bencher<'_, '_>) {
 
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn reload_of_2000_unchanged_components(bencher: divan::Bencher<'_, '_>) {
-    let (harness, text) = (Harness::new(), custom());
+    let (harness, text) = (Harness::new(), custom_components_config());
     harness.load(&text);
     bencher.bench_local(|| harness.load(&text));
 }

@@ -2,7 +2,7 @@
 //! from typos in error messages.
 
 /// Component names and their alternatives, sorted by name.
-pub const MISSING: &[(&str, &str)] = &[
+pub const UNIMPLEMENTED_COMPONENTS: &[(&str, &str)] = &[
     ("beyla.ebpf", "run Beyla by itself and send its telemetry to otelcol.receiver.otlp"),
     (
         "database_observability.mysql",
@@ -110,7 +110,10 @@ pub const MISSING: &[(&str, &str)] = &[
 
 /// Returns the alternative to an Alloy component that is not implemented.
 pub(crate) fn alternative(name: &str) -> Option<&'static str> {
-    MISSING.binary_search_by_key(&name, |(missing, _)| missing).ok().map(|index| MISSING[index].1)
+    UNIMPLEMENTED_COMPONENTS
+        .binary_search_by_key(&name, |(missing, _)| missing)
+        .ok()
+        .map(|index| UNIMPLEMENTED_COMPONENTS[index].1)
 }
 
 #[cfg(test)]
@@ -119,7 +122,7 @@ mod tests {
 
     #[test]
     fn list_is_sorted_and_searchable() {
-        assert!(MISSING.is_sorted());
+        assert!(UNIMPLEMENTED_COMPONENTS.is_sorted());
         assert!(alternative("loki.source.kafka").is_some() && alternative("loki.writ").is_none());
     }
 }

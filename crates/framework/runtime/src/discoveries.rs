@@ -16,7 +16,7 @@ pub struct PendingDiscovery {
     /// The component's health: unknown during the first refresh, unhealthy after a failure.
     pub health: Health,
     /// The number of targets that it exports nevertheless.
-    pub targets: usize,
+    pub target_count: usize,
 }
 
 /// Returns the pending discoveries that a clustered component refers to, directly or through other blocks.
@@ -31,7 +31,11 @@ pub(crate) fn pending(graph: &Graph) -> Vec<PendingDiscovery> {
         needed.extend(node.dependencies.iter().map(|dependency| &*dependency.id));
         let health = node.live.health();
         if is_discovery(node) && health.state != HealthState::Healthy {
-            pending.push(PendingDiscovery { id: node.id.to_string(), health, targets: targets(node) });
+            pending.push(PendingDiscovery {
+                id: node.id.to_string(),
+                health,
+                target_count: target_count(node),
+            });
         }
     }
     pending.reverse();
@@ -71,10 +75,10 @@ fn enables_clustering(arguments: &[Statement]) -> bool {
     })
 }
 
-fn targets(node: &Node) -> usize {
+fn target_count(node: &Node) -> usize {
     let exports = node.live.exports().and_then(|exports| exports.to_object());
     match exports.as_ref().and_then(|exports| exports.get("targets")) {
-        Some(Value::Array(targets)) => targets.len(),
+        Some(Value::Array(target_count)) => target_count.len(),
         _ => 0,
     }
 }

@@ -30,11 +30,11 @@ pub(crate) async fn drain(
 ) -> Vec<String> {
     let force_stop_at = deadline - deadline.saturating_duration_since(Instant::now()) / 5;
     let mut state = DrainState::new(nodes, reason);
-    let mut waits = FuturesUnordered::new();
+    let mut stopping_tasks = FuturesUnordered::new();
     let mut gate = pin!(gate);
     let (mut gated, mut forced) = (true, false);
     loop {
-        waits.extend(state.signal_unblocked());
+        stopping_tasks.extend(state.signal_unblocked());
         if state.remaining.is_empty() {
             return Vec::new();
         }
@@ -43,10 +43,10 @@ pub(crate) async fn drain(
                 gated = false;
                 state.pass_gate();
             }
-            Some(id) = waits.next() => state.finished(&id),
+            Some(id) = stopping_tasks.next() => state.finished(&id),
             () = sleep_until(force_stop_at), if !forced => {
                 forced = true;
-                state.unblock();
+                state.unblock_all();
             }
             () = sleep_until(deadline) => return state.abort().await,
         }
@@ -119,7 +119,7 @@ impl DrainState {
         }
     }
 
-    fn unblock(&mut self) {
+    fn unblock_all(&mut self) {
         self.remaining.values_mut().for_each(|stopping| stopping.blockers = 0);
     }
 

@@ -130,7 +130,7 @@ impl Engine {
                     }
                 },
                 () = changes.arrived() => self.take_changes(),
-                Some(done) = self.propagation.next() => drop(self.finish(done)),
+                Some(evaluation) = self.propagation.next() => drop(self.finish(evaluation)),
                 id = restarts.next() => self.restart(&id),
                 () = self.imports.changed() => self.replan().await,
             }
@@ -150,8 +150,9 @@ impl Engine {
         // Evaluations that do not finish in time are abandoned.
         let _ = timeout(EVALUATION_TIMEOUT.min(deadline / 5), self.wait_for_evaluations()).await;
         let nodes = self.graph.nodes().to_vec();
-        let all = drain(nodes, Stop::Exit, until, std::future::ready(()));
-        let (unfinished, ()) = join(all, finish_removed(std::mem::take(&mut self.removed), until)).await;
+        let drain_all = drain(nodes, Stop::Exit, until, std::future::ready(()));
+        let (unfinished, ()) =
+            join(drain_all, finish_removed(std::mem::take(&mut self.removed), until)).await;
         unfinished
     }
 }

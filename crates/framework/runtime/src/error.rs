@@ -52,9 +52,9 @@ impl Findings {
 /// Formats the first error, or the first warning if there are no errors, and the number of other findings.
 impl std::fmt::Display for Findings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (mut all, warnings) = self.diagnostics.clone().split();
-        all.extend(warnings);
-        all.fmt(f)
+        let (mut errors_first, warnings) = self.diagnostics.clone().split();
+        errors_first.extend(warnings);
+        errors_first.fmt(f)
     }
 }
 

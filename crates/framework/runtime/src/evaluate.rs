@@ -154,7 +154,7 @@ impl Evaluator {
     pub fn evaluate_all(&self, graph: &Graph, is_first: bool) -> GraphEvaluation {
         let _span = tracing::info_span!(target: "trace", "GraphEvaluate").entered();
         let warnings = Warnings::new();
-        let mut all = GraphEvaluation::default();
+        let mut evaluation = GraphEvaluation::default();
         let mut collector = FindingCollector::default();
         for node in graph.nodes() {
             match self.evaluate(graph, node, EvaluationTrigger::Load, &warnings) {
@@ -162,11 +162,11 @@ impl Evaluator {
                 EvaluationOutcome::Built
                     if node.provides_module_source() && node.live.exports().is_some() =>
                 {
-                    all.needs_replan.push(node.id.clone());
+                    evaluation.needs_replan.push(node.id.clone());
                 }
                 EvaluationOutcome::Built => {}
-                EvaluationOutcome::NeedsReplan => all.needs_replan.push(node.id.clone()),
-                EvaluationOutcome::Changed(arguments) => all.updates.push((node.clone(), arguments)),
+                EvaluationOutcome::NeedsReplan => evaluation.needs_replan.push(node.id.clone()),
+                EvaluationOutcome::Changed(arguments) => evaluation.updates.push((node.clone(), arguments)),
                 EvaluationOutcome::Failed(EvaluationFailure { reason, findings }) => {
                     let origin = node.module.origin.as_ref();
                     let is_warning_only = origin.is_some() && is_first;
@@ -185,15 +185,15 @@ impl Evaluator {
                             .map(|diagnostic| Diagnostic { severity: severity(&diagnostic), ..diagnostic }),
                     );
                     if let Some(origin) = origin {
-                        all.failed.entry(origin.clone()).or_insert(reason);
+                        evaluation.failed.entry(origin.clone()).or_insert(reason);
                     }
                 }
             }
         }
-        all.findings = collector.finish();
-        all.findings.extend(warnings.take());
-        all.findings.sort_by_position();
-        all
+        evaluation.findings = collector.finish();
+        evaluation.findings.extend(warnings.take());
+        evaluation.findings.sort_by_position();
+        evaluation
     }
 
     /// Evaluates one node and records its health, then restarts its component if that is due. Panics in
@@ -207,9 +207,9 @@ impl Evaluator {
     ) -> EvaluationOutcome {
         let span = tracing::info_span!(target: "trace", "EvaluateNode", node_id = &*node.id, error = Empty);
         let _entered = span.enter();
-        let begin = Instant::now();
-        let outcome = catch_unwind(AssertUnwindSafe(|| self.attempt(graph, node, trigger, warnings)));
-        self.metrics.evaluated(&node.id, begin.elapsed());
+        let started_at = Instant::now();
+        let outcome = catch_unwind(AssertUnwindSafe(|| self.try_evaluate(graph, node, trigger, warnings)));
+        self.metrics.evaluated(&node.id, started_at.elapsed());
         let outcome = outcome.unwrap_or_else(|payload| {
             Err(failure_at_block(node, &format!("panicked: {}", panic_message(&*payload))))
         });
@@ -254,7 +254,7 @@ impl Evaluator {
         }
     }
 
-    fn attempt(
+    fn try_evaluate(
         &self,
         graph: &Graph,
         node: &Node,
@@ -265,8 +265,8 @@ impl Evaluator {
         let exports = match graph.exports_for(node) {
             Ok(exports) => exports,
             Err(MissingExports::NotBuilt(missing)) => return Err(missing_dependency_failure(node, &missing)),
-            Err(MissingExports::Pending(other)) => {
-                node.live.waiting_for(other);
+            Err(MissingExports::Pending(dependency_id)) => {
+                node.live.waiting_for(dependency_id);
                 return Ok(EvaluationOutcome::Awaiting);
             }
         };
@@ -282,11 +282,11 @@ impl Evaluator {
             node.live.waiting_for(import.clone());
             return Ok(EvaluationOutcome::Awaiting);
         }
-        let same = last.arguments.is_some_and(|last| are_same(&*last, &*arguments));
+        let is_same = last.arguments.is_some_and(|last| are_same_arguments(&*last, &*arguments));
         let build = match (node.kind, last.instance_state) {
             (Kind::Component(registration), InstanceState::None) => Some(registration),
             (Kind::Component(registration), InstanceState::Exited)
-                if !same || trigger == EvaluationTrigger::Load =>
+                if !is_same || trigger == EvaluationTrigger::Load =>
             {
                 Some(registration)
             }
@@ -299,7 +299,7 @@ impl Evaluator {
         let is_retried = last.is_rejected && trigger == EvaluationTrigger::Load;
         let evaluated = match build {
             Some(registration) => self.build(graph, node, registration, arguments)?,
-            None if same && !is_retried => {
+            None if is_same && !is_retried => {
                 node.live.evaluated(None);
                 EvaluationOutcome::Done
             }
@@ -417,7 +417,7 @@ impl Evaluator {
 
 /// Whether arguments are unchanged. Values passed through modules are compared strictly, because they may be
 /// used in arithmetic, and `7 / 2` differs from `7.0 / 2`.
-fn are_same(old: &dyn ErasedArguments, new: &dyn ErasedArguments) -> bool {
+fn are_same_arguments(old: &dyn ErasedArguments, new: &dyn ErasedArguments) -> bool {
     match [old, new].map(|arguments| arguments.as_any_ref().downcast_ref::<ModuleValue>()) {
         [Some(old), Some(new)] => is_same_value(&new.value, &old.value),
         _ => old.equals(new),

@@ -7,7 +7,7 @@ use component::ErasedArguments;
 use syntax::ast::{self, Stmt};
 use syntax::{Block, Diagnostics, Number, Scope, Value};
 
-use crate::setting::erased;
+use crate::setting::decode_erased;
 
 use crate::source::sha256;
 
@@ -77,7 +77,7 @@ pub(crate) fn split(mut block: ast::Block) -> (ast::Block, Option<Arc<ast::Block
 /// # Errors
 /// Returns all errors in the block.
 pub(crate) fn decode(block: &ast::Block, scope: &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
-    erased::<Foreach>(block, scope)
+    decode_erased::<Foreach>(block, scope)
 }
 
 /// Whether the metrics of the components in the items are exposed.
@@ -89,13 +89,13 @@ pub(crate) fn exposes_metrics(arguments: &dyn ErasedArguments) -> bool {
 pub(crate) fn items(arguments: &dyn ErasedArguments) -> Vec<(String, Arc<str>, Value)> {
     let Some(foreach) = arguments.as_any_ref().downcast_ref::<Foreach>() else { return Vec::new() };
     let variable: Arc<str> = foreach.var.as_str().into();
-    let mut seen: HashMap<String, usize> = HashMap::with_capacity(foreach.collection.len());
+    let mut name_counts: HashMap<String, usize> = HashMap::with_capacity(foreach.collection.len());
     let item = |item: &Value| {
         let name = foreach.name(item);
-        let head = ["foreach_", &name, "_"].concat();
-        let count = seen.entry(name).or_default();
+        let prefix = ["foreach_", &name, "_"].concat();
+        let count = name_counts.entry(name).or_default();
         *count += 1;
-        (head + &count.to_string(), variable.clone(), item.clone())
+        (prefix + &count.to_string(), variable.clone(), item.clone())
     };
     foreach.collection.iter().map(item).collect()
 }

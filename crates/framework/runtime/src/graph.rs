@@ -84,7 +84,7 @@ impl Graph {
                 dependents.entry(dependency.id.clone()).or_default().push(node.id.clone());
             }
         }
-        let join = |node: PlannedNode| {
+        let to_node = |node: PlannedNode| {
             Arc::new(Node {
                 live: node.live.unwrap_or_default(),
                 dependents: dependents.remove(&node.id).unwrap_or_default(),
@@ -103,7 +103,7 @@ impl Graph {
                 is_unchanged: node.is_unchanged,
             })
         };
-        let nodes: Vec<Arc<Node>> = plan.into_iter().map(join).collect();
+        let nodes: Vec<Arc<Node>> = plan.into_iter().map(to_node).collect();
         let index = if nodes.iter().map(|node| &node.id).eq(old.nodes.iter().map(|node| &node.id)) {
             old.index.clone()
         } else {

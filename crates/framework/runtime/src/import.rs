@@ -11,7 +11,7 @@ use component::{ErasedArguments, ModuleSource, ModuleSourceData};
 use syntax::{Block, Diagnostic, Diagnostics, OptionalSecret, Schema, Scope, Sources, Value, ast};
 
 pub(crate) use self::cache::{key, read as read_stored, write as write_stored};
-use crate::setting::erased;
+use crate::setting::decode_erased;
 use crate::source::{Source, SourceError};
 
 /// The imports that need no network.
@@ -106,8 +106,8 @@ impl Import {
     /// Returns all errors in the block.
     pub fn decode(self, block: &ast::Block, scope: &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
         match self {
-            Self::String => erased::<ImportString>(block, scope),
-            Self::File => erased::<ImportFile>(block, scope),
+            Self::String => decode_erased::<ImportString>(block, scope),
+            Self::File => decode_erased::<ImportFile>(block, scope),
         }
     }
 }

@@ -80,7 +80,7 @@ impl ComponentInfo {
             references_to: deduplicate(owners),
             referenced_by: deduplicate(
                 dependents_of(graph, node)
-                    .map(|(reader, _)| outermost(graph, reader, &node.module).id.to_string()),
+                    .map(|(dependent, _)| enclosing_node(graph, dependent, &node.module).id.to_string()),
             ),
             data_flow_edges_to: data_flow(graph, node),
             receivers: receivers(graph, node),
@@ -94,18 +94,18 @@ impl ComponentInfo {
     /// Returns the JSON for Alloy's list API, which omits arguments, exports and debug info.
     #[must_use]
     pub fn to_json(&self) -> Json {
-        self.with_bodies("", json!([]), json!([]), json!([]))
+        self.to_json_with_bodies("", json!([]), json!([]), json!([]))
     }
 
-    fn with_bodies(&self, original: &str, arguments: Json, exports: Json, debug_info: Json) -> Json {
+    fn to_json_with_bodies(&self, original: &str, arguments: Json, exports: Json, debug_info: Json) -> Json {
         let mut object = json!({
             "name": self.name,
             "type": "block",
             "localID": self.local_id,
             "moduleID": self.module_id,
-            "referencesTo": self.local(&self.references_to),
-            "referencedBy": self.local(&self.referenced_by),
-            "dataFlowEdgesTo": self.local(&self.data_flow_edges_to),
+            "referencesTo": self.local_ids(&self.references_to),
+            "referencedBy": self.local_ids(&self.referenced_by),
+            "dataFlowEdgesTo": self.local_ids(&self.data_flow_edges_to),
             "health": health(&self.health),
             "original": original,
             "arguments": arguments,
@@ -124,9 +124,10 @@ impl ComponentInfo {
     }
 
     /// Converts global IDs to IDs relative to this component's module.
-    fn local<'a>(&self, ids: &'a [String]) -> Vec<&'a str> {
-        let local = |id: &'a String| id.strip_prefix(&self.module_id).unwrap_or(id).trim_start_matches('/');
-        ids.iter().map(local).collect()
+    fn local_ids<'a>(&self, ids: &'a [String]) -> Vec<&'a str> {
+        let local_ids =
+            |id: &'a String| id.strip_prefix(&self.module_id).unwrap_or(id).trim_start_matches('/');
+        ids.iter().map(local_ids).collect()
     }
 }
 
@@ -156,7 +157,7 @@ impl ComponentDetail {
     #[must_use]
     pub fn to_json(&self) -> Json {
         let to_json_body = syntax::json::statements;
-        let mut object = self.info.with_bodies(
+        let mut object = self.info.to_json_with_bodies(
             &self.original,
             to_json_body(&self.arguments),
             to_json_body(&self.exports),
@@ -178,7 +179,7 @@ fn original(graph: &Graph, node: &Node) -> String {
 }
 
 fn health(health: &Health) -> Json {
-    let time = |at| Timestamp::try_from(at).unwrap_or_default().to_string();
+    let time = |timestamp| Timestamp::try_from(timestamp).unwrap_or_default().to_string();
     let (updated, since) = (time(health.updated), time(health.since));
     json!({ "state": health.state.as_str(), "message": health.message, "updatedTime": updated, "since": since })
 }
@@ -320,12 +321,12 @@ fn exporting_nodes<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Node> {
 fn dependents_of<'a>(graph: &'a Graph, node: &'a Node) -> impl Iterator<Item = (&'a Arc<Node>, &'a Node)> {
     exporting_nodes(graph, node).into_iter().flat_map(|exporter| {
         let dependents = exporter.dependents.iter().filter_map(|id| graph.get(id));
-        dependents.filter(|reader| reader.kind.is_listed()).map(move |reader| (reader, exporter))
+        dependents.filter(|dependent| dependent.kind.is_listed()).map(move |dependent| (dependent, exporter))
     })
 }
 
 /// Returns the block that represents `inner` in an enclosing module. Edges into a module end at its block.
-fn outermost<'a>(graph: &'a Graph, mut inner: &'a Arc<Node>, module: &Module) -> &'a Arc<Node> {
+fn enclosing_node<'a>(graph: &'a Graph, mut inner: &'a Arc<Node>, module: &Module) -> &'a Arc<Node> {
     while inner.module.id() != module.id() {
         let Some(owner) = inner.module.owner().and_then(|owner| graph.get(&owner)) else { break };
         inner = owner;
@@ -335,14 +336,14 @@ fn outermost<'a>(graph: &'a Graph, mut inner: &'a Arc<Node>, module: &Module) ->
 
 /// Returns a node's dependencies. For a `foreach`, they include those of its items on outside blocks.
 fn references<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Dependency> {
-    let mut all: Vec<&Dependency> = node.dependencies.iter().collect();
+    let mut dependencies: Vec<&Dependency> = node.dependencies.iter().collect();
     if matches!(node.kind, Kind::Foreach) {
         let inner = graph.descendants(&node.id).flat_map(|inner| &inner.dependencies);
-        all.extend(
+        dependencies.extend(
             inner.filter(|to| !to.id.strip_prefix(&*node.id).is_some_and(|rest| rest.starts_with('/'))),
         );
     }
-    all
+    dependencies
 }
 
 fn deduplicate(ids: impl Iterator<Item = String>) -> Vec<String> {
@@ -366,7 +367,7 @@ pub(crate) fn health_of(graph: &Graph, node: &Node) -> Health {
     if !matches!(node.kind, Kind::Custom | Kind::Foreach) {
         return own;
     }
-    let inside = graph.descendants(&node.id).map(|inner| {
+    let inner_health = graph.descendants(&node.id).map(|inner| {
         let health = inner.live.health();
         Health {
             message: format!("{}: {}", inner.id, health.message),
@@ -374,7 +375,7 @@ pub(crate) fn health_of(graph: &Graph, node: &Node) -> Health {
             ..health
         }
     });
-    inside.filter(|health| health.state != HealthState::Healthy).fold(own, Health::worst)
+    inner_health.filter(|health| health.state != HealthState::Healthy).fold(own, Health::worst)
 }
 
 /// Returns the IDs of the modules that a node has created.
@@ -401,22 +402,23 @@ fn data_flow(graph: &Graph, node: &Node) -> Vec<String> {
         .iter()
         .filter(|to| graph.get(&to.id).is_some_and(|to_node| classify_reference(to_node, to).names_receiver));
     let to_receivers = to_receivers.filter_map(|to| Some(owner(graph, &to.id)?.id.to_string()));
-    let to_readers = dependents_of(graph, node).filter(|(reader, exporter)| {
-        let reference = reader.dependencies.iter().find(|dependency| dependency.id == exporter.id);
+    let to_dependents = dependents_of(graph, node).filter(|(dependent, exporter)| {
+        let reference = dependent.dependencies.iter().find(|dependency| dependency.id == exporter.id);
         reference.is_some_and(|reference| classify_reference(exporter, reference).names_other_export)
     });
-    let to_readers = to_readers.map(|(reader, _)| outermost(graph, reader, &node.module).id.to_string());
-    deduplicate(to_receivers.chain(to_readers))
+    let to_dependents =
+        to_dependents.map(|(dependent, _)| enclosing_node(graph, dependent, &node.module).id.to_string());
+    deduplicate(to_receivers.chain(to_dependents))
 }
 
 /// Returns the components whose receivers a node holds, following module arguments and exports.
 fn receivers(graph: &Graph, node: &Node) -> Vec<String> {
     let (mut receiver_ids, mut visited) = (Vec::new(), HashSet::new());
-    let mut next: Vec<&Dependency> = node.dependencies.iter().collect();
-    while let Some(reference) = next.pop() {
+    let mut pending: Vec<&Dependency> = node.dependencies.iter().collect();
+    while let Some(reference) = pending.pop() {
         let Some(to) = graph.get(&reference.id) else { continue };
         match to.kind {
-            Kind::Argument | Kind::Export if visited.insert(&to.id) => next.extend(&to.dependencies),
+            Kind::Argument | Kind::Export if visited.insert(&to.id) => pending.extend(&to.dependencies),
             Kind::Component(_) if classify_reference(to, reference).names_receiver => {
                 receiver_ids.push(to.id.to_string())
             }
@@ -435,8 +437,9 @@ struct ReferencedExports {
 /// Returns which kinds of exports of `node` a dependency refers to.
 fn classify_reference(node: &Node, reference: &Dependency) -> ReferencedExports {
     let exports = node.live.exports().unwrap_or_default();
-    let receives = |fields: &Vec<String>| field(&exports, fields).is_some_and(|value| value.is_sink());
-    let receivers = reference.fields.iter().filter(|fields| receives(fields)).count();
+    let contains_receiver =
+        |fields: &Vec<String>| field(&exports, fields).is_some_and(|value| value.is_sink());
+    let receivers = reference.fields.iter().filter(|fields| contains_receiver(fields)).count();
     ReferencedExports {
         names_receiver: receivers > 0,
         names_other_export: receivers < reference.fields.len(),
@@ -444,13 +447,13 @@ fn classify_reference(node: &Node, reference: &Dependency) -> ReferencedExports 
 }
 
 /// Whether these exports contain a receiver.
-fn receives(exports: &Value) -> bool {
+fn contains_receiver(exports: &Value) -> bool {
     exports.is_sink()
-        || exports.to_object().is_some_and(|fields| fields.iter().any(|(_, value)| receives(value)))
+        || exports.to_object().is_some_and(|fields| fields.iter().any(|(_, value)| contains_receiver(value)))
 }
 
 pub(crate) fn has_receiver(node: &Node) -> bool {
-    node.live.exports().as_ref().is_some_and(receives)
+    node.live.exports().as_ref().is_some_and(contains_receiver)
 }
 
 fn field(value: &Value, fields: &[String]) -> Option<Value> {

@@ -56,7 +56,7 @@ mod setting;
 mod source;
 mod watching;
 
-pub use alloy::MISSING;
+pub use alloy::UNIMPLEMENTED_COMPONENTS;
 pub use catalog::Families;
 pub use controller::{Controller, LoadReport, LoadStatus, Options};
 pub use definition::Definition;

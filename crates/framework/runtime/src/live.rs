@@ -162,14 +162,14 @@ impl LiveState {
     /// exports or if an export has no placeholder.
     pub fn set_placeholder_exports(&self, kind: Kind) {
         let Kind::Component(registration) = kind else { return };
-        let example = (registration.exports)().placeholder().to_object().unwrap_or_default();
+        let placeholder = (registration.exports)().placeholder().to_object().unwrap_or_default();
         let empty_value = |value: &Value| match value {
             Value::Null => None,
             Value::Array(_) => Some(Value::array(Vec::new())),
-            other => Some(other.clone()),
+            dependency_id => Some(dependency_id.clone()),
         };
         let exports: Option<Object> =
-            example.iter().map(|(name, value)| Some((name.clone(), empty_value(value)?))).collect();
+            placeholder.iter().map(|(name, value)| Some((name.clone(), empty_value(value)?))).collect();
         if let Some(exports) = exports {
             self.0.lock().exports.get_or_insert_with(|| Value::object(exports));
         }
@@ -204,10 +204,10 @@ impl LiveState {
     }
 
     /// Records that the evaluation is waiting for the first exports of another component.
-    pub fn waiting_for(&self, other: Arc<str>) {
+    pub fn waiting_for(&self, dependency_id: Arc<str>) {
         let mut state = self.0.lock();
-        state.evaluation.set(HealthState::Unknown, format!("waiting for {other}"));
-        state.waiting_for = Some(other);
+        state.evaluation.set(HealthState::Unknown, format!("waiting for {dependency_id}"));
+        state.waiting_for = Some(dependency_id);
         state.is_overdue = state.instance.is_none();
     }
 
@@ -266,15 +266,15 @@ impl LiveState {
     /// Stores new exports. Returns false if they come from an instance that has been replaced.
     pub fn export(&self, serial: u64, exports: Value) -> bool {
         let mut state = self.0.lock();
-        let current = state.instance.as_ref().is_some_and(|instance| instance.serial == serial);
-        if current {
+        let is_current = state.instance.as_ref().is_some_and(|instance| instance.serial == serial);
+        if is_current {
             state.updated_at = None;
         }
-        let previous = if current { state.exports.replace(exports) } else { Some(exports) };
+        let previous = if is_current { state.exports.replace(exports) } else { Some(exports) };
         // Release the lock first, because dropping thousands of targets is slow.
         drop(state);
         drop(previous);
-        current
+        is_current
     }
 }
 
@@ -314,7 +314,7 @@ impl LiveState {
         let error = match outcome {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(error.to_string()),
-            Err(join) => Some(describe_join_error(join)),
+            Err(join_error) => Some(describe_join_error(join_error)),
         };
         if !stopping && let Some(error) = &error {
             let backoff = restarts.schedule(id, &mut state.backoff);
@@ -402,8 +402,9 @@ impl LiveState {
         let evaluation = state.evaluation.clone();
         match &state.instance {
             Some(instance) => {
-                let own = state.fallback.iter().cloned().fold(instance.control.health(), Health::worst);
-                evaluation.worst(state.run.clone()).worst(own)
+                let component_health =
+                    state.fallback.iter().cloned().fold(instance.control.health(), Health::worst);
+                evaluation.worst(state.run.clone()).worst(component_health)
             }
             None => evaluation,
         }

@@ -168,8 +168,8 @@ impl Metrics {
             let (path, id) = node.module.labels();
             STATES.iter().for_each(|state| count(&path, &id, *state).add(0.0));
             count(&path, &id, health_of(graph, node).state).inc();
-            for to in &node.dependencies {
-                let names = [node.local_id(), node.module.local_id(&to.id)];
+            for dependency in &node.dependencies {
+                let names = [node.local_id(), node.module.local_id(&dependency.id)];
                 edges.with_label_values(&[&*path, &id, names[0], names[1]]).set(1.0);
             }
         }
@@ -184,9 +184,9 @@ impl Metrics {
         if let Some(hash) = hash {
             config.with_label_values(&[hash, &self.cluster_name]).set(1.0);
         }
-        let plain = Registry::new();
-        plain.register(Box::new(config))?;
-        Ok([labeled.gather(), plain.gather()].concat())
+        let unlabeled = Registry::new();
+        unlabeled.register(Box::new(config))?;
+        Ok([labeled.gather(), unlabeled.gather()].concat())
     }
 }
 
@@ -208,8 +208,8 @@ pub(crate) fn gather_receivers(graph: &Graph) -> Vec<MetricFamily> {
 }
 
 fn gather_components(graph: &Graph, include: fn(&Node) -> bool) -> impl Iterator<Item = Vec<MetricFamily>> {
-    let measured = graph.components().filter(move |node| node.module.exposes_metrics && include(node));
-    measured.filter_map(|node| node.live.control()).map(|control| control.registry().gather())
+    let exposed = graph.components().filter(move |node| node.module.exposes_metrics && include(node));
+    exposed.filter_map(|node| node.live.control()).map(|control| control.registry().gather())
 }
 
 /// Merges families by name and sorts them. A family whose type differs from the first with that name cannot

@@ -39,7 +39,7 @@ use crate::graph::Graph;
 use crate::import::{Import, ImportContent};
 use crate::live::LiveState;
 use crate::module::Module;
-use crate::setting::{Setting, erased};
+use crate::setting::{Setting, decode_erased};
 use crate::source::Source;
 
 /// The features available to a source.
@@ -108,8 +108,8 @@ impl Kind {
         match self {
             Self::Component(registration) => registration.decode(block, scope, minimum),
             Self::Setting(setting) => setting.decode(block, scope),
-            Self::Argument | Self::Export => erased::<ModuleValue>(block, scope),
-            Self::Custom => erased::<Attributes>(block, scope),
+            Self::Argument | Self::Export => decode_erased::<ModuleValue>(block, scope),
+            Self::Custom => decode_erased::<Attributes>(block, scope),
             Self::Import(import) => import.decode(block, scope),
             Self::Foreach => foreach::decode(block, scope),
         }
@@ -307,7 +307,7 @@ impl Draft {
         let root = Arc::new(Module::root(&rules.stdlib, source));
         let mut expansion = Expansion::new(rules, context);
         expansion.collector.add(&root, findings);
-        expansion.root(root.clone(), files.into_iter().map(|file| file.body).collect());
+        expansion.expand_root(root.clone(), files.into_iter().map(|file| file.body).collect());
         expansion.sources.extend(source.texts().clone());
         Ok(Self::ordered(root, expansion))
     }
@@ -324,7 +324,7 @@ impl Draft {
     fn check_unused(&mut self, rules: &PlanRules, context: &PlanContext) {
         let mut expansion = Expansion::new(rules, context);
         expansion.declares = std::mem::take(&mut self.declares);
-        expansion.unused(&self.root);
+        expansion.expand_unused(&self.root);
         let mut unused = Self::ordered(self.root.clone(), expansion);
         unused.check_values(rules.stability, &Warnings::new(), None);
         let diagnostics = unused.collector.finish().into_iter();

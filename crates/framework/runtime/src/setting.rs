@@ -30,7 +30,7 @@ const DEFINITION_BLOCKS: &[&str] = &[
     "import.string",
 ];
 /// The name prefix of the blocks that import definitions.
-pub(crate) const IMPORTS: &str = "import.";
+pub(crate) const IMPORT_PREFIX: &str = "import.";
 /// Alloy's services that have no block.
 const SERVICES_WITHOUT_BLOCK: &[&str] = &["cluster", "otel", "ui"];
 
@@ -71,14 +71,14 @@ impl Setting {
 
     /// Returns a warning if the block uses a setting that has no effect.
     pub fn warning(self, block: &ast::Block) -> Option<String> {
-        let without_effect = |statement: &ast::Stmt| {
+        let ignored_name = |statement: &ast::Stmt| {
             let name = match statement {
                 ast::Stmt::Attribute(attribute) => attribute.name.name.to_string(),
                 ast::Stmt::Block(block) => block.full_name(),
             };
             (self == Self::Tracing && ["send_traceparent", "sampler"].contains(&&*name)).then_some(name)
         };
-        let name = block.body.statements.iter().find_map(without_effect)?;
+        let name = block.body.statements.iter().find_map(ignored_name)?;
         Some(format!(
             "{name} has no effect yet; the tracing block supports only sampling_fraction and write_to"
         ))
@@ -90,15 +90,15 @@ impl Setting {
     /// Returns all errors in the block.
     pub fn decode(self, block: &ast::Block, scope: &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
         match self {
-            Self::Logging => erased::<LoggingConfig>(block, scope),
-            Self::LiveDebugging => erased::<LiveDebugging>(block, scope),
-            Self::LabelStore => erased::<LabelStore>(block, scope),
-            Self::Tracing => erased::<TracingConfig>(block, scope),
+            Self::Logging => decode_erased::<LoggingConfig>(block, scope),
+            Self::LiveDebugging => decode_erased::<LiveDebugging>(block, scope),
+            Self::LabelStore => decode_erased::<LabelStore>(block, scope),
+            Self::Tracing => decode_erased::<TracingConfig>(block, scope),
         }
     }
 }
 
-pub(crate) fn erased<T: Block + PartialEq + Send + Sync + 'static>(
+pub(crate) fn decode_erased<T: Block + PartialEq + Send + Sync + 'static>(
     block: &ast::Block,
     scope: &Scope,
 ) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {

@@ -277,8 +277,8 @@ fn hash(texts: &[(String, String)]) -> String {
     match texts {
         // Match the output of `sha256sum`, so that users can compare the two.
         [(_, text)] => hasher.update(text),
-        many => {
-            for (name, text) in many {
+        files => {
+            for (name, text) in files {
                 // Lengths keep ("ab", "c") and ("a", "bc") apart.
                 hasher.update((name.len() as u64).to_be_bytes());
                 hasher.update(name);
@@ -342,8 +342,8 @@ mod tests {
         for name in ["b.ALLOY", "c.alloy.txt", "notes.txt", "old.alloy.bak"] {
             fs::write(dir.path().join(name), "").unwrap();
         }
-        let none = Source::read(dir.path()).unwrap_err().to_string();
-        assert!(none.contains("b.ALLOY does not end in .alloy"), "{none}");
+        let error = Source::read(dir.path()).unwrap_err().to_string();
+        assert!(error.contains("b.ALLOY does not end in .alloy"), "{error}");
         fs::write(dir.path().join("a.alloy"), "").unwrap();
         let source = Source::read(dir.path()).unwrap();
         let messages: Vec<String> = source.warnings().iter().map(ToString::to_string).collect();

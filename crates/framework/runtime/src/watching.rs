@@ -67,11 +67,11 @@ fn start(controller: &Controller, source: &Source, timing: WatchTiming) -> JoinH
             controller: controller.downgrade(),
             watcher: Watcher::new(),
             timing,
-            empty: None,
+            empty_config_hash: None,
             last_read_error: None,
         };
         // Attach before the task runs, so that no change is missed.
-        watch.attach();
+        watch.register_watches();
         watch
     });
     controller.data().spawn(async {
@@ -88,7 +88,7 @@ struct ConfigWatcher {
     watcher: Watcher,
     timing: WatchTiming,
     /// The hash of the configuration if the last check found an empty file.
-    empty: Option<String>,
+    empty_config_hash: Option<String>,
     /// The last read error, kept so that it is logged only once.
     last_read_error: Option<String>,
 }
@@ -102,12 +102,12 @@ impl ConfigWatcher {
             }
             let Some(controller) = self.controller.upgrade() else { return };
             self.check(&controller).await;
-            self.attach();
+            self.register_watches();
         }
     }
 
     /// Registers the file system watches. This is repeated because a directory may have been replaced.
-    fn attach(&mut self) {
+    fn register_watches(&mut self) {
         for failure in self.watcher.watch((self.timing.dirs)(&self.path)) {
             tracing::debug!(directory = %failure.dir.display(), error = failure.cause, "file system notifications are unavailable; falling back to polling");
         }
@@ -133,9 +133,10 @@ impl ConfigWatcher {
     /// ignored once. If it is still empty at the next check and components are running, the load is rejected
     /// with a warning.
     fn should_load(&mut self, source: &Source) -> bool {
-        let empty = source.files().any(|(_, text)| text.trim().is_empty()).then(|| source.hash().to_owned());
-        let should_accept = empty.is_none() || empty == self.empty;
-        self.empty = empty;
+        let empty_config_hash =
+            source.files().any(|(_, text)| text.trim().is_empty()).then(|| source.hash().to_owned());
+        let should_accept = empty_config_hash.is_none() || empty_config_hash == self.empty_config_hash;
+        self.empty_config_hash = empty_config_hash;
         should_accept
     }
 
@@ -186,14 +187,14 @@ async fn load(controller: &Controller, source: Source, path: &Path) {
 /// Returns the directories to watch for `path` and its symlink target. A file is watched through its parent,
 /// because a watch on the file itself would be lost when it is replaced.
 pub(crate) fn watch_dirs(path: &Path) -> BTreeSet<PathBuf> {
-    let real = path.canonicalize().ok();
-    let both = [Some(path.to_owned()), real].into_iter().flatten();
+    let resolved = path.canonicalize().ok();
+    let paths = [Some(path.to_owned()), resolved].into_iter().flatten();
     let directory =
         |path: PathBuf| if path.is_dir() { Some(path) } else { path.parent().map(Path::to_owned) };
-    let named = both
+    let dirs = paths
         .filter_map(directory)
         .map(|path| if path.as_os_str().is_empty() { PathBuf::from(".") } else { path });
-    named.collect()
+    dirs.collect()
 }
 
 #[cfg(test)]
@@ -269,7 +270,7 @@ mod tests {
         }
 
         /// The status after the next load.
-        async fn next(&mut self) -> LoadStatus {
+        async fn next_load_status(&mut self) -> LoadStatus {
             self.loads.changed().await.unwrap();
             self.loads.borrow_and_update().clone()
         }
@@ -297,7 +298,7 @@ mod tests {
     async fn a_file_that_is_written_in_place_is_loaded() {
         let mut fixture = Fixture::start(EVENTS_ONLY, plain_file).await;
         fs::write(fixture.dir().join("config.alloy"), "logging {\n}").unwrap();
-        let status = fixture.next().await;
+        let status = fixture.next_load_status().await;
         assert_eq!((status.attempts, status.error), (2, None));
     }
 
@@ -308,7 +309,7 @@ mod tests {
             let next = fixture.dir().join("config.alloy~");
             fs::write(&next, text).unwrap();
             fs::rename(next, fixture.dir().join("config.alloy")).unwrap();
-            assert_eq!(fixture.next().await.error, None);
+            assert_eq!(fixture.next_load_status().await.error, None);
         }
     }
 
@@ -329,7 +330,7 @@ mod tests {
             revision(fixture.dir(), name, &format!("logging {{ }} // {name}"));
             symlink(name, fixture.dir().join("..data_tmp")).unwrap();
             fs::rename(fixture.dir().join("..data_tmp"), fixture.dir().join("..data")).unwrap();
-            assert_eq!(fixture.next().await.error, None);
+            assert_eq!(fixture.next_load_status().await.error, None);
         }
     }
 
@@ -338,38 +339,38 @@ mod tests {
         let mut fixture =
             Fixture::start(EVENTS_ONLY, |dir| plain_file(dir).parent().unwrap().to_owned()).await;
         fs::write(fixture.dir().join("other.alloy"), "livedebugging { }").unwrap();
-        assert_eq!(fixture.next().await.error, None);
+        assert_eq!(fixture.next_load_status().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn polling_detects_changes_without_events() {
         let mut fixture = Fixture::start(POLLING_ONLY, |dir| {
             fs::create_dir(dir.join("far")).unwrap();
-            let real = plain_file(&dir.join("far"));
+            let resolved = plain_file(&dir.join("far"));
             symlink("far", dir.join("near")).unwrap();
-            dir.join("near").join(real.file_name().unwrap())
+            dir.join("near").join(resolved.file_name().unwrap())
         })
         .await;
         fs::create_dir(fixture.dir().join("other")).unwrap();
         fs::write(fixture.dir().join("other/config.alloy"), "logging {\n}").unwrap();
         fs::remove_file(fixture.dir().join("near")).unwrap();
         symlink("other", fixture.dir().join("near")).unwrap();
-        assert_eq!(fixture.next().await.error, None);
+        assert_eq!(fixture.next_load_status().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn invalid_file_is_tried_once_and_fixed_file_is_loaded() {
         let mut fixture = Fixture::start(POLLING_ONLY, plain_file).await;
-        let good = fixture.controller.config_hash();
+        let running_hash = fixture.controller.config_hash();
         fixture.replace_config("nonsense.block \"a\" { }");
-        let broken = fixture.next().await;
+        let broken = fixture.next_load_status().await;
         assert!(broken.error.unwrap().contains("nonsense.block"));
-        assert_eq!(broken.running_hash, good);
+        assert_eq!(broken.running_hash, running_hash);
         // Wait for several polls.
         sleep(POLLING_ONLY.poll * 5).await;
         assert_eq!(fixture.loads.borrow().attempts, 2);
         fixture.replace_config("logging {\n}");
-        assert_eq!(fixture.next().await.error, None);
+        assert_eq!(fixture.next_load_status().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -379,7 +380,7 @@ mod tests {
         sleep(POLLING_ONLY.poll * 5).await;
         assert_eq!(fixture.loads.borrow().attempts, 1);
         fixture.replace_config("logging {\n}");
-        assert_eq!(fixture.next().await.error, None);
+        assert_eq!(fixture.next_load_status().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -393,7 +394,7 @@ mod tests {
             fixture.replace_config("");
             sleep(EVENTS_ONLY.max_debounce).await;
         }
-        assert_eq!(fixture.next().await.error, None);
+        assert_eq!(fixture.next_load_status().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -404,12 +405,15 @@ mod tests {
             path
         })
         .await;
-        let good = fixture.controller.config_hash();
+        let running_hash = fixture.controller.config_hash();
         for text in ["", "logging { }", "// test.idle \"a\" { }"] {
             fixture.replace_config(text);
-            let status = fixture.next().await;
+            let status = fixture.next_load_status().await;
             assert!(status.error.unwrap().contains("no longer has any components"), "{text:?}");
-            assert_eq!((status.running_hash, fixture.controller.components().len()), (good.clone(), 1));
+            assert_eq!(
+                (status.running_hash, fixture.controller.components().len()),
+                (running_hash.clone(), 1)
+            );
         }
         fixture.controller.reload().await.unwrap();
         assert_eq!(fixture.controller.components().len(), 0);
@@ -424,13 +428,20 @@ mod tests {
         })
         .await;
         fixture.replace_config("");
-        assert!(fixture.next().await.error.unwrap().contains("config.alloy no longer has any components"));
+        assert!(
+            fixture
+                .next_load_status()
+                .await
+                .error
+                .unwrap()
+                .contains("config.alloy no longer has any components")
+        );
         assert_eq!(fixture.controller.components().len(), 2);
         // Replace the file atomically, because it could be seen empty during a write.
         let new = fixture.dir().join("new");
         fs::write(&new, "test.idle \"a\" { }\ntest.idle \"b\" { }").unwrap();
         fs::rename(new, fixture.dir().join("a.alloy")).unwrap();
-        assert_eq!(fixture.next().await.error, None);
+        assert_eq!(fixture.next_load_status().await.error, None);
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -16,7 +16,7 @@ mod writer;
 
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
-pub use names::{Addressed, validate_endpoints};
+pub use names::{EndpointIdentity, validate_endpoints};
 pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
 pub use queue_dirs::endpoint_dir;

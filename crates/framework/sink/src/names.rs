@@ -6,7 +6,7 @@ use model::Labels;
 use net::HttpUrl;
 
 /// The arguments of an endpoint. If they change, the endpoint is replaced.
-pub trait Addressed: Clone + PartialEq + Send + Sync + 'static {
+pub trait EndpointIdentity: Clone + PartialEq + Send + Sync + 'static {
     /// Returns the configured name, or an empty string.
     fn name(&self) -> &str;
 
@@ -36,12 +36,12 @@ pub fn validate_endpoints<E>(
 
 /// Assigns a unique name to each endpoint. If two would have the same name, as with two tenants of one
 /// receiver, the second gets a numeric suffix.
-pub(crate) fn assign_names<E: Addressed>(endpoints: Vec<E>) -> Vec<(String, E)> {
+pub(crate) fn assign_names<E: EndpointIdentity>(endpoints: Vec<E>) -> Vec<(String, E)> {
     let mut named: Vec<(String, E)> = Vec::with_capacity(endpoints.len());
     for endpoint in endpoints {
-        let first = name(&endpoint);
-        let mut numbered = (2..).map(|number| format!("{first}-{number}"));
-        let mut name = first.clone();
+        let base_name = name(&endpoint);
+        let mut numbered = (2..).map(|number| format!("{base_name}-{number}"));
+        let mut name = base_name.clone();
         while named.iter().any(|(used, _)| *used == name) {
             name = numbered.next().unwrap_or_default();
         }
@@ -51,7 +51,7 @@ pub(crate) fn assign_names<E: Addressed>(endpoints: Vec<E>) -> Vec<(String, E)> 
 }
 
 /// Returns the configured name or, as in Prometheus, one derived from the URL that is stable across restarts.
-fn name(endpoint: &impl Addressed) -> String {
+fn name(endpoint: &impl EndpointIdentity) -> String {
     if !endpoint.name().is_empty() {
         return endpoint.name().to_owned();
     }
@@ -93,7 +93,7 @@ mod tests {
     #[derive(Clone, PartialEq)]
     struct Endpoint(&'static str, HttpUrl);
 
-    impl Addressed for Endpoint {
+    impl EndpointIdentity for Endpoint {
         fn name(&self) -> &str {
             self.0
         }

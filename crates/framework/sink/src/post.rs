@@ -99,7 +99,7 @@ pub struct Poster {
     url: Uri,
     headers: HeaderMap,
     /// Configured headers that apply only if a request does not have its own.
-    fallbacks: HeaderMap,
+    default_headers: HeaderMap,
     /// Configured credentials, which some receivers repeat in their errors.
     credentials: Vec<Secret>,
 }
@@ -115,7 +115,10 @@ impl Poster {
             max_idle_per_host: config.connections,
             round_robin_dns: config.round_robin_dns,
             keeps_body: true,
-            internal: setup.services().get::<InternalAddress>().map(|own| (*own).clone()),
+            internal: setup
+                .services()
+                .get::<InternalAddress>()
+                .map(|internal_address| (*internal_address).clone()),
             ..ClientOptions::default()
         };
         let client = Client::with_cloud_auth(config.http_client, config.cloud_auth, options)
@@ -136,7 +139,7 @@ impl Poster {
             client,
             url,
             headers,
-            fallbacks: HeaderMap::new(),
+            default_headers: HeaderMap::new(),
             credentials: credentials(config.http_client),
         })
     }
@@ -146,7 +149,7 @@ impl Poster {
     pub fn with_overridable<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
         for name in names.into_iter().filter_map(|name| name.parse::<HeaderName>().ok()) {
             if let Some(value) = self.headers.remove(&name) {
-                self.fallbacks.insert(name, value);
+                self.default_headers.insert(name, value);
             }
         }
         self
@@ -179,11 +182,11 @@ impl Poster {
 
     async fn post_to(&self, url: Uri, headers: HeaderMap, body: Bytes) -> Result<HttpResponse, String> {
         let mut request = Request::post(url).body(body.into()).map_err(|error| error.to_string())?;
-        request.headers_mut().extend(self.fallbacks.clone());
+        request.headers_mut().extend(self.default_headers.clone());
         request.headers_mut().extend(headers);
         request.headers_mut().extend(self.headers.clone());
         let response = self.client.send(request).await.map_err(|error| error.to_string())?;
-        let (mut head, mut body) = response.into_parts();
+        let (mut parts, mut body) = response.into_parts();
         let mut text = Vec::new();
         let read_body = async {
             while text.len() < MAX_RESPONSE_BYTES
@@ -191,21 +194,21 @@ impl Poster {
             {
                 match frame.into_data() {
                     Ok(data) => text.extend_from_slice(&data),
-                    Err(frame) => head.headers.extend(frame.into_trailers().unwrap_or_default()),
+                    Err(frame) => parts.headers.extend(frame.into_trailers().unwrap_or_default()),
                 }
             }
         };
         // The status determines the outcome and the body only explains it, so an incomplete body is
         // acceptable.
         let _complete = timeout(BODY_TIMEOUT, read_body).await;
-        if !head.status.is_success() {
+        if !parts.status.is_success() {
             self.credentials.iter().for_each(|secret| mask(&mut text, secret.expose().as_bytes()));
         }
         let body = Bytes::from(text);
-        let text = redirect(head.status, &head.headers)
+        let text = describe_redirect(parts.status, &parts.headers)
             .unwrap_or_else(|| String::from_utf8_lossy(&body).into_owned());
         let excerpt = text[..text.floor_char_boundary(EXCERPT_BYTES)].into();
-        Ok(HttpResponse { status: head.status.as_u16(), headers: head.headers, body, excerpt })
+        Ok(HttpResponse { status: parts.status.as_u16(), headers: parts.headers, body, excerpt })
     }
 }
 
@@ -215,7 +218,7 @@ fn credentials(client: &HttpClientConfig) -> Vec<Secret> {
         client.authorization.as_ref().map(|authorization| &authorization.credentials),
         client.basic_auth.as_ref().map(|basic| &basic.password),
     ];
-    let all = others.into_iter().flatten().chain([&client.bearer_token]).map(net::without_line_end);
+    let all = others.into_iter().flatten().chain([&client.bearer_token]).map(net::trim_if_newline_terminated);
     all.filter(|secret| secret.expose().len() >= 8).collect()
 }
 
@@ -237,7 +240,7 @@ pub fn headers(configured: &BTreeMap<String, Secret>) -> Result<HeaderMap, Strin
     let mut headers = HeaderMap::new();
     for (name, value) in configured {
         let parsed: HeaderName = name.parse().map_err(|error| format!("headers: {name:?}: {error}"))?;
-        let mut value = HeaderValue::from_str(net::without_line_end(value).expose())
+        let mut value = HeaderValue::from_str(net::trim_if_newline_terminated(value).expose())
             .map_err(|error| format!("headers: {name:?}: {error}"))?;
         value.set_sensitive(true);
         headers.insert(parsed, value);
@@ -246,7 +249,7 @@ pub fn headers(configured: &BTreeMap<String, Secret>) -> Result<HeaderMap, Strin
 }
 
 /// Describes the target of a redirect, without userinfo and query.
-fn redirect(status: StatusCode, headers: &HeaderMap) -> Option<String> {
+fn describe_redirect(status: StatusCode, headers: &HeaderMap) -> Option<String> {
     if !status.is_redirection() {
         return None;
     }

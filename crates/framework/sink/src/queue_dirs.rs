@@ -12,15 +12,15 @@ use net::HttpUrl;
 use parking_lot::Mutex;
 
 /// The subdirectory of a component's data directory that contains its queues.
-const QUEUES: &str = "queue";
+const QUEUES_DIR: &str = "queue";
 /// The file in a queue directory that stores a hash of the endpoint's URL. The name alone is ambiguous,
 /// because different receivers can have the same name.
-const RECEIVER: &str = "receiver";
+const RECEIVER_FILE: &str = "receiver";
 
 /// Records the URL that a queue belongs to. Errors are ignored, because an endpoint without a disk queue may
 /// have no directory.
 pub(crate) fn record_receiver(dir: &Path, url: &HttpUrl) {
-    drop(std::fs::write(dir.join(RECEIVER), receiver_hash(url)));
+    drop(std::fs::write(dir.join(RECEIVER_FILE), receiver_hash(url)));
 }
 
 fn receiver_hash(url: &HttpUrl) -> String {
@@ -30,17 +30,17 @@ fn receiver_hash(url: &HttpUrl) -> String {
 /// Returns the queue directory of the endpoint with this name.
 #[must_use]
 pub fn endpoint_dir(data_path: &Path, name: &str) -> PathBuf {
-    let safe = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     // If the name must be sanitized, append its hash to keep similar names distinct.
-    let dir = match name.chars().all(safe) {
+    let dir = match name.chars().all(is_safe) {
         true => name.to_owned(),
         false => {
-            let sanitized: String = name.chars().map(|c| if safe(c) { c } else { '_' }).collect();
+            let sanitized: String = name.chars().map(|c| if is_safe(c) { c } else { '_' }).collect();
             let hash = [("name", name)].into_iter().collect::<Labels>().stable_hash();
             format!("{sanitized}-{hash:016x}")
         }
     };
-    data_path.join(QUEUES).join(dir)
+    data_path.join(QUEUES_DIR).join(dir)
 }
 
 /// Moves the queue in `old` to the endpoint directory `new`. Neither may be in use.
@@ -69,16 +69,18 @@ pub(crate) fn move_queue<P: Payload>(old: &Path, new: &Path) -> io::Result<()> {
 /// Handles the queues that an earlier run left under another URL or name. Call this before the endpoints
 /// start. If exactly one queue has no endpoint and exactly one endpoint has no queue, that endpoint takes the
 /// queue.
-pub(crate) fn reconcile_orphans<P: Payload>(component: &str, data_path: &Path, wanted: &[PathBuf]) {
-    let orphans = queues::<P>(data_path, |dir| !wanted.contains(dir));
+pub(crate) fn reconcile_orphans<P: Payload>(component: &str, data_path: &Path, configured_dirs: &[PathBuf]) {
+    let orphans = queues::<P>(data_path, |dir| !configured_dirs.contains(dir));
     // Delete drained orphans. Otherwise they would be rescanned, and an endpoint that returns would appear to
     // have a queue.
-    for empty in subdirectories(&data_path.join(QUEUES)).iter().filter(|dir| !wanted.contains(dir)) {
-        if delivery::is_drained::<P>(empty) {
-            drop(std::fs::remove_dir_all(empty));
+    for unconfigured_dir in
+        subdirectories(&data_path.join(QUEUES_DIR)).iter().filter(|dir| !configured_dirs.contains(dir))
+    {
+        if delivery::is_drained::<P>(unconfigured_dir) {
+            drop(std::fs::remove_dir_all(unconfigured_dir));
         }
     }
-    let mut without_queue = wanted.iter().filter(|dir| !dir.exists());
+    let mut without_queue = configured_dirs.iter().filter(|dir| !dir.exists());
     if let ([(orphan, rows)], Some(new), None) = (&*orphans, without_queue.next(), without_queue.next()) {
         match move_queue::<P>(orphan, new) {
             Ok(()) => {
@@ -101,16 +103,20 @@ pub(crate) fn reconcile_orphans<P: Payload>(component: &str, data_path: &Path, w
 
 /// Takes over the queues of the same endpoints from components of this kind that are no longer configured,
 /// presumably after a rename. Call this before the endpoints start.
-pub(crate) fn adopt_from_renamed<P: Payload>(kind: &str, setup: &Setup, wanted: &[(PathBuf, &HttpUrl)]) {
+pub(crate) fn adopt_from_renamed<P: Payload>(
+    kind: &str,
+    setup: &Setup,
+    configured_queues: &[(PathBuf, &HttpUrl)],
+) {
     let removed =
         sibling_component_dirs(kind, setup.data_path()).into_iter().filter(|path| !setup.is_configured(path));
     for component in removed {
-        for (dir, url) in wanted {
+        for (dir, url) in configured_queues {
             let Some(name) = dir.file_name() else { continue };
-            let old = component.join(QUEUES).join(name);
-            let is_other = std::fs::read_to_string(old.join(RECEIVER))
+            let old = component.join(QUEUES_DIR).join(name);
+            let has_other_receiver = std::fs::read_to_string(old.join(RECEIVER_FILE))
                 .is_ok_and(|recorded| recorded != receiver_hash(url));
-            let rows = if is_other { 0 } else { delivery::rows_on_disk::<P>(&old).unwrap_or(0) };
+            let rows = if has_other_receiver { 0 } else { delivery::rows_on_disk::<P>(&old).unwrap_or(0) };
             // `report_orphaned_components` reports the queues that cannot be taken over.
             if rows > 0 && !delivery::is_in_use(&old) && move_queue::<P>(&old, dir).is_ok() {
                 tracing::info!(component_id = setup.id(), rows, from = %component.display(), "adopted the disk queue of a renamed component");
@@ -137,7 +143,7 @@ pub(crate) fn orphaned_endpoint_message(rows: &str) -> String {
 }
 
 /// The orphaned queue directories that have already been reported.
-static REPORTED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+static REPORTED_ORPHANS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
 /// Logs each queue once that belongs to a component of this kind which was renamed or removed while the
 /// collector was stopped. Returns the first message, for the component's health.
@@ -145,7 +151,7 @@ pub(crate) fn report_orphaned_components<P: Payload>(kind: &str, data_path: &Pat
     let mut first = None;
     for component in sibling_component_dirs(kind, data_path) {
         for (dir, on_disk) in queues::<P>(&component, |dir| !delivery::is_in_use(dir)) {
-            if REPORTED.lock().insert(dir.clone()) {
+            if REPORTED_ORPHANS.lock().insert(dir.clone()) {
                 tracing::warn!(on_disk, folder = %dir.display(), "{}", orphaned_component_message(P::ROW_NAME));
                 first.get_or_insert_with(|| {
                     format!("{}: {on_disk} {}", dir.display(), orphaned_component_message(P::ROW_NAME))
@@ -166,8 +172,8 @@ pub(crate) fn orphaned_component_message(rows: &str) -> String {
 }
 
 /// Returns a component's non-empty queues that match `predicate`, with the number of rows in each.
-fn queues<P: Payload>(data_path: &Path, wanted: impl Fn(&PathBuf) -> bool) -> Vec<(PathBuf, u64)> {
-    let dirs = subdirectories(&data_path.join(QUEUES)).into_iter().filter(wanted);
+fn queues<P: Payload>(data_path: &Path, predicate: impl Fn(&PathBuf) -> bool) -> Vec<(PathBuf, u64)> {
+    let dirs = subdirectories(&data_path.join(QUEUES_DIR)).into_iter().filter(predicate);
     let counted = dirs.filter_map(|dir| delivery::rows_on_disk::<P>(&dir).ok().map(|rows| (dir, rows)));
     counted.filter(|(_, rows)| *rows > 0).collect()
 }

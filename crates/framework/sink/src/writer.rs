@@ -20,7 +20,7 @@ use syntax::{Block, Stability};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::names::{Addressed, assign_names, match_successors};
+use crate::names::{EndpointIdentity, assign_names, match_successors};
 use crate::outputs::Outputs;
 use crate::queue_dirs;
 use crate::replacement_buffer::ReplacementBuffer;
@@ -28,7 +28,7 @@ use crate::replacement_buffer::ReplacementBuffer;
 /// The delay before retrying an endpoint that failed to start.
 const START_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long a removed endpoint may take to send its remaining data.
-const REMOVED_DEADLINE: Duration = Duration::from_secs(10);
+const REMOVED_ENDPOINT_DEADLINE: Duration = Duration::from_secs(10);
 /// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
 const RESTART_DEADLINE: Duration = Duration::from_secs(5);
 /// How long endpoints may take at process exit, which is below the application's deadline for components.
@@ -41,7 +41,7 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// How often [`Writer::tick`] is called and the component's health is updated from its endpoints.
-    const TICK: Duration = Duration::from_secs(1);
+    const TICK_INTERVAL: Duration = Duration::from_secs(1);
     /// The maximum number of rows buffered while an endpoint is replaced. It should cover a few seconds of
     /// input.
     const MAX_BUFFERED_ROWS: usize;
@@ -61,7 +61,7 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// The payload type of the endpoints' queues.
     type Payload: Payload;
     /// The complete configuration of an endpoint.
-    type Endpoint: Addressed;
+    type Endpoint: EndpointIdentity;
     /// A running endpoint.
     type Delivery: RunningDelivery;
 
@@ -204,7 +204,7 @@ impl<W: Writer> Component for WriterComponent<W> {
         let exports = W::exports(receiver.clone());
         let endpoints = Vec::new();
         let draining = JoinSet::new();
-        let configured_count = assign_names(W::endpoints(&arguments));
+        let configured = assign_names(W::endpoints(&arguments));
         let mut component = Self {
             writer,
             arguments,
@@ -212,20 +212,18 @@ impl<W: Writer> Component for WriterComponent<W> {
             outputs,
             endpoints,
             buffers: vec![],
-            configured_count: configured_count.len(),
+            configured_count: configured.len(),
             rejected: None,
             last_start_attempt: Instant::now(),
             draining,
         };
-        let dirs: Vec<PathBuf> = configured_count
-            .iter()
-            .map(|(name, _)| queue_dirs::endpoint_dir(setup.data_path(), name))
-            .collect();
+        let dirs: Vec<PathBuf> =
+            configured.iter().map(|(name, _)| queue_dirs::endpoint_dir(setup.data_path(), name)).collect();
         queue_dirs::reconcile_orphans::<W::Payload>(setup.id(), setup.data_path(), &dirs);
         let receivers: Vec<_> =
-            dirs.into_iter().zip(configured_count.iter().map(|(_, endpoint)| endpoint.url())).collect();
+            dirs.into_iter().zip(configured.iter().map(|(_, endpoint)| endpoint.url())).collect();
         queue_dirs::adopt_from_renamed::<W::Payload>(W::NAME, setup, &receivers);
-        for (name, endpoint) in configured_count {
+        for (name, endpoint) in configured {
             let running = component.start(name, endpoint, setup)?;
             component.endpoints.push(running);
         }
@@ -237,11 +235,11 @@ impl<W: Writer> Component for WriterComponent<W> {
         let data_path = context.setup().data_path().to_owned();
         let orphan_warning = Arc::new(OnceLock::new());
         let warning_slot = orphan_warning.clone();
-        let report_health = move || {
+        let scan_for_orphans = move || {
             let first = queue_dirs::report_orphaned_components::<W::Payload>(W::NAME, &data_path);
             first.map(|first| warning_slot.set(first))
         };
-        drop(tokio::task::spawn_blocking(report_health)); // runs in the background
+        drop(tokio::task::spawn_blocking(scan_for_orphans)); // runs in the background
         // After a panic the endpoints still shut down in order, so that their buffers reach the disk.
         let supervisor = context.setup().supervisor().clone();
         let stop =
@@ -340,7 +338,7 @@ struct EndpointLogFields<'a> {
 }
 
 impl<'a> EndpointLogFields<'a> {
-    fn new(remote_name: &'a str, endpoint: &impl Addressed, dir: &'a Path) -> Self {
+    fn new(remote_name: &'a str, endpoint: &impl EndpointIdentity, dir: &'a Path) -> Self {
         Self { remote_name, url: endpoint.url().to_string(), dir }
     }
 
@@ -355,7 +353,7 @@ impl<'a> EndpointLogFields<'a> {
 impl<W: Writer> WriterComponent<W> {
     /// Handles events until the component is stopped.
     async fn serve(&mut self, context: &mut Context<Self>, orphan_warning: &OnceLock<String>) -> Stop {
-        let mut ticks = tokio::time::interval(W::TICK);
+        let mut ticks = tokio::time::interval(W::TICK_INTERVAL);
         loop {
             tokio::select! {
                 event = context.next() => match event {
@@ -426,11 +424,11 @@ impl<W: Writer> WriterComponent<W> {
         let configured = assign_names(W::endpoints(&arguments));
         (self.arguments, self.configured_count, self.last_start_attempt) =
             (arguments, configured.len(), Instant::now());
-        let is_wanted = |running: &RunningEndpoint<W>| {
+        let is_unchanged = |running: &RunningEndpoint<W>| {
             configured.iter().any(|(name, endpoint)| *name == running.name && *endpoint == running.endpoint)
         };
         let (unchanged, stopping): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.endpoints).into_iter().partition(is_wanted);
+            std::mem::take(&mut self.endpoints).into_iter().partition(is_unchanged);
         let is_missing = |(name, _): &(String, _)| !unchanged.iter().any(|running| running.name == *name);
         let missing: Vec<(String, W::Endpoint)> = configured.into_iter().filter(is_missing).collect();
         self.endpoints = unchanged;
@@ -486,12 +484,15 @@ impl<W: Writer> WriterComponent<W> {
         }
         self.update_routes();
         for running in removed {
-            let leaving = async move {
+            let drain_task = async move {
                 running
-                    .drain(REMOVED_DEADLINE, &queue_dirs::orphaned_endpoint_message(W::Payload::ROW_NAME))
+                    .drain(
+                        REMOVED_ENDPOINT_DEADLINE,
+                        &queue_dirs::orphaned_endpoint_message(W::Payload::ROW_NAME),
+                    )
                     .await;
             };
-            drop(self.draining.spawn(leaving));
+            drop(self.draining.spawn(drain_task));
         }
     }
 

@@ -71,7 +71,7 @@ fn decoded(text: &[u8]) -> Result<Cow<'_, str>, String> {
 }
 
 fn targets(groups: RawGroups, (meta_name, meta_value): (&str, &str)) -> Result<Vec<Target>, String> {
-    let mut all = Vec::new();
+    let mut all_targets = Vec::new();
     for (index, group) in groups.unwrap_or_default().into_iter().enumerate() {
         let Some(Group { targets, labels }) = group else {
             return Err(format!(
@@ -82,18 +82,18 @@ fn targets(groups: RawGroups, (meta_name, meta_value): (&str, &str)) -> Result<V
         if labels.contains_key("") {
             return Err("\"\" is not a valid label name".to_owned());
         }
-        let mut common: LabelsBuilder = labels
+        let mut group_labels: LabelsBuilder = labels
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_deref().unwrap_or_default()))
             .collect();
-        common.set(meta_name, meta_value);
-        all.extend(targets.iter().map(|address| {
-            let mut labels = common.clone();
+        group_labels.set(meta_name, meta_value);
+        all_targets.extend(targets.iter().map(|address| {
+            let mut labels = group_labels.clone();
             labels.set("__address__", address.as_deref().unwrap_or_default());
             Target(labels.build())
         }));
     }
-    Ok(all)
+    Ok(all_targets)
 }
 
 #[cfg(test)]

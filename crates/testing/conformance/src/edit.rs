@@ -55,13 +55,14 @@ impl Example {
         let output = schema.fields.iter().find(|field| field.name == "output");
         let inner = output.and_then(|output| output.nested).map(|nested| nested());
         let fields = inner.map_or(&schema.fields, |inner| &inner.fields);
-        let sends = |name: &str| inner.is_some() || name == "forward_to";
+        let is_destination = |name: &str| inner.is_some() || name == "forward_to";
         let (file, _) = parse("example", &self.full);
         let block = file.body.blocks().find(|block| block.id() == self.id)?;
         let body = block.body.blocks().find(|block| inner.is_some() && block.full_name() == "output");
         let body = body.map_or(&block.body, |output| &output.body);
         let mut text = self.full.clone();
-        let attributes: Vec<_> = body.attributes().filter(|attribute| sends(&attribute.name.name)).collect();
+        let attributes: Vec<_> =
+            body.attributes().filter(|attribute| is_destination(&attribute.name.name)).collect();
         for attribute in attributes.iter().rev() {
             let field = fields.iter().find(|field| field.name == *attribute.name.name)?;
             text = replace_span(&text, attribute.value.span, &format!("[{}]", receiver(&field.type_name)));
@@ -85,8 +86,8 @@ impl Example {
         });
         // Replace an existing attribute instead of duplicating it.
         let name = wrapped.split([' ', '=']).next().unwrap_or_default();
-        let present = body.attributes().find(|attribute| &*attribute.name.name == name);
-        match present {
+        let existing = body.attributes().find(|attribute| &*attribute.name.name == name);
+        match existing {
             Some(attribute) => replace_span(&self.full, attribute.span(), &wrapped),
             None => {
                 let mut text = self.full.clone();
@@ -113,31 +114,38 @@ fn find_blocks(component: &str, text: &str) -> Result<Vec<Block>, String> {
     Ok(file.body.blocks().filter(|block| block.full_name() == component).cloned().collect())
 }
 
-fn replace_span(text: &str, span: Span, with: &str) -> String {
+fn replace_span(text: &str, span: Span, replacement: &str) -> String {
     let range = span.range();
-    [&text[..range.start], with, &text[range.end..]].concat()
+    [&text[..range.start], replacement, &text[range.end..]].concat()
 }
 
 /// Replaces the listen ports of an example with port 0, because they may be in use on this machine.
 fn with_free_ports(text: &str) -> String {
-    /// `listens` is true inside a receiver, whose `endpoint` is a listen address.
-    fn ports(body: &Body, listens: bool, found: &mut Vec<(Span, &str)>) {
+    /// `is_in_receiver` is true inside a receiver, whose `endpoint` is a listen address.
+    fn collect_listen_ports(body: &Body, is_in_receiver: bool, replacements: &mut Vec<(Span, &str)>) {
         for attribute in body.attributes() {
             match &*attribute.name.name {
-                name if name.ends_with("listen_port") => found.push((attribute.value.span, "0")),
-                "endpoint" if listens => found.push((attribute.value.span, "\"127.0.0.1:0\"")),
+                name if name.ends_with("listen_port") => replacements.push((attribute.value.span, "0")),
+                "endpoint" if is_in_receiver => replacements.push((attribute.value.span, "\"127.0.0.1:0\"")),
                 _ => {}
             }
         }
         body.blocks().for_each(|block| {
-            ports(&block.body, listens || block.full_name().contains(".receiver."), found);
+            collect_listen_ports(
+                &block.body,
+                is_in_receiver || block.full_name().contains(".receiver."),
+                replacements,
+            );
         });
     }
     let (file, _) = parse("example", text);
-    let mut found = Vec::new();
-    ports(&file.body, false, &mut found);
-    found.sort();
-    found.into_iter().rev().fold(text.to_owned(), |text, (span, free)| replace_span(&text, span, free))
+    let mut replacements = Vec::new();
+    collect_listen_ports(&file.body, false, &mut replacements);
+    replacements.sort();
+    replacements
+        .into_iter()
+        .rev()
+        .fold(text.to_owned(), |text, (span, replacement)| replace_span(&text, span, replacement))
 }
 
 #[cfg(test)]

@@ -32,9 +32,9 @@ pub(crate) struct Harness {
 
 /// Validates a configuration and returns its diagnostics.
 pub(crate) fn validate(suite: &Suite, text: &str) -> Vec<String> {
-    let found =
+    let findings =
         runtime::validate(&Source::text("example", text), suite.families, Stability::Experimental, "0");
-    found.diagnostics.iter().map(ToString::to_string).collect()
+    findings.diagnostics.iter().map(ToString::to_string).collect()
 }
 
 impl Harness {
@@ -132,17 +132,19 @@ impl Harness {
     /// Returns the sum over all series of a component's counter or gauge. Many threads may poll this, so a
     /// snapshot is shared by the calls that were waiting while it was taken.
     pub fn metric(&self, id: &str, name: &str) -> u64 {
-        let called = Instant::now();
+        let called_at = Instant::now();
         let mut snapshot = self.snapshot.lock();
-        if snapshot.as_ref().is_none_or(|(gathered_at, _)| *gathered_at < called) {
+        if snapshot.as_ref().is_none_or(|(gathered_at, _)| *gathered_at < called_at) {
             *snapshot = Some((Instant::now(), self.controller.gather()));
         }
         let families =
             snapshot.iter().flat_map(|(_, families)| families).filter(|family| family.name() == name);
         let series = families.flat_map(MetricFamily::get_metric);
-        let own = series.filter(|series| series.get_label().iter().any(|label| label.value() == id));
-        own.map(|series| series.get_counter().get_value() + series.get_gauge().get_value()).sum::<f64>()
-            as u64
+        let component_series =
+            series.filter(|series| series.get_label().iter().any(|label| label.value() == id));
+        component_series
+            .map(|series| series.get_counter().get_value() + series.get_gauge().get_value())
+            .sum::<f64>() as u64
     }
 
     /// Returns everything that the HTTP API and `/metrics` expose.
@@ -200,9 +202,9 @@ impl Harness {
 fn poll_until<T>(timeout: Duration, mut probe: impl FnMut() -> Option<T>) -> Option<T> {
     let started = Instant::now();
     loop {
-        let found = probe();
-        if found.is_some() || started.elapsed() > timeout {
-            return found;
+        let result = probe();
+        if result.is_some() || started.elapsed() > timeout {
+            return result;
         }
         std::thread::sleep(Duration::from_millis(5));
     }
@@ -210,6 +212,6 @@ fn poll_until<T>(timeout: Duration, mut probe: impl FnMut() -> Option<T>) -> Opt
 
 /// Adds `contract.sink` to the families. The list must be static, so each check leaks a few words of memory.
 fn with_sink(families: Families) -> Families {
-    let all: Vec<&'static [Registration]> = families.iter().copied().chain([sink::COMPONENTS]).collect();
-    Box::leak(all.into_boxed_slice())
+    let extended: Vec<&'static [Registration]> = families.iter().copied().chain([sink::COMPONENTS]).collect();
+    Box::leak(extended.into_boxed_slice())
 }

@@ -47,7 +47,7 @@ impl Suite {
     pub fn check(&self, component: &Registration, example: &str, broken: Option<&str>) -> Vec<String> {
         let example = match Example::read(component.name, example) {
             Ok(example) => example,
-            Err(problem) => return vec![problem],
+            Err(error) => return vec![error],
         };
         let mut findings = Vec::new();
         findings.extend(self.check_unknown_arguments(&example));
@@ -60,12 +60,14 @@ impl Suite {
 
     fn check_unknown_arguments(&self, example: &Example) -> Option<String> {
         let (text, line) = example.with_unknown_argument("no_such_argument");
-        let found = harness::validate(self, &text);
+        let diagnostics = harness::validate(self, &text);
         let location = format!(":{line}:");
-        let is_reported =
-            found.iter().any(|message| message.contains(&location) && message.contains("no_such_argument"));
-        (!is_reported)
-            .then(|| format!("an unknown argument on line {line} is not reported at that line: {found:?}"))
+        let is_reported = diagnostics
+            .iter()
+            .any(|message| message.contains(&location) && message.contains("no_such_argument"));
+        (!is_reported).then(|| {
+            format!("an unknown argument on line {line} is not reported at that line: {diagnostics:?}")
+        })
     }
 
     /// Loads the short block, the fuller block and the broken body in turn, then removes the component.
@@ -139,7 +141,7 @@ impl Suite {
 
     fn check_secrets(&self, component: &Registration, example: &Example) -> Vec<String> {
         let log = log::captured();
-        let texts = secrets::marked((component.arguments)(), example);
+        let texts = secrets::marked_variants((component.arguments)(), example);
         let mut findings = Vec::new();
         for (argument, text) in texts {
             let harness = Harness::start(self);

@@ -81,20 +81,20 @@ impl RunningComponent {
         Vec::<Target>::from_value(&value).unwrap().iter().map(|target| target.0.to_string()).collect()
     }
 
-    /// Polls until the health has this state and its message contains `part`. Health has no change
+    /// Polls until the health has this state and its message contains `expected_text`. Health has no change
     /// notification.
-    pub async fn wait_for_health(&self, state: &str, part: &str) -> String {
+    pub async fn wait_for_health(&self, state: &str, expected_text: &str) -> String {
         let wait = async {
             loop {
                 let health = self.control.health();
-                if health.state.as_str() == state && health.message.contains(part) {
+                if health.state.as_str() == state && health.message.contains(expected_text) {
                     return health.message;
                 }
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         };
         tokio::time::timeout(TIMEOUT, wait).await.unwrap_or_else(|_| {
-            panic!("timed out waiting for health {state} with {part:?}: {:?}", self.control.health())
+            panic!("timed out waiting for health {state} with {expected_text:?}: {:?}", self.control.health())
         })
     }
 
@@ -111,7 +111,7 @@ impl RunningComponent {
 
     /// Whether there are no unread exports.
     #[must_use]
-    pub fn is_quiet(&mut self) -> bool {
+    pub fn has_no_new_exports(&mut self) -> bool {
         self.changed.try_recv().is_err()
     }
 

@@ -6,9 +6,9 @@ use crate::SECRET_MARKER;
 use crate::edit::Example;
 
 /// Returns the path of every secret argument, with a configuration that sets it to the marker.
-pub(crate) fn marked(schema: &'static Schema, example: &Example) -> Vec<(String, String)> {
-    let mut found = Vec::new();
-    walk(schema, &mut Vec::new(), &mut found);
+pub(crate) fn marked_variants(schema: &'static Schema, example: &Example) -> Vec<(String, String)> {
+    let mut secret_fields = Vec::new();
+    collect_secret_fields(schema, &mut Vec::new(), &mut secret_fields);
     let variant = |(path, field): &(Vec<&'static Field>, &'static Field)| {
         let value = match field.type_name.as_str() {
             "map(secret)" => format!("{{ \"x\" = \"{SECRET_MARKER}\" }}"),
@@ -19,24 +19,24 @@ pub(crate) fn marked(schema: &'static Schema, example: &Example) -> Vec<(String,
         let names: Vec<&str> = path.iter().chain([field]).map(|field| field.name.as_str()).collect();
         (names.join(" > "), example.with_statement(path, &format!("{} = {value}", field.name)))
     };
-    found.iter().map(variant).collect()
+    secret_fields.iter().map(variant).collect()
 }
 
-fn walk(
+fn collect_secret_fields(
     schema: &'static Schema,
     path: &mut Vec<&'static Field>,
-    found: &mut Vec<(Vec<&'static Field>, &'static Field)>,
+    secret_fields: &mut Vec<(Vec<&'static Field>, &'static Field)>,
 ) {
     for field in &schema.fields {
         if field.kind == FieldKind::Attribute && field.type_name.contains("secret") {
-            found.push((path.clone(), field));
+            secret_fields.push((path.clone(), field));
         }
         // Limit the depth, because blocks can be recursive.
         if let Some(nested) = field.nested
             && path.len() < 4
         {
             path.push(field);
-            walk(nested(), path, found);
+            collect_secret_fields(nested(), path, secret_fields);
             path.pop();
         }
     }

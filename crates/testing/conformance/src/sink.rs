@@ -52,14 +52,14 @@ impl Component for Sink {
         let logs = setup.receiver();
         let profiles = setup.receiver();
         let input = setup.receiver();
-        let collected = setup
+        let queue = setup
             .services()
             .get::<MockQueue>()
             .ok_or_else(|| BuildError::new("the `MockQueue` service is not registered"))?;
-        metrics.fill((*collected).clone());
-        logs.fill(CollectedLines::with((*collected).clone()));
-        profiles.fill(CollectedProfiles::with((*collected).clone()));
-        input.fill(CollectedTelemetry::with((*collected).clone()));
+        metrics.fill((*queue).clone());
+        logs.fill(CollectedLines::with((*queue).clone()));
+        profiles.fill(CollectedProfiles::with((*queue).clone()));
+        input.fill(CollectedTelemetry::with((*queue).clone()));
         Ok((Self, Exports { metrics, logs, profiles, input }))
     }
 
@@ -73,7 +73,7 @@ impl Component for Sink {
 pub(crate) fn receiver_capacity(name: &str, exports: &Value) -> Option<Capacity> {
     // A connector is checked for the signal that it consumes, not the one that it emits.
     let kinds: &[Kind] = if name.starts_with("otelcol.connector.") { &[Kind::Traces] } else { &Kind::ALL };
-    let mut found = None;
+    let mut result = None;
     crate::for_each_value(exports, &mut |value| {
         let metrics = || value.downcast::<MetricsReceiver>().map(|receiver| receiver.capacity(()));
         let logs = || value.downcast::<Receiver<Logs>>().map(|receiver| receiver.capacity(()));
@@ -83,7 +83,7 @@ pub(crate) fn receiver_capacity(name: &str, exports: &Value) -> Option<Capacity>
             capacities.find(|capacity| *capacity != Capacity::Available).unwrap_or(Capacity::Available)
         };
         let input = || value.downcast::<Receiver<Otlp>>().map(|receiver| worst(&receiver));
-        found = found.or_else(metrics).or_else(logs).or_else(profiles).or_else(input);
+        result = result.or_else(metrics).or_else(logs).or_else(profiles).or_else(input);
     });
-    found
+    result
 }

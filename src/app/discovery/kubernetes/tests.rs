@@ -40,7 +40,7 @@ type Handler = dyn Fn(&RecordedRequest) -> (u16, String) + Send + Sync;
 struct MockApiServer {
     address: SocketAddr,
     requests: Arc<Mutex<Vec<RecordedRequest>>>,
-    pod: TempDir,
+    service_account_dir: TempDir,
     ca: String,
 }
 
@@ -50,25 +50,25 @@ impl MockApiServer {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let requests = Arc::default();
-        let pod = tempfile::tempdir().unwrap();
-        std::fs::write(pod.path().join("token"), "first-token\n").unwrap();
-        std::fs::write(pod.path().join("ca.crt"), &ca).unwrap();
+        let service_account_dir = tempfile::tempdir().unwrap();
+        std::fs::write(service_account_dir.path().join("token"), "first-token\n").unwrap();
+        std::fs::write(service_account_dir.path().join("ca.crt"), &ca).unwrap();
         tokio::spawn(serve(listener, acceptor, Arc::new(handler), Arc::clone(&requests)));
-        Self { address, requests, pod, ca }
+        Self { address, requests, service_account_dir, ca }
     }
 
     fn environment_for_pod(&self) -> HostEnvironment {
         let (host, port) = (self.address.ip().to_string(), self.address.port().to_string());
         let environment =
             Environment::from_pairs([("KUBERNETES_SERVICE_HOST", &host), ("KUBERNETES_SERVICE_PORT", &port)]);
-        HostEnvironment { environment, service_account: self.pod.path().to_owned() }
+        HostEnvironment { environment, service_account: self.service_account_dir.path().to_owned() }
     }
 
     fn source(&self, flag: &str) -> Kubernetes {
         Kubernetes::new(&Pairs::parse(flag).unwrap(), self.environment_for_pod()).unwrap()
     }
 
-    fn last(&self) -> RecordedRequest {
+    fn last_request(&self) -> RecordedRequest {
         self.requests.lock().last().cloned().unwrap()
     }
 }
@@ -197,7 +197,7 @@ async fn running_and_pending_pods_are_peers_even_if_not_ready() {
     .await;
     let source = api.source(r#"provider=k8s namespace=monitoring label_selector="app=a,tier in (x, y)" field_selector="spec.nodeName=n""#);
     assert_eq!(peer_addresses(&source).await, ["10.0.0.1", "10.0.0.2", "10.0.0.3", "fd00::1"]);
-    let recorded = api.last();
+    let recorded = api.last_request();
     assert_eq!(recorded.path, "/api/v1/namespaces/monitoring/pods");
     assert_eq!(recorded.query("labelSelector"), Some("app=a,tier in (x, y)"));
     assert_eq!(recorded.query("fieldSelector"), Some("spec.nodeName=n"));
@@ -220,7 +220,7 @@ async fn ports_and_host_addresses_match_go_discover() {
         peer_addresses(&api.source("provider=k8s")).await,
         ["10.0.0.1", "10.0.0.1:80", "10.0.0.1:9999"]
     );
-    assert_eq!(api.last().path, "/api/v1/namespaces/default/pods");
+    assert_eq!(api.last_request().path, "/api/v1/namespaces/default/pods");
     assert_eq!(
         peer_addresses(&api.source("provider=k8s host_network=true")).await,
         ["192.168.0.1", "192.168.0.1:8080", "192.168.0.1:9999"]
@@ -250,9 +250,9 @@ async fn uses_renewed_token() {
     let api = MockApiServer::start(|_| list(&[pod("Running", "10.0.0.1")], "")).await;
     let source = api.source("provider=k8s");
     peer_addresses(&source).await;
-    std::fs::write(api.pod.path().join("token"), "second-token-that-is-longer").unwrap();
+    std::fs::write(api.service_account_dir.path().join("token"), "second-token-that-is-longer").unwrap();
     peer_addresses(&source).await;
-    assert_eq!(api.last().token, "Bearer second-token-that-is-longer");
+    assert_eq!(api.last_request().token, "Bearer second-token-that-is-longer");
 }
 
 #[tokio::test]
@@ -296,11 +296,11 @@ async fn invalid_or_oversized_pod_list_is_an_error() {
 async fn transport_errors_name_the_step_and_omit_the_query() {
     let flag = "provider=k8s label_selector=\"secret in (hunter2)\"";
     let api = MockApiServer::start(|_| list(&[], "")).await;
-    std::fs::write(api.pod.path().join("ca.crt"), acceptor().1).unwrap();
+    std::fs::write(api.service_account_dir.path().join("ca.crt"), acceptor().1).unwrap();
     let wrong_ca = error(&api.source(flag)).await;
     assert!(wrong_ca.cause.contains("tls:") && wrong_ca.remedy.contains("ca.crt"), "{wrong_ca:?}");
-    std::fs::write(api.pod.path().join("ca.crt"), &api.ca).unwrap();
-    std::fs::remove_file(api.pod.path().join("token")).unwrap();
+    std::fs::write(api.service_account_dir.path().join("ca.crt"), &api.ca).unwrap();
+    std::fs::remove_file(api.service_account_dir.path().join("token")).unwrap();
     let no_token = error(&api.source(flag)).await;
     assert!(
         no_token.cause.contains("credentials:") && no_token.remedy.contains("automountServiceAccountToken"),
@@ -310,14 +310,14 @@ async fn transport_errors_name_the_step_and_omit_the_query() {
     let (host, port) = (closed_address.ip().to_string(), closed_address.port().to_string());
     let environment =
         Environment::from_pairs([("KUBERNETES_SERVICE_HOST", &host), ("KUBERNETES_SERVICE_PORT", &port)]);
-    std::fs::write(api.pod.path().join("token"), "t").unwrap();
-    let context = HostEnvironment { environment, service_account: api.pod.path().to_owned() };
-    let rejected = error(&Kubernetes::new(&Pairs::parse(flag).unwrap(), context).unwrap()).await;
+    std::fs::write(api.service_account_dir.path().join("token"), "t").unwrap();
+    let context = HostEnvironment { environment, service_account: api.service_account_dir.path().to_owned() };
+    let connect_error = error(&Kubernetes::new(&Pairs::parse(flag).unwrap(), context).unwrap()).await;
     assert!(
-        rejected.cause.contains("connect:") && rejected.remedy.contains("network policies"),
-        "{rejected:?}"
+        connect_error.cause.contains("connect:") && connect_error.remedy.contains("network policies"),
+        "{connect_error:?}"
     );
-    for error in [wrong_ca, no_token, rejected] {
+    for error in [wrong_ca, no_token, connect_error] {
         assert!(!format!("{error:?}").contains("hunter2"), "{error:?}");
     }
 }
@@ -325,7 +325,7 @@ async fn transport_errors_name_the_step_and_omit_the_query() {
 #[tokio::test]
 async fn kubeconfig_provides_server_and_credentials() {
     let api = MockApiServer::start(|_| list(&[pod("Running", "10.0.0.1")], "")).await;
-    let dir = api.pod.path();
+    let dir = api.service_account_dir.path();
     let kubeconfig = |user: &str, ca: &str| {
         let text = format!(
             "apiVersion: v1\nkind: Config\npreferences: {{}}\ncurrent-context: me@here\ncontexts:\n- name: other\n  context: {{cluster: x, user: y}}\n\
@@ -337,13 +337,13 @@ async fn kubeconfig_provides_server_and_credentials() {
         std::fs::write(&path, text).unwrap();
         path
     };
-    let outside = || HostEnvironment {
+    let outside_cluster = || HostEnvironment {
         environment: Environment::from_pairs([("HOME", "/nowhere")]),
         service_account: "/nowhere".into(),
     };
     let source = |path: &Path| {
         let flag = format!("provider=k8s namespace=n kubeconfig={}", path.display());
-        Kubernetes::new(&Pairs::parse(&flag).unwrap(), outside())
+        Kubernetes::new(&Pairs::parse(&flag).unwrap(), outside_cluster())
     };
     let data = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, &api.ca);
     let inline = format!("certificate-authority-data: {data}");
@@ -352,7 +352,7 @@ async fn kubeconfig_provides_server_and_credentials() {
         ["10.0.0.1"]
     );
     assert_eq!(
-        (api.last().path.as_str(), api.last().token.as_str()),
+        (api.last_request().path.as_str(), api.last_request().token.as_str()),
         ("/prefix/api/v1/namespaces/n/pods", "Bearer of-the-user")
     );
     assert_eq!(
@@ -360,7 +360,7 @@ async fn kubeconfig_provides_server_and_credentials() {
             .await,
         ["10.0.0.1"]
     );
-    assert_eq!(api.last().token, "Bearer first-token");
+    assert_eq!(api.last_request().token, "Bearer first-token");
     assert_eq!(
         peer_addresses(
             &source(&kubeconfig("username: u, password: p", "insecure-skip-tls-verify: true")).unwrap()
@@ -368,8 +368,8 @@ async fn kubeconfig_provides_server_and_credentials() {
         .await,
         ["10.0.0.1"]
     );
-    assert_eq!(api.last().token, "Basic dTpw");
-    for (user, ca, part) in [
+    assert_eq!(api.last_request().token, "Basic dTpw");
+    for (user, ca, expected_text) in [
         ("token: hunter2, client-key-data: hunter2", "", "client-key-data is not valid base64"),
         ("token: [hunter2]", "", "invalid kubeconfig"),
         ("token: hunter2", "proxy-url: 'ftp://hunter2'", "proxy-url"),
@@ -377,7 +377,9 @@ async fn kubeconfig_provides_server_and_credentials() {
         let path = kubeconfig(user, ca);
         let error = source(&path).unwrap_err().to_string();
         assert!(
-            error.contains(part) && error.contains(&path.display().to_string()) && !error.contains("hunter2"),
+            error.contains(expected_text)
+                && error.contains(&path.display().to_string())
+                && !error.contains("hunter2"),
             "{error}"
         );
     }
@@ -412,10 +414,13 @@ async fn service_endpoints_are_listed_only_with_permission() {
             (200, json!({ "metadata": {}, "items": items }).to_string())
         })
         .await;
-        std::fs::write(api.pod.path().join("namespace"), "monitoring").unwrap();
-        let services = super::super::services::Services::new(api.environment_for_pod(), [10, 0, 0, 9].into());
+        std::fs::write(api.service_account_dir.path().join("namespace"), "monitoring").unwrap();
+        let services = super::super::services::ServiceEndpointsClient::new(
+            api.environment_for_pod(),
+            [10, 0, 0, 9].into(),
+        );
         assert_eq!(services.list("peers", None).await.unwrap_or_default(), expected);
-        let last = api.last();
+        let last = api.last_request();
         if allowed {
             assert_eq!(last.path, "/apis/discovery.k8s.io/v1/namespaces/monitoring/endpointslices");
             let selector = "kubernetes.io/service-name=peers,service.kubernetes.io/headless";

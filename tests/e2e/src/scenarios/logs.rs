@@ -2,28 +2,31 @@
 
 use anyhow::{Result, ensure};
 
-use super::lifecycle::survivors;
+use super::lifecycle::count_retained_pods;
 use crate::guide;
 use crate::installation::Installation;
 
 const TARGET_PODS: usize = 2;
 
-pub fn setup(it: &mut Installation) -> Result<()> {
-    it.start_mocks(TARGET_PODS, false)?;
-    it.expected.series = 0;
-    it.expected.streams = TARGET_PODS;
+pub fn setup(env: &mut Installation) -> Result<()> {
+    env.start_mocks(TARGET_PODS, false)?;
+    env.expected.series = 0;
+    env.expected.streams = TARGET_PODS;
     // Two of these DaemonSets may run at the same time, and each needs its own storage directory.
-    let storage = format!("path: /var/lib/{}/", it.namespace);
-    it.merge_values(&it.documented(guide::LOG_DAEMONSET_VALUES)?.replace("path: /var/lib/", &storage))?;
-    it.merge_fixture("log-daemonset.yaml")?;
-    it.configure(&["examples/logs/node.alloy"])
+    let storage = format!("path: /var/lib/{}/", env.namespace);
+    env.merge_values(&env.documented(guide::LOG_DAEMONSET_VALUES)?.replace("path: /var/lib/", &storage))?;
+    env.merge_fixture("log-daemonset.yaml")?;
+    env.configure(&["examples/logs/node.alloy"])
 }
 
-pub fn restart(it: &mut Installation) -> Result<()> {
-    it.upgrade()?;
-    let before = it.wait_for_rollout(None)?;
-    it.verify()?;
-    it.sh("kubectl rollout restart daemonset $RELEASE --namespace $NAMESPACE")?;
-    ensure!(survivors(&before, &it.wait_for_rollout(None)?) == 0, "the rollout did not replace every pod");
+pub fn restart(env: &mut Installation) -> Result<()> {
+    env.upgrade()?;
+    let before = env.wait_for_rollout(None)?;
+    env.verify()?;
+    env.sh("kubectl rollout restart daemonset $RELEASE --namespace $NAMESPACE")?;
+    ensure!(
+        count_retained_pods(&before, &env.wait_for_rollout(None)?) == 0,
+        "the rollout did not replace every pod"
+    );
     Ok(())
 }

@@ -125,7 +125,7 @@ impl Scenario {
 
 impl Requirement {
     /// The reason to skip a scenario on this cluster, if there is one.
-    pub fn unmet(&self, cluster: &Cluster) -> Result<Option<&'static str>> {
+    pub fn skip_reason(&self, cluster: &Cluster) -> Result<Option<&'static str>> {
         // The suite's own cluster meets every requirement, so nothing is ever skipped there.
         if cluster.is_managed() {
             return Ok(None);

@@ -24,37 +24,37 @@ const RESOURCES: [&str; 15] = [
     "services",
 ];
 
-pub fn setup(it: &mut Installation) -> Result<()> {
-    it.start_mocks(2, false)?;
+pub fn setup(env: &mut Installation) -> Result<()> {
+    env.start_mocks(2, false)?;
     // Two series each from the ServiceMonitor and the PodMonitor, one each from the Probe and ScrapeConfig.
-    it.expected.series = 6;
-    it.expected.streams = 2;
-    it.create(&it.read("fixtures/monitors.yaml")?)?;
-    it.merge_fixture("values.yaml")?;
-    it.merge_json(json!({"rbac": {"create": false}, "controller": {"replicas": 2}}))?;
-    it.configure(&["fixtures/write.alloy", "fixtures/operator.alloy"])?;
-    it.sh("kubectl create namespace $NAMESPACE
+    env.expected.series = 6;
+    env.expected.streams = 2;
+    env.create(&env.read("fixtures/monitors.yaml")?)?;
+    env.merge_fixture("values.yaml")?;
+    env.merge_json(json!({"rbac": {"create": false}, "controller": {"replicas": 2}}))?;
+    env.configure(&["fixtures/write.alloy", "fixtures/operator.alloy"])?;
+    env.sh("kubectl create namespace $NAMESPACE
         ../collector rbac --namespace $NAMESPACE --service-account $RELEASE config.alloy |
             kubectl label --local -f - -o json collector-e2e=$RUN collector-e2e-owner=$NAMESPACE |
             kubectl create -f -")?;
-    it.upgrade()?;
-    it.wait_for_cluster(2).map(drop)
+    env.upgrade()?;
+    env.wait_for_cluster(2).map(drop)
 }
 
 /// Adds a monitor at runtime. It uses `bearerTokenFile`, which requires `allow_arbitrary_file_access`.
-pub fn monitors(it: &mut Installation) -> Result<()> {
-    it.verify()?;
-    it.create(&it.read("fixtures/token-monitor.yaml")?)?;
-    it.expected.series += 2;
+pub fn monitors(env: &mut Installation) -> Result<()> {
+    env.verify()?;
+    env.create(&env.read("fixtures/token-monitor.yaml")?)?;
+    env.expected.series += 2;
     Ok(())
 }
 
-pub fn rbac(it: &mut Installation) -> Result<()> {
-    it.verify()?;
-    let user = format!("system:serviceaccount:{}:{}", it.namespace, it.release);
+pub fn rbac(env: &mut Installation) -> Result<()> {
+    env.verify()?;
+    let user = format!("system:serviceaccount:{}:{}", env.namespace, env.release);
     let mut requests = Vec::new();
-    let audited = it.wait("requests for every resource in the audit log", |it| {
-        let log = it.cluster.audit_log()?;
+    let audited = env.wait_for("requests for every resource in the audit log", |env| {
+        let log = env.cluster.audit_log()?;
         requests = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()).collect();
         requests.retain(|request| request["user"]["username"] == user);
         for resource in RESOURCES {

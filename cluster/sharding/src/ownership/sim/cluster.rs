@@ -118,8 +118,8 @@ impl Cluster {
             delayed: Vec::new(),
             script,
         };
-        for (schedule_at, op) in cluster.script.ops.clone() {
-            cluster.schedule_at(START_MS + schedule_at, Event::Op(op));
+        for (offset_ms, op) in cluster.script.ops.clone() {
+            cluster.schedule_at(START_MS + offset_ms, Event::Op(op));
         }
         cluster
     }
@@ -127,11 +127,11 @@ impl Cluster {
     /// Runs to the end of the script.
     pub(super) fn run(&mut self) {
         let end = START_MS + self.script.end_ms;
-        while let Some(((schedule_at, _), event)) = self.queue.pop_first() {
-            if schedule_at > end {
+        while let Some(((time_ms, _), event)) = self.queue.pop_first() {
+            if time_ms > end {
                 break;
             }
-            self.now = schedule_at;
+            self.now = time_ms;
             self.handle_event(event);
         }
         self.now = end;
@@ -157,7 +157,7 @@ impl Cluster {
                 Some(true) => {
                     self.backlog.entry(to).or_default().push(Event::Deliver { from, to, epoch, frame })
                 }
-                Some(false) if self.network.arrives(from, to, epoch) => self.arrive(from, to, frame),
+                Some(false) if self.network.arrives(from, to, epoch) => self.receive_frame(from, to, frame),
                 Some(false)
                     if self.script.class == Class::Majority
                         && self.network.is_current_epoch(from, to, epoch) =>
@@ -181,7 +181,7 @@ impl Cluster {
         woken.stalled = false;
         self.silent_since.remove(&node);
         self.log.trace(self.now, format_args!("node-{node} resumes"));
-        self.spread(node);
+        self.propagate_state(node);
         for event in self.backlog.remove(&node).unwrap_or_default() {
             self.handle_event(event);
         }
@@ -203,8 +203,8 @@ impl Cluster {
                 let delay = self.rng.random_range(100..300);
                 self.schedule_after(delay, node, NodeEvent::Tick);
             }
-            NodeEvent::Learn(about) => self.learn(node, about),
-            NodeEvent::Suspect(about, silence) => self.suspect(node, about, silence),
+            NodeEvent::Learn(subject) => self.learn(node, subject),
+            NodeEvent::Suspect(subject, silence) => self.suspect(node, subject, silence),
             NodeEvent::Sync(round) => self.sync(node, round),
             NodeEvent::Discover => self.discover_all(node),
             NodeEvent::Connected(peer) => {
@@ -246,28 +246,30 @@ impl Cluster {
             return;
         }
         let frame = self.stamp(from, to, envelope.encode());
-        self.post(from, to, frame);
+        self.send_frame(from, to, frame);
     }
 
     /// Propagates a node's current state to all other nodes with random delays.
-    pub(super) fn spread(&mut self, about: usize) {
-        for node in self.others(about) {
+    pub(super) fn propagate_state(&mut self, subject: usize) {
+        for node in self.others(subject) {
             let delay = if self.rng.random_bool(0.5) {
                 self.rng.random_range(0..500)
             } else {
                 self.rng.random_range(0..PROPAGATION_MS)
             };
-            self.schedule_after(delay, node, NodeEvent::Learn(about));
+            self.schedule_after(delay, node, NodeEvent::Learn(subject));
         }
     }
 
     /// Marks a node as silent. All other nodes detect this if the silence lasts.
-    pub(super) fn mark_silent(&mut self, about: usize) {
-        let Some(incarnation) = self.actual_states.get(&about).map(|fact| fact.incarnation) else { return };
-        self.silent_since.insert(about, self.now);
-        for node in self.others(about) {
+    pub(super) fn mark_silent(&mut self, subject: usize) {
+        let Some(incarnation) = self.actual_states.get(&subject).map(|member| member.incarnation) else {
+            return;
+        };
+        self.silent_since.insert(subject, self.now);
+        for node in self.others(subject) {
             let delay = self.rng.random_range(DETECT_MS);
-            self.schedule_after(delay, node, NodeEvent::Suspect(about, (incarnation, self.now)));
+            self.schedule_after(delay, node, NodeEvent::Suspect(subject, (incarnation, self.now)));
         }
     }
 
@@ -280,31 +282,31 @@ impl Cluster {
         self.network.connected(from, to) && self.nodes.get(&to).is_some_and(|node| !node.stalled)
     }
 
-    fn learn(&mut self, node: usize, about: usize) {
-        let Some(fact) = self.actual_states.get(&about).copied() else { return };
-        if !self.network.connected(node, about) {
+    fn learn(&mut self, node: usize, subject: usize) {
+        let Some(member) = self.actual_states.get(&subject).copied() else { return };
+        if !self.network.connected(node, subject) {
             return;
         }
-        let reached = self.reaches(node, about);
+        let reached = self.reaches(node, subject);
         let Some(running) = self.nodes.get_mut(&node) else { return };
-        let revived = reached && running.membership.dead.remove(&(about, fact.incarnation));
-        if running.membership.learn(about, fact) || revived {
+        let revived = reached && running.membership.dead.remove(&(subject, member.incarnation));
+        if running.membership.learn(subject, member) || revived {
             self.update_view(node);
         }
     }
 
-    fn suspect(&mut self, node: usize, about: usize, (incarnation, since): Silence) {
+    fn suspect(&mut self, node: usize, subject: usize, (incarnation, since): Silence) {
         if self.nodes.get(&node).is_some_and(|node| node.quorum_view.is_some()) {
-            return self.simulate_connection_refused(node, about, incarnation);
+            return self.simulate_connection_refused(node, subject, incarnation);
         }
         let same_incarnation =
-            self.actual_states.get(&about).is_some_and(|fact| fact.incarnation == incarnation);
-        let heard = self.silent_since.get(&about) != Some(&since);
-        if same_incarnation && (heard || self.reaches(node, about)) {
+            self.actual_states.get(&subject).is_some_and(|member| member.incarnation == incarnation);
+        let heard = self.silent_since.get(&subject) != Some(&since);
+        if same_incarnation && (heard || self.reaches(node, subject)) {
             return;
         }
         let Some(running) = self.nodes.get_mut(&node) else { return };
-        if running.membership.dead.insert((about, incarnation)) {
+        if running.membership.dead.insert((subject, incarnation)) {
             self.update_view(node);
         }
     }
@@ -318,8 +320,8 @@ impl Cluster {
             return;
         }
         // A starting node waits for a synchronised peer. If there is none, the first node begins.
-        let waits = self.others(node).iter().any(|other| self.nodes[other].stalled || *other < node);
-        if synced.is_empty() && waits && (self.network.cut.is_none() || !peers.is_empty()) {
+        let must_wait = self.others(node).iter().any(|other| self.nodes[other].stalled || *other < node);
+        if synced.is_empty() && must_wait && (self.network.cut.is_none() || !peers.is_empty()) {
             return self.schedule_after(200, node, NodeEvent::Sync(round));
         }
         if !synced.is_empty() {
@@ -340,16 +342,16 @@ impl Cluster {
 
     /// Schedules the member states that the node's seed did not know either.
     fn catch_up(&mut self, node: usize) {
-        for about in self.actual_states.keys().copied().collect::<Vec<_>>() {
+        for subject in self.actual_states.keys().copied().collect::<Vec<_>>() {
             let delay = self.rng.random_range(0..PROPAGATION_MS);
-            self.schedule_after(delay, node, NodeEvent::Learn(about));
-            if self.actual_states[&about].stage != Stage::Left && !self.reaches(node, about) {
-                let since = *self.silent_since.entry(about).or_insert(self.now);
+            self.schedule_after(delay, node, NodeEvent::Learn(subject));
+            if self.actual_states[&subject].stage != Stage::Left && !self.reaches(node, subject) {
+                let since = *self.silent_since.entry(subject).or_insert(self.now);
                 let delay = self.rng.random_range(DETECT_MS);
-                let silence = (self.actual_states[&about].incarnation, since);
+                let silence = (self.actual_states[&subject].incarnation, since);
                 // A new node needs the full detection time to find dead nodes.
                 self.log.fault(self.now, self.now + DETECT_MS.end() + CONVERGE_MS);
-                self.schedule_after(delay, node, NodeEvent::Suspect(about, silence));
+                self.schedule_after(delay, node, NodeEvent::Suspect(subject, silence));
             }
         }
     }
@@ -390,12 +392,12 @@ impl Cluster {
     pub(super) fn enter_stage(&mut self, node: usize, stage: Stage) {
         let Some(running) = self.nodes.get_mut(&node) else { return };
         running.stage = stage;
-        let fact = MemberState { incarnation: running.incarnation, stage };
-        running.membership.learn(node, fact);
-        self.actual_states.insert(node, fact);
+        let member = MemberState { incarnation: running.incarnation, stage };
+        running.membership.learn(node, member);
+        self.actual_states.insert(node, member);
         self.log.trace(self.now, format_args!("node-{node} is {stage:?}"));
         self.update_view(node);
-        self.spread(node);
+        self.propagate_state(node);
     }
 }
 

@@ -40,19 +40,19 @@ pub(super) struct MembershipView {
 
 impl MembershipView {
     /// Records a member's state. Returns whether it was new.
-    pub(super) fn learn(&mut self, about: usize, member: MemberState) -> bool {
-        let known = self.members.get(&about).copied();
+    pub(super) fn learn(&mut self, subject: usize, member: MemberState) -> bool {
+        let known = self.members.get(&subject).copied();
         if known.is_some_and(|known| known >= member) {
             return false;
         }
-        self.members.insert(about, member);
+        self.members.insert(subject, member);
         true
     }
 
     /// Merges another node's view.
     pub(super) fn merge(&mut self, other: &Self) {
-        for (about, member) in &other.members {
-            self.learn(*about, *member);
+        for (subject, member) in &other.members {
+            self.learn(*subject, *member);
         }
         self.dead.extend(other.dead.iter().copied());
     }

@@ -81,10 +81,10 @@ impl Cluster {
         let Some(running) = self.nodes.get_mut(&node) else { return };
         let Some(quorum_view) = &mut running.quorum_view else { return };
         let active = quorum_view.quorum.may_work(now, quorum_view.active);
-        let stops = quorum_view.active && !active;
+        let lost_quorum = quorum_view.active && !active;
         quorum_view.active = active;
         running.machine.require_responses(true);
-        if stops {
+        if lost_quorum {
             self.log.trace(now, format_args!("node-{node} lost quorum"));
             self.input(node, Ownership::isolate);
         }
@@ -99,9 +99,9 @@ impl Cluster {
             .membership
             .members
             .iter()
-            .filter(|(about, fact)| **about != node && fact.stage != Stage::Left);
+            .filter(|(subject, member)| **subject != node && member.stage != Stage::Left);
         let instances: BTreeSet<(usize, u64)> =
-            others.map(|(about, fact)| (*about, fact.incarnation)).collect();
+            others.map(|(subject, member)| (*subject, member.incarnation)).collect();
         for instance in &instances {
             let last_heard = *quorum_view.last_heard.entry(*instance).or_insert(now);
             if now - last_heard >= quorum_view.timeout_ms {
@@ -131,19 +131,19 @@ impl Cluster {
             .membership
             .members
             .iter()
-            .filter(|(about, fact)| **about != node && fact.stage != Stage::Left);
+            .filter(|(subject, member)| **subject != node && member.stage != Stage::Left);
         let peers: Vec<Peer> = others
-            .map(|(about, fact)| Peer { name: name_of(*about), generation: fact.incarnation })
+            .map(|(subject, member)| Peer { name: name_of(*subject), generation: member.incarnation })
             .collect();
         let lost = with_names(quorum_view.lost.keys());
         let incarnation = running.incarnation;
         for (to, report) in quorum_view.quorum.report(now, &peers, &lost) {
-            self.post(node, node_of(&to), Frame::QuorumReport(report, incarnation));
+            self.send_frame(node, node_of(&to), Frame::QuorumReport(report, incarnation));
         }
     }
 
     /// Sends a message. Under `majority`, a partition holds it back instead of dropping it.
-    pub(super) fn post(&mut self, from: usize, to: usize, frame: Frame) {
+    pub(super) fn send_frame(&mut self, from: usize, to: usize, frame: Frame) {
         let delivery = match self.script.class {
             Class::Majority => self.network.queue(&mut self.rng, self.now, from, to),
             _ => self.network.send(&mut self.rng, self.now, from, to),
@@ -162,7 +162,7 @@ impl Cluster {
         )
     }
 
-    pub(super) fn arrive(&mut self, from: usize, to: usize, frame: Frame) {
+    pub(super) fn receive_frame(&mut self, from: usize, to: usize, frame: Frame) {
         let now = self.now;
         // An expired lease must be detected before this message renews it.
         self.check_lease(to);
@@ -202,13 +202,13 @@ impl Cluster {
     }
 
     /// Simulates a refused connection to a node whose process has exited.
-    pub(super) fn simulate_connection_refused(&mut self, node: usize, about: usize, incarnation: u64) {
-        if self.nodes.get(&about).is_some_and(|about| about.incarnation == incarnation) {
+    pub(super) fn simulate_connection_refused(&mut self, node: usize, subject: usize, incarnation: u64) {
+        if self.nodes.get(&subject).is_some_and(|subject| subject.incarnation == incarnation) {
             return;
         }
         let now = self.now;
         if let Some(quorum_view) = self.nodes.get_mut(&node).and_then(|node| node.quorum_view.as_mut()) {
-            quorum_view.lost.entry((about, incarnation)).or_insert(now);
+            quorum_view.lost.entry((subject, incarnation)).or_insert(now);
         }
     }
 
@@ -236,7 +236,7 @@ impl Cluster {
             .membership
             .members
             .iter()
-            .any(|(about, fact)| *about != node && fact.stage == Stage::Participant);
+            .any(|(subject, member)| *subject != node && member.stage == Stage::Participant);
         within_timeout && others && !quorum_view.quorum.may_leave()
     }
 
@@ -244,8 +244,8 @@ impl Cluster {
         let (heal, end) =
             (self.script.heal_ms() + START_MS, self.now + SILENCE_MAX_MS + CONVERGE_MS + CLAIM_MS);
         let voters = self.script.initial_nodes();
-        let on_one = (0..voters).filter(|node| (sides >> node) & 1 == 1).count();
-        let divided_evenly = on_one * 2 == voters;
+        let voters_on_one_side = (0..voters).filter(|node| (sides >> node) & 1 == 1).count();
+        let divided_evenly = voters_on_one_side * 2 == voters;
         match self.script.sole_partition() {
             Some(_) if !divided_evenly => self.log.fault(self.now, end),
             Some(_) => self.log.fault(self.now, heal + HEALED_MS),
@@ -267,10 +267,10 @@ impl Cluster {
         let Some(latest) = states().map(|(_, state)| state).max_by_key(|state| state.epoch) else {
             return self.script.class == Class::Majority;
         };
-        let counts = |node: usize, state: &crate::quorum::State| {
+        let is_voter = |node: usize, state: &crate::quorum::State| {
             latest.nodes.contains_key(&name_of(node)) && !state.amnesic
         };
-        states().filter(|(node, state)| counts(*node, state)).count() <= latest.nodes.len() / 2
+        states().filter(|(node, state)| is_voter(*node, state)).count() <= latest.nodes.len() / 2
     }
 
     pub(super) fn sever(&mut self, from: usize, to: usize) {
@@ -294,12 +294,15 @@ impl Cluster {
             return;
         }
         let address = (domain.clone(), key);
-        let leases = |other: &super::node::Node| {
+        let holds_lease = |other: &super::node::Node| {
             other.loops.get(&address).is_some_and(|open| !open.stopping)
                 && other.scrape_until_ms(self.now) > self.now
         };
-        let second =
-            self.nodes.values().find(|other| other.index != node && leases(other)).map(|other| other.index);
+        let second = self
+            .nodes
+            .values()
+            .find(|other| other.index != node && holds_lease(other))
+            .map(|other| other.index);
         if let Some(second) = second {
             self.log.violation(format!(
                 "key {key:x} is held by node-{node} and node-{second} at {}",
@@ -316,15 +319,15 @@ fn with_names<'a>(instances: impl Iterator<Item = &'a (usize, u64)>) -> Vec<(Nam
 /// Returns the cluster as a node sees it. With an injected fault, viewers count as well.
 fn census(node: &super::node::Node, viewers: bool) -> Census {
     let Some(quorum_view) = &node.quorum_view else { return Census::default() };
-    let facts = || node.membership.members.iter();
-    let stays = |stage| stage == Stage::Participant || (viewers && stage == Stage::Viewer);
-    let present = facts().filter(|(about, fact)| {
-        stays(fact.stage) && !quorum_view.lost.contains_key(&(**about, fact.incarnation))
+    let members = || node.membership.members.iter();
+    let is_present = |stage| stage == Stage::Participant || (viewers && stage == Stage::Viewer);
+    let present = members().filter(|(subject, member)| {
+        is_present(member.stage) && !quorum_view.lost.contains_key(&(**subject, member.incarnation))
     });
-    let leaving = facts().filter(|(_, fact)| matches!(fact.stage, Stage::Terminating | Stage::Left));
+    let leaving = members().filter(|(_, member)| matches!(member.stage, Stage::Terminating | Stage::Left));
     Census {
-        present: present.map(|(about, fact)| (name_of(*about), fact.incarnation)).collect(),
-        leaving: leaving.map(|(about, _)| name_of(*about)).collect(),
+        present: present.map(|(subject, member)| (name_of(*subject), member.incarnation)).collect(),
+        leaving: leaving.map(|(subject, _)| name_of(*subject)).collect(),
         forgotten: BTreeSet::new(),
     }
 }

@@ -21,15 +21,15 @@ impl Cluster {
             Op::Leave(node) => self.begin_leave(node, None),
             Op::Restart(node, delay) => self.begin_leave(node, Some(delay)),
             Op::Crash(node) => self.crash(node),
-            Op::Stall(node, length) => self.stall(node, length),
+            Op::Stall(node, duration_ms) => self.stall(node, duration_ms),
             Op::Cut(sides) => self.cut(sides),
             Op::Sever(from, to) => self.sever(from, to),
             Op::Heal => self.heal(),
-            Op::Break(from, to, length) => {
-                self.network.break_stream(from, to, self.now + length);
-                self.schedule_after(length, from, NodeEvent::Connected(to));
+            Op::Break(from, to, duration_ms) => {
+                self.network.break_stream(from, to, self.now + duration_ms);
+                self.schedule_after(duration_ms, from, NodeEvent::Connected(to));
             }
-            Op::Discover(node, key, seen) => self.rediscover(node, key, seen),
+            Op::Discover(node, key, is_discovered) => self.rediscover(node, key, is_discovered),
             Op::WriteTable(number) => self.write_table(number),
         }
     }
@@ -38,7 +38,7 @@ impl Cluster {
         if self.nodes.contains_key(&node) {
             return;
         }
-        let incarnation = self.actual_states.get(&node).map_or(1, |fact| fact.incarnation + 1);
+        let incarnation = self.actual_states.get(&node).map_or(1, |member| member.incarnation + 1);
         self.actual_states.insert(node, MemberState { incarnation, stage: Stage::Viewer });
         let skew = self.script.skews[node];
         self.nodes.insert(node, Node::new(node, incarnation, skew, self.now, self.mutant));
@@ -52,7 +52,7 @@ impl Cluster {
         if !self.table.is_empty() {
             self.send_table(node);
         }
-        self.spread(node);
+        self.propagate_state(node);
     }
 
     fn begin_leave(&mut self, node: usize, restart_after: Option<u64>) {
@@ -74,24 +74,24 @@ impl Cluster {
         if self.is_still_voter(node) {
             return self.schedule_after(200, node, NodeEvent::Exit);
         }
-        let Some(gone) = self.nodes.remove(&node) else { return };
-        self.actual_states.insert(node, MemberState { incarnation: gone.incarnation, stage: Stage::Left });
+        let Some(exited) = self.nodes.remove(&node) else { return };
+        self.actual_states.insert(node, MemberState { incarnation: exited.incarnation, stage: Stage::Left });
         self.log.trace(self.now, format_args!("node-{node} has left"));
-        let known_nodes = gone.membership.nodes();
+        let known_nodes = exited.membership.nodes();
         // If other nodes fail at the same time, the node may have to exit with keys.
         let fault_free = matches!(self.script.class, Class::Planned | Class::Lossy | Class::Sets);
         if fault_free
-            && !gone.loops.is_empty()
+            && !exited.loops.is_empty()
             && known_nodes.iter().any(|node| node.state == NodeState::Participant)
         {
             self.log.violation(format!(
                 "node-{node} exited while still holding {:?}",
-                gone.loops.keys().collect::<Vec<_>>()
+                exited.loops.keys().collect::<Vec<_>>()
             ));
         }
-        self.spread(node);
+        self.propagate_state(node);
         self.close_streams(node);
-        if let Some(delay) = gone.restart_after {
+        if let Some(delay) = exited.restart_after {
             self.schedule_at(self.now + delay, Event::Op(Op::Start(node)));
         }
     }
@@ -126,11 +126,11 @@ impl Cluster {
         }
     }
 
-    fn stall(&mut self, node: usize, length: u64) {
+    fn stall(&mut self, node: usize, duration_ms: u64) {
         let Some(running) = self.nodes.get_mut(&node).filter(|node| !node.stalled) else { return };
         running.stalled = true;
-        self.schedule_at(self.now + length, Event::Wake(node));
-        self.log.fault(self.now, self.now + length.max(*DETECT_MS.end()) + PROPAGATION_MS + CONVERGE_MS);
+        self.schedule_at(self.now + duration_ms, Event::Wake(node));
+        self.log.fault(self.now, self.now + duration_ms.max(*DETECT_MS.end()) + PROPAGATION_MS + CONVERGE_MS);
         self.mark_silent(node);
     }
 
@@ -152,7 +152,7 @@ impl Cluster {
         self.silent_since.clear();
         self.log.healed_at = Some(self.now);
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
-            self.spread(node);
+            self.propagate_state(node);
             for other in self.others(node) {
                 let delay = self.rng.random_range(0..1_000);
                 self.schedule_after(delay, node, NodeEvent::Connected(other));
@@ -160,15 +160,15 @@ impl Cluster {
         }
     }
 
-    fn rediscover(&mut self, node: usize, key: usize, seen: bool) {
+    fn rediscover(&mut self, node: usize, key: usize, is_discovered: bool) {
         let plan = self.script.keys[key];
         // The first two nodes never lose a key, so that some node always discovers it.
         let Some(running) =
-            self.nodes.get_mut(&node).filter(|running| running.discovered && (seen || node > 1))
+            self.nodes.get_mut(&node).filter(|running| running.discovered && (is_discovered || node > 1))
         else {
             return;
         };
-        if seen {
+        if is_discovered {
             running.keys.insert((plan.domain, plan.key), plan.interval_ms);
         } else if running.keys.remove(&(plan.domain, plan.key)).is_some() {
             // The key is free immediately, but the claimer may have to wait for a provisional peer.
@@ -231,15 +231,15 @@ impl Cluster {
             loop_key,
             Loop { clock, next: start.first_slot, last_started: None, generation, stopping },
         );
-        self.arm(node, start.domain, start.key);
+        self.schedule_scrape(node, start.domain, start.key);
     }
 
     /// Sets the timer for a loop's next slot.
-    fn arm(&mut self, node: usize, domain: Name, key: u64) {
+    fn schedule_scrape(&mut self, node: usize, domain: Name, key: u64) {
         let running = &self.nodes[&node];
-        let armed = running.loops[&(domain.clone(), key)];
-        let at = running.true_time(armed.clock.instant(armed.next)).max(self.now);
-        let event = NodeEvent::Scrape { domain, key, generation: armed.generation };
+        let scrape_loop = running.loops[&(domain.clone(), key)];
+        let at = running.true_time(scrape_loop.clock.instant(scrape_loop.next)).max(self.now);
+        let event = NodeEvent::Scrape { domain, key, generation: scrape_loop.generation };
         self.schedule_after(at - self.now, node, event);
     }
 
@@ -248,18 +248,18 @@ impl Cluster {
         let running = self.nodes.get_mut(&node).unwrap();
         let wall_ms = running.now(now).wall_ms;
         let until = running.scrape_until_ms(now);
-        let Some(due) = running.loops.get_mut(&(domain.clone(), key)) else { return };
-        if due.generation != generation || due.stopping || now >= until {
+        let Some(scrape_loop) = running.loops.get_mut(&(domain.clone(), key)) else { return };
+        if scrape_loop.generation != generation || scrape_loop.stopping || now >= until {
             return;
         }
         // A late loop scrapes the current slot and skips past ones.
-        let slot = due.next.max(due.clock.slot_at(wall_ms));
-        due.last_started = Some(slot);
-        due.next = slot + 1;
-        let instant = due.clock.instant(slot);
+        let slot = scrape_loop.next.max(scrape_loop.clock.slot_at(wall_ms));
+        scrape_loop.last_started = Some(slot);
+        scrape_loop.next = slot + 1;
+        let instant = scrape_loop.clock.instant(slot);
         self.log.scraped(&domain, key, instant, node, now);
         self.check_owners(node, &domain, key);
-        self.arm(node, domain, key);
+        self.schedule_scrape(node, domain, key);
     }
 
     fn stop_loop(&mut self, node: usize, domain: Name, key: u64, reason: &StopReason) {

@@ -61,7 +61,7 @@ impl Op {
     /// How long the operation itself lasts.
     fn duration_ms(&self) -> u64 {
         match self {
-            Self::Stall(_, length) | Self::Restart(_, length) => *length,
+            Self::Stall(_, duration_ms) | Self::Restart(_, duration_ms) => *duration_ms,
             _ => 0,
         }
     }
@@ -107,8 +107,9 @@ fn has_replicas(seed: u64) -> bool {
 impl Script {
     /// Returns whether no other membership change happens near `at_ms`.
     pub(super) fn is_quiet_around(&self, at_ms: u64) -> bool {
-        let disturbs = |op: &Op| matches!(op, Op::Start(_) | Op::Leave(_) | Op::Restart(..) | Op::Crash(_));
-        let near = self.ops.iter().filter(|(at, op)| disturbs(op) && at.abs_diff(at_ms) < 15_000);
+        let changes_membership =
+            |op: &Op| matches!(op, Op::Start(_) | Op::Leave(_) | Op::Restart(..) | Op::Crash(_));
+        let near = self.ops.iter().filter(|(at, op)| changes_membership(op) && at.abs_diff(at_ms) < 15_000);
         near.count() <= 1
     }
 
@@ -125,8 +126,8 @@ impl Script {
         let mut rng = StdRng::seed_from_u64(seed);
         let class = Self::class_of(seed);
         // Two replicas need two nodes while a third restarts.
-        let first = rng.random_range(2..=5).max(if has_replicas(seed) { 3 } else { 2 });
-        let nodes = first + 3;
+        let initial_nodes = rng.random_range(2..=5).max(if has_replicas(seed) { 3 } else { 2 });
+        let nodes = initial_nodes + 3;
         let mut script = Self {
             seed,
             class,
@@ -134,19 +135,21 @@ impl Script {
             skews: (0..nodes).map(|_| rng.random_range(-500..=500)).collect(),
             keys: Vec::new(),
             replicas: has_replicas(seed),
-            ops: (0..first)
+            ops: (0..initial_nodes)
                 .map(|node| (if node == 0 { 0 } else { rng.random_range(0..2_000) }, Op::Start(node)))
                 .collect(),
             end_ms: 0,
         };
         script.generate_keys(&mut rng);
         match class {
-            Class::Planned if script.replicas => script.generate_spaced_changes(&mut rng, first),
-            Class::Planned | Class::Lossy | Class::Sets => script.generate_changes(&mut rng, first, 3..=8),
-            Class::Crash => script.generate_crashes(&mut rng, first),
-            Class::Stall => script.generate_stalls(&mut rng, first),
-            Class::Partition => script.generate_partition(&mut rng, first),
-            Class::Majority => script.generate_majority(&mut rng, first),
+            Class::Planned if script.replicas => script.generate_spaced_changes(&mut rng, initial_nodes),
+            Class::Planned | Class::Lossy | Class::Sets => {
+                script.generate_changes(&mut rng, initial_nodes, 3..=8)
+            }
+            Class::Crash => script.generate_crashes(&mut rng, initial_nodes),
+            Class::Stall => script.generate_stalls(&mut rng, initial_nodes),
+            Class::Partition => script.generate_partition(&mut rng, initial_nodes),
+            Class::Majority => script.generate_majority(&mut rng, initial_nodes),
         }
         if class == Class::Sets {
             script.generate_discoveries(&mut rng);
@@ -186,10 +189,10 @@ impl Script {
 
     /// Generates joins, leaves and restarts that always leave two nodes for two replicas: each departure
     /// completes before the next begins.
-    fn generate_spaced_changes(&mut self, rng: &mut StdRng, first: usize) {
+    fn generate_spaced_changes(&mut self, rng: &mut StdRng, initial_nodes: usize) {
         let mut at = WARM_UP_MS;
-        let mut next = first;
-        let mut staying = first;
+        let mut next = initial_nodes;
+        let mut staying = initial_nodes;
         for _ in 0..rng.random_range(3..=7) {
             let node = rng.random_range(0..staying);
             let op = match rng.random_range(0..3) {
@@ -209,10 +212,15 @@ impl Script {
     }
 
     /// Generates joins, leaves and restarts that often overlap.
-    fn generate_changes(&mut self, rng: &mut StdRng, first: usize, count: std::ops::RangeInclusive<u32>) {
+    fn generate_changes(
+        &mut self,
+        rng: &mut StdRng,
+        initial_nodes: usize,
+        count: std::ops::RangeInclusive<u32>,
+    ) {
         let mut at = WARM_UP_MS;
-        let mut next = first;
-        let mut free: Vec<usize> = (0..first).collect();
+        let mut next = initial_nodes;
+        let mut free: Vec<usize> = (0..initial_nodes).collect();
         for _ in 0..rng.random_range(count) {
             at += if rng.random_bool(0.3) { rng.random_range(0..300) } else { rng.random_range(500..12_000) };
             match rng.random_range(0..3) {
@@ -238,37 +246,40 @@ impl Script {
         }
     }
 
-    fn generate_crashes(&mut self, rng: &mut StdRng, first: usize) {
-        self.generate_changes(rng, first, 0..=2);
+    fn generate_crashes(&mut self, rng: &mut StdRng, initial_nodes: usize) {
+        self.generate_changes(rng, initial_nodes, 0..=2);
         let at = rng.random_range(WARM_UP_MS..40_000);
-        let node = rng.random_range(0..first);
+        let node = rng.random_range(0..initial_nodes);
         self.ops.push((at, Op::Crash(node)));
         if rng.random_bool(0.5) {
             self.ops.push((at + rng.random_range(200..15_000), Op::Start(node)));
         }
-        if first > 3 && rng.random_bool(0.3) {
-            let other = (node + 1) % first;
+        if initial_nodes > 3 && rng.random_bool(0.3) {
+            let other = (node + 1) % initial_nodes;
             self.ops.push((at + rng.random_range(0..3_000), Op::Crash(other)));
         }
     }
 
-    fn generate_stalls(&mut self, rng: &mut StdRng, first: usize) {
-        self.generate_changes(rng, first, 0..=2);
+    fn generate_stalls(&mut self, rng: &mut StdRng, initial_nodes: usize) {
+        self.generate_changes(rng, initial_nodes, 0..=2);
         for _ in 0..rng.random_range(1..=2) {
-            let length = [2_000, 4_000, 8_000, 20_000][rng.random_range(0..4)] + rng.random_range(0..1_000);
-            self.ops
-                .push((rng.random_range(WARM_UP_MS..45_000), Op::Stall(rng.random_range(0..first), length)));
+            let duration_ms =
+                [2_000, 4_000, 8_000, 20_000][rng.random_range(0..4)] + rng.random_range(0..1_000);
+            self.ops.push((
+                rng.random_range(WARM_UP_MS..45_000),
+                Op::Stall(rng.random_range(0..initial_nodes), duration_ms),
+            ));
         }
     }
 
-    fn generate_partition(&mut self, rng: &mut StdRng, first: usize) {
-        let sides = rng.random_range(1..(1 << first) - 1);
+    fn generate_partition(&mut self, rng: &mut StdRng, initial_nodes: usize) {
+        let sides = rng.random_range(1..(1 << initial_nodes) - 1);
         let at = rng.random_range(WARM_UP_MS..30_000);
         self.ops.push((at, Op::Cut(sides)));
         let heal = at + rng.random_range(1_000..30_000);
         self.ops.push((heal, Op::Heal));
         if rng.random_bool(0.4) {
-            self.ops.push((rng.random_range(at..heal + 5_000), Op::Start(first)));
+            self.ops.push((rng.random_range(at..heal + 5_000), Op::Start(initial_nodes)));
         }
     }
 
@@ -295,17 +306,17 @@ impl Script {
     pub(super) fn sole_partition(&self) -> Option<u32> {
         let mut cuts =
             self.ops.iter().filter_map(|(_, op)| if let Op::Cut(sides) = op { Some(*sides) } else { None });
-        let disturbed =
+        let is_other_disruption =
             |(at, op): &(u64, Op)| !matches!(op, Op::Cut(_) | Op::Heal | Op::Break(..)) && *at > 2_000;
-        let sides = cuts.next().filter(|_| !self.ops.iter().any(disturbed))?;
+        let sides = cuts.next().filter(|_| !self.ops.iter().any(is_other_disruption))?;
         cuts.next().is_none().then_some(sides)
     }
 
     /// Generates changing partitions, one-way link failures and concurrent membership changes.
-    fn generate_majority(&mut self, rng: &mut StdRng, first: usize) {
+    fn generate_majority(&mut self, rng: &mut StdRng, initial_nodes: usize) {
         let at = rng.random_range(WARM_UP_MS..30_000);
         let heal = at + rng.random_range(1_000..30_000);
-        self.ops.push((at, Op::Cut(rng.random_range(1..(1 << first) - 1))));
+        self.ops.push((at, Op::Cut(rng.random_range(1..(1 << initial_nodes) - 1))));
         self.ops.push((heal, Op::Heal));
         if rng.random_bool(0.3) {
             return;
@@ -313,22 +324,22 @@ impl Script {
         if rng.random_bool(0.2) {
             // Add nodes to one side that are not voters yet when the partition begins.
             let since = rng.random_range(at - 4_000..at + 1_000);
-            self.ops.extend((first..self.nodes).map(|node| (since, Op::Start(node))));
+            self.ops.extend((initial_nodes..self.nodes).map(|node| (since, Op::Start(node))));
         }
         for _ in 0..rng.random_range(1..=5) {
-            let when = rng.random_range(at - 8_000..heal + 5_000);
-            let node = rng.random_range(0..first);
+            let op_time_ms = rng.random_range(at - 8_000..heal + 5_000);
+            let node = rng.random_range(0..initial_nodes);
             let op = match rng.random_range(0..8) {
-                0 | 1 => Op::Start(rng.random_range(first..self.nodes)),
+                0 | 1 => Op::Start(rng.random_range(initial_nodes..self.nodes)),
                 2 => Op::Crash(node),
                 3 => Op::Start(node),
                 4 => Op::Leave(node),
                 5 => Op::Restart(node, rng.random_range(0..3_000)),
-                6 if when < heal => Op::Cut(rng.random_range(1..(1 << self.nodes) - 1)),
-                _ if when < heal => Op::Sever(node, rng.random_range(0..self.nodes)),
+                6 if op_time_ms < heal => Op::Cut(rng.random_range(1..(1 << self.nodes) - 1)),
+                _ if op_time_ms < heal => Op::Sever(node, rng.random_range(0..self.nodes)),
                 _ => continue,
             };
-            self.ops.push((when, op));
+            self.ops.push((op_time_ms, op));
         }
     }
 

@@ -15,8 +15,8 @@ use crate::placement::{Assignment, Table};
 
 impl Cluster {
     /// Writes a table that assigns half of the keys to random nodes of the run.
-    pub(super) fn write_table(&mut self, number: u64) {
-        let mut rng = StdRng::seed_from_u64(number);
+    pub(super) fn write_table(&mut self, seed: u64) {
+        let mut rng = StdRng::seed_from_u64(seed);
         let nodes = u32::try_from(self.script.nodes).unwrap();
         let mut assignments: BTreeMap<Name, HashMap<u64, Assignment>> = BTreeMap::new();
         for plan in self.script.keys.iter().filter(|_| rng.random_bool(0.5)).collect::<Vec<_>>() {

@@ -35,11 +35,11 @@ fn env_number(variable: &str) -> Option<u64> {
 fn run_all(seeds: std::ops::Range<u64>) -> (Vec<Summary>, Vec<String>) {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let outcomes: Vec<(u64, Result<Summary, String>)> = std::thread::scope(|scope| {
-        let part = |first| {
+        let worker = |first| {
             let seeds = seeds.clone().skip(first).step_by(threads);
             move || seeds.map(|seed| (seed, run(seed, None, false))).collect::<Vec<_>>()
         };
-        let handles: Vec<_> = (0..threads).map(|first| scope.spawn(part(first))).collect();
+        let handles: Vec<_> = (0..threads).map(|first| scope.spawn(worker(first))).collect();
         handles.into_iter().flat_map(|handle| handle.join().unwrap()).collect()
     });
     let mut totals = vec![Summary::default(); CLASSES.len()];
@@ -134,13 +134,13 @@ fn simulation_detects_every_quorum_mutant() {
         |violation: &String| violation.contains("is held by node-") || violation.contains("scraped twice");
     let mut missed = Vec::new();
     for mutant in QUORUM_MUTANTS {
-        let broken = |script| {
+        let with_mutant = |script| {
             let mut cluster = Cluster::new(script, None, false);
             cluster.quorum_mutant = Some(mutant);
             cluster
         };
         match (MAJORITY_SEEDS..MAJORITY_SEEDS + MUTANT_RUNS)
-            .find_map(|seed| run_with(seed, broken).err().filter(is_duplicate))
+            .find_map(|seed| run_with(seed, with_mutant).err().filter(is_duplicate))
         {
             Some(violation) => println!("{mutant:?}: {violation}"),
             None => missed.push(mutant),

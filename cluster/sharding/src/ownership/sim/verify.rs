@@ -175,13 +175,13 @@ impl Cluster {
         self.verify_partition_sides(plan, &scrapes);
         self.verify_series_ends(plan, &scrapes);
         // Keys that are discovered late are expected from their first scrape on.
-        let cold = if self.script.class == Class::Sets {
+        let first_expected = if self.script.class == Class::Sets {
             first
         } else {
             clock.instant(clock.next_after(START_MS + COLD_START_MS))
         };
         let end = self.now - SKEW_MS;
-        let slots = (clock.slot_at(first.min(cold))..)
+        let slots = (clock.slot_at(first.min(first_expected))..)
             .map(|slot| clock.instant(slot))
             .take_while(|instant| *instant < end);
         let missed: Vec<u64> = slots.filter(|instant| !scrapes.contains_key(instant)).collect();
@@ -209,9 +209,9 @@ impl Cluster {
         // Under `majority`, partitions are not logged, so a second scrape is always a violation.
         let (Some((from, sides)), [(a, _), (b, at)]) = (self.log.cut, scrapers) else { return false };
         let healed = self.log.healed_at.unwrap_or(self.now);
-        let apart = (sides >> a) & 1 != (sides >> b) & 1 && *at <= healed;
+        let on_opposite_sides = (sides >> a) & 1 != (sides >> b) & 1 && *at <= healed;
         let healing = *at > healed && *at <= healed + PROPAGATION_MS + HEAL_OVERLAP_MS;
-        instant + SKEW_MS >= from && (apart || healing)
+        instant + SKEW_MS >= from && (on_opposite_sides || healing)
     }
 
     /// Verifies that the series of a key never end while some node still discovers it.

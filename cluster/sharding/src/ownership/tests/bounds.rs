@@ -164,8 +164,8 @@ fn random_messages_keep_machine_consistent() {
         for (_, action) in harness.log.iter().filter(|(name, _)| name == "a") {
             match action {
                 Action::Start(start) => {
-                    let runs = !running.insert(start.key);
-                    assert_eq!(runs, start.reason == StartReason::Rescheduled, "{start:?}");
+                    let was_running = !running.insert(start.key);
+                    assert_eq!(was_running, start.reason == StartReason::Rescheduled, "{start:?}");
                 }
                 Action::Stop { key, .. } => assert!(running.remove(key), "{key} is not running"),
                 _ => {}
@@ -217,13 +217,14 @@ fn random_message(rng: &mut StdRng) -> Message {
 #[test]
 fn duplicates_in_views_and_key_sets_are_ignored() {
     let mut harness = Harness::new(&["a"]);
-    let twice = [("a", NodeState::Participant), ("a", NodeState::Participant), ("b", NodeState::Viewer)];
+    let with_duplicate =
+        [("a", NodeState::Participant), ("a", NodeState::Participant), ("b", NodeState::Viewer)];
     harness.input("a", |machine, now| {
-        let mut view = view(&twice);
+        let mut view = view(&with_duplicate);
         view.nodes[1].incarnation = 9;
         machine.set_view(now, view)
     });
-    harness.view_with_states("a", &twice[..2]);
+    harness.view_with_states("a", &with_duplicate[..2]);
     harness.keys("a", [1, 1, 1]);
     assert_eq!(harness.starts("a").len(), 1);
 }

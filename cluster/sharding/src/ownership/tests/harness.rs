@@ -97,9 +97,10 @@ impl Harness {
                 {
                     let stopped = vec![self.stopped(name, *key)];
                     let now = self.now(name);
-                    let more = self.machines.get_mut(name).unwrap().stopped(now, DOMAIN, stopped);
+                    let follow_up_actions =
+                        self.machines.get_mut(name).unwrap().stopped(now, DOMAIN, stopped);
                     self.log.push((name.to_owned(), action));
-                    self.execute(name, more);
+                    self.execute(name, follow_up_actions);
                     continue;
                 }
                 _ => {}

@@ -18,9 +18,9 @@ use crate::ring::Ring;
 
 /// The number of tables until a new owner has measured a key. With the usual interval, the first scrape may
 /// be a minute away.
-const UNMEASURED: u32 = 2;
+const TABLES_UNTIL_MEASURED: u32 = 2;
 /// The number of tables within which a cluster must converge if its reports list all keys.
-const TABLES: usize = 10;
+const MAX_TABLES: usize = 10;
 
 /// The number of planning rounds with weights that only fluctuate.
 const FLUCTUATION_ROUNDS: usize = 12;
@@ -86,7 +86,7 @@ impl Cluster {
         (0..nodes).for_each(|_| cluster.join());
         (0..keys).for_each(|key| cluster.add_key(500 + key % 500, false));
         cluster.add_key(keys * 200, true);
-        cluster.keys.iter_mut().for_each(|held| held.tables_since_move = UNMEASURED);
+        cluster.keys.iter_mut().for_each(|held| held.tables_since_move = TABLES_UNTIL_MEASURED);
         let plan_once = |cluster: &mut Self| {
             let (reports, proposal) = (cluster.reports(MAX_REPORTED_KEYS), cluster.proposal());
             let started = Instant::now();
@@ -95,7 +95,7 @@ impl Cluster {
             let elapsed = started.elapsed();
             cluster.table = plan.table;
             cluster.apply_proposal();
-            cluster.keys.iter_mut().for_each(|held| held.tables_since_move = UNMEASURED);
+            cluster.keys.iter_mut().for_each(|held| held.tables_since_move = TABLES_UNTIL_MEASURED);
             (elapsed, plan.moved)
         };
         let (first, _) = plan_once(&mut cluster);
@@ -128,13 +128,13 @@ impl Cluster {
     }
 
     fn apply_event(&mut self, event: Event) -> Result<(), String> {
-        let some_giant = self.keys.iter().find(|held| held.is_giant).map(|held| (held.key, held.weight));
+        let first_giant = self.keys.iter().find(|held| held.is_giant).map(|held| (held.key, held.weight));
         let light = self.script.light[0];
         match event {
             Event::Join => self.join(),
-            Event::Leave => self.leave(self.leaver()),
-            Event::Restart { soon } => {
-                let name = self.leaver();
+            Event::Leave => self.leave(self.heaviest_node()),
+            Event::Restart { before_next_plan: soon } => {
+                let name = self.heaviest_node();
                 self.leave(name);
                 if !soon {
                     self.reconcile("node stopped for a restart")?;
@@ -144,22 +144,22 @@ impl Cluster {
             }
             Event::Grow => {
                 for step in 1..=20 {
-                    let Some((key, weight)) = some_giant else { break };
+                    let Some((key, weight)) = first_giant else { break };
                     self.set_weight(key, weight + weight * step / 20);
                     self.write_table()?;
                 }
             }
-            Event::Shrink => some_giant.into_iter().for_each(|(key, _)| self.set_weight(key, light)),
+            Event::Shrink => first_giant.into_iter().for_each(|(key, _)| self.set_weight(key, light)),
             Event::Appear => self.add_key(light * 300, true),
             Event::Churn => {
-                let gone = self
+                let removed = self
                     .keys
                     .iter()
                     .filter(|held| !held.is_giant && held.key.is_multiple_of(10))
                     .map(|held| held.key);
-                let gone: std::collections::BTreeSet<u64> = gone.collect();
-                self.keys.retain(|held| !gone.contains(&held.key));
-                gone.iter().for_each(|_| self.add_key(light, false));
+                let removed: std::collections::BTreeSet<u64> = removed.collect();
+                self.keys.retain(|held| !removed.contains(&held.key));
+                removed.iter().for_each(|_| self.add_key(light, false));
             }
         }
         Ok(())
@@ -169,7 +169,7 @@ impl Cluster {
     fn predict(&self, event: Event) -> Option<Owners> {
         let (add, remove) = match event {
             Event::Join => (vec![name_of(self.next_name)], vec![]),
-            Event::Leave => (vec![], vec![name_of(self.leaver())]),
+            Event::Leave => (vec![], vec![name_of(self.heaviest_node())]),
             _ => return None,
         };
         // A forecast does not know the zones of new nodes.
@@ -186,10 +186,11 @@ impl Cluster {
     /// Plans until no key moves, then verifies that fluctuating weights cause no oscillation.
     fn reconcile(&mut self, after: &str) -> Result<(), String> {
         let listed = self.keys.len() / self.nodes.len() / MAX_REPORTED_KEYS;
-        let tables = TABLES + 2 * listed * self.nodes.len();
+        let tables = MAX_TABLES + 2 * listed * self.nodes.len();
         let converged = (0..tables).find_map(|_| match self.write_table() {
-            Ok(moved) => (moved == 0 && self.keys.iter().all(|held| held.tables_since_move > UNMEASURED))
-                .then_some(Ok(())),
+            Ok(moved) => (moved == 0
+                && self.keys.iter().all(|held| held.tables_since_move > TABLES_UNTIL_MEASURED))
+            .then_some(Ok(())),
             Err(error) => Some(Err(error)),
         });
         converged
@@ -275,7 +276,8 @@ impl Cluster {
         let mut held: BTreeMap<&Name, Vec<WeightedKey>> =
             self.nodes.iter().map(|name| (name, Vec::new())).collect();
         for key in &self.keys {
-            let weight = (key.tables_since_move >= UNMEASURED || limit == usize::MAX).then_some(key.weight);
+            let weight =
+                (key.tables_since_move >= TABLES_UNTIL_MEASURED || limit == usize::MAX).then_some(key.weight);
             let weighted_key = WeightedKey {
                 domain: key.domain.clone(),
                 key: key.key,
@@ -309,7 +311,7 @@ impl Cluster {
     }
 
     /// Returns the node with the heaviest key, whose departure has the largest effect.
-    fn leaver(&self) -> usize {
+    fn heaviest_node(&self) -> usize {
         let heaviest = self.keys.iter().max_by_key(|held| held.weight).unwrap();
         heaviest.owner.rsplit_once('-').unwrap().1.parse().unwrap()
     }

@@ -40,7 +40,7 @@ pub(super) enum Event {
     /// A node stops and its keys are taken over.
     Leave,
     /// A node restarts, before or after the next plan.
-    Restart { soon: bool },
+    Restart { before_next_plan: bool },
     /// A giant doubles its weight in steps of a few percent.
     Grow,
     /// A giant becomes a light key.
@@ -82,8 +82,8 @@ impl Script {
         let event_kinds = [
             Event::Join,
             Event::Leave,
-            Event::Restart { soon: true },
-            Event::Restart { soon: false },
+            Event::Restart { before_next_plan: true },
+            Event::Restart { before_next_plan: false },
             Event::Grow,
             Event::Shrink,
             Event::Appear,

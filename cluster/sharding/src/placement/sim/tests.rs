@@ -19,11 +19,11 @@ fn env_number(variable: &str) -> Option<u64> {
 fn failures(seeds: std::ops::Range<u64>, shares_by_mean: bool) -> Vec<String> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
-        let part = |first| {
+        let worker = |first| {
             let seeds = seeds.clone().skip(first).step_by(threads);
             move || seeds.filter_map(|seed| run(seed, shares_by_mean).err()).collect::<Vec<_>>()
         };
-        let handles: Vec<_> = (0..threads).map(|first| scope.spawn(part(first))).collect();
+        let handles: Vec<_> = (0..threads).map(|first| scope.spawn(worker(first))).collect();
         handles.into_iter().flat_map(|handle| handle.join().unwrap()).collect()
     })
 }

@@ -99,14 +99,16 @@ impl Verifier {
     /// each node is compared.
     pub(super) fn verify_forecast(cluster: &Cluster, predicted: &Owners) -> Result<(), String> {
         let actual = &cluster.converged;
-        let others = actual.iter().filter(|(key, owner)| predicted.get(key) != Some(owner)).count();
+        let mismatches = actual.iter().filter(|(key, owner)| predicted.get(key) != Some(owner)).count();
         let count = |owners: &Owners, name: &Name| owners.values().filter(|owner| *owner == name).count();
-        let close = |name: &Name| {
+        let is_close = |name: &Name| {
             count(actual, name).abs_diff(count(predicted, name)) * 3 * cluster.nodes.len() < actual.len()
         };
-        match others == 0 || (cluster.script.class == Class::Thousands && cluster.nodes.iter().all(close)) {
+        match mismatches == 0
+            || (cluster.script.class == Class::Thousands && cluster.nodes.iter().all(is_close))
+        {
             true => Ok(()),
-            false => Err(format!("{others} of {} keys differ from the forecast", actual.len())),
+            false => Err(format!("{mismatches} of {} keys differ from the forecast", actual.len())),
         }
     }
 

@@ -61,9 +61,9 @@ fn keys_of_full_zone_do_not_hide_others_from_reports() {
         plan.moved == 0
     });
     let owners = cluster.owners();
-    let of_small_zones = owners.iter().filter(|(key, _)| *key % 10 >= 8);
+    let small_zone_keys = owners.iter().filter(|(key, _)| *key % 10 >= 8);
     let out_of_zone =
-        of_small_zones.filter(|(key, node)| cluster.zone_of(**key).as_ref() != cluster.zones.get(*node));
+        small_zone_keys.filter(|(key, node)| cluster.zone_of(**key).as_ref() != cluster.zones.get(*node));
     let out_of_zone = out_of_zone.count();
     assert!(
         converges && out_of_zone < 36 && cluster.worst_load_ratio() <= 1.0,
@@ -75,7 +75,7 @@ fn keys_of_full_zone_do_not_hide_others_from_reports() {
 fn mixed_weights_converge_and_join_moves_little() {
     for seed in 0..40 {
         let nodes = 3 * (1 + seed as usize % 4);
-        let mut cluster = zoned(nodes, mix(200 * nodes as u64, seed), &ZONES);
+        let mut cluster = zoned(nodes, weight_mix(200 * nodes as u64, seed), &ZONES);
         cluster.converge();
         assert!(
             cluster.worst_load_ratio() <= 1.0 && in_zone_fraction(&cluster) > 0.6,

@@ -124,14 +124,14 @@ pub fn infiniband(host: &mut Host, out: &mut Page) -> io::Result<()> {
             let dir = format!("{dir}/ports/{port}");
             let labels = [("device", &**device), ("port", port)];
             // Values look like `4: ACTIVE` and `40 Gb/sec (4X QDR)`. An unplugged port may have no rate.
-            for (file, name, unit, help) in [
+            for (file, name, scale, help) in [
                 ("state", "state_id", 1.0, "State of the port: 1 is down, 4 is active."),
                 ("phys_state", "physical_state_id", 1.0, "Physical link state of the port: 5 is up."),
                 ("rate", "rate_bytes_per_second", 1e9 / 8.0, "Speed of the port in bytes per second."),
             ] {
                 let text = host.sys(&format!("{dir}/{file}")).unwrap_or_default();
                 if let Ok(value) = number(text.split([':', ' ']).next().unwrap_or_default()) {
-                    add(format!("node_infiniband_{name}"), help, &labels, value * unit, out);
+                    add(format!("node_infiniband_{name}"), help, &labels, value * scale, out);
                 }
             }
             write_attributes(

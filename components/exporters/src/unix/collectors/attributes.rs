@@ -20,11 +20,11 @@ pub fn write_attributes(
     host: &mut Host,
     out: &mut Page,
 ) {
-    for (file, name, unit) in attributes {
+    for (file, name, scale) in attributes {
         match host.sys_number(&format!("{dir}/{file}")) {
             Ok(value) if value != UNSUPPORTED_COUNTER => {
                 let help = format_args!("Value of the sysfs attribute {file}.");
-                add(format!("{prefix}_{name}"), help, labels, value * unit, out);
+                add(format!("{prefix}_{name}"), help, labels, value * scale, out);
             }
             _ => {}
         }

@@ -36,7 +36,7 @@ const CACHE_DEVICE: [Attribute; 3] = [
     ("written", "written_bytes_total", 1.0),
 ];
 /// The keys in `writeback_rate_debug` and `priority_stats`, and their metrics.
-const LINES: [(&str, &str); 7] = [
+const KEY_METRICS: [(&str, &str); 7] = [
     ("target", "dirty_target_bytes"),
     ("rate", "writeback_rate"),
     ("proportional", "writeback_rate_proportional_term"),
@@ -52,7 +52,7 @@ pub fn bcache(priority_stats: bool, host: &mut Host, out: &mut Page) -> io::Resu
         let dir = format!("fs/bcache/{uuid}");
         write_metrics(&dir, &CACHE_SET, None, &[("uuid", uuid)], host, out);
         for disk in host.sys_names(&dir)?.iter() {
-            let (label, attributes, lines) = if is_numbered(disk, "bdev") {
+            let (label, attributes, key_value_file) = if is_numbered(disk, "bdev") {
                 ("backing_device", &BACKING_DEVICE[..], Some("writeback_rate_debug"))
             } else if is_numbered(disk, "cache") {
                 ("cache_device", &CACHE_DEVICE[..], priority_stats.then_some("priority_stats"))
@@ -62,7 +62,7 @@ pub fn bcache(priority_stats: bool, host: &mut Host, out: &mut Page) -> io::Resu
             write_metrics(
                 &format!("{dir}/{disk}"),
                 attributes,
-                lines,
+                key_value_file,
                 &[("uuid", uuid), (label, disk)],
                 host,
                 out,
@@ -81,15 +81,15 @@ fn write_metrics(
     out: &mut Page,
 ) {
     let mut read = |file: &str| host.sys(&format!("{dir}/{file}")).unwrap_or_default();
-    for (file, name, unit) in attributes {
+    for (file, name, scale) in attributes {
         if let Some(value) = parse_human_size(&read(file)) {
-            add(format!("node_bcache_{name}"), HELP, labels, value * unit, out);
+            add(format!("node_bcache_{name}"), HELP, labels, value * scale, out);
         }
     }
     let text = key_value_file.map(read).unwrap_or_default();
     for (key, value) in text.lines().filter_map(|line| line.split_once(':')) {
         if let (Some((_, name)), Some(value)) =
-            (LINES.iter().find(|(name_key, _)| *name_key == key), parse_human_size(value))
+            (KEY_METRICS.iter().find(|(name_key, _)| *name_key == key), parse_human_size(value))
         {
             add(format!("node_bcache_{name}"), HELP, labels, value, out);
         }
@@ -100,11 +100,11 @@ fn write_metrics(
 /// the kernel's `drivers/md/bcache/util.c`).
 fn parse_human_size(text: &str) -> Option<f64> {
     let text = text.trim().trim_end_matches("/sec").trim_end_matches('%');
-    let Some(power) = "kMGTPEZY".chars().position(|unit| text.ends_with(unit)) else {
+    let Some(power) = "kMGTPEZY".chars().position(|scale| text.ends_with(scale)) else {
         return text.parse().ok();
     };
     let digits = &text[..text.len() - 1];
-    let (whole, part) = digits.split_once('.').unwrap_or((digits, "0"));
-    let (whole, part): (f64, f64) = (whole.parse().ok()?, part.parse().ok()?);
-    Some(((whole + (part / 10.24).copysign(whole)) * 1024_f64.powi(power as i32 + 1)).trunc())
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
+    let (whole, fraction): (f64, f64) = (whole.parse().ok()?, fraction.parse().ok()?);
+    Some(((whole + (fraction / 10.24).copysign(whole)) * 1024_f64.powi(power as i32 + 1)).trunc())
 }

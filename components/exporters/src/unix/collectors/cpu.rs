@@ -19,13 +19,13 @@ const HOTPLUG_JUMP_SECONDS: f64 = 3.0;
 
 pub struct CpuCollector {
     expose_guest: bool,
-    info: Option<Info>,
+    info: Option<CpuInfoFilters>,
     /// The highest values seen per CPU, because the kernel's counters occasionally decrease slightly.
-    last: BTreeMap<u32, [f64; 10]>,
+    max_times: BTreeMap<u32, [f64; 10]>,
 }
 
 /// The filters for the metrics from `/proc/cpuinfo`.
-struct Info {
+struct CpuInfoFilters {
     flags: Option<Regex>,
     bugs: Option<Regex>,
 }
@@ -35,17 +35,17 @@ impl CpuCollector {
         let flags = pattern("cpu > flags_include", &arguments.flags_include)?;
         let bugs = pattern("cpu > bugs_include", &arguments.bugs_include)?;
         let expose_info = arguments.info || flags.is_some() || bugs.is_some();
-        let info = expose_info.then_some(Info { flags, bugs });
-        Ok(Self { expose_guest: arguments.guest, info, last: BTreeMap::new() })
+        let info = expose_info.then_some(CpuInfoFilters { flags, bugs });
+        Ok(Self { expose_guest: arguments.guest, info, max_times: BTreeMap::new() })
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
         if let Some(info) = &self.info {
             info.collect(&host.proc("cpuinfo")?, out);
         }
-        self.read(&host.shared("stat")?)?;
+        self.read(&host.proc_cached("stat")?)?;
         let family = out.counter("node_cpu_seconds_total", "Seconds that each CPU spent in each mode.");
-        for (cpu, times) in &self.last {
+        for (cpu, times) in &self.max_times {
             let cpu = cpu.to_string();
             for (mode, seconds) in MODES.iter().zip(times) {
                 family.add(&[("cpu", &cpu), ("mode", mode)], *seconds);
@@ -54,14 +54,14 @@ impl CpuCollector {
         if self.expose_guest {
             let help = "Seconds that each CPU spent running guests. Also included in user and nice time.";
             let family = out.counter("node_cpu_guest_seconds_total", help);
-            for (cpu, times) in &self.last {
+            for (cpu, times) in &self.max_times {
                 for (mode, seconds) in ["user", "nice"].iter().zip(&times[MODES.len()..]) {
                     family.add(&[("cpu", &cpu.to_string()), ("mode", mode)], *seconds);
                 }
             }
         }
         isolated(host, out);
-        throttles(self.last.keys(), host, out);
+        write_throttles(self.max_times.keys(), host, out);
         Ok(())
     }
 
@@ -73,23 +73,26 @@ impl CpuCollector {
                 continue; // The total of all CPUs.
             }
             let cpu = number(fields.next().unwrap_or_default())? as u32;
-            let mut now = [0.0; 10];
-            for (seconds, field) in now.iter_mut().zip(fields) {
+            let mut current = [0.0; 10];
+            for (seconds, field) in current.iter_mut().zip(fields) {
                 *seconds = number(field)? / TICKS_PER_SECOND;
             }
-            let last = self.last.entry(cpu).or_default();
-            if last[IDLE] - now[IDLE] >= HOTPLUG_JUMP_SECONDS {
-                *last = [0.0; 10];
+            let max_times = self.max_times.entry(cpu).or_default();
+            if max_times[IDLE] - current[IDLE] >= HOTPLUG_JUMP_SECONDS {
+                *max_times = [0.0; 10];
             }
-            last.iter_mut().zip(now).for_each(|(last, now)| *last = last.max(now));
+            max_times
+                .iter_mut()
+                .zip(current)
+                .for_each(|(max_times, current)| *max_times = max_times.max(current));
             present.insert(cpu);
         }
-        self.last.retain(|cpu, _| present.contains(cpu));
+        self.max_times.retain(|cpu, _| present.contains(cpu));
         Ok(())
     }
 }
 
-impl Info {
+impl CpuInfoFilters {
     fn collect(&self, text: &str, out: &mut Page) {
         let cpus: Vec<BTreeMap<&str, &str>> =
             text.split("\n\n").map(fields).filter(|cpu| cpu.contains_key("processor")).collect();
@@ -171,7 +174,7 @@ fn isolated(host: &mut Host, out: &mut Page) {
 }
 
 /// Writes the thermal throttle counts of the cores and packages that have them.
-fn throttles<'a>(cpus: impl Iterator<Item = &'a u32>, host: &mut Host, out: &mut Page) {
+fn write_throttles<'a>(cpus: impl Iterator<Item = &'a u32>, host: &mut Host, out: &mut Page) {
     const CPUS: &str = "devices/system/cpu";
     let (mut cores, mut packages) = (BTreeMap::new(), BTreeMap::new());
     // Virtual machines have no such counters.
@@ -217,7 +220,7 @@ mod tests {
         let mut times = CpuCollector::new(&Cpu::default()).unwrap();
         let mut read = |stat: &str| {
             times.read(stat).unwrap();
-            times.last.get(&0).map(|times| (times[0], times[IDLE]))
+            times.max_times.get(&0).map(|times| (times[0], times[IDLE]))
         };
         assert_eq!(read("cpu  9 9 9 9\ncpu0 100 0 0 900\nintr 1"), Some((1.0, 9.0)));
         assert_eq!(read("cpu0 90 0 0 1000"), Some((1.0, 10.0)));

@@ -52,13 +52,13 @@ pub fn diskstats(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::R
             disks.push(Disk { major, minor, name, numbers: words.collect(), udev });
         }
     }
-    for (index, (column, unit, help)) in COLUMNS.iter().enumerate() {
+    for (index, (column, scale, help)) in COLUMNS.iter().enumerate() {
         let kind = if column.ends_with("_total") { Kind::Counter } else { Kind::Gauge };
         let family = out.family(format_args!("node_disk_{column}"), *help, kind);
         for disk in &disks {
             // Older kernels have fewer columns.
             if let Some(value) = disk.numbers.get(index) {
-                family.add(&[("device", disk.name)], number(value)? * unit);
+                family.add(&[("device", disk.name)], number(value)? * scale);
             }
         }
     }
@@ -155,7 +155,7 @@ fn udev(path: &Path) -> HashMap<String, String> {
 
 /// A RAID array from `/proc/mdstat`.
 #[derive(Debug, PartialEq)]
-struct Array<'a> {
+struct RaidArray<'a> {
     name: &'a str,
     state: &'a str,
     active: f64,
@@ -186,7 +186,7 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
         (
             "node_md_disks_required",
             "Number of disks that the array requires.",
-            (|array| array.required) as fn(&Array<'_>) -> f64,
+            (|array| array.required) as fn(&RaidArray<'_>) -> f64,
         ),
         ("node_md_blocks", "Number of blocks in the array.", |array| array.blocks),
         ("node_md_blocks_synced", "Number of synchronized blocks in the array.", |array| array.synced),
@@ -217,7 +217,7 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 /// Parses `/proc/mdstat`. Each array has a line such as `md0 : active raid1 sda1[0] sdb1[1](F)`, a line with
 /// its blocks, and optionally a progress line.
-fn arrays(text: &str) -> io::Result<Vec<Array<'_>>> {
+fn arrays(text: &str) -> io::Result<Vec<RaidArray<'_>>> {
     let lines: Vec<&str> = text.lines().collect();
     let mut arrays = Vec::new();
     for (index, line) in lines.iter().enumerate() {
@@ -227,9 +227,9 @@ fn arrays(text: &str) -> io::Result<Vec<Array<'_>>> {
             continue;
         };
         let state = description.split(' ').next().unwrap_or_default();
-        let after: Vec<&str> =
+        let detail_lines: Vec<&str> =
             lines[index + 1..].iter().take_while(|line| line.starts_with(' ')).copied().collect();
-        let status = after.first().copied().unwrap_or_default();
+        let status = detail_lines.first().copied().unwrap_or_default();
         let blocks = number(status.split_ascii_whitespace().next().unwrap_or_default())?;
         let (required, active) = if ["raid0", "linear"].iter().any(|kind| description.contains(kind)) {
             let disks = description.matches('[').count() as f64;
@@ -239,9 +239,9 @@ fn arrays(text: &str) -> io::Result<Vec<Array<'_>>> {
         } else {
             disks(status).ok_or_else(|| invalid_data("mdstat has no disk count for an array"))?
         };
-        let (state, synced) = sync_progress(&after[1..]).unwrap_or((state, blocks));
+        let (state, synced) = sync_progress(&detail_lines[1..]).unwrap_or((state, blocks));
         let [failed, spare] = ["(F)", "(S)"].map(|mark| description.matches(mark).count() as f64);
-        arrays.push(Array { name, state, active, failed, spare, required, blocks, synced });
+        arrays.push(RaidArray { name, state, active, failed, spare, required, blocks, synced });
     }
     Ok(arrays)
 }
@@ -254,10 +254,10 @@ fn disks(status: &str) -> Option<(f64, f64)> {
 
 /// Parses the running operation and its synced blocks from `recovery = 8.5% (16775552/195310144)`.
 fn sync_progress<'a>(lines: &[&str]) -> Option<(&'a str, f64)> {
-    const WORDS: [(&str, &str); 4] =
+    const SYNC_STATES: [(&str, &str); 4] =
         [("recovery", "recovering"), ("reshape", "reshaping"), ("check", "check"), ("resync", "resync")];
     lines.iter().find_map(|line| {
-        let (_, state) = WORDS.iter().find(|(word, _)| line.contains(word))?;
+        let (_, state) = SYNC_STATES.iter().find(|(word, _)| line.contains(word))?;
         let synced_blocks = line.split_once('(').and_then(|(_, rest)| rest.split_once('/')?.0.parse().ok());
         Some((*state, synced_blocks.unwrap_or(0.0)))
     })
@@ -274,15 +274,15 @@ mod tests {
             [=>....]  recovery =  8.5% (17/200) finish=17.0min speed=259783K/sec\n\n\
             md1 : active raid0 sda2[0] sdb2[1]\n      50 blocks 64k chunks\n      \n\
             md2 : inactive sdb3[0](S)\n      7 blocks super 1.2\n      \nunused devices: <none>\n";
-        let found = arrays(text).unwrap();
+        let parsed = arrays(text).unwrap();
         let summary =
-            |array: &Array<'_>| (array.active, array.required, array.failed, array.spare, array.synced);
+            |array: &RaidArray<'_>| (array.active, array.required, array.failed, array.spare, array.synced);
         assert_eq!(
-            found.iter().map(|array| array.state).collect::<Vec<_>>(),
+            parsed.iter().map(|array| array.state).collect::<Vec<_>>(),
             ["recovering", "active", "inactive"]
         );
         assert_eq!(
-            found.iter().map(summary).collect::<Vec<_>>(),
+            parsed.iter().map(summary).collect::<Vec<_>>(),
             [(1.0, 2.0, 1.0, 1.0, 17.0), (2.0, 2.0, 0.0, 0.0, 50.0), (0.0, 0.0, 0.0, 1.0, 7.0)]
         );
     }

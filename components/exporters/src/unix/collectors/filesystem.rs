@@ -25,10 +25,10 @@ pub struct Filesystem {
     table: String,
     mounts: Vec<Mount>,
     /// Whether no attempt has been made yet to watch this version of the table.
-    is_new: bool,
-    watch: Option<MountWatcher>,
+    needs_watcher: bool,
+    watcher: Option<MountWatcher>,
     /// The `statfs` results of the previous scrape.
-    states: Vec<StatfsResult>,
+    statfs_results: Vec<StatfsResult>,
 }
 
 /// Detects changes to the mount table without reading it, which is expensive for the kernel.
@@ -46,17 +46,19 @@ impl MountWatcher {
         host.uevent_seqnum?;
         let table = File::open(host.proc.join(table)).ok()?;
         let options = |mount: &Mount| {
-            let device = std::fs::read_link(host.sys.join("dev/block").join(&mount.number)).ok()?;
+            let device = std::fs::read_link(host.sys.join("dev/block").join(&mount.device_number)).ok()?;
             File::open(host.proc.join("fs/ext4").join(device.file_name()?).join("options")).ok()
         };
         let mut seen = HashSet::new();
-        let at_risk = mounts.iter().filter(|mount| mount.kind.starts_with("ext") && !mount.is_read_only);
-        let at_risk: Vec<&Mount> = at_risk.filter(|mount| seen.insert(&mount.number)).collect();
+        let writable_ext_mounts =
+            mounts.iter().filter(|mount| mount.fs_type.starts_with("ext") && !mount.is_read_only);
+        let writable_ext_mounts: Vec<&Mount> =
+            writable_ext_mounts.filter(|mount| seen.insert(&mount.device_number)).collect();
         let is_procfs = rustix::fs::fstatfs(&table).ok()?.f_type == rustix::fs::PROC_SUPER_MAGIC;
-        if !is_procfs || at_risk.len() > MAX_WATCHED {
+        if !is_procfs || writable_ext_mounts.len() > MAX_WATCHED {
             return None;
         }
-        Some(Self { table, options: at_risk.into_iter().map(options).collect::<Option<_>>()? })
+        Some(Self { table, options: writable_ext_mounts.into_iter().map(options).collect::<Option<_>>()? })
     }
 
     /// Returns whether the mounts are unchanged
@@ -85,70 +87,74 @@ impl Filesystem {
             statfs: StatfsRunner::with_timeout(arguments.mount_timeout),
             table: String::new(),
             mounts: Vec::new(),
-            is_new: false,
-            watch: None,
-            states: Vec::new(),
+            needs_watcher: false,
+            watcher: None,
+            statfs_results: Vec::new(),
         })
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
-        let is_unchanged = self.watch.as_ref().is_some_and(MountWatcher::is_unchanged);
+        let is_unchanged = self.watcher.as_ref().is_some_and(MountWatcher::is_unchanged);
         if !is_unchanged {
-            self.is_new |= self.watch.take().is_some();
-            self.read(host)?;
+            self.needs_watcher |= self.watcher.take().is_some();
+            self.read_mount_table(host)?;
         }
-        let mut states = self.statfs.states(&self.mounts, &host.root);
+        let mut statfs_results = self.statfs.stat_all(&self.mounts, &host.root);
         // There is no notification when a file system turns read-only by itself or its mount point moves.
         let signature = |state: &StatfsResult| {
             state.as_ref().ok().map(|state| (state.f_type, state.f_flags, state.f_blocks))
         };
         if is_unchanged
-            && !states.iter().map(signature).eq(self.states.iter().map(signature))
-            && self.read(host)?
+            && !statfs_results.iter().map(signature).eq(self.statfs_results.iter().map(signature))
+            && self.read_mount_table(host)?
         {
-            states = self.statfs.states(&self.mounts, &host.root);
+            statfs_results = self.statfs.stat_all(&self.mounts, &host.root);
         }
-        write_metrics(&self.mounts, &states, out);
-        self.states = states;
+        write_metrics(&self.mounts, &statfs_results, out);
+        self.statfs_results = statfs_results;
         Ok(())
     }
 
     /// Reads the mount table and returns whether it has changed.
-    fn read(&mut self, host: &mut Host) -> io::Result<bool> {
-        let mut read = |table| host.proc(table).map(|text| (table, text));
+    fn read_mount_table(&mut self, host: &mut Host) -> io::Result<bool> {
+        let mut read_mount_table = |table| host.proc(table).map(|text| (table, text));
         // Prefer the mounts of process 1, because this process may be in a container.
-        let (table, text) = read("1/mountinfo").or_else(|_| read("self/mountinfo"))?;
+        let (table, text) =
+            read_mount_table("1/mountinfo").or_else(|_| read_mount_table("self/mountinfo"))?;
         if text == self.table {
             // Start one watch per stable table. Read the table again afterwards, because the watch would miss
             // a change just before it started.
-            if std::mem::take(&mut self.is_new) {
-                let watch = MountWatcher::new(table, &self.mounts, host);
-                let is_current = watch.is_some() && host.proc(table).is_ok_and(|now| now == text);
-                self.watch = if is_current { watch } else { None };
+            if std::mem::take(&mut self.needs_watcher) {
+                let watcher = MountWatcher::new(table, &self.mounts, host);
+                let is_current = watcher.is_some() && host.proc(table).is_ok_and(|current| current == text);
+                self.watcher = if is_current { watcher } else { None };
             }
             return Ok(false);
         }
         let mut seen = HashSet::new();
         self.mounts = Mount::parse_table(&text, &host.root);
         self.mounts.retain(|mount| {
-            let is_new = seen.insert((mount.device.clone(), mount.point.clone(), mount.kind.clone()));
-            is_new && self.mount_points.matches(&mount.point) && self.types.matches(&mount.kind)
+            let needs_watcher =
+                seen.insert((mount.device.clone(), mount.mount_point.clone(), mount.fs_type.clone()));
+            needs_watcher
+                && self.mount_points.matches(&mount.mount_point)
+                && self.types.matches(&mount.fs_type)
         });
-        (self.table, self.watch, self.is_new) = (text, None, true);
+        (self.table, self.watcher, self.needs_watcher) = (text, None, true);
         Ok(true)
     }
 }
 
-fn write_metrics(mounts: &[Mount], states: &[StatfsResult], out: &mut Page) {
+fn write_metrics(mounts: &[Mount], statfs_results: &[StatfsResult], out: &mut Page) {
     let flag = |flag_value| f64::from(u8::from(flag_value));
     let mut write_gauge = |name: &str, help: &str, value: &dyn Fn(&Mount, &StatfsResult) -> Option<f64>| {
         let family = out.gauge(format_args!("node_filesystem_{name}"), help);
-        for (mount, state) in mounts.iter().zip(states) {
+        for (mount, state) in mounts.iter().zip(statfs_results) {
             if let Some(value) = value(mount, state) {
                 let labels = [
                     ("device", &*mount.device),
-                    ("mountpoint", &mount.point),
-                    ("fstype", &mount.kind),
+                    ("mountpoint", &mount.mount_point),
+                    ("fstype", &mount.fs_type),
                     ("device_error", state.as_ref().err().map_or("", |error| error)),
                 ];
                 family.add(&labels, value);
@@ -162,7 +168,7 @@ fn write_metrics(mounts: &[Mount], states: &[StatfsResult], out: &mut Page) {
         Some(flag(mount.is_read_only))
     });
     type StatField = fn(&StatFs) -> f64;
-    let parts: [(&str, &str, StatField); 5] = [
+    let gauges: [(&str, &str, StatField); 5] = [
         ("size_bytes", "Size of the file system in bytes.", |state| {
             state.f_blocks as f64 * state.f_bsize as f64
         }),
@@ -175,7 +181,7 @@ fn write_metrics(mounts: &[Mount], states: &[StatfsResult], out: &mut Page) {
         ("files", "Total number of inodes.", |state| state.f_files as f64),
         ("files_free", "Number of free inodes.", |state| state.f_ffree as f64),
     ];
-    for (name, help, part) in parts {
-        write_gauge(name, help, &|_, state| state.as_ref().ok().map(part));
+    for (name, help, field) in gauges {
+        write_gauge(name, help, &|_, state| state.as_ref().ok().map(field));
     }
 }

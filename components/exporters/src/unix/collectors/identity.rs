@@ -30,7 +30,7 @@ pub fn uname(_: &mut Host, out: &mut Page) -> io::Result<()> {
 #[derive(Default)]
 pub struct OsRelease {
     /// The file's identity and change time, and the metrics text rendered from it.
-    last: Option<((u64, u64, i64, i64), String)>,
+    cached: Option<((u64, u64, i64, i64), String)>,
 }
 
 impl OsRelease {
@@ -40,21 +40,21 @@ impl OsRelease {
             path.metadata().map(|file| (path, (file.dev(), file.ino(), file.ctime(), file.ctime_nsec())))
         };
         let (path, version) = find("etc/os-release").or_else(|_| find("usr/lib/os-release"))?;
-        let page = match self.last.take() {
+        let page = match self.cached.take() {
             Some((cached_version, page)) if cached_version == version => page,
             _ => {
                 let mut page = Page::default();
-                os(&std::fs::read_to_string(path)?, &mut page)?;
+                write_os_release(&std::fs::read_to_string(path)?, &mut page)?;
                 page.finish()
             }
         };
         out.append(&page);
-        self.last = Some((version, page));
+        self.cached = Some((version, page));
         Ok(())
     }
 }
 
-fn os(text: &str, out: &mut Page) -> io::Result<()> {
+fn write_os_release(text: &str, out: &mut Page) -> io::Result<()> {
     const LABELS: [&str; 12] = [
         "build_id",
         "id",
@@ -72,8 +72,8 @@ fn os(text: &str, out: &mut Page) -> io::Result<()> {
     let lines = text.lines().filter_map(|line| line.trim().split_once('='));
     let lines: Vec<(&str, &str)> = lines.collect();
     let field = |label: &str| {
-        let found = lines.iter().rfind(|(key, _)| key.eq_ignore_ascii_case(label));
-        found.map_or("", |(_, value)| value.trim_matches(['"', '\'']))
+        let entry = lines.iter().rfind(|(key, _)| key.eq_ignore_ascii_case(label));
+        entry.map_or("", |(_, value)| value.trim_matches(['"', '\'']))
     };
     out.gauge("node_os_info", "Operating system information. The value is always 1.")
         .add(&LABELS.map(|label| (label, field(label))), 1.0);
@@ -229,8 +229,8 @@ pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for cpu in &cpus {
         let dir = format!("{CPUS}/cpu{cpu}/cpufreq");
         let Ok(current) = host.sys(&format!("{dir}/scaling_governor")) else { continue };
-        let all = host.sys(&format!("{dir}/scaling_available_governors")).unwrap_or_default();
-        for governor in all.split_ascii_whitespace() {
+        let available_governors = host.sys(&format!("{dir}/scaling_available_governors")).unwrap_or_default();
+        for governor in available_governors.split_ascii_whitespace() {
             family.add(&[("cpu", cpu), ("governor", governor)], f64::from(u8::from(governor == current)));
         }
     }

@@ -48,16 +48,16 @@ impl Ipvs {
         {
             out.counter(name, help).add_unlabeled(number(&format!("0x{sum}"))?);
         }
-        let backends = self
-            .backends(&host.proc("net/ip_vs")?)
+        let parse_backends = self
+            .parse_backends(&host.proc("net/ip_vs")?)
             .ok_or_else(|| invalid_data("malformed line in /proc/net/ip_vs"))?;
         for (index, (name, help)) in BACKEND_METRICS.into_iter().enumerate() {
             let family = out.gauge(name, help);
-            for (texts, values) in &backends {
+            for (label_values, values) in &parse_backends {
                 let labels: Vec<_> = self
                     .label_indexes
                     .iter()
-                    .zip(texts)
+                    .zip(label_values)
                     .map(|(index, text)| (LABELS[*index], &**text))
                     .collect();
                 family.add(&labels, values[index]);
@@ -67,14 +67,14 @@ impl Ipvs {
     }
 
     /// Parses `/proc/net/ip_vs`: three header lines, then each service followed by its backends.
-    fn backends(&self, text: &str) -> Option<BTreeMap<Vec<String>, [f64; 3]>> {
-        let mut backends = BTreeMap::<_, [f64; 3]>::new();
+    fn parse_backends(&self, text: &str) -> Option<BTreeMap<Vec<String>, [f64; 3]>> {
+        let mut parse_backends = BTreeMap::<_, [f64; 3]>::new();
         let mut labels: [String; 6] = Default::default();
         for line in text.lines().skip(3) {
             match line.split_whitespace().collect::<Vec<_>>()[..] {
                 ["->", backend, _, weight, active, inactive, ..] => {
-                    (labels[2], labels[3]) = address(backend)?;
-                    let sums = backends
+                    (labels[2], labels[3]) = parse_address(backend)?;
+                    let sums = parse_backends
                         .entry(self.label_indexes.iter().map(|index| labels[*index].clone()).collect())
                         .or_default();
                     for (sum, value) in sums.iter_mut().zip([weight, active, inactive]) {
@@ -83,18 +83,18 @@ impl Ipvs {
                 }
                 ["FWM", mark, ..] => labels = ["", "0", "", "", "FWM", mark].map(str::to_owned),
                 [protocol, service, ..] => {
-                    let (host, port) = address(service)?;
+                    let (host, port) = parse_address(service)?;
                     labels = [&*host, &port, "", "", protocol, ""].map(str::to_owned);
                 }
                 _ => {}
             }
         }
-        Some(backends)
+        Some(parse_backends)
     }
 }
 
 /// Parses a hexadecimal address and port, such as `C0A80016:0CEA` or `[2620:0000:…:0001]:0050`.
-fn address(text: &str) -> Option<(String, String)> {
+fn parse_address(text: &str) -> Option<(String, String)> {
     let (host, port) = text.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
         Some(ipv6) => ipv6.trim_end_matches(']').parse::<Ipv6Addr>().ok()?.to_string(),

@@ -40,9 +40,9 @@ pub fn entropy(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 /// Collects the lines of `/proc/stat` other than CPU times.
 pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    let text = host.shared("stat")?;
+    let text = host.proc_cached("stat")?;
     let lines: Vec<(&str, &str)> = text.lines().filter_map(|line| line.split_once(' ')).collect();
-    let first = |key| {
+    let first_value = |key| {
         let (_, values) = lines.iter().rfind(|(name, _)| *name == key).copied().unwrap_or_default();
         number(values.split(' ').next().unwrap_or_default())
     };
@@ -51,14 +51,14 @@ pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("ctxt", "node_context_switches_total", "Total number of context switches."),
         ("processes", "node_forks_total", "Total number of forks."),
     ] {
-        out.counter(name, help).add_unlabeled(first(key)?);
+        out.counter(name, help).add_unlabeled(first_value(key)?);
     }
     for (key, name, help) in [
         ("btime", "node_boot_time_seconds", "Boot time in seconds since the Unix epoch."),
         ("procs_running", "node_procs_running", "Number of runnable processes."),
         ("procs_blocked", "node_procs_blocked", "Number of processes blocked on I/O."),
     ] {
-        out.gauge(name, help).add_unlabeled(first(key)?);
+        out.gauge(name, help).add_unlabeled(first_value(key)?);
     }
     Ok(())
 }
@@ -69,7 +69,7 @@ pub fn schedstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let cpus = text.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' '));
     let cpus: Vec<(&str, Vec<&str>)> = cpus.map(|(cpu, rest)| (cpu, rest.split(' ').collect())).collect();
     // These are the last three of nine fields (https://docs.kernel.org/scheduler/sched-stats.html).
-    for (index, unit, name, help) in [
+    for (index, divisor, name, help) in [
         (
             6,
             1e9,
@@ -86,7 +86,7 @@ pub fn schedstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     ] {
         let family = out.counter(name, help);
         for (cpu, fields) in &cpus {
-            family.add(&[("cpu", cpu)], number(fields.get(index).copied().unwrap_or_default())? / unit);
+            family.add(&[("cpu", cpu)], number(fields.get(index).copied().unwrap_or_default())? / divisor);
         }
     }
     Ok(())
@@ -154,8 +154,8 @@ fn read_task_state(stat: &Path) -> Option<(char, f64)> {
     let mut text = [0; 1024];
     let length = File::open(stat).ok()?.read(&mut text).ok()?;
     let text = &text[..length];
-    let after = text.iter().rposition(|byte| *byte == b')')? + 2;
-    let fields = std::str::from_utf8(&text[after..]).ok()?;
+    let fields_start = text.iter().rposition(|byte| *byte == b')')? + 2;
+    let fields = std::str::from_utf8(&text[fields_start..]).ok()?;
     let mut fields = fields.split(' ');
     Some((fields.next()?.chars().next()?, fields.nth(16)?.parse().ok()?))
 }

@@ -7,7 +7,6 @@ mod adapters;
 mod attributes;
 mod bcache;
 mod cpu;
-mod details;
 mod disks;
 mod filesystem;
 mod identity;
@@ -17,6 +16,7 @@ mod memory;
 mod netclass;
 mod network;
 mod nfs;
+mod optional;
 mod sensors;
 mod systemd;
 mod tcpstat;
@@ -49,14 +49,14 @@ pub const COLLECTORS: &[(&str, bool, Constructor)] = &[
     }),
     ("bonding", true, |_| Ok(Box::new(network::bonding))),
     ("btrfs", true, |_| Ok(Box::new(volumes::btrfs))),
-    ("buddyinfo", false, |_| Ok(Box::new(details::buddyinfo))),
-    ("cgroups", false, |_| Ok(Box::new(details::cgroups))),
+    ("buddyinfo", false, |_| Ok(Box::new(optional::buddyinfo))),
+    ("cgroups", false, |_| Ok(Box::new(optional::cgroups))),
     ("conntrack", true, |_| Ok(Box::new(network::conntrack))),
     ("cpu", true, |arguments| {
-        let mut times = cpu::CpuCollector::new(&arguments.cpu)?;
-        Ok(Box::new(move |host, out| times.collect(host, out)))
+        let mut collector = cpu::CpuCollector::new(&arguments.cpu)?;
+        Ok(Box::new(move |host, out| collector.collect(host, out)))
     }),
-    ("cpu_vulnerabilities", false, |_| Ok(Box::new(details::cpu_vulnerabilities))),
+    ("cpu_vulnerabilities", false, |_| Ok(Box::new(optional::cpu_vulnerabilities))),
     ("cpufreq", true, |_| Ok(Box::new(identity::cpufreq))),
     ("diskstats", true, |arguments| {
         let mut devices = Filter::new("disk", &arguments.disk.device_include, arguments.disk.excluded())?;
@@ -76,19 +76,19 @@ pub const COLLECTORS: &[(&str, bool, Constructor)] = &[
         Ok(Box::new(move |host, out| sensors::hwmon(&mut chips, host, out)))
     }),
     ("infiniband", true, |_| Ok(Box::new(adapters::infiniband))),
-    ("interrupts", false, |_| Ok(Box::new(details::interrupts))),
+    ("interrupts", false, |_| Ok(Box::new(optional::interrupts))),
     ("ipvs", true, |arguments| {
         let ipvs = ipvs::Ipvs::new(&arguments.ipvs.backend_labels)?;
         Ok(Box::new(move |host, out| ipvs.collect(host, out)))
     }),
-    ("ksmd", false, |_| Ok(Box::new(details::ksmd))),
+    ("ksmd", false, |_| Ok(Box::new(optional::ksmd))),
     ("loadavg", true, |_| Ok(Box::new(kernel::loadavg))),
     ("mdadm", true, |_| Ok(Box::new(disks::mdadm))),
     ("meminfo", true, |_| {
-        let mut lines = KeyValueParser::default();
-        Ok(Box::new(move |host, out| memory::meminfo(&mut lines, host, out)))
+        let mut parser = KeyValueParser::default();
+        Ok(Box::new(move |host, out| memory::meminfo(&mut parser, host, out)))
     }),
-    ("meminfo_numa", false, |_| Ok(Box::new(details::meminfo_numa))),
+    ("meminfo_numa", false, |_| Ok(Box::new(optional::meminfo_numa))),
     ("netclass", true, |arguments| {
         let devices = Filter::new("netclass > ignored_devices", "", &arguments.netclass.ignored_devices)?;
         let mut netclass = netclass::Netclass::new(devices, arguments.netclass.ignore_invalid_speed_device);
@@ -122,12 +122,12 @@ pub const COLLECTORS: &[(&str, bool, Constructor)] = &[
     ("schedstat", true, |_| Ok(Box::new(kernel::schedstat))),
     ("selinux", true, |_| Ok(Box::new(kernel::selinux))),
     ("sockstat", true, |_| Ok(Box::new(network::sockstat))),
-    ("softirqs", false, |_| Ok(Box::new(details::softirqs))),
+    ("softirqs", false, |_| Ok(Box::new(optional::softirqs))),
     ("softnet", true, |_| Ok(Box::new(network::softnet))),
     ("stat", true, |_| Ok(Box::new(kernel::stat))),
     ("sysctl", false, |arguments| {
         let sysctl_arguments = arguments.sysctl.clone();
-        Ok(Box::new(move |host, out| details::sysctl(&sysctl_arguments, host, out)))
+        Ok(Box::new(move |host, out| optional::sysctl(&sysctl_arguments, host, out)))
     }),
     ("systemd", false, |arguments| {
         let mut systemd = systemd::Systemd::new(&arguments.systemd)?;
@@ -150,8 +150,8 @@ pub const COLLECTORS: &[(&str, bool, Constructor)] = &[
     ("uname", true, |_| Ok(Box::new(identity::uname))),
     ("vmstat", true, |arguments| {
         let mut fields = Filter::new("vmstat > fields", &arguments.vmstat.fields, "")?;
-        let mut lines = KeyValueParser::default();
-        Ok(Box::new(move |host, out| memory::vmstat(&mut fields, &mut lines, host, out)))
+        let mut parser = KeyValueParser::default();
+        Ok(Box::new(move |host, out| memory::vmstat(&mut fields, &mut parser, host, out)))
     }),
     ("xfs", true, |_| Ok(Box::new(volumes::xfs))),
     ("zfs", true, |_| Ok(Box::new(volumes::zfs))),

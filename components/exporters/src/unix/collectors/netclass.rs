@@ -43,13 +43,14 @@ const IFLA_EXT_MASK: u16 = 29;
 const RTEXT_FILTER_SKIP_STATS: u32 = 8;
 /// The netlink attributes that correspond to the files: address, broadcast, name, MTU, link, queue length,
 /// state, mode, alias, group, carrier and its three counters. Type, index and dormancy are in `ifinfomsg`.
-const REPORTED: [u16; 14] = [IFLA_ADDRESS, 2, IFLA_IFNAME, 4, 5, 13, 16, 17, 20, 27, 33, 35, 47, 48];
+const TRACKED_ATTRIBUTES: [u16; 14] =
+    [IFLA_ADDRESS, 2, IFLA_IFNAME, 4, 5, 13, 16, 17, 20, 27, 33, 35, 47, 48];
 
 pub struct Netclass {
     filter: Filter,
     ignore_invalid_speed: bool,
     netlink: Option<Netlink>,
-    last: Option<CachedScrape>,
+    cached: Option<CachedScrape>,
 }
 
 /// The devices of an earlier scrape, their rendered metrics, and the netlink dump at that time.
@@ -62,23 +63,25 @@ struct CachedScrape {
 
 impl Netclass {
     pub fn new(filter: Filter, ignore_invalid_speed: bool) -> Self {
-        Self { filter, ignore_invalid_speed, netlink: None, last: None }
+        Self { filter, ignore_invalid_speed, netlink: None, cached: None }
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
-        if let Some(last) = self.last.take()
-            && last.uevent_seqnum == host.uevent_seqnum
-            && self.links().is_some_and(|links| links == last.links)
-            && last.devices.iter().all(|device| device.is_unchanged(host))
+        if let Some(cached) = self.cached.take()
+            && cached.uevent_seqnum == host.uevent_seqnum
+            && self.links().is_some_and(|links| links == cached.links)
+            && cached.devices.iter().all(|device| device.is_unchanged(host))
         {
-            out.append(&self.last.insert(last).page);
+            out.append(&self.cached.insert(cached).page);
             return Ok(());
         }
         let names = host.sys_names("class/net")?;
         // `bonding_masters` is a file, not a device.
-        let all: Vec<&String> = names.iter().filter(|name| *name != "bonding_masters").collect();
-        let names: Vec<&String> = all.iter().copied().filter(|name| self.filter.matches(name)).collect();
-        let use_netlink = host.uevent_seqnum.is_some() && all.len() <= names.len() * MAX_DEVICES_PER_REPORTED;
+        let all_devices: Vec<&String> = names.iter().filter(|name| *name != "bonding_masters").collect();
+        let names: Vec<&String> =
+            all_devices.iter().copied().filter(|name| self.filter.matches(name)).collect();
+        let use_netlink =
+            host.uevent_seqnum.is_some() && all_devices.len() <= names.len() * MAX_DEVICES_PER_REPORTED;
         let links = if use_netlink { self.links() } else { None };
         let devices: Vec<Device> = names.iter().map(|name| Device::read(name, host)).collect();
         let mut page = Page::default();
@@ -87,25 +90,25 @@ impl Netclass {
         out.append(&page);
         // Dump again, because a device may have changed while its files were read.
         let links = links.filter(|links| {
-            dump_matches_devices(links, all.len(), &devices) && self.links().as_ref() == Some(links)
+            dump_matches_devices(links, all_devices.len(), &devices) && self.links().as_ref() == Some(links)
         });
-        self.last =
+        self.cached =
             links.map(|links| CachedScrape { devices, page, links, uevent_seqnum: host.uevent_seqnum });
         Ok(())
     }
 
     /// Dumps all devices as a list of attributes: for each device, its `ifinfomsg` as type 0, followed by the
-    /// attributes in [`REPORTED`]. Returns `None` if netlink is unavailable.
+    /// attributes in [`TRACKED_ATTRIBUTES`]. Returns `None` if netlink is unavailable.
     fn links(&mut self) -> Option<Vec<u8>> {
         let mut netlink = self.netlink.take().or_else(|| Netlink::open(None).ok())?;
         let mut request = Vec::from([0; IFINFOMSG]);
-        push(IFLA_EXT_MASK, &RTEXT_FILTER_SKIP_STATS.to_ne_bytes(), &mut request);
+        push_attribute(IFLA_EXT_MASK, &RTEXT_FILTER_SKIP_STATS.to_ne_bytes(), &mut request);
         let mut links = Vec::with_capacity(1024);
         let mut add = |link: &[u8]| {
             let (head, rest) = link.split_at_checked(IFINFOMSG)?;
-            push(0, head, &mut links);
-            let reported = attributes(rest).filter(|(kind, _)| REPORTED.contains(kind));
-            reported.for_each(|(kind, value)| push(kind, value, &mut links));
+            push_attribute(0, head, &mut links);
+            let reported = attributes(rest).filter(|(kind, _)| TRACKED_ATTRIBUTES.contains(kind));
+            reported.for_each(|(kind, value)| push_attribute(kind, value, &mut links));
             Some(())
         };
         netlink.dump(RTM_GETLINK, &request, &mut add).ok()?;
@@ -114,7 +117,7 @@ impl Netclass {
     }
 }
 
-fn push(kind: u16, value: &[u8], attributes: &mut Vec<u8>) {
+fn push_attribute(kind: u16, value: &[u8], attributes: &mut Vec<u8>) {
     attributes.extend_from_slice(&(4 + value.len() as u16).to_ne_bytes());
     attributes.extend_from_slice(&kind.to_ne_bytes());
     attributes.extend_from_slice(value);
@@ -124,10 +127,10 @@ fn push(kind: u16, value: &[u8], attributes: &mut Vec<u8>) {
 /// Returns whether the netlink dump describes these devices. A container may have the host's `/sys` but its
 /// own network namespace.
 fn dump_matches_devices(links: &[u8], count: usize, devices: &[Device]) -> bool {
-    let mut all: Vec<(Option<f64>, &[u8], String)> = Vec::new();
+    let mut dumped: Vec<(Option<f64>, &[u8], String)> = Vec::new();
     for (kind, value) in attributes(links) {
-        match (kind, all.last_mut()) {
-            (0, _) => all.push((read_u32(value, 4).map(f64::from), &[], String::new())),
+        match (kind, dumped.last_mut()) {
+            (0, _) => dumped.push((read_u32(value, 4).map(f64::from), &[], String::new())),
             (IFLA_IFNAME, Some((_, name, _))) => *name = value.strip_suffix(&[0]).unwrap_or(value),
             (IFLA_ADDRESS, Some((.., address))) => {
                 *address = value.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":");
@@ -135,22 +138,22 @@ fn dump_matches_devices(links: &[u8], count: usize, devices: &[Device]) -> bool 
             _ => {}
         }
     }
-    all.sort_by_key(|(_, name, _)| *name);
+    dumped.sort_by_key(|(_, name, _)| *name);
     let is_in_dump = |device: &Device| {
-        let position = all.binary_search_by_key(&device.name.as_bytes(), |(_, name, _)| name);
+        let position = dumped.binary_search_by_key(&device.name.as_bytes(), |(_, name, _)| name);
         let Ok(index) = position else { return false };
-        let (ifindex, _, address) = &all[index];
-        *ifindex == device.properties[IFINDEX] && *address == device.texts[0]
+        let (ifindex, _, address) = &dumped[index];
+        *ifindex == device.properties[IFINDEX] && *address == device.string_attributes[0]
     };
-    all.len() == count && devices.iter().all(is_in_dump)
+    dumped.len() == count && devices.iter().all(is_in_dump)
 }
 
 /// The properties of a network device.
 struct Device {
     name: String,
     properties: [Option<f64>; PROPERTIES.len()],
-    /// In the order of [`Device::TEXTS`].
-    texts: [String; 4],
+    /// In the order of [`Device::STRING_ATTRIBUTES`].
+    string_attributes: [String; 4],
     sysfs_only: SysfsOnlyProperties,
 }
 
@@ -165,7 +168,7 @@ struct SysfsOnlyProperties {
 }
 
 impl Device {
-    const TEXTS: [&'static str; 4] = ["address", "broadcast", "operstate", "ifalias"];
+    const STRING_ATTRIBUTES: [&'static str; 4] = ["address", "broadcast", "operstate", "ifalias"];
 
     fn read(name: &str, host: &mut Host) -> Self {
         let properties = PROPERTIES.map(|(file, _, _, is_mutable)| {
@@ -175,11 +178,12 @@ impl Device {
                 host.sys_constant(&attribute_path(name, file))
             }
         });
-        let texts = Self::TEXTS.map(|file| host.sys(&attribute_path(name, file)).unwrap_or_default());
+        let string_attributes =
+            Self::STRING_ATTRIBUTES.map(|file| host.sys(&attribute_path(name, file)).unwrap_or_default());
         Self {
             name: name.to_owned(),
             properties,
-            texts,
+            string_attributes,
             sysfs_only: SysfsOnlyProperties::read(name, true, host),
         }
     }
@@ -214,7 +218,7 @@ fn attribute_path(device: &str, file: &str) -> String {
 
 fn write_metrics(devices: &[Device], ignore_invalid_speed: bool, out: &mut Page) {
     const HELP: &str = "Attribute from /sys/class/net.";
-    let write_metrics = |family: &mut Page, value: &dyn Fn(&Device) -> Option<f64>| {
+    let write_family = |family: &mut Page, value: &dyn Fn(&Device) -> Option<f64>| {
         for device in devices {
             if let Some(value) = value(device) {
                 family.add(&[("device", &*device.name)], value);
@@ -222,15 +226,15 @@ fn write_metrics(devices: &[Device], ignore_invalid_speed: bool, out: &mut Page)
         }
     };
     for (index, (_, name, kind, _)) in PROPERTIES.iter().enumerate() {
-        write_metrics(out.family(format_args!("node_network_{name}"), HELP, *kind), &|device| {
+        write_family(out.family(format_args!("node_network_{name}"), HELP, *kind), &|device| {
             device.properties[index]
         });
     }
-    write_metrics(out.gauge("node_network_address_assign_type", HELP), &|device| {
+    write_family(out.gauge("node_network_address_assign_type", HELP), &|device| {
         device.sysfs_only.assign_type
     });
-    write_metrics(out.gauge("node_network_flags", HELP), &|device| device.sysfs_only.flags);
-    write_metrics(
+    write_family(out.gauge("node_network_flags", HELP), &|device| device.sysfs_only.flags);
+    write_family(
         out.gauge("node_network_speed_bytes", "Speed of a network device in bytes per second."),
         &|device| {
             device
@@ -240,18 +244,23 @@ fn write_metrics(devices: &[Device], ignore_invalid_speed: bool, out: &mut Page)
                 .map(|speed| speed * 1e6 / 8.0)
         },
     );
-    write_metrics(out.gauge("node_network_up", "Whether the network device is up."), &|device| {
-        Some(f64::from(u8::from(device.texts[2] == "up")))
+    write_family(out.gauge("node_network_up", "Whether the network device is up."), &|device| {
+        Some(f64::from(u8::from(device.string_attributes[2] == "up")))
     });
     let family = out.gauge("node_network_info", "Network device information. The value is always 1.");
     for device in devices {
-        let admin = device
+        let admin_state = device
             .sysfs_only
             .flags
             .map_or("unknown", |flags| if flags as u64 & 1 == 1 { "up" } else { "down" });
-        let mut labels =
-            vec![("device", &*device.name), ("adminstate", admin), ("duplex", &device.sysfs_only.duplex)];
-        labels.extend(Device::TEXTS.into_iter().zip(device.texts.iter().map(String::as_str)));
+        let mut labels = vec![
+            ("device", &*device.name),
+            ("adminstate", admin_state),
+            ("duplex", &device.sysfs_only.duplex),
+        ];
+        labels.extend(
+            Device::STRING_ATTRIBUTES.into_iter().zip(device.string_attributes.iter().map(String::as_str)),
+        );
         family.add(&labels, 1.0);
     }
 }

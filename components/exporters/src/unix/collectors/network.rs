@@ -103,9 +103,9 @@ impl Netstat {
 
 pub fn sockstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const HELP: &str = "Field of /proc/net/sockstat.";
-    let page = rustix::param::page_size() as f64;
+    let page_size = rustix::param::page_size() as f64;
     for file in ["net/sockstat", "net/sockstat6"] {
-        for line in host.shared(file).unwrap_or_default().lines() {
+        for line in host.proc_cached(file).unwrap_or_default().lines() {
             let Some((protocol, pairs)) = line.split_once(':') else { continue };
             let mut words = pairs.split_ascii_whitespace();
             while let (Some(word), Some(value)) = (words.next(), words.next()) {
@@ -113,7 +113,7 @@ pub fn sockstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
                 out.gauge(format_args!("node_sockstat_{protocol}_{word}"), HELP).add_unlabeled(value);
                 if word == "mem" {
                     out.gauge(format_args!("node_sockstat_{protocol}_mem_bytes"), HELP)
-                        .add_unlabeled(value * page);
+                        .add_unlabeled(value * page_size);
                 }
             }
         }
@@ -194,7 +194,7 @@ pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("early_drop", "Number of entries dropped to free space for new ones."),
         ("search_restart", "Number of lookups that had to be restarted."),
     ] {
-        let index = names.iter().position(|cached| *cached == name);
+        let index = names.iter().position(|column| *column == name);
         let counts = cpus.iter().filter_map(|cpu| u64::from_str_radix(cpu.get(index?)?, 16).ok());
         let value = counts.sum::<u64>() as f64;
         out.gauge(format_args!("node_nf_conntrack_stat_{name}"), help).add_unlabeled(value);
@@ -206,13 +206,13 @@ pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
 pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut result = Err(io::ErrorKind::NotFound.into());
     let mut queues = Vec::new();
-    for (file, ip, counts, empty_marker) in [
+    for (file, ip, sockstat_file, empty_marker) in [
         ("net/udp", "v4", "net/sockstat", "\nUDP: inuse 0 "),
         ("net/udp6", "v6", "net/sockstat6", "\nUDP6: inuse 0\n"),
     ] {
         // Skip the file if there are no sockets, because the kernel would still scan its whole socket table.
-        let is_empty =
-            host.uevent_seqnum.is_some() && host.shared(counts).is_ok_and(|text| text.contains(empty_marker));
+        let is_empty = host.uevent_seqnum.is_some()
+            && host.proc_cached(sockstat_file).is_ok_and(|text| text.contains(empty_marker));
         let Ok(text) = (if is_empty { Ok(String::new()) } else { host.proc_table(file) }) else { continue };
         let pairs =
             text.lines().skip(1).filter_map(|line| line.split_ascii_whitespace().nth(4)?.split_once(':'));
@@ -236,19 +236,19 @@ pub fn bonding(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut counts = Vec::new();
     for master in masters.split_ascii_whitespace() {
         let slaves = host.sys(&format!("{DEVICES}/{master}/bonding/slaves"))?;
-        let (mut all, mut active) = (0.0, 0.0);
+        let (mut total, mut active) = (0.0, 0.0);
         for slave in slaves.split_ascii_whitespace() {
             let mut state =
                 |link| host.sys(&format!("{DEVICES}/{master}/{link}_{slave}/bonding_slave/mii_status"));
             // Older kernels name the link `slave_*` instead of `lower_*`.
             let state = state("lower").or_else(|_| state("slave"))?;
-            all += 1.0;
+            total += 1.0;
             active += f64::from(u8::from(state == "up"));
         }
-        counts.push((master, all, active));
+        counts.push((master, total, active));
     }
     let family = out.gauge("node_bonding_slaves", "Number of devices in the bond.");
-    counts.iter().for_each(|(master, all, _)| family.add(&[("master", master)], *all));
+    counts.iter().for_each(|(master, total, _)| family.add(&[("master", master)], *total));
     let family = out.gauge("node_bonding_active", "Number of active devices in the bond.");
     counts.iter().for_each(|(master, _, active)| family.add(&[("master", master)], *active));
     Ok(())

@@ -9,25 +9,25 @@ use super::attributes::add;
 
 /// The procedures of RFC 1094, RFC 1813 and the kernel's client of version 4, in the order of their columns
 /// and in node_exporter's spelling.
-const VERSION_2: &str = "Null GetAttr SetAttr Root Lookup ReadLink Read WrCache Write Create Remove Rename Link \
+const V2_PROCEDURES: &str = "Null GetAttr SetAttr Root Lookup ReadLink Read WrCache Write Create Remove Rename Link \
     SymLink MkDir RmDir ReadDir FsStat";
-const VERSION_3: &str = "Null GetAttr SetAttr Lookup Access ReadLink Read Write Create MkDir SymLink MkNod Remove \
+const V3_PROCEDURES: &str = "Null GetAttr SetAttr Lookup Access ReadLink Read Write Create MkDir SymLink MkNod Remove \
     RmDir Rename Link ReadDir ReadDirPlus FsStat FsInfo PathConf Commit";
-const CLIENT_4: &str = "Null Read Write Commit Open OpenConfirm OpenNoattr OpenDowngrade Close Setattr FsInfo \
+const V4_CLIENT_PROCEDURES: &str = "Null Read Write Commit Open OpenConfirm OpenNoattr OpenDowngrade Close Setattr FsInfo \
     Renew SetClientID SetClientIDConfirm Lock Lockt Locku Access Getattr Lookup LookupRoot Remove Rename Link \
     Symlink Create Pathconf StatFs ReadLink ReadDir ServerCaps DelegReturn GetACL SetACL FsLocations \
     ReleaseLockowner Secinfo FsidPresent ExchangeID CreateSession DestroySession Sequence GetLeaseTime \
     ReclaimComplete GetDeviceInfo LayoutGet LayoutCommit LayoutReturn SecinfoNoName TestStateID FreeStateID \
     GetDeviceList BindConnToSession DestroyClientID Seek Allocate DeAllocate LayoutStats Clone";
 /// The operations of RFC 7530. `-` marks a column that is not exposed.
-const SERVER_4: &str = "- - - Access Close Commit Create DelegPurge DelegReturn GetAttr GetFH Link Lock Lockt \
+const V4_SERVER_OPERATIONS: &str = "- - - Access Close Commit Create DelegPurge DelegReturn GetAttr GetFH Link Lock Lockt \
     Locku Lookup LookupRoot Nverify Open OpenAttr OpenConfirm OpenDgrd PutFH - - Read ReadDir ReadLink Remove \
     Rename Renew RestoreFH SaveFH SecInfo SetAttr SetClientID SetClientIDConfirm Verify Write RelLockOwner";
 
 /// A line's first word, the index of a number in that line, the metric name and its labels.
 type Column = (&'static str, usize, &'static str, &'static [(&'static str, &'static str)]);
 
-const CLIENT: [Column; 6] = [
+const CLIENT_COLUMNS: [Column; 6] = [
     ("net", 1, "packets_total", &[("protocol", "udp")]),
     ("net", 2, "packets_total", &[("protocol", "tcp")]),
     ("net", 3, "connections_total", &[]),
@@ -35,7 +35,7 @@ const CLIENT: [Column; 6] = [
     ("rpc", 1, "rpc_retransmissions_total", &[]),
     ("rpc", 2, "rpc_authentication_refreshes_total", &[]),
 ];
-const SERVER: [Column; 17] = [
+const SERVER_COLUMNS: [Column; 17] = [
     ("rc", 0, "reply_cache_hits_total", &[]),
     ("rc", 1, "reply_cache_misses_total", &[]),
     ("rc", 2, "reply_cache_nocache_total", &[]),
@@ -56,13 +56,13 @@ const SERVER: [Column; 17] = [
 ];
 
 pub fn client(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    let methods = [("proc2", VERSION_2), ("proc3", VERSION_3), ("proc4", CLIENT_4)];
-    write_metrics("nfs", &CLIENT, methods, "-", host, out)
+    let methods = [("proc2", V2_PROCEDURES), ("proc3", V3_PROCEDURES), ("proc4", V4_CLIENT_PROCEDURES)];
+    write_metrics("nfs", &CLIENT_COLUMNS, methods, "-", host, out)
 }
 
 pub fn server(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    let methods = [("proc2", VERSION_2), ("proc3", VERSION_3), ("proc4ops", SERVER_4)];
-    write_metrics("nfsd", &SERVER, methods, "Null", host, out)
+    let methods = [("proc2", V2_PROCEDURES), ("proc3", V3_PROCEDURES), ("proc4ops", V4_SERVER_OPERATIONS)];
+    write_metrics("nfsd", &SERVER_COLUMNS, methods, "Null", host, out)
 }
 
 /// Writes the metrics of one file. Counters that the kernel lacks are reported as 0.
@@ -70,7 +70,7 @@ fn write_metrics(
     file: &str,
     columns: &[Column],
     methods: [(&str, &str); 3],
-    hidden: &str,
+    skipped_method: &str,
     host: &mut Host,
     out: &mut Page,
 ) -> io::Result<()> {
@@ -87,7 +87,7 @@ fn write_metrics(
     for (version, (key, methods)) in ["2", "3", "4"].into_iter().zip(methods) {
         // The first number is the count of those that follow.
         for (method, value) in methods.split(' ').zip(numbers(key).skip(1)) {
-            if method != "-" && method != hidden {
+            if method != "-" && method != skipped_method {
                 let labels = [("proto", version), ("method", method)];
                 add(format!("node_{file}_requests_total"), HELP, &labels, number(value)?, out);
             }

@@ -13,12 +13,12 @@ use super::super::host::{Host, names, number};
 pub fn thermal_zone(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const DIR: &str = "class/thermal";
     let devices = host.sys_names(DIR)?;
-    let mut write_devices = |prefix: &str, file: &str, label: &'static str, family: &mut Page, unit: f64| {
+    let mut write_devices = |prefix: &str, file: &str, label: &'static str, family: &mut Page, scale: f64| {
         for device in devices.iter() {
             let Some(name) = device.strip_prefix(prefix) else { continue };
             let kind = host.sys(&format!("{DIR}/{device}/type")).unwrap_or_default();
             if let Ok(value) = host.sys_number(&format!("{DIR}/{device}/{file}")) {
-                family.add(&[(label, name), ("type", &kind)], value * unit);
+                family.add(&[(label, name), ("type", &kind)], value * scale);
             }
         }
     };
@@ -57,7 +57,7 @@ pub fn hwmon(filter: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result
             _ => format!("{}_{}", chip.name, sanitize(&file_name(&chip.dir))),
         };
         if filter.matches(&name) {
-            sensors(&name, chip, out);
+            write_sensors(&name, chip, out);
         }
     }
     Ok(())
@@ -107,7 +107,7 @@ const SENSOR_TYPES: [(&str, f64, &str); 13] = [
     ("in", 1e-3, "volts"),
 ];
 
-fn sensors(name: &str, chip: &Chip, out: &mut Page) {
+fn write_sensors(name: &str, chip: &Chip, out: &mut Page) {
     if !chip.driver.is_empty() {
         out.get_or_create(
             "node_hwmon_chip_names",
@@ -127,7 +127,7 @@ fn sensors(name: &str, chip: &Chip, out: &mut Page) {
 
 /// Converts one sensor file. A name such as `temp1_input` consists of the type, the index and the element.
 fn element(chip: &str, dir: &Path, file: &str, out: &mut Page) {
-    let Some((kind, unit, suffix)) = SENSOR_TYPES.iter().find(|(kind, ..)| file.starts_with(kind)) else {
+    let Some((kind, scale, suffix)) = SENSOR_TYPES.iter().find(|(kind, ..)| file.starts_with(kind)) else {
         return;
     };
     let rest = &file[kind.len()..];
@@ -161,8 +161,8 @@ fn element(chip: &str, dir: &Path, file: &str, out: &mut Page) {
         }
         return;
     }
-    let has_plain = dir.join(format!("{kind}{index}")).exists();
-    let (name, value) = metric_name_and_value(kind, element, has_plain, suffix, value, *unit);
+    let has_bare_file = dir.join(format!("{kind}{index}")).exists();
+    let (name, value) = metric_name_and_value(kind, element, has_bare_file, suffix, value, *scale);
     let family = if name.ends_with("_total") { Kind::Counter } else { Kind::Gauge };
     out.get_or_create(name, "Hardware sensor reading.", family)
         .add(&[("chip", chip), ("sensor", &sensor)], value);
@@ -172,14 +172,14 @@ fn element(chip: &str, dir: &Path, file: &str, out: &mut Page) {
 fn metric_name_and_value(
     kind: &str,
     element: &str,
-    has_plain: bool,
+    has_bare_file: bool,
     suffix: &str,
     value: f64,
-    unit: f64,
+    scale: f64,
 ) -> (String, f64) {
     let part = match element {
         "" => String::new(),
-        "input" if !has_plain => String::new(),
+        "input" if !has_bare_file => String::new(),
         element => format!("_{}", sanitize(element)),
     };
     let name = format!("node_hwmon_{kind}{part}");
@@ -189,17 +189,17 @@ fn metric_name_and_value(
         (_, "beep") => (format!("{name}_enabled"), value),
         ("temp", "type") => (name, value),
         ("fan", "input" | "min" | "max" | "target") => (format!("{name}_rpm"), value),
-        ("power", "accuracy") => (name, value * unit),
+        ("power", "accuracy") => (name, value * scale),
         ("power", "average_interval" | "average_interval_min" | "average_interval_max") => {
             (format!("{name}_seconds"), value * 1e-3)
         }
-        _ if suffix.is_empty() => (name, value * unit),
-        _ => (format!("{name}_{suffix}"), value * unit),
+        _ if suffix.is_empty() => (name, value * scale),
+        _ => (format!("{name}_{suffix}"), value * scale),
     }
 }
 
 /// Files in `/sys/class/power_supply/<name>`, with their metric names and divisors.
-const SUPPLIES: [(&str, &str, f64); 49] = [
+const SUPPLY_ATTRIBUTES: [(&str, &str, f64); 49] = [
     ("authentic", "authentic", 1.0),
     ("calibrate", "calibrate", 1.0),
     ("capacity", "capacity", 1.0),
@@ -271,12 +271,12 @@ pub fn powersupplyclass(filter: &mut Filter, host: &mut Host, out: &mut Page) ->
     if supplies.is_empty() {
         return Ok(());
     }
-    for (file, name, unit) in SUPPLIES {
+    for (file, name, divisor) in SUPPLY_ATTRIBUTES {
         let help = format_args!("Value of {file} in /sys/class/power_supply.");
         let family = out.gauge(format_args!("node_power_supply_{name}"), help);
         for supply in &supplies {
             if let Ok(value) = host.sys_number(&format!("{DIR}/{supply}/{file}")) {
-                family.add(&[("power_supply", supply)], value / unit);
+                family.add(&[("power_supply", supply)], value / divisor);
             }
         }
     }
@@ -326,13 +326,13 @@ pub fn edac(host: &mut Host, out: &mut Page) -> io::Result<()> {
             rows.insert((controller, row.to_owned()), [read("ce_count")?, read("ue_count")?]);
         }
     }
-    for (index, word) in ["correctable", "uncorrectable"].iter().enumerate() {
-        let help = format_args!("Total number of {word} memory errors.");
-        let family = out.counter(format_args!("node_edac_{word}_errors_total"), help);
+    for (index, severity) in ["correctable", "uncorrectable"].iter().enumerate() {
+        let help = format_args!("Total number of {severity} memory errors.");
+        let family = out.counter(format_args!("node_edac_{severity}_errors_total"), help);
         controllers
             .iter()
             .for_each(|(controller, counts)| family.add(&[("controller", controller)], counts[index]));
-        let family = out.counter(format_args!("node_edac_csrow_{word}_errors_total"), help);
+        let family = out.counter(format_args!("node_edac_csrow_{severity}_errors_total"), help);
         for ((controller, row), counts) in &rows {
             family.add(&[("controller", controller), ("csrow", row)], counts[index]);
         }
@@ -361,7 +361,7 @@ mod tests {
             fs::write(dir.path().join(file), text).unwrap();
         }
         let mut out = Page::default();
-        sensors("chip", &chip(dir.path().to_owned(), "hwmon0"), &mut out);
+        write_sensors("chip", &chip(dir.path().to_owned(), "hwmon0"), &mut out);
         let text = out.finish();
         for line in [
             "node_hwmon_chip_names{chip=\"chip\",chip_name=\"coretemp\"} 1",
@@ -372,7 +372,7 @@ mod tests {
             "node_hwmon_pwm{chip=\"chip\",sensor=\"pwm1\"} 120",
             "node_hwmon_power_average_watt{chip=\"chip\",sensor=\"power1\"} 5",
         ] {
-            assert!(text.lines().any(|found| found == line), "{line} is not in\n{text}");
+            assert!(text.lines().any(|actual| actual == line), "{line} is not in\n{text}");
         }
     }
 }

@@ -8,7 +8,7 @@ use std::time::Instant;
 use component::exporter::{Kind, Page};
 
 use super::super::arguments;
-use super::super::dbus::{Connection, Object, Reader, Value};
+use super::super::dbus::{Connection, MessageReader, Object, Value};
 use super::super::filter::Filter;
 use super::super::host::{Host, invalid_data};
 
@@ -98,9 +98,8 @@ impl Systemd {
         });
         connection.and_then(|mut connection| self.query(&mut connection, out)).map_err(|error| {
             let is_missing = error.kind() == io::ErrorKind::NotFound;
-            let remedy =
-                if is_missing { "; in a container, mount the host's socket at that path" } else { "" };
-            invalid_data(&format!("failed to query systemd at {address}: {error}{remedy}"))
+            let hint = if is_missing { "; in a container, mount the host's socket at that path" } else { "" };
+            invalid_data(&format!("failed to query systemd at {address}: {error}{hint}"))
         })
     }
 
@@ -133,15 +132,14 @@ impl Systemd {
         for state in STATES {
             family.add(&[name, ("state", state), ("type", &kind)], f64::from(u8::from(unit.state == state)));
         }
-        for (kind, key, metric, per_unit, help) in
+        for (kind, key, metric, divisor, help) in
             self.properties.iter().filter(|(kind, ..)| unit.has_type(kind))
         {
             if let Some(value) = number(systemd, &unit.path, kind, key)? {
                 // node_exporter exposes `NRefused` as a gauge.
                 let is_counter = metric.ends_with("_total") && *key != "NRefused";
                 let kind = if is_counter { Kind::Counter } else { Kind::Gauge };
-                out.get_or_create(format!("node_systemd_{metric}"), help, kind)
-                    .add(&[name], value / per_unit);
+                out.get_or_create(format!("node_systemd_{metric}"), help, kind).add(&[name], value / divisor);
             }
         }
         if self.expose_start_time {
@@ -160,9 +158,10 @@ impl Systemd {
 }
 
 impl Unit {
-    fn read(list: &mut Reader) -> Option<Self> {
-        let [name, _about, load, state, _detail, _followed, path] = [(); 7].map(|()| list.text());
-        let _job = (list.number()?, list.text()?, list.text()?);
+    fn read(list: &mut MessageReader) -> Option<Self> {
+        let [name, _description, load, state, _sub_state, _followed, path] =
+            [(); 7].map(|()| list.read_text());
+        let _job = (list.read_u32()?, list.read_text()?, list.read_text()?);
         Some(Self { name: name?, path: path?, is_loaded: load? == "loaded", state: state? })
     }
 
@@ -200,7 +199,7 @@ fn write_manager_metrics(systemd: &mut Connection, out: &mut Page) -> io::Result
 fn property(systemd: &mut Connection, path: &str, kind: &str, key: &str) -> io::Result<Option<Value>> {
     let (object, interface) = (Object { owner: SYSTEMD, path }, format!("{SYSTEMD}.{kind}"));
     let response = systemd.call(&object, "org.freedesktop.DBus.Properties", "Get", &[&interface, key])?;
-    Ok(response.ok().and_then(|mut response| response.variant()))
+    Ok(response.ok().and_then(|mut response| response.read_variant()))
 }
 
 fn text(systemd: &mut Connection, path: &str, kind: &str, key: &str) -> io::Result<Option<String>> {

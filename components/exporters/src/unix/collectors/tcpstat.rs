@@ -28,19 +28,19 @@ const STATES: [&str; 11] = [
 /// The size of `inet_diag_req_v2`.
 const REQUEST_LEN: usize = 56;
 /// The offsets of `idiag_state`, `idiag_rqueue` and `idiag_wqueue` in a response.
-const STATE: usize = 1;
-const QUEUES: [usize; 2] = [56, 60];
+const STATE_OFFSET: usize = 1;
+const QUEUE_OFFSETS: [usize; 2] = [56, 60];
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const IPPROTO_TCP: u8 = 6;
 
 #[derive(Default)]
-struct Sockets {
+struct SocketStats {
     states: [f64; STATES.len()],
     queued: [f64; 2],
 }
 
 pub fn tcpstat(_: &mut Host, out: &mut Page) -> io::Result<()> {
-    let mut sockets = Sockets::default();
+    let mut sockets = SocketStats::default();
     sockets.count(AddressFamily::INET)?;
     let _ = sockets.count(AddressFamily::INET6); // The kernel may lack IPv6.
     let family =
@@ -54,7 +54,7 @@ pub fn tcpstat(_: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-impl Sockets {
+impl SocketStats {
     fn count(&mut self, family: AddressFamily) -> io::Result<()> {
         let mut request = [0; REQUEST_LEN];
         request[..2].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
@@ -64,10 +64,10 @@ impl Sockets {
     }
 
     fn add(&mut self, socket: &[u8]) -> Option<()> {
-        if let Some(count) = self.states.get_mut(usize::from(*socket.get(STATE)?).wrapping_sub(1)) {
+        if let Some(count) = self.states.get_mut(usize::from(*socket.get(STATE_OFFSET)?).wrapping_sub(1)) {
             *count += 1.0;
         }
-        for (bytes, offset) in self.queued.iter_mut().zip(QUEUES) {
+        for (bytes, offset) in self.queued.iter_mut().zip(QUEUE_OFFSETS) {
             *bytes += f64::from(read_u32(socket, offset)?);
         }
         Some(())

@@ -17,7 +17,7 @@ const MAX_BYTES: u64 = 64 << 20;
 /// Reads the `*.prom` files in a directory. An unreadable file is logged and does not affect the others.
 pub fn textfile(dir: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut has_failed = false;
-    let mut times = Vec::new();
+    let mut mtimes = Vec::new();
     let (mut family_indexes, mut merged) = (HashMap::new(), Vec::new());
     let files = if dir.is_empty() { Ok(Vec::new()) } else { names(Path::new(dir)) };
     if let Err(error) = &files {
@@ -27,11 +27,11 @@ pub fn textfile(dir: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
     for name in files.unwrap_or_default().iter().filter(|name| name.ends_with(".prom")) {
         let path = Path::new(dir).join(name);
         match read(&path) {
-            Ok((families, time)) => {
+            Ok((families, mtime)) => {
                 families
                     .into_iter()
                     .for_each(|family| merge_family(family, &path, &mut family_indexes, &mut merged));
-                times.push((path.to_string_lossy().into_owned(), time));
+                mtimes.push((path.to_string_lossy().into_owned(), mtime));
             }
             Err(error) => {
                 has_failed = true;
@@ -40,10 +40,10 @@ pub fn textfile(dir: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
         }
     }
     out.append(&text(&merged));
-    if !times.is_empty() {
+    if !mtimes.is_empty() {
         let family =
             out.gauge("node_textfile_mtime_seconds", "Unix time at which the file was last modified.");
-        times.iter().for_each(|(file, time)| family.add(&[("file", file)], *time));
+        mtimes.iter().for_each(|(file, mtime)| family.add(&[("file", file)], *mtime));
     }
     let help = "Whether a file could not be read.";
     out.gauge("node_textfile_scrape_error", help).add_unlabeled(f64::from(u8::from(has_failed)));
@@ -64,7 +64,7 @@ fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
     if families.iter().flat_map(|family| &family.metrics).any(|metric| metric.timestamp.is_some()) {
         return Err("timestamps are not supported".to_owned());
     }
-    let modified = metadata.modified().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    let modified = metadata.modified().ok().and_then(|mtime| mtime.duration_since(UNIX_EPOCH).ok());
     Ok((families, modified.unwrap_or_default().as_secs() as f64))
 }
 

@@ -8,7 +8,7 @@ use super::super::host::{Host, names, number};
 use super::attributes::{Attribute, add, write_attributes};
 
 /// The lines of `/sys/fs/xfs/<device>/stats/stats`, with their metric prefix and column names.
-const XFS: [(&str, &str, &str); 8] = [
+const XFS_LINES: [(&str, &str, &str); 8] = [
     ("extent_alloc", "extent_allocation_", "extents_allocated blocks_allocated extents_freed blocks_freed"),
     ("abt", "allocation_btree_", "lookups compares records_inserted records_deleted"),
     (
@@ -28,11 +28,11 @@ pub fn xfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
         // Not every entry is a device.
         let Ok(text) = host.sys(&format!("fs/xfs/{device}/stats/stats")) else { continue };
         for (key, values) in text.lines().filter_map(|line| line.split_once(' ')) {
-            let Some((_, start, columns)) = XFS.iter().find(|(line_key, ..)| *line_key == key) else {
+            let Some((_, prefix, columns)) = XFS_LINES.iter().find(|(line_key, ..)| *line_key == key) else {
                 continue;
             };
             for (column, value) in columns.split(' ').zip(values.split(' ')) {
-                let name = format!("node_xfs_{start}{column}_total");
+                let name = format!("node_xfs_{prefix}{column}_total");
                 add(name, "XFS file system statistic.", &[("device", device)], number(value)?, out);
             }
         }
@@ -62,9 +62,9 @@ pub fn btrfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
             1.0,
             out,
         );
-        for (key, name, per_unit) in COMMITS {
+        for (key, name, divisor) in COMMITS {
             let value = commits.lines().find_map(|line| line.strip_prefix(key)).map_or(Ok(0.0), number)?;
-            add(format!("node_btrfs_{name}"), "Btrfs commit statistic.", &[uuid], value / per_unit, out);
+            add(format!("node_btrfs_{name}"), "Btrfs commit statistic.", &[uuid], value / divisor, out);
         }
         let reserve = [("allocation/global_rsv_size", "global_rsv_size_bytes", 1.0)];
         write_attributes("node_btrfs", (&dir, &reserve), &[uuid], host, out);
@@ -76,14 +76,20 @@ pub fn btrfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
         }
         for kind in ["data", "metadata", "system"] {
             let dir = format!("{dir}/allocation/{kind}");
-            block_groups(&dir, [uuid, ("block_group_type", kind)], devices.len() as f64, host, out);
+            write_block_groups(&dir, [uuid, ("block_group_type", kind)], devices.len() as f64, host, out);
         }
     }
     Ok(())
 }
 
 /// Writes the allocation of one block group type, for each RAID profile.
-fn block_groups(dir: &str, labels: [(&'static str, &str); 2], devices: f64, host: &mut Host, out: &mut Page) {
+fn write_block_groups(
+    dir: &str,
+    labels: [(&'static str, &str); 2],
+    devices: f64,
+    host: &mut Host,
+    out: &mut Page,
+) {
     const USAGE: [Attribute; 2] = [("used_bytes", "used_bytes", 1.0), ("total_bytes", "size_bytes", 1.0)];
     write_attributes("node_btrfs", (dir, &[("bytes_reserved", "reserved_bytes", 1.0)]), &labels, host, out);
     for mode in host.sys_names(dir).unwrap_or_default().iter() {
@@ -102,9 +108,9 @@ fn block_groups(dir: &str, labels: [(&'static str, &str); 2], devices: f64, host
     }
 }
 
-const ZFS: &str = "spl/kstat/zfs";
+const ZFS_DIR: &str = "spl/kstat/zfs";
 /// The kstat files, and their names in metrics.
-const ZFS_PARTS: [(&str, &str); 11] = [
+const ZFS_KSTATS: [(&str, &str); 11] = [
     ("abdstats", "abd"),
     ("arcstats", "arc"),
     ("dbufstats", "dbuf"),
@@ -122,11 +128,11 @@ const POOL_STATES: [&str; 7] =
 const ZFS_HELP: &str = "Statistic from /proc/spl/kstat/zfs.";
 
 pub fn zfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    for entry in names(&host.proc.join(ZFS))? {
-        let path = format!("{ZFS}/{entry}");
-        if let Some((_, part)) = ZFS_PARTS.iter().find(|(file, _)| *file == entry) {
+    for entry in names(&host.proc.join(ZFS_DIR))? {
+        let path = format!("{ZFS_DIR}/{entry}");
+        if let Some((_, subsystem)) = ZFS_KSTATS.iter().find(|(file, _)| *file == entry) {
             for (name, value) in parse_kstat(&host.proc_once(&path)?) {
-                let name = format!("node_zfs_{part}_{}", name.replace('-', "_"));
+                let name = format!("node_zfs_{subsystem}_{}", name.replace('-', "_"));
                 out.family(name, ZFS_HELP, Kind::Untyped).add_unlabeled(value);
             }
             continue;
@@ -149,8 +155,8 @@ fn write_pool_metrics(pool: &str, file: &str, text: &str, out: &mut Page) -> io:
             let family =
                 out.get_or_create("node_zfs_zpool_state", "Whether the pool is in this state.", Kind::Gauge);
             for state in POOL_STATES {
-                let flag_value = text.trim().eq_ignore_ascii_case(state);
-                family.add(&[("zpool", pool), ("state", state)], f64::from(u8::from(flag_value)));
+                let is_current = text.trim().eq_ignore_ascii_case(state);
+                family.add(&[("zpool", pool), ("state", state)], f64::from(u8::from(is_current)));
             }
         }
         "io" => {

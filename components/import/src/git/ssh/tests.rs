@@ -44,14 +44,14 @@ fn option_like_and_malformed_addresses_are_rejected() {
 /// Runs `sshd` for each connection, with a repository and a user `git` that needs no system account.
 struct Server {
     dir: tempfile::TempDir,
-    debian: PathBuf,
+    debian_root: PathBuf,
     port: u16,
-    accepting: JoinHandle<()>,
+    accept_task: JoinHandle<()>,
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accept_task.abort();
     }
 }
 
@@ -62,8 +62,8 @@ const NOBODY: u32 = 65534;
 
 impl Server {
     async fn start() -> Self {
-        let debian = std::env::var_os("COLLECTOR_TEST_DEBIAN_ROOT").map(PathBuf::from);
-        let debian = debian.expect("run the tests with `cargo xtask test`, which installs OpenSSH");
+        let debian_root = std::env::var_os("COLLECTOR_TEST_DEBIAN_ROOT").map(PathBuf::from);
+        let debian_root = debian_root.expect("run the tests with `cargo xtask test`, which installs OpenSSH");
         let dir = tempfile::tempdir().unwrap();
         let metadata = dir.path().metadata().unwrap();
         let (user, group) =
@@ -80,16 +80,16 @@ impl Server {
             chown -R {user}:{group} .."#
         );
         let mut prepare = Command::new("sh");
-        prepare.args(["-ec", &script]).arg(&debian).current_dir(&dir).env("PATH", path(&debian));
+        prepare.args(["-ec", &script]).arg(&debian_root).current_dir(&dir).env("PATH", path(&debian_root));
         assert!(prepare.status().await.unwrap().success());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (port, at) = (listener.local_addr().unwrap().port(), dir.path().to_owned());
-        let accepting = tokio::spawn(async move {
+        let (port, server_dir) = (listener.local_addr().unwrap().port(), dir.path().to_owned());
+        let accept_task = tokio::spawn(async move {
             let mut servers = Vec::new();
             while let Ok((connection, _)) = listener.accept().await {
                 let connection = connection.into_std().unwrap();
                 connection.set_nonblocking(false).unwrap();
-                let mut sshd = Command::new(at.join("sshd"));
+                let mut sshd = Command::new(server_dir.join("sshd"));
                 sshd.args([
                     "-i",
                     "-f",
@@ -98,14 +98,20 @@ impl Server {
                     "-oAuthorizedKeysFile=authorized",
                     "-h",
                 ]);
-                sshd.arg(at.join("host")).uid(user).gid(group).current_dir(&at).kill_on_drop(true);
-                sshd.env("LD_PRELOAD", at.join("libnss_wrapper.so")).env("LD_LIBRARY_PATH", &at);
-                sshd.env("NSS_WRAPPER_PASSWD", at.join("passwd")).env("NSS_WRAPPER_GROUP", at.join("group"));
+                sshd.arg(server_dir.join("host"))
+                    .uid(user)
+                    .gid(group)
+                    .current_dir(&server_dir)
+                    .kill_on_drop(true);
+                sshd.env("LD_PRELOAD", server_dir.join("libnss_wrapper.so"))
+                    .env("LD_LIBRARY_PATH", &server_dir);
+                sshd.env("NSS_WRAPPER_PASSWD", server_dir.join("passwd"))
+                    .env("NSS_WRAPPER_GROUP", server_dir.join("group"));
                 sshd.stdin(OwnedFd::from(connection.try_clone().unwrap())).stdout(OwnedFd::from(connection));
                 servers.push(sshd.spawn().unwrap());
             }
         });
-        Self { dir, debian, port, accepting }
+        Self { dir, debian_root, port, accept_task }
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -136,20 +142,25 @@ impl Server {
             dir: self.file("ssh"),
             environment: Environment::from_pairs([
                 ("SSH_KNOWN_HOSTS", &*known_hosts),
-                ("PATH", &*path(&self.debian)),
+                ("PATH", &*path(&self.debian_root)),
             ]),
         });
         let revision = repository.resolve("main").await;
         assert!(!self.file("ssh").exists(), "the key must be removed after use");
-        let (revision, into) = (revision?, tempfile::tempdir().unwrap());
-        let into = into.path().join("commit");
-        crate::git::tree::check_out(&repository.fetch(&revision).await?, &revision.commit, &into, None)?;
-        Ok(fs::read_to_string(into.join("a.alloy")).unwrap())
+        let (revision, checkout_dir) = (revision?, tempfile::tempdir().unwrap());
+        let checkout_dir = checkout_dir.path().join("commit");
+        crate::git::tree::check_out(
+            &repository.fetch(&revision).await?,
+            &revision.commit,
+            &checkout_dir,
+            None,
+        )?;
+        Ok(fs::read_to_string(checkout_dir.join("a.alloy")).unwrap())
     }
 }
 
-fn path(debian: &Path) -> String {
-    format!("{}/usr/bin:{}", debian.display(), std::env::var("PATH").unwrap())
+fn path(debian_root: &Path) -> String {
+    format!("{}/usr/bin:{}", debian_root.display(), std::env::var("PATH").unwrap())
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ impl Route {
     }
 }
 
-pub(super) async fn handle(intake: Arc<PushState<Api>>, request: Request<RequestBody>) -> Reply {
+pub(super) async fn handle(state: Arc<PushState<Api>>, request: Request<RequestBody>) -> Reply {
     let Some(route) = Route::from_path(request.uri().path()) else {
         return push_source::text_response(
             StatusCode::NOT_FOUND,
@@ -65,44 +65,44 @@ pub(super) async fn handle(intake: Arc<PushState<Api>>, request: Request<Request
         Route::Raw(_) => Ok(Format::Raw),
         _ => Format::from_headers(request.headers()),
     };
-    let result = async { ingest(&intake, format?, request).await };
+    let result = async { ingest(&state, format?, request).await };
     result.await.unwrap_or_else(|rejection| {
-        report(&intake, &rejection);
+        report_rejection(&state, &rejection);
         rejection.to_response()
     })
 }
 
 /// Counts a rejected request, and logs each reason at most once per minute.
-fn report(intake: &PushState<Api>, rejection: &Rejection) {
-    let new = || {
-        let counter = intake.push.rejected.with_label_values(&[rejection.reason()]);
-        Warning::new(counter, &intake.id, "a push request was fully or partly rejected")
+fn report_rejection(state: &PushState<Api>, rejection: &Rejection) {
+    let new_warning = || {
+        let counter = state.push.rejected.with_label_values(&[rejection.reason()]);
+        Warning::new(counter, &state.id, "a push request was fully or partly rejected")
     };
-    let warning = intake.push.rejections.lock().entry(rejection.reason()).or_insert_with(new).clone();
+    let warning = state.push.rejections.lock().entry(rejection.reason()).or_insert_with(new_warning).clone();
     // A decoding error can quote the body, which may contain a secret, so only the debug log has it.
-    warning.add_with(rejection.reason());
-    tracing::debug!(component_id = &*intake.id, error = %rejection, "request was fully or partly rejected");
+    warning.add_with_detail(rejection.reason());
+    tracing::debug!(component_id = &*state.id, error = %rejection, "request was fully or partly rejected");
 }
 
 async fn ingest(
-    intake: &Arc<PushState<Api>>,
+    state: &Arc<PushState<Api>>,
     format: Format,
     request: Request<RequestBody>,
 ) -> Result<Reply, Rejection> {
     if request.method() != Method::POST {
-        return Err(Rejection::Method);
+        return Err(Rejection::MethodNotAllowed);
     }
     let tenant = tenant(request.headers())?;
-    intake.check_capacity(())?; // before buffering the body
-    let options = intake.push.options.load_full();
-    let (_, body) = intake.read(request, options.max_bytes).await?;
+    state.check_capacity(())?; // before buffering the body
+    let options = state.push.options.load_full();
+    let (_, body) = state.read(request, options.max_bytes).await?;
     let size = if format.has_content_encoding() { usize::MAX } else { body.len() };
-    let result = intake.process(body, size, move |intake, body| {
+    let result = state.process(body, size, move |state, body| {
         let body = request::decompress(body, format, options.max_bytes)?;
         let (streams, error) = request::streams(&body, format)?;
-        intake.check_capacity(())?;
+        state.check_capacity(())?;
         let tenant = if format == Format::Raw { None } else { tenant };
-        forward(intake, &options, &streams, tenant)?;
+        forward(state, &options, &streams, tenant)?;
         error.map_or(Ok(()), |error| Err(Rejection::Malformed(error)))
     });
     result.await?;
@@ -131,7 +131,7 @@ fn tenant(headers: &HeaderMap) -> Result<Option<String>, Rejection> {
 /// # Errors
 /// The lines were lost downstream; or a stream has no labels, and only the other streams are forwarded.
 fn forward(
-    intake: &PushState<Api>,
+    state: &PushState<Api>,
     options: &Options,
     pushed: &[Stream<'_>],
     tenant: Option<String>,
@@ -146,7 +146,7 @@ fn forward(
         .collect();
     let metadata: Vec<Pairs<'_>> = metadata.iter().map(Vec::as_slice).collect();
     let mut now = crate::now();
-    let mut with_metadata = 0;
+    let mut metadata_index = 0;
     for stream in pushed {
         let labels = labels(stream, options, tenant.as_deref());
         // Without any labels, the stream is invalid. Otherwise the rules have dropped it, as configured.
@@ -155,9 +155,9 @@ fn forward(
             && options.labels.is_empty()
             && stream.labels.as_ref().is_some_and(LabelsBuilder::is_empty);
         for entry in &stream.entries {
-            with_metadata += u32::from(!entry.metadata.is_empty());
+            metadata_index += u32::from(!entry.metadata.is_empty());
             if labels.is_none() {
-                intake.push.unlabeled.inc();
+                state.push.unlabeled.inc();
                 continue;
             }
             now += 1; // Loki merges equal lines with the same timestamp
@@ -165,23 +165,23 @@ fn forward(
                 time: entry.time.filter(|_| options.use_incoming_timestamp).unwrap_or(now),
                 line: &entry.line,
                 stream: streams.len() as u32,
-                metadata: if entry.metadata.is_empty() { 0 } else { with_metadata },
+                metadata: if entry.metadata.is_empty() { 0 } else { metadata_index },
             });
         }
         streams.extend(labels);
     }
     if !entries.is_empty() {
         let is_lost = Arc::new(AtomicBool::new(false));
-        let outcome = is_lost.clone();
-        let receipt = Receipt::new(move |is_acked| outcome.store(!is_acked, Ordering::Release));
+        let lost_flag = is_lost.clone();
+        let receipt = Receipt::new(move |is_acked| lost_flag.store(!is_acked, Ordering::Release));
         let lines = Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt: &receipt };
-        intake.downstream().consume(lines);
+        state.downstream().consume(lines);
         receipt.acknowledge();
         // A receiver can close after the capacity check. If another one is still open, it has the lines.
         if is_lost.load(Ordering::Acquire) {
-            intake.check_capacity(())?;
+            state.check_capacity(())?;
         }
-        intake.push.written.inc_by(entries.len() as u64);
+        state.push.written.inc_by(entries.len() as u64);
     }
     if has_unlabeled {
         return Err(Rejection::Malformed(

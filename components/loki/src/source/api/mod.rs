@@ -93,7 +93,7 @@ impl From<&Arguments> for Options {
 
 impl Push for Api {
     const NAME: &'static str = "loki.source.api";
-    const METRICS: &'static str = "loki_source_api";
+    const METRICS_PREFIX: &'static str = "loki_source_api";
     type Arguments = Arguments;
     type Debug = DebugInfo;
     type Signal = Logs;
@@ -139,8 +139,8 @@ impl Push for Api {
         handler::Route::from_path(path).map_or("other", handler::Route::name)
     }
 
-    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(handler::handle(intake, request))
+    fn handle(state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+        Box::pin(handler::handle(state, request))
     }
 
     fn debug(&self, listening_on: String) -> DebugInfo {

@@ -21,7 +21,7 @@ const MAX_ITEMS: usize = 4_000_000;
 /// Why a body cannot be decoded.
 enum Error {
     Malformed(String),
-    TooMany,
+    TooManyItems,
 }
 
 impl From<Malformed> for Error {
@@ -31,11 +31,11 @@ impl From<Malformed> for Error {
 }
 
 /// How many more items of a kind a request may have.
-struct Budget(usize);
+struct ItemBudget(usize);
 
-impl Budget {
-    fn take(&mut self, count: usize) -> Result<(), Error> {
-        self.0 = self.0.checked_sub(count).ok_or(Error::TooMany)?;
+impl ItemBudget {
+    fn consume(&mut self, count: usize) -> Result<(), Error> {
+        self.0 = self.0.checked_sub(count).ok_or(Error::TooManyItems)?;
         Ok(())
     }
 }
@@ -80,8 +80,8 @@ impl Format {
                 return Err(Rejection::Malformed(format!("Content-Encoding {other:?} not supported")));
             }
         };
-        let media = text(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
-        let is_json = media.eq_ignore_ascii_case("application/json");
+        let media_type = text(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
+        let is_json = media_type.eq_ignore_ascii_case("application/json");
         Ok(if is_json { Self::Json(encoding) } else { Self::Protobuf(encoding) })
     }
 }
@@ -131,18 +131,18 @@ type Decoded<'a> = (Vec<Stream<'a>>, Option<String>);
 /// The body is malformed or expands beyond the limits.
 pub(super) fn streams(body: &[u8], format: Format) -> Result<Decoded<'_>, Rejection> {
     let decoded = match format {
-        Format::Raw if memchr::memchr_iter(b'\n', body).count() > MAX_LINES => Err(Error::TooMany),
-        Format::Raw => Ok((vec![raw(body)], None)),
+        Format::Raw if memchr::memchr_iter(b'\n', body).count() > MAX_LINES => Err(Error::TooManyItems),
+        Format::Raw => Ok((vec![decode_raw(body)], None)),
         // Each item takes at least one byte, so ordinary requests need no counting pass.
         Format::Json(_) if body.len() > MAX_ITEMS && push_source::count_json_items(body) > MAX_ITEMS => {
-            Err(Error::TooMany)
+            Err(Error::TooManyItems)
         }
-        Format::Json(_) => json(body).map_err(Error::Malformed),
-        Format::Protobuf(_) => protobuf(body),
+        Format::Json(_) => decode_json(body).map_err(Error::Malformed),
+        Format::Protobuf(_) => decode_protobuf(body),
     };
     let (streams, label_error) = decoded.map_err(|error| match error {
         Error::Malformed(error) => Rejection::Malformed(error),
-        Error::TooMany => Rejection::ExpandsTooMuch(format!(
+        Error::TooManyItems => Rejection::ExpansionLimit(format!(
             "the request has more than {MAX_LINES} lines, or more than {MAX_ITEMS} lines, streams, labels \
              and structured metadata pairs; send smaller requests"
         )),
@@ -155,7 +155,7 @@ pub(super) fn streams(body: &[u8], format: Format) -> Result<Decoded<'_>, Reject
     Ok((streams, label_error))
 }
 
-fn raw(body: &[u8]) -> Stream<'_> {
+fn decode_raw(body: &[u8]) -> Stream<'_> {
     let trimmed_len =
         |line: &'_ [u8]| line.iter().rposition(|byte| *byte != b'\r').map_or(0, |last| last + 1);
     let lines = body.split(|byte| *byte == b'\n').map(|line| &line[..trimmed_len(line)]);
@@ -164,11 +164,11 @@ fn raw(body: &[u8]) -> Stream<'_> {
 }
 
 /// `PushRequest` of Loki's `pkg/push/push.proto`.
-fn protobuf(body: &[u8]) -> Result<Decoded<'_>, Error> {
+fn decode_protobuf(body: &[u8]) -> Result<Decoded<'_>, Error> {
     let mut request = Reader::new(body);
     let mut streams = Vec::new();
     let mut label_error = None;
-    let (mut lines, mut items) = (Budget(MAX_LINES), Budget(MAX_ITEMS));
+    let (mut lines, mut items) = (ItemBudget(MAX_LINES), ItemBudget(MAX_ITEMS));
     while let Some((number, value)) = request.field()? {
         if number != 1 {
             continue;
@@ -180,15 +180,15 @@ fn protobuf(body: &[u8]) -> Result<Decoded<'_>, Error> {
             match number {
                 1 => labels = text(value)?,
                 2 => {
-                    lines.take(1)?;
-                    items.take(1)?;
+                    lines.consume(1)?;
+                    items.consume(1)?;
                     entries.push(entry(value.bytes()?, &mut items)?);
                 }
                 _ => {}
             }
         }
         let labels = crate::labels::parse(&labels);
-        items.take(1 + labels.as_ref().map_or(0, LabelsBuilder::len))?;
+        items.consume(1 + labels.as_ref().map_or(0, LabelsBuilder::len))?;
         match labels {
             Ok(labels) => streams.push(Stream { labels: Some(labels), entries }),
             Err(error) => label_error = Some(error),
@@ -197,14 +197,14 @@ fn protobuf(body: &[u8]) -> Result<Decoded<'_>, Error> {
     Ok((streams, label_error))
 }
 
-fn entry<'a>(mut entry: Reader<'a>, items: &mut Budget) -> Result<PushedEntry<'a>, Error> {
+fn entry<'a>(mut entry: Reader<'a>, items: &mut ItemBudget) -> Result<PushedEntry<'a>, Error> {
     let mut pushed = PushedEntry { time: Some(0), line: Cow::default(), metadata: Vec::new() };
     while let Some((number, value)) = entry.field()? {
         match number {
             1 => pushed.time = Some(timestamp(value.bytes()?)?),
             2 => pushed.line = text(value)?,
             3 => {
-                items.take(1)?;
+                items.consume(1)?;
                 pushed.metadata.push(pair(value.bytes()?)?);
             }
             _ => {}
@@ -274,21 +274,21 @@ struct JsonEntry<'a> {
 #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
-fn json(body: &[u8]) -> Result<Decoded<'_>, String> {
+fn decode_json(body: &[u8]) -> Result<Decoded<'_>, String> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let message: Message<'_> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let mut streams = Vec::new();
     let mut label_error = None;
     for stream in message.streams.unwrap_or_default() {
         match crate::labels::check_names(stream.stream.keys().map(|name| &*name.0)) {
-            Ok(()) => streams.push(json_stream(stream)?),
+            Ok(()) => streams.push(decode_json_stream(stream)?),
             Err(error) => label_error = Some(error),
         }
     }
     Ok((streams, label_error))
 }
 
-fn json_stream(stream: JsonStream<'_>) -> Result<Stream<'_>, String> {
+fn decode_json_stream(stream: JsonStream<'_>) -> Result<Stream<'_>, String> {
     let mut labels = LabelsBuilder::default();
     for (name, value) in &stream.stream {
         labels.set(&name.0, &value.0);
@@ -336,13 +336,13 @@ mod tests {
             lines(body, JSON).unwrap(),
             [(labels.into(), Some(7), "x\ny".into(), 0), (labels.into(), Some(8), "z".into(), 1)]
         );
-        for label_error in [
+        for invalid_body in [
             r#"{"streams":[{"values":[["x","y"]]}]}"#,
             r#"{"streams":[{"values":[["1",2]]}]}"#,
             r#"{"streams":[{"values":[["1","y",{"a":1}]]}]}"#,
             "{",
         ] {
-            assert!(lines(label_error.as_bytes(), JSON).is_err(), "{label_error}");
+            assert!(lines(invalid_body.as_bytes(), JSON).is_err(), "{invalid_body}");
         }
     }
 
@@ -363,8 +363,8 @@ mod tests {
     proptest! {
         #[test]
         fn arbitrary_bytes_do_not_panic(body in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let _ = protobuf(&body);
-            let _ = json(&body);
+            let _ = decode_protobuf(&body);
+            let _ = decode_json(&body);
             let _ = decompress(&body, Format::Protobuf(BodyEncoding::Http(Encoding::Gzip)), 1000);
         }
     }

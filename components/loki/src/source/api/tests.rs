@@ -69,7 +69,7 @@ async fn invalid_requests_are_rejected_with_a_reason() {
     let fixture = Fixture::new("max_send_message_size = \"1KB\"");
     let json = || Request::post("/").header("content-type", "application/json");
     let push = "/api/v1/push";
-    for (request, path, body, status, part) in [
+    for (request, path, body, status, expected) in [
         (json(), push, "{", 400, "EOF"),
         (json().header("content-encoding", "br"), push, "{}", 400, "not supported"),
         (json().header("x-scope-orgid", "a|b"), push, "{}", 400, "invalid tenant ID"),
@@ -79,7 +79,10 @@ async fn invalid_requests_are_rejected_with_a_reason() {
         (Request::post("/"), push, "no snappy", 400, "snappy"),
     ] {
         let (actual_status, text) = fixture.send(request, path, body.to_owned()).await;
-        assert!(actual_status == status && text.contains(part), "{path} {body:.20}: {actual_status} {text}");
+        assert!(
+            actual_status == status && text.contains(expected),
+            "{path} {body:.20}: {actual_status} {text}"
+        );
     }
     assert_eq!(fixture.send(Request::get("/"), "/ready", "").await, (200, "ready".to_owned()));
     assert!(fixture.lines.is_empty());

@@ -13,8 +13,8 @@ const ALLOY_POSITIONS_FILE: &str = "positions.yml";
 
 /// Logs a message if the legacy positions file is missing on the first start.
 fn log_if_missing(dir: &Path, legacy: &str) {
-    let is_first = !dir.join("positions.v1").exists();
-    if is_first && !legacy.is_empty() && !Path::new(legacy).exists() {
+    let is_first_start = !dir.join("positions.v1").exists();
+    if is_first_start && !legacy.is_empty() && !Path::new(legacy).exists() {
         tracing::info!(file = legacy, "legacy positions file not found; files are treated as new");
     }
 }
@@ -30,7 +30,7 @@ pub(super) struct ImportedPositions {
 /// Describes a corrupt positions file.
 #[derive(Debug)]
 pub(super) struct Corruption {
-    pub text: String,
+    pub message: String,
     /// The file's modification time. It cannot have held positions of files created later.
     modified: Option<SystemTime>,
 }
@@ -67,12 +67,12 @@ impl ImportedPositions {
         if let Some(PositionsFile::<Key> { positions, damage: corruption }) =
             read(&dir.join(ALLOY_POSITIONS_FILE))?
         {
-            let entry = |(Key { path, labels }, value)| ((path, labels), number(&value));
+            let entry = |(Key { path, labels }, value)| ((path, labels), parse_offset(&value));
             imported = Self { positions: positions.into_iter().map(entry).collect(), corruption };
         } else if !legacy.is_empty()
             && let Some(PositionsFile::<String> { positions, damage: corruption }) = read(Path::new(legacy))?
         {
-            let entry = |(path, value)| ((path, "{}".to_owned()), number(&value));
+            let entry = |(path, value)| ((path, "{}".to_owned()), parse_offset(&value));
             imported = Self { positions: positions.into_iter().map(entry).collect(), corruption };
         }
         Ok(imported)
@@ -119,13 +119,13 @@ pub(in crate::source) fn cursors(dir: &Path, legacy: &str) -> Result<HashMap<Str
         file.positions.iter().for_each(|(key, value)| add(key, "", value));
         corruption = file.damage;
     }
-    if let Some(Corruption { text, .. }) = corruption {
+    if let Some(Corruption { message: text, .. }) = corruption {
         tracing::warn!(cause = %text, "logs without a readable position are treated as new");
     }
     Ok(cursors)
 }
 
-fn number(value: &Value) -> Option<u64> {
+fn parse_offset(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.trim().parse().ok())
 }
 
@@ -140,7 +140,7 @@ fn read<K: for<'a> Deserialize<'a> + std::hash::Hash + Eq>(
     Ok(syntax::from_yaml(&text).unwrap_or_else(|_: String| {
         let modified = std::fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
         let corruption = Corruption {
-            text: format!("positions file {} is corrupt; repair or remove it", path.display()),
+            message: format!("positions file {} is corrupt; repair or remove it", path.display()),
             modified,
         };
         Some(PositionsFile { positions: recover_prefix(&text).unwrap_or_default(), damage: Some(corruption) })
@@ -199,10 +199,10 @@ mod tests {
     #[test]
     fn corrupt_file_keeps_its_readable_positions() {
         let dir = tempfile::tempdir().unwrap();
-        let whole = "positions:\n  ? path: /a\n    labels: '{}'\n  : \"42\"\n";
+        let valid_prefix = "positions:\n  ? path: /a\n    labels: '{}'\n  : \"42\"\n";
         for (text, expected_a) in [
-            (format!("{whole}  ? path: /b\n    labels: '{{"), Some(42)),
-            (format!("{whole}\0\0\0"), Some(42)),
+            (format!("{valid_prefix}  ? path: /b\n    labels: '{{"), Some(42)),
+            (format!("{valid_prefix}\0\0\0"), Some(42)),
             ("\0".repeat(100), None),
             ("positions: [".to_owned(), None),
         ] {
@@ -210,7 +210,7 @@ mod tests {
             let imported = ImportedPositions::read(dir.path(), "").unwrap();
             assert_eq!(imported.get("/a", "{}"), Some(expected_a), "{text:?}");
             assert_eq!(imported.get("/b", "{}"), Some(None), "on_positions_file_error must apply: {text:?}");
-            assert!(imported.corruption.unwrap().text.contains("positions.yml is corrupt"));
+            assert!(imported.corruption.unwrap().message.contains("positions.yml is corrupt"));
             assert!(cursors(dir.path(), "").unwrap().is_empty());
         }
     }

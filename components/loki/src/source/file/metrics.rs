@@ -29,7 +29,7 @@ struct PathStats {
 
 /// Exposes one metric for all paths.
 #[derive(Clone)]
-struct PerPath {
+struct PerPathCollector {
     desc: Desc,
     to_metric: fn(&PathStats) -> Metric,
     kind: MetricType,
@@ -56,7 +56,7 @@ impl Metrics {
         let per_path = |name, help, kind, to_metric| {
             metrics.custom(name, help, |opts: Opts| {
                 let desc = Desc::new(opts.fq_name(), opts.help, vec!["path".to_owned()], opts.const_labels)?;
-                Ok(PerPath { desc, to_metric, kind, paths: paths.clone() })
+                Ok(PerPathCollector { desc, to_metric, kind, paths: paths.clone() })
             })
         };
         let (read, size) = ("loki_source_file_read_bytes_total", "loki_source_file_file_bytes_total");
@@ -76,7 +76,7 @@ impl Metrics {
 }
 
 impl Observer for Metrics {
-    fn read(&mut self, path: &Arc<str>, lines: u64, read: u64, size: u64) {
+    fn on_read(&mut self, path: &Arc<str>, lines: u64, read: u64, size: u64) {
         let mut paths = self.paths.lock();
         if let Some(stats) = paths.get_mut(path) {
             *stats = PathStats { read, size, lines: stats.lines + lines };
@@ -85,12 +85,12 @@ impl Observer for Metrics {
         }
     }
 
-    fn removed(&mut self, path: &str) {
+    fn on_removed(&mut self, path: &str) {
         self.paths.lock().remove(path);
     }
 }
 
-impl Collector for PerPath {
+impl Collector for PerPathCollector {
     fn desc(&self) -> Vec<&Desc> {
         vec![&self.desc]
     }
@@ -128,10 +128,10 @@ mod tests {
     fn path_metrics_exist_until_the_path_is_removed() {
         let registry = Registry::detached();
         let mut metrics = Metrics::new(&registry).unwrap();
-        metrics.read(&"/a".into(), 2, 10, 20);
-        metrics.read(&"/a".into(), 3, 20, 20);
-        metrics.read(&"/b".into(), 1, 5, 5);
-        metrics.removed("/b");
+        metrics.on_read(&"/a".into(), 2, 10, 20);
+        metrics.on_read(&"/a".into(), 3, 20, 20);
+        metrics.on_read(&"/b".into(), 1, 5, 5);
+        metrics.on_removed("/b");
         let text = registry.text();
         for line in [
             "loki_source_file_read_bytes_total{path=\"/a\"} 20\n",

@@ -16,7 +16,7 @@ use model::Labels;
 use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
-use tail::{Files, Options, ReadProblem, Search, TextProblem};
+use tail::{FileSearch, Options, ReadProblem, TailedFiles, TextProblem};
 use tokio::task::spawn_blocking;
 
 pub use arguments::Arguments;
@@ -39,9 +39,9 @@ pub struct File(Tailer);
 
 /// The reader's state. It moves to a blocking thread for each round of file I/O.
 struct Tailer {
-    files: Files,
+    files: TailedFiles,
     arguments: Arguments,
-    next: Fanout<Logs>,
+    outputs: Fanout<Logs>,
     metrics: Metrics,
     id: Box<str>,
     dir: PathBuf,
@@ -56,7 +56,7 @@ struct Tailer {
     /// The positions error found at startup, and until when health reports it.
     corruption: Option<(String, Instant)>,
     has_logged_split: bool,
-    last_match: Instant,
+    last_discovery: Instant,
     last_report: Option<Instant>,
 }
 
@@ -103,7 +103,7 @@ impl Component for File {
                     biased;
                     event = context.next() => match event {
                         Event::Update(arguments) => tailer.update(arguments, context.setup()),
-                        Event::Debug(reply) => reply.send(&tailer.info()),
+                        Event::Debug(reply) => reply.send(&tailer.debug_info()),
                         Event::Stop(_) => {
                             tailer.stop().await;
                             return Ok(());
@@ -122,10 +122,10 @@ impl Tailer {
         let imported =
             ImportedPositions::read(dir, &arguments.legacy_positions_file).map_err(BuildError::new)?;
         let imported_corruption = imported.corruption.as_ref().map(|corruption| {
-            format!("{}; on_positions_file_error determines where reading starts", corruption.text)
+            format!("{}; on_positions_file_error determines where reading starts", corruption.message)
         });
         let options = options(&arguments, imported).map_err(BuildError::new)?;
-        let files = Files::open(dir, options).map_err(|error| {
+        let files = TailedFiles::open(dir, options).map_err(|error| {
             BuildError::new(format!("failed to read the positions in {}: {error}", dir.display()))
         })?;
         let corrupt_count = files.positions().corrupt_lines();
@@ -139,11 +139,11 @@ impl Tailer {
         if let Some(corruption) = &corruption {
             tracing::warn!(component_id = setup.id(), cause = %corruption, "found corrupt positions");
         }
-        let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
+        let outputs = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
         let mut tailer = Self {
             files,
             arguments,
-            next,
+            outputs,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
             id: setup.id().into(),
             dir: dir.to_owned(),
@@ -154,7 +154,7 @@ impl Tailer {
             target_errors: BTreeSet::new(),
             corruption: corruption.map(|corruption| (corruption, Instant::now() + CORRUPTION_REPORT_TIME)),
             has_logged_split: false,
-            last_match: Instant::now(),
+            last_discovery: Instant::now(),
             last_report: None,
         };
         tailer.discover();
@@ -162,12 +162,12 @@ impl Tailer {
     }
 
     fn update(&mut self, arguments: Arguments, setup: &Setup) {
-        let next = Fanout::new(arguments.forward_to.clone(), setup);
+        let outputs = Fanout::new(arguments.forward_to.clone(), setup);
         let imported = ImportedPositions::read(setup.data_path(), &arguments.legacy_positions_file);
         let options = imported.and_then(|imported| options(&arguments, imported));
-        match (next.map_err(|error| error.to_string()), options) {
-            (Ok(next), Ok(options)) => {
-                self.next = next;
+        match (outputs.map_err(|error| error.to_string()), options) {
+            (Ok(outputs), Ok(options)) => {
+                self.outputs = outputs;
                 self.files.set_options(options, Instant::now());
                 self.arguments = arguments;
                 self.discover();
@@ -180,12 +180,12 @@ impl Tailer {
 
     /// Resolves the targets to the set of files to follow.
     fn discover(&mut self) {
-        self.last_match = Instant::now();
+        self.last_discovery = Instant::now();
         self.last_report = None;
         let previous_errors = std::mem::take(&mut self.target_errors);
-        self.files.follow_each(self.last_match, |add_file| {
+        self.files.follow_each(self.last_discovery, |add_file| {
             for Target(labels) in &self.arguments.targets {
-                self.target_errors.extend(paths(labels, &self.arguments, add_file));
+                self.target_errors.extend(resolve_target(labels, &self.arguments, add_file));
             }
         });
         for error in self.target_errors.difference(&previous_errors) {
@@ -195,11 +195,11 @@ impl Tailer {
 
     fn poll_round(&mut self) -> Duration {
         if self.arguments.file_match.enabled
-            && self.last_match.elapsed() >= self.arguments.file_match.sync_period
+            && self.last_discovery.elapsed() >= self.arguments.file_match.sync_period
         {
             self.discover();
         }
-        let delay = self.files.poll_round(Instant::now(), &self.next, &mut self.metrics);
+        let delay = self.files.poll_round(Instant::now(), &self.outputs, &mut self.metrics);
         if self.last_report.is_none_or(|last_report| last_report.elapsed() >= REPORT_INTERVAL) {
             self.report();
         }
@@ -230,12 +230,12 @@ impl Tailer {
                 }
                 continue;
             };
-            let text = format!("{}: {}", file.path, read_problem.text);
+            let text = format!("{}: {}", file.path, read_problem.message);
             if self.read_problems.get(file.path) != Some(read_problem) {
                 tracing::warn!(component_id = &*self.id, cause = %text, "cannot read a log file");
             }
             read_problems.insert(file.path.into(), read_problem.clone());
-            if read_problem.is_fault {
+            if read_problem.needs_action {
                 faults.push(text);
             }
         }
@@ -254,11 +254,15 @@ impl Tailer {
         self.count_split_lines();
         self.corruption.take_if(|(_, deadline)| *deadline < Instant::now());
         // Unlike the other text problems, this one prevents all lines of a file from being sent.
-        let unsplit =
+        let line_ending_warning =
             self.text_problems.iter().filter(|(_, problem)| **problem == TextProblem::CarriageReturns);
-        let unsplit = unsplit.min_by_key(|(path, _)| *path);
-        let unsplit = unsplit.map(|(path, problem)| format!("{path}: {}", problem.description()));
-        match (&faults[..], self.corruption.as_ref().map(|(corruption, _)| corruption).or(unsplit.as_ref())) {
+        let line_ending_warning = line_ending_warning.min_by_key(|(path, _)| *path);
+        let line_ending_warning =
+            line_ending_warning.map(|(path, problem)| format!("{path}: {}", problem.description()));
+        match (
+            &faults[..],
+            self.corruption.as_ref().map(|(corruption, _)| corruption).or(line_ending_warning.as_ref()),
+        ) {
             ([], None) => self.health.healthy(format!("reading {active} files{}", missing_suffix(&missing))),
             ([], Some(warning)) => self.health.degraded(warning),
             ([first, others @ ..], _) => {
@@ -280,15 +284,15 @@ impl Tailer {
         }
     }
 
-    fn info(&self) -> DebugInfo {
-        let info = |file: tail::FileState<'_>| TargetInfo {
+    fn debug_info(&self) -> DebugInfo {
+        let debug_info = |file: tail::FileState<'_>| TargetInfo {
             path: file.path.to_owned(),
             labels: file.labels.to_string(),
             is_running: file.offset.is_some(),
             read_offset: file.offset.unwrap_or_default(),
-            error: file.error.map(|read_problem| read_problem.text.clone()).unwrap_or_default(),
+            error: file.error.map(|read_problem| read_problem.message.clone()).unwrap_or_default(),
         };
-        let mut targets_info: Vec<_> = self.files.states().map(info).collect();
+        let mut targets_info: Vec<_> = self.files.states().map(debug_info).collect();
         targets_info.sort_by(|a, b| a.path.cmp(&b.path));
         DebugInfo { targets_info }
     }
@@ -296,7 +300,7 @@ impl Tailer {
     /// Waits until the forwarded lines are durable, so that they are not read again.
     async fn stop(mut self) {
         let deadline = Instant::now() + ACK_TIMEOUT;
-        self.next.for_each_queue((), |queue| queue.flush());
+        self.outputs.for_each_queue((), |queue| queue.flush());
         while !self.files.save_acknowledged() && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
@@ -304,7 +308,11 @@ impl Tailer {
 }
 
 /// Calls `add_file` with each file of a target and its labels. Returns error messages.
-fn paths(target: &Labels, arguments: &Arguments, add_file: &mut dyn FnMut(&str, &Labels)) -> Vec<String> {
+fn resolve_target(
+    target: &Labels,
+    arguments: &Arguments,
+    add_file: &mut dyn FnMut(&str, &Labels),
+) -> Vec<String> {
     let path = target.get("__path__").unwrap_or_default();
     if path.is_empty() {
         return vec![format!("target {target} has no __path__")];
@@ -320,7 +328,7 @@ fn paths(target: &Labels, arguments: &Arguments, add_file: &mut dyn FnMut(&str, 
         return if is_pattern { vec![format!("{path} {hint}")] } else { Vec::new() };
     }
     let exclude = target.get("__path_exclude__").unwrap_or_default();
-    match Search::new(path, exclude, arguments.file_match.ignore_older_than) {
+    match FileSearch::new(path, exclude, arguments.file_match.ignore_older_than) {
         Ok(search) => {
             search.for_each(&mut |path| path.to_str().into_iter().for_each(|path| add_file(path, &labels)))
         }
@@ -338,9 +346,9 @@ fn max_files() -> usize {
 /// Builds the tailing options. Imported positions apply to files without a saved position.
 fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options, String> {
     let fallback = match arguments.on_positions_file_error {
-        PositionError::RestartFromBeginning => tail::Start::At(0),
-        PositionError::RestartFromEnd => tail::Start::End,
-        PositionError::Skip => tail::Start::Never,
+        PositionError::RestartFromBeginning => tail::StartPosition::At(0),
+        PositionError::RestartFromEnd => tail::StartPosition::End,
+        PositionError::Skip => tail::StartPosition::Skip,
     };
     let decompression = arguments.decompression.as_ref();
     Ok(Options {
@@ -356,7 +364,7 @@ fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options
         max_poll_interval: arguments.file_watch.max_poll_frequency,
         max_files: max_files(),
         legacy_positions: Arc::new(move |path, labels| {
-            Some(imported.get(path, labels)?.map_or(fallback, tail::Start::At))
+            Some(imported.get(path, labels)?.map_or(fallback, tail::StartPosition::At))
         }),
         ..Options::default()
     })
@@ -366,7 +374,7 @@ fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options
 fn missing_suffix(missing: &[String]) -> String {
     match missing {
         [] => String::new(),
-        [one] => format!("; {one} does not exist yet"),
+        [path] => format!("; {path} does not exist yet"),
         [first, others @ ..] => format!("; {first} and {} others do not exist yet", others.len()),
     }
 }

@@ -39,10 +39,10 @@ const MAX_ITEMS: usize = 64 << 10;
 /// The memory limit of the xz decoder in KiB.
 const XZ_MEMORY: u32 = 128 << 10;
 /// Most objects are shorter than this, and need only one read.
-const FIRST_READ: usize = 512;
+const INITIAL_READ_BYTES: usize = 512;
 /// The number of entry offsets that are read at a time.
 const OFFSETS_PER_READ: u64 = 512;
-/// Entries share most of their fields. The cache holds this many, each of at most [`FIRST_READ`] bytes.
+/// Entries share most of their fields. The cache holds this many, each of at most [`INITIAL_READ_BYTES`] bytes.
 const CACHED_FIELDS: usize = 512;
 
 /// The header fields that the reader uses.
@@ -119,7 +119,7 @@ pub(super) struct JournalFile {
     missing: Range<u64>,
     /// The offsets of the entries from index `first` on.
     offsets: VecDeque<u64>,
-    first: u64,
+    first_index: u64,
     cache: HashMap<u64, Rc<[u8]>>,
 }
 
@@ -133,22 +133,22 @@ impl JournalFile {
         if !bytes.starts_with(SIGNATURE) {
             return Err(corrupt("the signature is missing"));
         }
-        let flags = number(&bytes[12..16]);
+        let flags = read_le_u64(&bytes[12..16]);
         if flags & !KNOWN_FLAGS != 0 {
             return Err(ErrorKind::Unsupported.into());
         }
         let header = Header {
-            file_id: id(&bytes[24..]),
-            seqnum_id: id(&bytes[72..]),
-            entries: number(&bytes[152..160]),
+            file_id: read_id(&bytes[24..]),
+            seqnum_id: read_id(&bytes[72..]),
+            entries: read_le_u64(&bytes[152..160]),
             is_archived: bytes[16] == ARCHIVED,
             is_compact: flags & COMPACT != 0,
-            first_array: number(&bytes[176..184]),
+            first_array: read_le_u64(&bytes[176..184]),
         };
         // The sum of `header_size` and `arena_size`.
-        let stated_size = number(&bytes[88..96]).saturating_add(number(&bytes[96..104]));
+        let stated_size = read_le_u64(&bytes[88..96]).saturating_add(read_le_u64(&bytes[96..104]));
         let missing = file.metadata()?.len()..stated_size;
-        Ok(Self { file, header, missing, offsets: VecDeque::new(), first: 0, cache: HashMap::new() })
+        Ok(Self { file, header, missing, offsets: VecDeque::new(), first_index: 0, cache: HashMap::new() })
     }
 
     /// Whether reading the object at `offset` failed because the file is shorter than its header states, as
@@ -162,11 +162,11 @@ impl JournalFile {
         if index >= self.header.entries {
             return Ok(None);
         }
-        if !(self.first..self.first + self.offsets.len() as u64).contains(&index) {
+        if !(self.first_index..self.first_index + self.offsets.len() as u64).contains(&index) {
             self.offsets = self.read_offsets(index)?;
-            self.first = index;
+            self.first_index = index;
         }
-        Ok(self.offsets.get((index - self.first) as usize).copied().filter(|offset| *offset != 0))
+        Ok(self.offsets.get((index - self.first_index) as usize).copied().filter(|offset| *offset != 0))
     }
 
     /// Reads offsets from the chain of entry arrays, starting with the entry at `index`.
@@ -176,7 +176,7 @@ impl JournalFile {
         while array != 0 {
             let mut header = [0; ARRAY_HEADER];
             self.file.read_exact_at(&mut header, array)?;
-            let (size, next) = (number(&header[8..16]), number(&header[16..24]));
+            let (size, next) = (read_le_u64(&header[8..16]), read_le_u64(&header[16..24]));
             // Objects are only appended, so a chain that does not move forward is corrupt.
             let is_valid = header[0] == ENTRY_ARRAY && (next == 0 || next > array);
             let items = if is_valid { size.checked_sub(ARRAY_HEADER as u64) } else { None };
@@ -185,21 +185,21 @@ impl JournalFile {
                 let mut bytes = vec![0; ((capacity - index).min(OFFSETS_PER_READ) * width) as usize];
                 let start = array.saturating_add(ARRAY_HEADER as u64 + index * width);
                 self.file.read_exact_at(&mut bytes, start)?;
-                return Ok(bytes.chunks(width as usize).map(number).collect());
+                return Ok(bytes.chunks(width as usize).map(read_le_u64).collect());
             }
             (index, array) = (index - capacity, next);
         }
         Ok(VecDeque::new())
     }
 
-    /// The index of the first entry for which `is_wanted` holds, assuming that it holds for all later ones.
+    /// The index of the first entry for which `predicate` holds, assuming that it holds for all later ones.
     /// An unreadable entry counts as wanted, so that corruption hides no other entries.
-    pub fn partition_point(&mut self, is_wanted: impl Fn(&EntryId) -> bool) -> u64 {
+    pub fn partition_point(&mut self, predicate: impl Fn(&EntryId) -> bool) -> u64 {
         let (mut low, mut high) = (0, self.header.entries);
         while low < high {
             let middle = low + (high - low) / 2;
             let record = self.offset(middle).ok().flatten().and_then(|offset| self.record(offset).ok());
-            if record.is_none_or(|record| is_wanted(&record.entry_id)) {
+            if record.is_none_or(|record| predicate(&record.entry_id)) {
                 high = middle;
             } else {
                 low = middle + 1;
@@ -212,11 +212,11 @@ impl JournalFile {
     pub fn record(&self, offset: u64) -> io::Result<Record> {
         let object = self.object(offset, ENTRY, ENTRY_HEADER, MAX_ITEMS)?;
         let entry_id = EntryId {
-            seqnum: number(&object[16..24]),
-            realtime: number(&object[24..32]),
-            monotonic: number(&object[32..40]),
-            boot_id: id(&object[40..]),
-            hash: number(&object[56..64]),
+            seqnum: read_le_u64(&object[16..24]),
+            realtime: read_le_u64(&object[24..32]),
+            monotonic: read_le_u64(&object[32..40]),
+            boot_id: read_id(&object[40..]),
+            hash: read_le_u64(&object[56..64]),
         };
         Ok(Record { entry_id, object })
     }
@@ -228,7 +228,7 @@ impl JournalFile {
         let mut fields = Fields { payloads: Vec::with_capacity(items.len()), is_incomplete: false };
         let mut remaining = MAX_ENTRY;
         for item in items {
-            match self.payload(number(&item[..width]), remaining) {
+            match self.payload(read_le_u64(&item[..width]), remaining) {
                 Ok(payload) => {
                     remaining = remaining.saturating_sub(payload.len());
                     fields.payloads.push(payload);
@@ -253,7 +253,7 @@ impl JournalFile {
             ZSTD => read_limited(zstd::Decoder::with_buffer(stored)?, limit)?.into(),
             _ => return Err(corrupt("a field has more than one compression flag")),
         };
-        if payload.len() <= FIRST_READ {
+        if payload.len() <= INITIAL_READ_BYTES {
             if self.cache.len() >= CACHED_FIELDS {
                 self.cache.clear();
             }
@@ -264,12 +264,12 @@ impl JournalFile {
 
     /// Reads a whole object that has `header` fixed bytes and at most `limit` more.
     fn object(&self, offset: u64, kind: u8, header: usize, limit: usize) -> io::Result<Vec<u8>> {
-        let mut object = vec![0; FIRST_READ];
+        let mut object = vec![0; INITIAL_READ_BYTES];
         let read = self.file.read_at(&mut object, offset)?;
         if read < OBJECT_HEADER {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        let size = usize::try_from(number(&object[8..16])).unwrap_or(usize::MAX);
+        let size = usize::try_from(read_le_u64(&object[8..16])).unwrap_or(usize::MAX);
         if object[0] != kind || !(header..=header + limit).contains(&size) {
             return Err(corrupt("an object has an invalid type or size"));
         }
@@ -284,7 +284,7 @@ impl JournalFile {
 /// journald stores the decompressed size in 8 bytes, followed by an LZ4 block.
 fn decompress_lz4(stored: &[u8], limit: usize) -> io::Result<Vec<u8>> {
     let (size, block) = stored.split_at_checked(8).ok_or_else(|| corrupt("an LZ4 field is too short"))?;
-    let size = usize::try_from(number(size)).ok().filter(|size| *size <= limit);
+    let size = usize::try_from(read_le_u64(size)).ok().filter(|size| *size <= limit);
     let size = size.ok_or_else(|| corrupt("a field is too large"))?;
     lz4_flex::block::decompress(block, size).map_err(io::Error::other)
 }
@@ -300,11 +300,11 @@ fn corrupt(cause: &'static str) -> io::Error {
 }
 
 /// A little-endian number of up to 8 bytes.
-pub(super) fn number(bytes: &[u8]) -> u64 {
+pub(super) fn read_le_u64(bytes: &[u8]) -> u64 {
     bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
 }
 
 /// The ID that `bytes` start with.
-pub(super) fn id(bytes: &[u8]) -> [u8; 16] {
+pub(super) fn read_id(bytes: &[u8]) -> [u8; 16] {
     bytes.first_chunk().copied().unwrap_or_default()
 }

@@ -17,7 +17,7 @@ use prometheus::IntCounterVec;
 use syntax::Block;
 use tokio::sync::mpsc;
 
-use super::remote::{Batch, Cursor, Log, LogTarget, Remote};
+use super::remote::{Batch, Cursor, LogTarget, Remote, RemoteLog};
 use crate::LogsReceiver;
 use reader::{Matches, Reader};
 
@@ -82,7 +82,7 @@ impl Remote for Journal {
     const NAME: &'static str = "loki.source.journal";
     const LINES_METRIC: &'static str = "loki_source_journal_target_lines_total";
     type Arguments = Arguments;
-    type Log = JournalLog;
+    type RemoteLog = JournalLog;
 
     fn new(_: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let errors = setup.metrics().counters(
@@ -97,8 +97,8 @@ impl Remote for Journal {
         })
     }
 
-    fn can_reuse_followers(before: &Arguments, now: &Arguments) -> bool {
-        Arguments { forward_to: before.forward_to.clone(), ..now.clone() } == *before
+    fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {
+        Arguments { forward_to: previous.forward_to.clone(), ..current.clone() } == *previous
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {
@@ -133,7 +133,7 @@ impl Remote for Journal {
 #[derive(Clone)]
 pub struct JournalLog(Arc<Reader>);
 
-impl Log for JournalLog {
+impl RemoteLog for JournalLog {
     type Open = mpsc::Receiver<Result<Batch, String>>;
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {

@@ -6,18 +6,18 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::format::{Header, JournalFile, id, number};
+use super::format::{Header, JournalFile, read_id, read_le_u64};
 use crate::source::remote::Cursor;
 
 const PREFIX: &str = "files:";
-pub(super) const MICROS: u64 = 1_000_000;
+pub(super) const MICROS_PER_SECOND: u64 = 1_000_000;
 /// How many scans a file must be missing from before it is forgotten: about a minute. A single scan can miss
 /// a file that is being renamed.
 const MISSED_SCANS: u32 = 240;
 
 /// Identifies a file: the last 48 bits of its random ID, which keeps the stored position short.
 pub(super) fn key(header: &Header) -> u64 {
-    number(&header.file_id[10..])
+    read_le_u64(&header.file_id[10..])
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -38,23 +38,23 @@ struct LastEntry {
 impl LastEntry {
     /// Parses a cursor of systemd (`s=…;i=…;t=…`), or `SJ1:04` followed by the hexadecimal file ID, offset,
     /// sequence number and time.
-    fn parse(mark: &str) -> Option<Self> {
-        if let Some(digits) = mark.strip_prefix("SJ1:04") {
-            let bytes = unhex(digits).filter(|bytes| bytes.len() == 40)?;
+    fn parse(token: &str) -> Option<Self> {
+        if let Some(digits) = token.strip_prefix("SJ1:04") {
+            let bytes = decode_hex(digits).filter(|bytes| bytes.len() == 40)?;
             return Some(Self {
-                scope: id(&bytes),
-                seqnum: number(&bytes[24..32]),
-                realtime: number(&bytes[32..]),
+                scope: read_id(&bytes),
+                seqnum: read_le_u64(&bytes[24..32]),
+                realtime: read_le_u64(&bytes[32..]),
             });
         }
-        let field = |name| mark.trim().split(';').find_map(|part| part.strip_prefix(name));
+        let field = |name| token.trim().split(';').find_map(|part| part.strip_prefix(name));
         let integer = |name| u64::from_str_radix(field(name)?, 16).ok();
-        let scope = field("s=").and_then(unhex).map(|bytes| id(&bytes)).unwrap_or_default();
+        let scope = field("s=").and_then(decode_hex).map(|bytes| read_id(&bytes)).unwrap_or_default();
         Some(Self { scope, seqnum: integer("i=").unwrap_or_default(), realtime: integer("t=")? })
     }
 }
 
-fn unhex(digits: &str) -> Option<Vec<u8>> {
+fn decode_hex(digits: &str) -> Option<Vec<u8>> {
     (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
 }
 
@@ -71,24 +71,25 @@ enum Start {
 
 /// The read position in all files of a journal.
 #[derive(Debug)]
-pub(super) struct Position {
+pub(super) struct JournalPosition {
     files: BTreeMap<u64, Progress>,
     start: Start,
     /// In microseconds.
     max_age: u64,
 }
 
-impl Position {
+impl JournalPosition {
     /// Restores the position. Times are in microseconds.
     pub fn new(from: &Cursor, max_age: u64, now: u64) -> Self {
-        if let Some((files, scanned)) = parse(&from.mark) {
-            return Self { files, start: Start::Scanned(scanned), max_age };
+        if let Some((files, finish_scan)) = parse(&from.token) {
+            return Self { files, start: Start::Scanned(finish_scan), max_age };
         }
-        let start = match (LastEntry::parse(&from.mark), from.since().max(0).cast_unsigned() * MICROS) {
-            (Some(last), _) => Start::After(last),
-            (None, since) if since > 0 && since <= now => Start::Since(since),
-            (None, _) => Start::Since(now.saturating_sub(max_age)),
-        };
+        let start =
+            match (LastEntry::parse(&from.token), from.since().max(0).cast_unsigned() * MICROS_PER_SECOND) {
+                (Some(last), _) => Start::After(last),
+                (None, since) if since > 0 && since <= now => Start::Since(since),
+                (None, _) => Start::Since(now.saturating_sub(max_age)),
+            };
         Self { files: BTreeMap::new(), start, max_age }
     }
 
@@ -107,24 +108,24 @@ impl Position {
         let since = match self.start {
             Start::Since(since) => since,
             Start::After(last) if last.scope == header.file_id || last.scope == header.seqnum_id => {
-                return file.partition_point(|stamp| stamp.seqnum > last.seqnum);
+                return file.partition_point(|entry_id| entry_id.seqnum > last.seqnum);
             }
             Start::After(last) if last.realtime <= now => {
                 let last = (last.realtime, last.seqnum);
-                return file.partition_point(|stamp| (stamp.realtime, stamp.seqnum) > last);
+                return file.partition_point(|entry_id| (entry_id.realtime, entry_id.seqnum) > last);
             }
             // An entry from the future does not show which entries of other files have been read.
             Start::After(_) => now.saturating_sub(self.max_age),
             // The entries of a new active file are new, whatever their timestamps are.
             Start::Scanned(_) if !header.is_archived => return 0,
             // An archive may be an old one that was copied here or has become readable.
-            Start::Scanned(scanned) => scanned.min(now).saturating_sub(self.max_age),
+            Start::Scanned(finish_scan) => finish_scan.min(now).saturating_sub(self.max_age),
         };
-        file.partition_point(|stamp| stamp.realtime >= since)
+        file.partition_point(|entry_id| entry_id.realtime >= since)
     }
 
     /// Completes a scan, in which all files that are `present` have been given a position.
-    pub fn scanned(&mut self, now: u64, is_present: impl Fn(u64) -> bool) {
+    pub fn finish_scan(&mut self, now: u64, is_present: impl Fn(u64) -> bool) {
         self.start = Start::Scanned(now);
         self.files.retain(|key, progress| {
             progress.missed_scans = if is_present(*key) { 0 } else { progress.missed_scans + 1 };
@@ -133,19 +134,20 @@ impl Position {
     }
 
     /// The stored form: `files:<second of the last scan>,<file>=<entries>,…`.
-    pub fn text(&self) -> String {
-        let scanned = if let Start::Scanned(scanned) = self.start { scanned / MICROS } else { 0 };
-        let mut text = format!("{PREFIX}{scanned}");
+    pub fn encode(&self) -> String {
+        let finish_scan =
+            if let Start::Scanned(finish_scan) = self.start { finish_scan / MICROS_PER_SECOND } else { 0 };
+        let mut encode = format!("{PREFIX}{finish_scan}");
         for (key, progress) in &self.files {
-            let _ = write!(text, ",{key:x}={}", progress.entries); // writing to a string cannot fail
+            let _ = write!(encode, ",{key:x}={}", progress.entries); // writing to a string cannot fail
         }
-        text
+        encode
     }
 }
 
-fn parse(mark: &str) -> Option<(BTreeMap<u64, Progress>, u64)> {
-    let mut parts = mark.strip_prefix(PREFIX)?.split(',');
-    let scanned = parts.next()?.parse::<u64>().ok()?.saturating_mul(MICROS);
+fn parse(token: &str) -> Option<(BTreeMap<u64, Progress>, u64)> {
+    let mut parts = token.strip_prefix(PREFIX)?.split(',');
+    let scanned = parts.next()?.parse::<u64>().ok()?.saturating_mul(MICROS_PER_SECOND);
     let file = |part: &str| {
         let (key, entries) = part.split_once('=')?;
         Some((

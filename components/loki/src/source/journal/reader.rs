@@ -13,8 +13,8 @@ use prometheus::IntCounterVec;
 use tokio::sync::mpsc::Sender;
 
 use super::format::{EntryId, Fields, JournalFile, Record};
-use super::position::Position;
-use super::scan::{Scan, Scanner, problem};
+use super::position::JournalPosition;
+use super::scan::{Scan, Scanner, describe_problem};
 use super::{Arguments, Journal};
 use crate::labels::apply_relabel_rules;
 use crate::source::remote::{Batch, Cursor, Line};
@@ -51,10 +51,10 @@ impl Matches {
     }
 
     fn accepts(&self, entry: &Fields) -> bool {
-        let has = |field: &str, wanted: &[Vec<u8>]| {
-            entry
-                .iter()
-                .any(|(name, value)| name == field && wanted.iter().any(|candidate| candidate == value))
+        let has = |field: &str, accepted_values: &[Vec<u8>]| {
+            entry.iter().any(|(name, value)| {
+                name == field && accepted_values.iter().any(|candidate| candidate == value)
+            })
         };
         self.0.iter().all(|(field, values)| has(field, values))
     }
@@ -100,12 +100,12 @@ impl Reader {
     pub fn read(&self, from: &Cursor, batches: &Sender<Result<Batch, String>>) -> Result<(), String> {
         self.skipped_files.lock().clear();
         let max_age = u64::try_from(self.max_age.as_micros()).unwrap_or(u64::MAX);
-        let mut pending = Pending {
+        let mut pending = PendingBatch {
             reader: self,
             batch: Batch::default(),
             bytes: 0,
             batches,
-            position: Position::new(from, max_age, now()),
+            position: JournalPosition::new(from, max_age, now()),
             has_advanced: false,
             previous: None,
             volatile: None,
@@ -122,12 +122,12 @@ impl Reader {
     }
 
     /// Reads the unread entries of all files, the earliest first. Returns false if the receiver is gone.
-    fn merge(&self, Scan { unread, mut problems }: Scan, pending: &mut Pending<'_>) -> bool {
+    fn merge(&self, Scan { unread, mut problems }: Scan, pending: &mut PendingBatch<'_>) -> bool {
         let mut sources = Vec::new();
         for (path, file) in unread {
             let index = pending.position.get(&file.header).unwrap_or_default();
             let is_volatile = matches!(&self.dirs[..], [volatile, _] if path.starts_with(volatile));
-            let mut source = Source { path, file, index, is_volatile };
+            let mut source = FileCursor { path, file, index, is_volatile };
             let record = source.next(pending, &mut problems);
             sources.extend(record.map(|record| (record, source)));
         }
@@ -159,7 +159,7 @@ impl Reader {
             for (name, value) in entry.iter() {
                 let value = String::from_utf8_lossy(value);
                 if name == "PRIORITY" {
-                    labels.set("__journal_priority_keyword", keyword(&value));
+                    labels.set("__journal_priority_keyword", priority_keyword(&value));
                 }
                 labels.set(&format!("__journal_{}", name.to_ascii_lowercase()), &value);
             }
@@ -179,7 +179,7 @@ impl Reader {
 }
 
 /// A file with unread entries.
-struct Source {
+struct FileCursor {
     path: PathBuf,
     file: JournalFile,
     /// The index of the next entry.
@@ -188,12 +188,13 @@ struct Source {
     is_volatile: bool,
 }
 
-impl Source {
+impl FileCursor {
     /// The next readable entry. Corrupt entries before it are counted and skipped.
-    fn next(&mut self, pending: &mut Pending<'_>, problems: &mut Vec<String>) -> Option<Record> {
+    fn next(&mut self, pending: &mut PendingBatch<'_>, problems: &mut Vec<String>) -> Option<Record> {
         loop {
             let offset = self.file.offset(self.index);
-            let offset = offset.inspect_err(|error| problems.extend(problem(&self.path, error))).ok()??;
+            let offset =
+                offset.inspect_err(|error| problems.extend(describe_problem(&self.path, error))).ok()??;
             match self.file.record(offset) {
                 Ok(record) => return Some(record),
                 // Entries are appended, so all later ones are missing too. The next poll retries.
@@ -204,7 +205,7 @@ impl Source {
         }
     }
 
-    fn advance(&mut self, pending: &mut Pending<'_>) {
+    fn advance(&mut self, pending: &mut PendingBatch<'_>) {
         self.index += 1;
         pending.position.set(&self.file.header, self.index);
         pending.has_advanced = true;
@@ -212,12 +213,12 @@ impl Source {
 }
 
 /// The batch being built.
-struct Pending<'a> {
+struct PendingBatch<'a> {
     reader: &'a Reader,
     batch: Batch,
     bytes: usize,
     batches: &'a Sender<Result<Batch, String>>,
-    position: Position,
+    position: JournalPosition,
     /// The position has changed since the last batch.
     has_advanced: bool,
     previous: Option<EntryId>,
@@ -225,31 +226,31 @@ struct Pending<'a> {
     volatile: Option<([u8; 16], RangeInclusive<u64>)>,
 }
 
-impl Pending<'_> {
+impl PendingBatch<'_> {
     /// Whether an entry has been read from another file. journald copies the volatile files to the
     /// persistent directory when that becomes available.
-    fn is_duplicate(&mut self, stamp: &EntryId, is_volatile: bool) -> bool {
-        let read = self.volatile.as_ref().filter(|(boot_id, _)| *boot_id == stamp.boot_id);
+    fn is_duplicate(&mut self, entry_id: &EntryId, is_volatile: bool) -> bool {
+        let volatile_range = self.volatile.as_ref().filter(|(boot_id, _)| *boot_id == entry_id.boot_id);
         if is_volatile {
-            let first = read.map_or(stamp.monotonic, |(_, times)| *times.start());
-            self.volatile = Some((stamp.boot_id, first..=stamp.monotonic));
-        } else if read.is_some_and(|(_, times)| times.contains(&stamp.monotonic)) {
+            let first = volatile_range.map_or(entry_id.monotonic, |(_, times)| *times.start());
+            self.volatile = Some((entry_id.boot_id, first..=entry_id.monotonic));
+        } else if volatile_range.is_some_and(|(_, times)| times.contains(&entry_id.monotonic)) {
             return true;
         }
-        self.previous.replace(*stamp) == Some(*stamp)
+        self.previous.replace(*entry_id) == Some(*entry_id)
     }
 
     /// Adds an entry to the batch. Returns false if the receiver is gone.
-    fn add(&mut self, stamp: &EntryId, entry: &Fields) -> bool {
+    fn add(&mut self, entry_id: &EntryId, entry: &Fields) -> bool {
         if entry.is_incomplete {
             self.reader.errors.with_label_values(&["unreadable"]).inc();
         }
         if self.reader.matches.accepts(entry) {
             match self.reader.line(entry) {
                 Ok((text, labels)) => {
-                    let time = i64::try_from(stamp.realtime.saturating_mul(1000)).unwrap_or(i64::MAX);
+                    let time = i64::try_from(entry_id.realtime.saturating_mul(1000)).unwrap_or(i64::MAX);
                     self.bytes += text.len();
-                    let stream = self.batch.stream(labels);
+                    let stream = self.batch.stream_index(labels);
                     self.batch.lines.push(Line { time, text, stream });
                 }
                 Err(reason) => self.reader.errors.with_label_values(&[reason]).inc(),
@@ -264,7 +265,7 @@ impl Pending<'_> {
             return true;
         }
         self.bytes = 0;
-        let batch = Batch { mark: Some(self.position.text().into()), ..std::mem::take(&mut self.batch) };
+        let batch = Batch { token: Some(self.position.encode().into()), ..std::mem::take(&mut self.batch) };
         self.batches.blocking_send(Ok(batch)).is_ok()
     }
 }
@@ -275,7 +276,7 @@ fn now() -> u64 {
 }
 
 /// Returns Alloy's name for a priority (`makeJournalPriority` in `loki/source/journal/tailer.go`).
-fn keyword(priority: &str) -> &str {
+fn priority_keyword(priority: &str) -> &str {
     const KEYWORDS: [&str; 8] = ["emerg", "alert", "crit", "error", "warning", "notice", "info", "debug"];
     priority.parse().ok().and_then(|number: usize| KEYWORDS.get(number).copied()).unwrap_or(priority)
 }

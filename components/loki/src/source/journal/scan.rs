@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::format::{Header, JournalFile};
-use super::position::{Position, key};
+use super::position::{JournalPosition, key};
 
 const PERMISSION_HINT: &str = "is not readable; add the collector's user to the systemd-journal group";
 
@@ -34,11 +34,13 @@ impl Scanner {
     pub fn scan(
         &mut self,
         directories: &[PathBuf],
-        position: &mut Position,
+        position: &mut JournalPosition,
         now: u64,
     ) -> Result<Scan, String> {
         let (mut scan, mut paths) = (Scan::default(), Vec::new());
-        directories.iter().for_each(|directory| list(directory, true, &mut paths, &mut scan.problems));
+        directories
+            .iter()
+            .for_each(|directory| list_journal_files(directory, true, &mut paths, &mut scan.problems));
         paths.sort();
         let mut archives = std::mem::take(&mut self.archives);
         // The number of entries by file. Of several copies of a file, the longest one is read.
@@ -54,7 +56,7 @@ impl Scanner {
             let mut file = match JournalFile::open(&path) {
                 Ok(file) => file,
                 Err(error) => {
-                    scan.problems.extend(problem(&path, &error));
+                    scan.problems.extend(describe_problem(&path, &error));
                     continue;
                 }
             };
@@ -88,24 +90,29 @@ impl Scanner {
                 )
             }));
         }
-        position.scanned(now, |key| present.contains_key(&key));
+        position.finish_scan(now, |key| present.contains_key(&key));
         Ok(scan)
     }
 }
 
 /// Adds the journal files in a directory, and at the top level those in the directories of machines.
-fn list(directory: &Path, is_top: bool, paths: &mut Vec<PathBuf>, problems: &mut Vec<String>) {
+fn list_journal_files(
+    directory: &Path,
+    is_top_level: bool,
+    paths: &mut Vec<PathBuf>,
+    problems: &mut Vec<String>,
+) {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
-        Err(error) => return problems.extend(problem(directory, &error)),
+        Err(error) => return problems.extend(describe_problem(directory, &error)),
     };
     for entry in entries.flatten() {
         let (Ok(kind), path, name) = (entry.file_type(), entry.path(), entry.file_name()) else { continue };
         let is_machine = name.len() == 32 && name.as_encoded_bytes().iter().all(u8::is_ascii_hexdigit);
-        if kind.is_dir() && is_top && is_machine {
-            list(&path, false, paths, problems);
+        if kind.is_dir() && is_top_level && is_machine {
+            list_journal_files(&path, false, paths, problems);
         } else if kind.is_file()
-            && (is_unclean(&path) || path.extension().is_some_and(|end| end == "journal"))
+            && (is_unclean(&path) || path.extension().is_some_and(|extension| extension == "journal"))
         {
             paths.push(path);
         }
@@ -114,11 +121,11 @@ fn list(directory: &Path, is_top: bool, paths: &mut Vec<PathBuf>, problems: &mut
 
 /// Whether journald has set the file aside because it was not closed properly.
 fn is_unclean(path: &Path) -> bool {
-    path.extension().is_some_and(|end| end == "journal~")
+    path.extension().is_some_and(|extension| extension == "journal~")
 }
 
 /// Describes an error for the component's health, unless it is expected.
-pub(super) fn problem(path: &Path, error: &io::Error) -> Option<String> {
+pub(super) fn describe_problem(path: &Path, error: &io::Error) -> Option<String> {
     let is_corrupt = matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::InvalidInput);
     let cause = match error.kind() {
         // journald has just removed the file, or has not written it yet.

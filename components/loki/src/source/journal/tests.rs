@@ -38,25 +38,25 @@ fn source(dir: &Path, extra_arguments: &str) -> (Journal, JournalLog) {
 /// Reads `count` lines, and returns them with the position after them.
 async fn read(log: &mut JournalLog, from: &Cursor, count: usize) -> (Vec<String>, Cursor) {
     let mut open = log.open(from).await.unwrap().unwrap();
-    let (mut lines, mut mark) = (Vec::new(), Cursor::default());
+    let (mut lines, mut cursor) = (Vec::new(), Cursor::default());
     while lines.len() < count {
         let batch =
             timeout(Duration::from_secs(20), JournalLog::read(&mut open)).await.unwrap().unwrap().unwrap();
         lines.extend(batch.lines.iter().map(|line| format!("{} {}", batch.streams[line.stream], line.text)));
-        mark = Cursor::from_token(&batch.mark.unwrap());
+        cursor = Cursor::from_token(&batch.token.unwrap());
     }
-    (lines, mark)
+    (lines, cursor)
 }
 
 #[tokio::test]
 async fn entries_arrive_once_across_growth_and_restart() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), BEFORE);
-    let mut all = log(dir.path(), "");
-    let (lines, mark) = read(&mut all, &Cursor::default(), 40).await;
+    let mut journal_log = log(dir.path(), "");
+    let (lines, cursor) = read(&mut journal_log, &Cursor::default(), 40).await;
     assert_eq!((lines.len(), lines[3].as_str()), (40, r#"{job="j"} line 3."#));
     write(dir.path(), AFTER);
-    let (lines, _) = read(&mut all, &mark, 22).await;
+    let (lines, _) = read(&mut journal_log, &cursor, 22).await;
     assert_eq!(
         (lines.len(), lines[0].as_str(), lines[20].as_str()),
         (22, r#"{job="j"} line 40."#, "{job=\"j\"} two\nlines \u{fffd}")
@@ -83,8 +83,8 @@ async fn newer_format_file_is_reported_and_others_are_read() {
     let mut newer = std::fs::read(dir.path().join("system.journal")).unwrap();
     newer[13] = 0x10;
     std::fs::write(dir.path().join("user.journal"), newer).unwrap();
-    let (journal, mut all) = source(dir.path(), "");
-    assert_eq!(read(&mut all, &Cursor::default(), 40).await.0.len(), 40);
+    let (journal, mut journal_log) = source(dir.path(), "");
+    assert_eq!(read(&mut journal_log, &Cursor::default(), 40).await.0.len(), 40);
     let [problem] = &journal.problems()[..] else { panic!("expected one skipped file") };
     assert!(problem.contains("user.journal has a newer format"), "{problem}");
 }
@@ -102,13 +102,13 @@ async fn errors_include_a_remedy() {
 #[tokio::test]
 async fn corrupt_file_does_not_block_other_files() {
     /// The offset of that journal's last entry.
-    const LAST: usize = 3_745_392;
+    const LAST_ENTRY_OFFSET: usize = 3_745_392;
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), BEFORE);
-    let mut damaged = std::fs::read(dir.path().join("system.journal")).unwrap();
-    damaged[24] ^= 1; // another file's ID
-    damaged[LAST..].fill(0);
-    std::fs::write(dir.path().join("system@1-2.journal~"), damaged).unwrap();
+    let mut corrupted = std::fs::read(dir.path().join("system.journal")).unwrap();
+    corrupted[24] ^= 1; // another file's ID
+    corrupted[LAST_ENTRY_OFFSET..].fill(0);
+    std::fs::write(dir.path().join("system@1-2.journal~"), corrupted).unwrap();
     assert_eq!(read(&mut log(dir.path(), ""), &Cursor::default(), 40).await.0.len(), 40);
 }
 
@@ -128,17 +128,17 @@ async fn entries_arrive_once_when_files_are_replaced() {
 }
 
 /// Reads `count` messages from an open journal, and returns them with the position after them.
-async fn messages(open: &mut <JournalLog as Log>::Open, count: usize) -> (Vec<String>, Cursor) {
-    let (mut messages, mut mark) = (Vec::new(), Cursor::default());
+async fn messages(open: &mut <JournalLog as RemoteLog>::Open, count: usize) -> (Vec<String>, Cursor) {
+    let (mut messages, mut cursor) = (Vec::new(), Cursor::default());
     while messages.len() < count {
         let batch = timeout(Duration::from_secs(20), JournalLog::read(open)).await.unwrap().unwrap().unwrap();
         messages.extend(batch.lines.into_iter().map(|line| line.text));
-        mark = Cursor::from_token(&batch.mark.unwrap());
+        cursor = Cursor::from_token(&batch.token.unwrap());
     }
-    (messages, mark)
+    (messages, cursor)
 }
 
-async fn open(directory: &Path, from: &Cursor) -> <JournalLog as Log>::Open {
+async fn open(directory: &Path, from: &Cursor) -> <JournalLog as RemoteLog>::Open {
     log(directory, "").open(from).await.unwrap().unwrap()
 }
 
@@ -150,10 +150,10 @@ async fn an_entry_from_the_future_does_not_hide_later_entries() {
     assert_eq!(messages(&mut running, 1).await.0, ["future"]);
     let mut present = Fixture::new(2);
     present.add(0, "a").write(directory.path(), "system.journal");
-    let (read, mark) = messages(&mut running, 1).await;
+    let (read, cursor) = messages(&mut running, 1).await;
     assert_eq!(read, ["a"]);
     present.add(-600, "the clock was set back").add(0, "b").write(directory.path(), "system.journal");
-    let mut restarted = open(directory.path(), &mark).await;
+    let mut restarted = open(directory.path(), &cursor).await;
     for open in [&mut running, &mut restarted] {
         assert_eq!(messages(open, 2).await.0, ["the clock was set back", "b"]);
     }
@@ -168,13 +168,13 @@ async fn max_age_applies_to_archives_but_not_new_active_files() {
     let text = format!("forward_to = []\npath = {:?}", directory.path());
     let arguments = syntax::decode_str(&text, &syntax::Scope::new()).unwrap();
     let mut log = journal.logs(&arguments, &mut Vec::new()).unwrap().remove(0).log;
-    let (read, mark) = messages(&mut log.open(&Cursor::default()).await.unwrap().unwrap(), 1).await;
+    let (read, cursor) = messages(&mut log.open(&Cursor::default()).await.unwrap().unwrap(), 1).await;
     assert_eq!(read, ["a"]);
     Fixture { is_archived: true, ..Fixture::new(2) }
         .add(-2 * day, "restored")
         .write(directory.path(), "a@2.journal");
     Fixture::new(3).add(-day, "behind").write(directory.path(), "system.journal");
-    assert_eq!(messages(&mut log.open(&mark).await.unwrap().unwrap(), 1).await.0, ["behind"]);
+    assert_eq!(messages(&mut log.open(&cursor).await.unwrap().unwrap(), 1).await.0, ["behind"]);
 }
 
 #[tokio::test]
@@ -188,9 +188,9 @@ async fn single_entry_cursor_resumes_after_that_entry() {
     for (seqnum, expected) in [(2, ["d", "future"]), (3, ["b", "d"])] {
         let time = earlier.entries[seqnum as usize - 1].0;
         let stored = format!("SJ1:04{id}{}{}{}", hex(0), hex(seqnum), hex(time));
-        for mark in [stored, format!("s={id};i={seqnum:x};b={id};m=1;t={time:x};x=0")] {
-            let mut open = open(directory.path(), &Cursor::from_token(&mark)).await;
-            assert_eq!(messages(&mut open, 2).await.0, expected, "{mark}");
+        for cursor in [stored, format!("s={id};i={seqnum:x};b={id};m=1;t={time:x};x=0")] {
+            let mut open = open(directory.path(), &Cursor::from_token(&cursor)).await;
+            assert_eq!(messages(&mut open, 2).await.0, expected, "{cursor}");
         }
     }
 }
@@ -222,23 +222,23 @@ async fn entries_are_not_repeated_when_the_volatile_journal_is_flushed() {
 
 #[tokio::test]
 async fn partial_copy_is_read_and_resumes_when_complete() {
-    let mut whole = Vec::new();
-    flate2::read::GzDecoder::new(BEFORE).read_to_end(&mut whole).unwrap();
-    let cut = memchr::memmem::find(&whole, b"line 20.").unwrap();
+    let mut journal_bytes = Vec::new();
+    flate2::read::GzDecoder::new(BEFORE).read_to_end(&mut journal_bytes).unwrap();
+    let cut = memchr::memmem::find(&journal_bytes, b"line 20.").unwrap();
     // The states are online and archived.
     for (state, name) in [(1, "system.journal"), (2, "system@1.journal"), (1, "system@1.journal~")] {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(name);
-        whole[16] = state;
-        std::fs::write(&path, &whole[..cut]).unwrap();
+        journal_bytes[16] = state;
+        std::fs::write(&path, &journal_bytes[..cut]).unwrap();
         let (journal, mut log) = source(directory.path(), "");
         let mut running = log.open(&Cursor::default()).await.unwrap().unwrap();
-        let (first, mark) = messages(&mut running, 20).await;
+        let (first, cursor) = messages(&mut running, 20).await;
         assert_eq!(first.len(), 20, "{name}");
         assert_eq!(journal.errors.with_label_values(&["unreadable"]).get(), 0, "{name}");
         let mut copy = std::fs::File::options().append(true).open(&path).unwrap();
-        std::io::Write::write_all(&mut copy, &whole[cut..]).unwrap();
-        let mut restarted = open(directory.path(), &mark).await;
+        std::io::Write::write_all(&mut copy, &journal_bytes[cut..]).unwrap();
+        let mut restarted = open(directory.path(), &cursor).await;
         for open in [&mut running, &mut restarted] {
             let (rest, _) = messages(open, 20).await;
             assert_eq!((rest.len(), rest[0].as_str()), (20, "line 20."), "{name}");

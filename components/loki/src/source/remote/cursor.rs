@@ -13,11 +13,11 @@ pub struct Cursor {
     /// The second of the newest line.
     second: i64,
     /// The number of lines in the previous second and in this one.
-    lines: [u32; 2],
+    line_counts: [u32; 2],
     /// A hash of the last line.
-    last: u64,
+    last_line_hash: u64,
     /// The server's own position token, if it supports one. It overrides the other fields.
-    pub mark: Box<str>,
+    pub token: Box<str>,
 }
 
 impl Cursor {
@@ -34,43 +34,43 @@ impl Cursor {
     }
 
     /// Records a forwarded line.
-    pub fn add(&mut self, line: &Line) {
+    pub fn advance(&mut self, line: &Line) {
         let second = line.time.div_euclid(NANOS);
         if second > self.second {
-            let before = if second == self.second + 1 { self.lines[1] } else { 0 };
-            self.lines = [before, 0];
+            let previous_count = if second == self.second + 1 { self.line_counts[1] } else { 0 };
+            self.line_counts = [previous_count, 0];
             self.second = second;
         }
         match self.second - second {
-            0 => self.lines[1] += 1,
-            1 => self.lines[0] += 1,
+            0 => self.line_counts[1] += 1,
+            1 => self.line_counts[0] += 1,
             _ => return, // too old to be requested again
         }
-        self.last = hash(line);
+        self.last_line_hash = hash(line);
     }
 
     /// Creates a cursor from a server's position token.
     #[must_use]
-    pub fn from_token(mark: &str) -> Self {
-        Self { mark: mark.into(), ..Self::default() }
+    pub fn from_token(token: &str) -> Self {
+        Self { token: token.into(), ..Self::default() }
     }
 
     /// Serializes the cursor for storage and handover.
     #[must_use]
-    pub fn text(&self) -> String {
-        let Self { second, lines: [before, now], last, mark } = self;
-        format!("{second} {before} {now} {last:x} {mark}").trim_end().to_owned()
+    pub fn encode(&self) -> String {
+        let Self { second, line_counts: [previous_count, current_count], last_line_hash, token } = self;
+        format!("{second} {previous_count} {current_count} {last_line_hash:x} {token}").trim_end().to_owned()
     }
 
     /// Parses a serialized cursor.
     #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        let mut words = text.splitn(5, ' ');
+    pub fn parse(encode: &str) -> Option<Self> {
+        let mut words = encode.splitn(5, ' ');
         Some(Self {
             second: words.next()?.parse().ok()?,
-            lines: [words.next()?.parse().ok()?, words.next()?.parse().ok()?],
-            last: u64::from_str_radix(words.next()?, 16).ok()?,
-            mark: words.next().unwrap_or_default().into(),
+            line_counts: [words.next()?.parse().ok()?, words.next()?.parse().ok()?],
+            last_line_hash: u64::from_str_radix(words.next()?, 16).ok()?,
+            token: words.next().unwrap_or_default().into(),
         })
     }
 }
@@ -85,15 +85,16 @@ fn hash(line: &Line) -> u64 {
 pub(crate) struct DuplicateFilter {
     /// The number of lines expected to repeat.
     expected: usize,
-    last: u64,
+    last_line_hash: u64,
     /// The buffered lines, or `None` once skipping has finished.
     buffered: Option<Vec<Line>>,
 }
 
 impl DuplicateFilter {
     pub fn new(cursor: &Cursor) -> Self {
-        let expected = if cursor.mark.is_empty() { cursor.lines.iter().sum::<u32>() as usize } else { 0 };
-        Self { expected, last: cursor.last, buffered: (expected > 0).then(Vec::new) }
+        let expected =
+            if cursor.token.is_empty() { cursor.line_counts.iter().sum::<u32>() as usize } else { 0 };
+        Self { expected, last_line_hash: cursor.last_line_hash, buffered: (expected > 0).then(Vec::new) }
     }
 
     /// Whether buffered lines are still waiting to be classified as duplicate or new.
@@ -116,8 +117,10 @@ impl DuplicateFilter {
     /// of a container.
     pub fn finish(&mut self) -> Vec<Line> {
         let mut buffered = self.buffered.take().unwrap_or_default();
-        if let Some(last) = buffered.iter().take(self.expected).rposition(|line| hash(line) == self.last) {
-            buffered.drain(..=last);
+        if let Some(last_line_hash) =
+            buffered.iter().take(self.expected).rposition(|line| hash(line) == self.last_line_hash)
+        {
+            buffered.drain(..=last_line_hash);
         }
         buffered
     }
@@ -135,7 +138,7 @@ mod tests {
     #[test]
     fn truncated_log_is_forwarded_in_full() {
         let mut cursor = Cursor::default();
-        [line(1, "a"), line(2, "b")].iter().for_each(|line| cursor.add(line));
+        [line(1, "a"), line(2, "b")].iter().for_each(|line| cursor.advance(line));
         let mut duplicates = DuplicateFilter::new(&cursor);
         assert_eq!(duplicates.push(vec![line(3, "c")]), []);
         assert_eq!(duplicates.finish(), [line(3, "c")]);
@@ -146,7 +149,7 @@ mod tests {
     #[test]
     fn duplicates_are_skipped_when_server_dropped_earlier_lines() {
         let mut cursor = Cursor::default();
-        [line(1, "run 0"), line(2, "run 1")].iter().for_each(|line| cursor.add(line));
+        [line(1, "run 0"), line(2, "run 1")].iter().for_each(|line| cursor.advance(line));
         let mut duplicates = DuplicateFilter::new(&cursor);
         assert_eq!(duplicates.push(vec![line(2, "run 1")]), []);
         assert_eq!(duplicates.finish(), []);
@@ -157,22 +160,22 @@ mod tests {
     proptest! {
         #[test]
         fn each_line_arrives_once_wherever_the_connection_breaks(
-            steps in proptest::collection::vec(-400_000_000_i64..900_000_000, 1..40), cut in 0_usize..40, piece in 1_usize..7,
+            steps in proptest::collection::vec(-400_000_000_i64..900_000_000, 1..40), break_at in 0_usize..40, chunk_size in 1_usize..7,
         ) {
             let mut time = 10 * NANOS;
-            let all: Vec<Line> = steps.iter().enumerate().map(|(n, step)| {
+            let all_lines: Vec<Line> = steps.iter().enumerate().map(|(n, step)| {
                 time += step;
                 line(time, &(n % 3).to_string())
             }).collect();
-            let cut = cut.min(all.len());
+            let break_at = break_at.min(all_lines.len());
             let mut cursor = Cursor::default();
-            all[..cut].iter().for_each(|line| cursor.add(line));
-            let cursor = Cursor::parse(&cursor.text()).unwrap();
-            let replayed: Vec<Line> = all.iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect();
+            all_lines[..break_at].iter().for_each(|line| cursor.advance(line));
+            let cursor = Cursor::parse(&cursor.encode()).unwrap();
+            let replayed: Vec<Line> = all_lines.iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect();
             let mut duplicates = DuplicateFilter::new(&cursor);
-            let mut received: Vec<Line> = replayed.chunks(piece).flat_map(|lines| duplicates.push(lines.to_vec())).collect();
+            let mut received: Vec<Line> = replayed.chunks(chunk_size).flat_map(|lines| duplicates.push(lines.to_vec())).collect();
             received.extend(duplicates.finish());
-            prop_assert_eq!(received, all[cut..].iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect::<Vec<_>>());
+            prop_assert_eq!(received, all_lines[break_at..].iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect::<Vec<_>>());
         }
     }
 }

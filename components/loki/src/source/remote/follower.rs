@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cursor::{Cursor, DuplicateFilter};
 use super::ownership::ForwardPermit;
 use super::watchdog::Watchdog;
-use super::{Batch, Log, Shared};
+use super::{Batch, FollowerContext, RemoteLog};
 
 /// The interval between capacity checks under backpressure.
 const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
@@ -30,7 +30,7 @@ pub(super) struct Follower<L> {
     pub log: L,
     /// The labels of the log's streams.
     pub streams: Vec<Labels>,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<FollowerContext>,
     pub ledger: Arc<Ledger<Cursor>>,
     pub error: Arc<Mutex<String>>,
     /// Whether the log is no longer wanted. Every update, even to the same value, ends a retry backoff.
@@ -51,7 +51,7 @@ enum ReadEnd {
     Removed,
 }
 
-impl<L: Log> Follower<L> {
+impl<L: RemoteLog> Follower<L> {
     /// Runs until the log is gone or no longer wanted, then clears its error.
     pub async fn run(mut self) {
         self.follow().await;
@@ -110,11 +110,11 @@ impl<L: Log> Follower<L> {
     }
 
     async fn read(&mut self, mut open: L::Open, cursor: &mut Cursor, watchdog: &mut Watchdog) -> ReadEnd {
-        watchdog.opened(cursor);
+        watchdog.on_open(cursor);
         let mut duplicates = DuplicateFilter::new(cursor);
         let mut was_removed = false;
         loop {
-            while self.shared.next().capacity(()) != Capacity::Available || self.ledger.is_paused() {
+            while self.shared.outputs().capacity(()) != Capacity::Available || self.ledger.is_paused() {
                 sleep(BACKPRESSURE_RETRY).await;
             }
             let has_error = !watchdog.is_failing() && !self.error.lock().is_empty();
@@ -131,7 +131,8 @@ impl<L: Log> Follower<L> {
             };
             let (batch, is_finished) = match read {
                 Err(_) if !duplicates.is_buffering() && !has_error => {
-                    let Err(error) = watchdog.check(&mut self.log, L::received(&open)).await else {
+                    let Err(error) = watchdog.check(&mut self.log, L::newest_received_time(&open)).await
+                    else {
                         continue;
                     };
                     let labels = self.streams.first().map(Labels::to_string);
@@ -144,7 +145,7 @@ impl<L: Log> Follower<L> {
                 }
                 Err(_) => (duplicates.finish().into(), false),
                 Ok(Ok(Some(batch))) => {
-                    watchdog.received(batch.lines.len());
+                    watchdog.on_lines(batch.lines.len());
                     (Batch { lines: duplicates.push(batch.lines), ..batch }, false)
                 }
                 Ok(Ok(None)) => (duplicates.finish().into(), true),
@@ -180,16 +181,16 @@ impl<L: Log> Follower<L> {
     }
 
     fn forward(&self, batch: &Batch, cursor: &mut Cursor) {
-        if batch.lines.is_empty() && batch.mark.is_none() {
+        if batch.lines.is_empty() && batch.token.is_none() {
             return;
         }
         // The position in a paginated list is known only after the last page.
-        if batch.streams.is_empty() || batch.mark.is_some() {
-            batch.lines.iter().for_each(|line| cursor.add(line));
-            cursor.mark = batch.mark.clone().unwrap_or_default();
+        if batch.streams.is_empty() || batch.token.is_some() {
+            batch.lines.iter().for_each(|line| cursor.advance(line));
+            cursor.token = batch.token.clone().unwrap_or_default();
         }
         let receipt = self.ledger.receipt(cursor.clone());
-        batch.send(&self.shared.next(), &self.streams, &receipt);
+        batch.send(&self.shared.outputs(), &self.streams, &receipt);
         self.shared.lines.inc_by(batch.lines.len() as u64);
         receipt.acknowledge();
     }
@@ -198,7 +199,7 @@ impl<L: Log> Follower<L> {
 /// Waits until the log is no longer wanted.
 async fn wait_for_removal(is_removed: &mut watch::Receiver<bool>) {
     // A dropped sender also means that the log is no longer wanted.
-    let _ = is_removed.wait_for(|wait_for_removal| *wait_for_removal).await;
+    let _ = is_removed.wait_for(|removed| *removed).await;
 }
 
 #[cfg(test)]
@@ -219,9 +220,9 @@ mod tests {
 
     /// An endless log with the lines 0, 1, 2 and so on, one per second.
     #[derive(Clone)]
-    struct Numbers;
+    struct CountingLog;
 
-    impl Log for Numbers {
+    impl RemoteLog for CountingLog {
         type Open = i64;
 
         async fn open(&mut self, from: &Cursor) -> Result<Option<i64>, String> {
@@ -240,9 +241,9 @@ mod tests {
     }
 
     /// The cursor after the lines up to and including `last_line`.
-    fn after(last_line: i64) -> Cursor {
+    fn cursor_after(last_line: i64) -> Cursor {
         let mut cursor = Cursor::default();
-        (0..=last_line).for_each(|number| cursor.add(&line(number)));
+        (0..=last_line).for_each(|number| cursor.advance(&line(number)));
         cursor
     }
 
@@ -278,9 +279,12 @@ mod tests {
             let (ledger, (remove, is_removed)) =
                 (Arc::new(Ledger::new(Cursor::default())), watch::channel(false));
             let follower = Follower {
-                log: Numbers,
+                log: CountingLog,
                 streams: vec![Labels::empty()],
-                shared: Arc::new(Shared { next, lines: IntCounter::new("a", "a").unwrap() }),
+                shared: Arc::new(FollowerContext {
+                    outputs: next,
+                    lines: IntCounter::new("a", "a").unwrap(),
+                }),
                 ledger: ledger.clone(),
                 error: Arc::default(),
                 is_removed,
@@ -313,11 +317,11 @@ mod tests {
         fixture.expect("1").await.acknowledge();
         let pending = fixture.expect("2").await;
         fixture.expect("3").await.acknowledge();
-        assert_eq!(fixture.ledger.acknowledged(), after(1));
+        assert_eq!(fixture.ledger.acknowledged(), cursor_after(1));
         drop(pending);
         fixture.expect("4").await.acknowledge();
         fixture.expect("2").await.acknowledge();
-        assert_eq!(fixture.ledger.acknowledged(), after(2));
+        assert_eq!(fixture.ledger.acknowledged(), cursor_after(2));
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,10 +1,10 @@
 //! The base for components that follow logs stored on a server, such as container logs. A [`Remote`] lists
-//! the logs and a [`Log`] reads one. This module handles positions, reconnects and receipts.
+//! the logs and a [`RemoteLog`] reads one. This module handles positions, reconnects and receipts.
 
 mod cursor;
 mod follower;
-mod following;
 mod ownership;
+mod remote_source;
 #[cfg(test)]
 mod tests;
 mod watchdog;
@@ -23,7 +23,7 @@ use syntax::Block;
 
 use crate::LogsReceiver;
 pub use cursor::Cursor;
-pub use following::RemoteSource;
+pub use remote_source::RemoteSource;
 
 /// A line of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct Batch {
     /// The streams of the lines, if they are not fixed for the whole log.
     pub streams: Vec<Labels>,
     /// The server's position token after the last line, if it supports one.
-    pub mark: Option<Box<str>>,
+    pub token: Option<Box<str>>,
 }
 
 impl From<Vec<Line>> for Batch {
@@ -71,7 +71,7 @@ impl Batch {
     }
 
     /// Returns the index of a stream, and adds the stream if it is new.
-    pub fn stream(&mut self, labels: Labels) -> usize {
+    pub fn stream_index(&mut self, labels: Labels) -> usize {
         self.streams.iter().rposition(|existing| *existing == labels).unwrap_or_else(|| {
             self.streams.push(labels);
             self.streams.len() - 1
@@ -80,7 +80,7 @@ impl Batch {
 }
 
 /// A log stored on a server.
-pub trait Log: Clone + Send + Sync + Sized + 'static {
+pub trait RemoteLog: Clone + Send + Sync + Sized + 'static {
     /// An open stream of the log.
     type Open: Send;
 
@@ -97,13 +97,13 @@ pub trait Log: Clone + Send + Sync + Sized + 'static {
     }
 
     /// The time of the newest line that the stream has yielded or filtered out.
-    fn received(_open: &Self::Open) -> Option<i64> {
+    fn newest_received_time(_open: &Self::Open) -> Option<i64> {
         None
     }
 
     /// Requests the time of the log's newest line, to detect a stalled stream. `None` if it is unknown; an
     /// error if the server is unreachable.
-    fn newest(&mut self) -> impl Future<Output = Result<Option<i64>, String>> + Send {
+    fn fetch_newest_time(&mut self) -> impl Future<Output = Result<Option<i64>, String>> + Send {
         ready(Ok(None))
     }
 
@@ -139,7 +139,7 @@ pub trait Remote: Sized + Send + 'static {
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
     /// The type of its logs.
-    type Log: Log;
+    type RemoteLog: RemoteLog;
 
     /// The Kubernetes permissions that the component needs.
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
@@ -168,11 +168,11 @@ pub trait Remote: Sized + Send + 'static {
         &mut self,
         arguments: &Self::Arguments,
         target_errors: &mut Vec<String>,
-    ) -> Result<Vec<LogTarget<Self::Log>>, String>;
+    ) -> Result<Vec<LogTarget<Self::RemoteLog>>, String>;
 
     /// Whether running followers can continue with the new arguments. The set of logs and their labels are
     /// compared separately.
-    fn can_reuse_followers(previous: &Self::Arguments, now: &Self::Arguments) -> bool;
+    fn can_reuse_followers(previous: &Self::Arguments, current: &Self::Arguments) -> bool;
 
     /// Waits until the set of logs may have changed without new arguments. Cancel-safe.
     fn changed(&mut self) -> impl Future<Output = ()> + Send {
@@ -201,13 +201,13 @@ pub trait Remote: Sized + Send + 'static {
 }
 
 /// State shared by the followers of a component.
-pub(crate) struct Shared {
-    next: ArcSwap<Fanout<Logs>>,
+pub(crate) struct FollowerContext {
+    outputs: ArcSwap<Fanout<Logs>>,
     lines: IntCounter,
 }
 
-impl Shared {
-    fn next(&self) -> Guard<Arc<Fanout<Logs>>> {
-        self.next.load()
+impl FollowerContext {
+    fn outputs(&self) -> Guard<Arc<Fanout<Logs>>> {
+        self.outputs.load()
     }
 }

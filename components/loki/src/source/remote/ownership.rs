@@ -28,7 +28,7 @@ pub(super) struct LogOwnership {
     /// The log, its lease and its first slot on this node.
     leases: HashMap<u64, (String, Lease, u64)>,
     /// When this node lost each log without a handover.
-    lost: HashMap<u64, u64>,
+    lost_at: HashMap<u64, u64>,
 }
 
 /// The permission to forward the lines of a log.
@@ -50,7 +50,7 @@ impl ForwardPermit {
     }
 }
 
-fn spec(key: &str) -> KeySpec {
+fn key_spec(key: &str) -> KeySpec {
     KeySpec { key: xxh3_64(key.as_bytes()), interval_ms: SLOT_MS }
 }
 
@@ -63,12 +63,12 @@ impl LogOwnership {
             claims: None,
             keys: HashMap::new(),
             leases: HashMap::new(),
-            lost: HashMap::new(),
+            lost_at: HashMap::new(),
         }
     }
 
     /// Sets the discovered logs. If `is_clustered` is set, they are distributed across the cluster.
-    pub fn set<'a>(&mut self, is_clustered: bool, keys: impl Iterator<Item = &'a str>) {
+    pub fn set_logs<'a>(&mut self, is_clustered: bool, keys: impl Iterator<Item = &'a str>) {
         let cluster = if is_clustered { self.cluster.as_ref() } else { None };
         let Some(cluster) = cluster else {
             self.claims = None;
@@ -76,14 +76,14 @@ impl LogOwnership {
             return;
         };
         let claims = self.claims.get_or_insert_with(|| cluster.claims(&self.id));
-        self.keys = keys.map(|key| (spec(key).key, key.to_owned())).collect();
-        self.lost.retain(|key, _| self.keys.contains_key(key));
-        claims.set_keys(self.keys.values().map(|key| spec(key)).collect());
+        self.keys = keys.map(|key| (key_spec(key).key, key.to_owned())).collect();
+        self.lost_at.retain(|key, _| self.keys.contains_key(key));
+        claims.set_keys(self.keys.values().map(|key| key_spec(key)).collect());
     }
 
     /// Whether this node follows a log.
     pub fn is_owned(&self, key: &str) -> bool {
-        self.claims.is_none() || self.leases.contains_key(&spec(key).key)
+        self.claims.is_none() || self.leases.contains_key(&key_spec(key).key)
     }
 
     /// Waits for the next ownership change. Cancel-safe.
@@ -108,8 +108,8 @@ impl LogOwnership {
     pub fn release(&mut self, stop: &StopEvent) -> Option<String> {
         let (key, ..) = self.leases.remove(&stop.key)?;
         match (&stop.handover, &self.claims) {
-            (None, Some(claims)) => self.lost.insert(stop.key, claims.clock().now().wall_ms),
-            _ => self.lost.remove(&stop.key),
+            (None, Some(claims)) => self.lost_at.insert(stop.key, claims.clock().now().wall_ms),
+            _ => self.lost_at.remove(&stop.key),
         };
         Some(key)
     }
@@ -129,7 +129,7 @@ impl LogOwnership {
             _ => return None, // no previous owner
         };
         // This node was the last owner and may have been lagging, so its own position is the most accurate.
-        if self.lost.get(&start.key).is_some_and(|lost| owned_until <= lost + SLOT_MS) {
+        if self.lost_at.get(&start.key).is_some_and(|lost_at| owned_until <= lost_at + SLOT_MS) {
             return None;
         }
         let estimate = (owned_until.saturating_sub(UNCERTAINTY_MS) / 1000) as i64;
@@ -141,12 +141,12 @@ impl LogOwnership {
 
     pub fn permit(&self, key: &str) -> Option<ForwardPermit> {
         let claims = self.claims.as_ref()?;
-        let (_, lease, first_slot) = self.leases.get(&spec(key).key)?.clone();
+        let (_, lease, first_slot) = self.leases.get(&key_spec(key).key)?.clone();
         Some(ForwardPermit {
             lease,
             first_slot,
             clock: claims.clock().clone(),
-            slots: claims.slots(spec(key)),
+            slots: claims.slots(key_spec(key)),
         })
     }
 }
@@ -161,9 +161,9 @@ mod tests {
         tokio::time::pause();
         let clock = Clock::virtual_from(std::time::Duration::from_secs(1000));
         let mut claims = Claims::standalone_with("logs", clock.clone());
-        claims.set_keys(vec![spec("log")]);
+        claims.set_keys(vec![key_spec("log")]);
         let Some(ClaimEvent::Start(start)) = claims.next_event().await else { panic!("no start event") };
-        let slots = claims.slots(spec("log"));
+        let slots = claims.slots(key_spec("log"));
         let permit = ForwardPermit { lease: start.lease, first_slot: start.first_slot, clock, slots };
         assert!(permit.is_granted());
         claims.set_keys(Vec::new());

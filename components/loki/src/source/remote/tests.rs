@@ -17,7 +17,7 @@ use super::*;
 const SECOND: i64 = 1_000_000_000;
 
 #[derive(Default)]
-struct Server {
+struct MockServerState {
     lines: Vec<Line>,
     /// The time of the newest record, if that is not a whole line.
     partial: Option<i64>,
@@ -31,9 +31,9 @@ struct Server {
 
 /// Each stream delivers the lines that exist when it is opened, and then stalls.
 #[derive(Clone, Default)]
-struct StallingLog(Arc<Mutex<Server>>);
+struct StallingLog(Arc<Mutex<MockServerState>>);
 
-impl Log for StallingLog {
+impl RemoteLog for StallingLog {
     type Open = (Vec<Line>, Option<i64>);
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
@@ -50,11 +50,11 @@ impl Log for StallingLog {
         Ok(Some(std::mem::take(lines).into()))
     }
 
-    fn received(open: &Self::Open) -> Option<i64> {
+    fn newest_received_time(open: &Self::Open) -> Option<i64> {
         open.1
     }
 
-    async fn newest(&mut self) -> Result<Option<i64>, String> {
+    async fn fetch_newest_time(&mut self) -> Result<Option<i64>, String> {
         self.0.lock().checks += 1;
         if self.0.lock().is_hung {
             return pending().await;
@@ -72,7 +72,7 @@ fn follower<L>(log: L, lines: &CollectedLines, is_removed: &watch::Sender<bool>)
     Follower {
         log,
         streams: vec![[("job", "a")].into_iter().collect()],
-        shared: Arc::new(Shared { next, lines: IntCounter::new("a", "a").unwrap() }),
+        shared: Arc::new(FollowerContext { outputs: next, lines: IntCounter::new("a", "a").unwrap() }),
         ledger: Arc::new(Ledger::new(Cursor::default())),
         error: Arc::default(),
         is_removed: is_removed.subscribe(),
@@ -85,16 +85,16 @@ struct Fixture {
     log: StallingLog,
     lines: CollectedLines,
     error: Arc<Mutex<String>>,
-    _wanted: watch::Sender<bool>,
+    _is_removed: watch::Sender<bool>,
 }
 
 impl Fixture {
     /// Follows a log with two lines, and waits for them.
     async fn start() -> Self {
-        let (lines, wanted) = (CollectedLines::default(), watch::Sender::new(false));
-        let follower = follower(StallingLog::default(), &lines, &wanted);
+        let (lines, is_removed) = (CollectedLines::default(), watch::Sender::new(false));
+        let follower = follower(StallingLog::default(), &lines, &is_removed);
         let fixture =
-            Self { log: follower.log.clone(), lines, error: follower.error.clone(), _wanted: wanted };
+            Self { log: follower.log.clone(), lines, error: follower.error.clone(), _is_removed: is_removed };
         fixture.write();
         fixture.write();
         tokio::spawn(follower.run());
@@ -168,7 +168,7 @@ async fn a_stream_that_does_not_recover_is_reported_until_it_does() {
 #[derive(Clone, Default)]
 struct WaitingLog(Arc<Mutex<bool>>);
 
-impl Log for WaitingLog {
+impl RemoteLog for WaitingLog {
     type Open = Option<Line>;
 
     async fn open(&mut self, _: &Cursor) -> Result<Option<Self::Open>, String> {
@@ -184,12 +184,13 @@ impl Log for WaitingLog {
 
 #[tokio::test(start_paused = true)]
 async fn discovery_update_ends_backoff_of_a_waiting_container() {
-    let (log, lines, wanted) = (WaitingLog::default(), CollectedLines::default(), watch::Sender::new(false));
-    tokio::spawn(follower(log.clone(), &lines, &wanted).run());
+    let (log, lines, is_removed) =
+        (WaitingLog::default(), CollectedLines::default(), watch::Sender::new(false));
+    tokio::spawn(follower(log.clone(), &lines, &is_removed).run());
     // The next retry is due at 61 s.
     sleep(Duration::from_secs(40)).await;
     *log.0.lock() = true;
-    wanted.send_replace(false);
+    is_removed.send_replace(false);
     sleep(Duration::from_secs(1)).await;
     assert_eq!(lines.len(), 1);
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{Cursor, Log};
+use super::{Cursor, RemoteLog};
 
 /// How long a stream may be silent before it is checked. The interval doubles after each check that finds
 /// no stall, and shrinks with each line, so that quiet logs cause few requests.
@@ -17,7 +17,7 @@ const MAX_INTERVAL: Duration = Duration::from_secs(120);
 /// The timeout of a check.
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a line that a check has found may take to arrive on the stream.
-const GRACE: Duration = Duration::from_secs(2);
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The state of the checks of one log. Times are in nanoseconds since the epoch.
 #[derive(Debug)]
@@ -41,13 +41,13 @@ impl Default for Watchdog {
 
 impl Watchdog {
     /// Records that a stream was opened at `from`.
-    pub fn opened(&mut self, from: &Cursor) {
+    pub fn on_open(&mut self, from: &Cursor) {
         self.since = from.since().saturating_mul(1_000_000_000);
         self.expected = None;
     }
 
     /// Records that the stream has delivered lines.
-    pub fn received(&mut self, lines: usize) {
+    pub fn on_lines(&mut self, lines: usize) {
         (self.expected, self.is_failing) = (None, false);
         self.interval = self.interval.mul_f64(0.9_f64.powi(lines.min(64) as i32)).max(MIN_INTERVAL);
     }
@@ -55,7 +55,11 @@ impl Watchdog {
     /// How long to wait for lines before calling [`Self::check`].
     pub fn timeout(&self) -> Duration {
         // The jitter spreads the checks of streams that were opened together.
-        if self.expected.is_some() { GRACE } else { self.interval.mul_f64(rand::random_range(0.8..1.0)) }
+        if self.expected.is_some() {
+            GRACE_PERIOD
+        } else {
+            self.interval.mul_f64(rand::random_range(0.8..1.0))
+        }
     }
 
     /// Whether a stream that is merely open does not prove that the log works.
@@ -63,30 +67,30 @@ impl Watchdog {
         self.is_failing
     }
 
-    /// Checks a silent stream. `received` is the time of its newest line.
+    /// Checks a silent stream. `on_lines` is the time of its newest line.
     ///
     /// # Errors
     /// The stream must be reopened. The message is empty unless the component's health should show it.
-    pub async fn check<L: Log>(&mut self, log: &mut L, received: Option<i64>) -> Result<(), String> {
+    pub async fn check<L: RemoteLog>(&mut self, log: &mut L, on_lines: Option<i64>) -> Result<(), String> {
         let since = self.since;
-        let is_missing = |time: &i64| *time >= since && received.is_none_or(|received| received < *time);
+        let is_missing = |time: &i64| *time >= since && on_lines.is_none_or(|on_lines| on_lines < *time);
         if let Some(expected) = self.expected.take() {
             if !is_missing(&expected) {
                 return Ok(());
             }
-            self.is_failing = self.reopened_for.replace(expected).is_some() && received.is_none();
+            self.is_failing = self.reopened_for.replace(expected).is_some() && on_lines.is_none();
             self.interval = MIN_INTERVAL;
             let message = "the log stream delivers no lines although the server has newer ones; reconnecting";
             return Err(if self.is_failing { message.to_owned() } else { String::new() });
         }
         // Boxed, so that the task of each followed log does not reserve memory for a request.
-        let newest = timeout(TIMEOUT, Box::pin(log.newest())).await;
+        let newest = timeout(TIMEOUT, Box::pin(log.fetch_newest_time())).await;
         let newest = newest.unwrap_or_else(|_| Err(format!("the server did not respond within {TIMEOUT:?}")));
-        self.is_failing = newest.is_err() || (self.is_failing && received.is_none());
+        self.is_failing = newest.is_err() || (self.is_failing && on_lines.is_none());
         // The last part of an unfinished or split line can be newer than every line that a stream yields.
         // Reopening does not change that, so it is tried only once.
-        let is_futile = |time: &i64| received.is_some() && self.reopened_for == Some(*time);
-        self.expected = newest?.filter(|time| is_missing(time) && !is_futile(time));
+        let already_reopened = |time: &i64| on_lines.is_some() && self.reopened_for == Some(*time);
+        self.expected = newest?.filter(|time| is_missing(time) && !already_reopened(time));
         if self.expected.is_none() {
             self.is_failing = false;
             self.interval = (self.interval * 2).min(MAX_INTERVAL);

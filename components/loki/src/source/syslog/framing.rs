@@ -19,14 +19,14 @@ pub(super) fn next(buffer: &mut BytesMut, delimiter: u8, is_raw: bool) -> Option
         buffer.advance(header);
         return Some(buffer.split_to(length).freeze());
     }
-    let line =
+    let line_end =
         memchr::memchr(delimiter, buffer).or_else(|| (buffer.len() >= MAX_MESSAGE).then_some(MAX_MESSAGE))?;
-    Some(buffer.split_to(line).freeze())
+    Some(buffer.split_to(line_end).freeze())
 }
 
 /// Splits a datagram into messages. It should hold one, but some senders include several lines, each with its
 /// own priority.
-pub(super) fn messages(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(super) fn split_datagram(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
     let starts_message = |at: &usize| {
         let digits = datagram[at + 1..].iter().skip(1).take_while(|byte| byte.is_ascii_digit()).count();
         datagram[at + 1..].first() == Some(&b'<')
@@ -62,8 +62,8 @@ mod tests {
     #[test]
     fn octet_counted_and_delimited_framing_can_be_mixed() {
         let mut buffer = BytesMut::from("7 <13>a\nb<13>c d\r\n\0<1>e\n5 <2>f9 <3>");
-        let messages: Vec<Bytes> = std::iter::from_fn(|| next(&mut buffer, b'\n', false)).collect();
-        assert_eq!(messages, ["<13>a\nb", "<13>c d\r", "<1>e", "<2>f9"].map(Bytes::from));
+        let split_datagram: Vec<Bytes> = std::iter::from_fn(|| next(&mut buffer, b'\n', false)).collect();
+        assert_eq!(split_datagram, ["<13>a\nb", "<13>c d\r", "<1>e", "<2>f9"].map(Bytes::from));
         assert_eq!(buffer, " <3>".trim());
         assert_eq!(
             next(&mut BytesMut::from(&vec![b'x'; MAX_MESSAGE + 1][..]), b'\n', false).unwrap().len(),
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn datagrams_may_have_several_messages_or_several_lines() {
         let split = |datagram: &str| {
-            messages(datagram.as_bytes())
+            split_datagram(datagram.as_bytes())
                 .map(|part| String::from_utf8_lossy(part).into_owned())
                 .collect::<Vec<_>>()
         };
@@ -84,16 +84,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn messages_are_reassembled_from_any_chunking(texts in proptest::collection::vec("<[0-9]{1,2}>[a-z 0-9]{0,20}", 1..9), size in 1_usize..9, counts in any::<bool>()) {
+        fn messages_are_reassembled_from_any_chunking(texts in proptest::collection::vec("<[0-9]{1,2}>[a-z 0-9]{0,20}", 1..9), size in 1_usize..9, is_octet_counted in any::<bool>()) {
             let stream: String = texts.iter().map(|text| {
-                if counts { format!("{} {text}", text.len()) } else { format!("{text}\n") }
+                if is_octet_counted { format!("{} {text}", text.len()) } else { format!("{text}\n") }
             }).collect();
-            let (mut buffer, mut messages) = (BytesMut::new(), Vec::new());
+            let (mut buffer, mut split_datagram) = (BytesMut::new(), Vec::new());
             for piece in stream.as_bytes().chunks(size) {
                 buffer.extend_from_slice(piece);
-                messages.extend(std::iter::from_fn(|| next(&mut buffer, b'\n', false)));
+                split_datagram.extend(std::iter::from_fn(|| next(&mut buffer, b'\n', false)));
             }
-            prop_assert_eq!(messages, texts.into_iter().map(Bytes::from).collect::<Vec<_>>());
+            prop_assert_eq!(split_datagram, texts.into_iter().map(Bytes::from).collect::<Vec<_>>());
         }
     }
 }

@@ -16,7 +16,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::arguments::{Listener, Protocol};
 use super::framing;
-use super::intake::Intake;
+use super::processor::MessageProcessor;
 use crate::source::remote::Batch;
 
 /// The maximum number of concurrent connections, as in `net::server`.
@@ -40,27 +40,28 @@ impl Drop for RunningListener {
 }
 
 impl RunningListener {
-    pub fn start(listener: &Listener, intake: &Arc<Intake>) -> Result<Self, String> {
-        let failed = |error: std::io::Error| {
+    pub fn start(listener: &Listener, processor: &Arc<MessageProcessor>) -> Result<Self, String> {
+        let listen_error = |error: std::io::Error| {
             format!(
                 "failed to listen on {}: {error}; set listener > address to a free address of this machine",
                 listener.address
             )
         };
-        let shared = (Arc::new(listener.clone()), intake.clone());
+        let shared = (Arc::new(listener.clone()), processor.clone());
         let (address, task) = match listener.protocol {
             Protocol::Tcp => {
                 let tls = listener.tls().as_ref().map(TlsSource::new).transpose();
                 let tls = tls.map_err(|error| error.to_string())?.map(Arc::new);
-                let socket = listen(&listener.address).and_then(TcpListener::from_std).map_err(failed)?;
+                let socket =
+                    listen(&listener.address).and_then(TcpListener::from_std).map_err(listen_error)?;
                 (socket.local_addr(), component::spawn(accept(socket, tls, shared)))
             }
             Protocol::Udp => {
-                let socket = DatagramSocket::listen(&listener.address).map_err(failed)?;
+                let socket = DatagramSocket::listen(&listener.address).map_err(listen_error)?;
                 (socket.address(), component::spawn(receive(socket, shared)))
             }
         };
-        Ok(Self { listener: listener.clone(), address: address.map_err(failed)?, task })
+        Ok(Self { listener: listener.clone(), address: address.map_err(listen_error)?, task })
     }
 
     /// Stops the listener, and waits until its address is released.
@@ -70,72 +71,77 @@ impl RunningListener {
     }
 }
 
-type Shared = (Arc<Listener>, Arc<Intake>);
+type ListenerContext = (Arc<Listener>, Arc<MessageProcessor>);
 
-async fn accept(socket: TcpListener, tls: Option<Arc<TlsSource>>, shared: Shared) {
+async fn accept(socket: TcpListener, tls: Option<Arc<TlsSource>>, shared: ListenerContext) {
     let mut connections = JoinSet::new();
     let mut acceptor = Acceptor::new(socket, Traffic::Stream);
     loop {
-        let (stream, from) = acceptor.accept(MAX_CONNECTIONS).await;
+        let (stream, peer) = acceptor.accept(MAX_CONNECTIONS).await;
         while connections.try_join_next().is_some() {}
-        connections.spawn(component::supervised(serve(stream, from, tls.clone(), shared.clone())));
+        connections.spawn(component::supervised(serve(stream, peer, tls.clone(), shared.clone())));
     }
 }
 
-async fn serve(stream: AdmittedStream, from: SocketAddr, tls: Option<Arc<TlsSource>>, shared: Shared) {
-    let from = canonical(from).ip();
-    let Some(tls) = tls else { return read(stream, from, shared).await };
-    let (config, stale) = tls.current();
-    if let Some(error) = stale {
+async fn serve(
+    stream: AdmittedStream,
+    peer: SocketAddr,
+    tls: Option<Arc<TlsSource>>,
+    shared: ListenerContext,
+) {
+    let peer = canonical(peer).ip();
+    let Some(tls) = tls else { return read(stream, peer, shared).await };
+    let (config, reload_error) = tls.current();
+    if let Some(error) = reload_error {
         tracing::warn!(%error, "failed to reload the TLS configuration; keeping the previous one");
     }
     match timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(config).accept(stream)).await {
-        Ok(Ok(stream)) => read(stream, from, shared).await,
-        Ok(Err(error)) => tracing::debug!(%from, %error, "TLS handshake failed"),
-        Err(_) => tracing::debug!(%from, "TLS handshake timed out"),
+        Ok(Ok(stream)) => read(stream, peer, shared).await,
+        Ok(Err(error)) => tracing::debug!(%peer, %error, "TLS handshake failed"),
+        Err(_) => tracing::debug!(%peer, "TLS handshake timed out"),
     }
 }
 
-async fn read(mut stream: impl AsyncRead + Unpin, from: IpAddr, (listener, intake): Shared) {
+async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, (listener, processor): ListenerContext) {
     let mut buffer = BytesMut::new();
     let throttle = Throttle::default();
     loop {
-        intake.wait_for_capacity(&throttle).await;
+        processor.wait_for_capacity(&throttle).await;
         buffer.reserve(READ_BYTES);
         let read = timeout(listener.idle_timeout, stream.read_buf(&mut buffer)).await;
         let is_closed = !matches!(read, Ok(Ok(length)) if length > 0);
         let mut batch = Batch::default();
-        let sender = intake.sender(from).await;
+        let sender = processor.sender_labels(peer).await;
         while let Some(message) = framing::next(&mut buffer, listener.delimiter(), listener.is_raw()) {
-            intake.too_long.add(u64::from(message.len() == framing::MAX_MESSAGE));
-            intake.add(&listener, &sender, &message, &mut batch);
-            intake.forward_if_full(&mut batch, Some(&throttle));
+            processor.too_long.add(u64::from(message.len() == framing::MAX_MESSAGE));
+            processor.add(&listener, &sender, &message, &mut batch);
+            processor.forward_if_full(&mut batch, Some(&throttle));
         }
         if is_closed && !buffer.is_empty() {
-            intake.add(&listener, &sender, &buffer, &mut batch); // may lack a delimiter
+            processor.add(&listener, &sender, &buffer, &mut batch); // may lack a delimiter
         }
-        intake.forward(&batch, Some(&throttle));
+        processor.forward(&batch, Some(&throttle));
         if is_closed {
             return;
         }
     }
 }
 
-async fn receive(mut socket: DatagramSocket, (listener, intake): Shared) {
+async fn receive(mut socket: DatagramSocket, (listener, processor): ListenerContext) {
     loop {
         let datagrams = socket.next().await;
-        if !intake.has_capacity() {
-            intake.dropped.add(datagrams.len() as u64);
+        if !processor.has_capacity() {
+            processor.dropped.add(datagrams.len() as u64);
             continue;
         }
         let mut batch = Batch::default();
-        let senders = intake.senders(datagrams.iter().map(|(from, _)| *from)).await;
-        for (from, datagram) in &datagrams {
-            for message in framing::messages(datagram) {
-                intake.add(&listener, &senders[from], message, &mut batch);
-                intake.forward_if_full(&mut batch, None);
+        let senders = processor.labels_by_sender(datagrams.iter().map(|(peer, _)| *peer)).await;
+        for (peer, datagram) in &datagrams {
+            for message in framing::split_datagram(datagram) {
+                processor.add(&listener, &senders[peer], message, &mut batch);
+                processor.forward_if_full(&mut batch, None);
             }
         }
-        intake.forward(&batch, None);
+        processor.forward(&batch, None);
     }
 }

@@ -39,7 +39,7 @@ pub(super) struct Message<'a> {
     pub counter: &'a str,
     pub sequence: &'a str,
     /// Structured data: element, name and value.
-    pub data: Vec<(&'a str, &'a str, Cow<'a, str>)>,
+    pub structured_data: Vec<(&'a str, &'a str, Cow<'a, str>)>,
     pub text: &'a str,
 }
 
@@ -85,7 +85,7 @@ impl<'a> Message<'a> {
             self.time = Some(rfc3339(time)?);
         }
         let (data, text) = parse_structured_data(words.next()?)?;
-        (self.host, self.app, self.process, self.id, self.data) = (host, app, process, id, data);
+        (self.host, self.app, self.process, self.id, self.structured_data) = (host, app, process, id, data);
         self.is_rfc5424 = true;
         self.text = text.strip_prefix('\u{feff}').unwrap_or(text);
         Some(())
@@ -95,13 +95,16 @@ impl<'a> Message<'a> {
     fn parse_rfc3164(&mut self, text: &'a str, now: i64) {
         let (counter, rest) = split_number(text);
         let (sequence, rest) = split_number(rest);
-        let timed = |rest: &'a str| split_timestamp(rest.trim_start_matches(['*', '.']), now);
-        let named = || {
+        let parse_timestamp = |rest: &'a str| split_timestamp(rest.trim_start_matches(['*', '.']), now);
+        let parse_host_and_timestamp = || {
             let (host, rest) = rest.split_once(": ")?;
-            (!host.contains(' ')).then_some((host, timed(rest)?))
+            (!host.contains(' ')).then_some((host, parse_timestamp(rest)?))
         };
-        let (host, (time, rest)) = match timed(rest).map(|timed| ("", timed)).or_else(named) {
-            Some(found) => found,
+        let (host, (time, rest)) = match parse_timestamp(rest)
+            .map(|parse_timestamp| ("", parse_timestamp))
+            .or_else(parse_host_and_timestamp)
+        {
+            Some(parsed) => parsed,
             None if counter.is_empty() => return self.parse_tag(text),
             None => {
                 // Devices without a clock send their uptime.
@@ -176,8 +179,8 @@ fn split_timestamp(text: &str, now: i64) -> Option<(i64, &str)> {
     }
     let month = MONTHS.iter().position(|month| text.starts_with(month))? as i8 + 1;
     let (day, rest) = text.get(3..)?.strip_prefix(' ')?.trim_start().split_once(' ')?;
-    let dated = rest.split_once(' ').filter(|(year, _)| year.len() == 4);
-    let (year, rest) = match dated.and_then(|(year, rest)| Some((year.parse::<i16>().ok()?, rest))) {
+    let with_year = rest.split_once(' ').filter(|(year, _)| year.len() == 4);
+    let (year, rest) = match with_year.and_then(|(year, rest)| Some((year.parse::<i16>().ok()?, rest))) {
         Some((year, rest)) => (Some(year), rest),
         None => (None, rest),
     };
@@ -227,23 +230,23 @@ fn parse_structured_data(mut text: &str) -> Option<(Elements<'_>, &str)> {
 fn parse_param_value(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let mut is_escaped = false;
     let end = text.bytes().position(|byte| {
-        let ends = byte == b'"' && !is_escaped;
+        let is_closing_quote = byte == b'"' && !is_escaped;
         is_escaped = byte == b'\\' && !is_escaped;
-        ends
+        is_closing_quote
     })?;
     let (value, rest) = (&text[..end], &text[end + 1..]);
     if !value.contains('\\') {
         return Some((value.into(), rest));
     }
-    let mut plain = String::with_capacity(value.len());
+    let mut unescaped = String::with_capacity(value.len());
     let mut chars = value.chars().peekable();
     while let Some(char) = chars.next() {
         match chars.peek() {
-            Some('"' | '\\' | ']') if char == '\\' => plain.extend(chars.next()),
-            _ => plain.push(char),
+            Some('"' | '\\' | ']') if char == '\\' => unescaped.extend(chars.next()),
+            _ => unescaped.push(char),
         }
     }
-    Some((plain.into(), rest))
+    Some((unescaped.into(), rest))
 }
 
 #[cfg(test)]
@@ -274,7 +277,7 @@ mod tests {
             ("mymachine.example.com", "evntslog", "12", "ID47")
         );
         let data: Vec<String> =
-            message.data.iter().map(|(id, name, value)| format!("{id} {name} {value}")).collect();
+            message.structured_data.iter().map(|(id, name, value)| format!("{id} {name} {value}")).collect();
         assert_eq!(data, ["exampleSDID@32473 iut 3", "exampleSDID@32473 eventSource a\"]b\\c"]);
         assert_eq!(message.text, "An application event");
         let message = Message::parse("<0>1 - - - - - -", NOW);

@@ -2,9 +2,9 @@
 
 mod arguments;
 mod framing;
-mod intake;
 mod listener;
 mod message;
+mod processor;
 
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ use tokio::time::{Duration, interval};
 
 pub use arguments::Arguments;
 use arguments::Protocol;
-use intake::Intake;
 use listener::RunningListener;
+use processor::MessageProcessor;
 
 /// How often health is updated.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,8 +26,8 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 /// The component's state.
 pub struct Syslog {
     arguments: Arguments,
-    intake: Arc<Intake>,
-    listening: Vec<RunningListener>,
+    processor: Arc<MessageProcessor>,
+    listeners: Vec<RunningListener>,
     /// Why the last arguments were rejected.
     update_error: Option<String>,
 }
@@ -53,7 +53,11 @@ impl Component for Syslog {
     type Exports = NoExports;
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
-        if arguments.listener.iter().any(|one| one.tls().is_some() && one.protocol == Protocol::Udp) {
+        if arguments
+            .listener
+            .iter()
+            .any(|listener| listener.tls().is_some() && listener.protocol == Protocol::Udp)
+        {
             tracing::warn!(
                 "tls_config has no effect with protocol = \"udp\"; messages are received unencrypted"
             );
@@ -72,7 +76,7 @@ impl Component for Syslog {
             "collector_source_syslog_dropped_datagrams_total",
             "Datagrams dropped because of downstream backpressure.",
         )?;
-        let intake = Arc::new(Intake {
+        let processor = Arc::new(MessageProcessor {
             outputs: ArcSwap::from_pointee(outputs),
             rules: ArcSwap::from_pointee(arguments.relabel_rules.clone()),
             entries: counter(
@@ -93,13 +97,16 @@ impl Component for Syslog {
                 "dropped syslog datagrams because the pipeline is full",
             ),
             too_long: limit("message_size", "split a syslog message that is longer than 1 MiB"),
-            too_much_data: limit("structured_data", "ignored structured data that is too large for labels"),
+            structured_data_too_large: limit(
+                "structured_data",
+                "ignored structured data that is too large for labels",
+            ),
             resolver: Default::default(),
-            names: Default::default(),
+            hostnames: Default::default(),
         });
-        let start = |listener| RunningListener::start(listener, &intake).map_err(BuildError::new);
-        let listening = arguments.listener.iter().map(start).collect::<Result<_, _>>()?;
-        Ok((Self { arguments, intake, listening, update_error: None }, NoExports {}))
+        let start = |listener| RunningListener::start(listener, &processor).map_err(BuildError::new);
+        let listeners = arguments.listener.iter().map(start).collect::<Result<_, _>>()?;
+        Ok((Self { arguments, processor, listeners, update_error: None }, NoExports {}))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
@@ -114,16 +121,16 @@ impl Component for Syslog {
                             context.health().get().message
                         });
                     }
-                    Event::Debug(reply) => reply.send(&self.info()),
+                    Event::Debug(reply) => reply.send(&self.debug_info()),
                     Event::Stop(_) => break,
                 },
-                _ = health_ticks.tick() => self.report(context.setup()),
+                _ = health_ticks.tick() => self.report_health(context.setup()),
             }
         }
-        for listening in self.listening {
-            listening.stop().await;
+        for listeners in self.listeners {
+            listeners.stop().await;
         }
-        self.intake.outputs.load().for_each_queue((), |queue| queue.flush());
+        self.processor.outputs.load().for_each_queue((), |queue| queue.flush());
         Ok(())
     }
 }
@@ -132,14 +139,14 @@ impl Syslog {
     /// Applies new arguments. If a listener cannot start, the previous arguments stay in effect.
     async fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), String> {
         let outputs = Fanout::new(arguments.forward_to.clone(), setup).map_err(|error| error.to_string())?;
-        let outputs = self.intake.outputs.swap(Arc::new(outputs));
-        let rules = self.intake.rules.swap(Arc::new(arguments.relabel_rules.clone()));
+        let outputs = self.processor.outputs.swap(Arc::new(outputs));
+        let rules = self.processor.rules.swap(Arc::new(arguments.relabel_rules.clone()));
         let Err(error) = self.listen(&arguments).await else {
             self.arguments = arguments;
             return Ok(());
         };
-        self.intake.outputs.store(outputs);
-        self.intake.rules.store(rules);
+        self.processor.outputs.store(outputs);
+        self.processor.rules.store(rules);
         if let Err(error) = self.listen(&self.arguments.clone()).await {
             setup.supervisor().fail(format!("cannot restore the previous listeners: {error}"));
         }
@@ -148,27 +155,27 @@ impl Syslog {
 
     /// Starts and stops listeners. Unchanged listeners keep their connections.
     async fn listen(&mut self, arguments: &Arguments) -> Result<(), String> {
-        let (unchanged, removed): (Vec<_>, Vec<_>) = std::mem::take(&mut self.listening)
+        let (unchanged, removed): (Vec<_>, Vec<_>) = std::mem::take(&mut self.listeners)
             .into_iter()
-            .partition(|listening| arguments.listener.contains(&listening.listener));
-        self.listening = unchanged;
-        for listening in removed {
-            listening.stop().await;
+            .partition(|listeners| arguments.listener.contains(&listeners.listener));
+        self.listeners = unchanged;
+        for listeners in removed {
+            listeners.stop().await;
         }
         for listener in &arguments.listener {
-            if !self.listening.iter().any(|listening| listening.listener == *listener) {
-                self.listening.push(RunningListener::start(listener, &self.intake)?);
+            if !self.listeners.iter().any(|listeners| listeners.listener == *listener) {
+                self.listeners.push(RunningListener::start(listener, &self.processor)?);
             }
         }
         Ok(())
     }
 
-    fn report(&self, setup: &Setup) {
+    fn report_health(&self, setup: &Setup) {
         let addresses: Vec<String> =
-            self.listening.iter().map(|listening| listening.address.to_string()).collect();
+            self.listeners.iter().map(|listeners| listeners.address.to_string()).collect();
         match &self.update_error {
             Some(error) => setup.health().unhealthy(error.clone()),
-            None if !self.intake.has_capacity() => {
+            None if !self.processor.has_capacity() => {
                 setup.health().unhealthy(
                     "a downstream component is full: datagrams are dropped and connections are paused",
                 );
@@ -177,12 +184,12 @@ impl Syslog {
         }
     }
 
-    fn info(&self) -> DebugInfo {
-        let info = |listening: &RunningListener| ListenerInfo {
+    fn debug_info(&self) -> DebugInfo {
+        let debug_info = |listeners: &RunningListener| ListenerInfo {
             ready: true,
-            listen_address: listening.address.to_string(),
+            listen_address: listeners.address.to_string(),
         };
-        DebugInfo { listeners_info: self.listening.iter().map(info).collect() }
+        DebugInfo { listeners_info: self.listeners.iter().map(debug_info).collect() }
     }
 }
 

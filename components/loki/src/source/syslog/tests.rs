@@ -50,7 +50,7 @@ const TCP_AND_UDP: &str = "listener {\naddress = \"127.0.0.1:0\"\nlabels = {a = 
 #[tokio::test]
 async fn messages_arrive_over_tcp_and_udp() {
     let mut fixture = Fixture::new(TCP_AND_UDP);
-    let [tcp, udp] = [0, 1].map(|index: usize| fixture.syslog.listening[index].address);
+    let [tcp, udp] = [0, 1].map(|index: usize| fixture.syslog.listeners[index].address);
     let mut stream = TcpStream::connect(tcp).await.unwrap();
     stream
         .write_all(b"<13>1 2026-01-02T03:04:05Z h app - - - one\n28 <13>Jan  1 00:00:00 h x: two\n")
@@ -89,14 +89,14 @@ async fn relabel_rules_see_message_and_sender_labels() {
     let rules = component::RelabelRules(Arc::new(component::RuleBlock::compile(&rules).unwrap()));
     let new = Arguments { relabel_rules: Some(rules), ..fixture.syslog.arguments.clone() };
     fixture.syslog.update(new, &fixture.setup).await.unwrap();
-    let mut stream = TcpStream::connect(fixture.syslog.listening[0].address).await.unwrap();
+    let mut stream = TcpStream::connect(fixture.syslog.listeners[0].address).await.unwrap();
     stream
         .write_all(b"<11>1 - - - - - [x@1 y=\"z\"] text\n<11>1 - - - - - -\n<11>1 - - - - - - last\n")
         .await
         .unwrap();
     let lines = fixture.lines(2).await;
     assert_eq!(lines[0].labels, r#"{from="127.0.0.1", level="error", y="z"}"#);
-    assert_eq!((lines.len(), fixture.syslog.intake.empty.get()), (2, 1));
+    assert_eq!((lines.len(), fixture.syslog.processor.empty.get()), (2, 1));
 }
 
 impl Fixture {
@@ -107,7 +107,7 @@ impl Fixture {
         let (process, exports) =
             TransformComponent::<stages::Process>::build(arguments, &self.setup).unwrap();
         let outputs = Fanout::new(vec![exports.receiver], &self.setup).unwrap();
-        self.syslog.intake.outputs.store(Arc::new(outputs));
+        self.syslog.processor.outputs.store(Arc::new(outputs));
         process
     }
 
@@ -122,18 +122,18 @@ async fn datagrams_above_a_rate_limit_are_delayed_not_dropped() {
     let _process = fixture.process("stage.limit {\nrate = 0.001\nburst = 2\n}");
     let sender = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     for sent in 1..=10 {
-        sender.send_to(b"<13>1 - - - - - - x", fixture.syslog.listening[1].address).await.unwrap();
+        sender.send_to(b"<13>1 - - - - - - x", fixture.syslog.listeners[1].address).await.unwrap();
         fixture.metric(&format!("loki_source_syslog_entries_total {sent}")).await;
     }
     assert_eq!(fixture.lines.len(), 2);
-    fixture.syslog.intake.outputs.load().for_each_queue((), |queue| queue.flush());
+    fixture.syslog.processor.outputs.load().for_each_queue((), |queue| queue.flush());
     assert_eq!(fixture.lines.len(), 10, "a stopping source flushes the delayed lines");
 }
 
 #[tokio::test]
 async fn backpressure_drops_datagrams_and_pauses_connections() {
     let fixture = Fixture::new(TCP_AND_UDP);
-    let [tcp, udp] = [0, 1].map(|index: usize| fixture.syslog.listening[index].address);
+    let [tcp, udp] = [0, 1].map(|index: usize| fixture.syslog.listeners[index].address);
     fixture.lines.queue().set_capacity(Capacity::Full);
     let mut stream = TcpStream::connect(tcp).await.unwrap();
     stream.write_all(b"<13>1 - - - - - - waits\n").await.unwrap();
@@ -147,8 +147,8 @@ async fn backpressure_drops_datagrams_and_pauses_connections() {
 async fn oversized_messages_and_structured_data_are_counted() {
     let fixture = Fixture::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
     let rules = component::RelabelRules(Arc::new(component::RuleBlock::compile(&[]).unwrap()));
-    fixture.syslog.intake.rules.store(Arc::new(Some(rules)));
-    let mut stream = TcpStream::connect(fixture.syslog.listening[0].address).await.unwrap();
+    fixture.syslog.processor.rules.store(Arc::new(Some(rules)));
+    let mut stream = TcpStream::connect(fixture.syslog.listeners[0].address).await.unwrap();
     let parameters: String = (0..100).map(|number| format!(" p{number}=\"v\"")).collect();
     let message = format!("<13>1 - - - - - [{}{parameters}] text\n", "i".repeat(10_000));
     stream.write_all(message.as_bytes()).await.unwrap();

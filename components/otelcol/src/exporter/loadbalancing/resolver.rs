@@ -172,9 +172,9 @@ impl Poller {
 }
 
 /// Replaces a zero duration with the default, as the OpenTelemetry Collector does.
-fn or_default(time: &mut Duration, seconds: u64) {
-    if time.is_zero() {
-        *time = Duration::from_secs(seconds);
+fn or_default(duration: &mut Duration, seconds: u64) {
+    if duration.is_zero() {
+        *duration = Duration::from_secs(seconds);
     }
 }
 

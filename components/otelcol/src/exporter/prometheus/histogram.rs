@@ -8,7 +8,7 @@ use proto::wire::signed;
 /// The default threshold of the zero bucket (Prometheus' `defaultZeroThreshold` for OTLP).
 const DEFAULT_ZERO_THRESHOLD: f64 = 1e-128;
 /// Gaps of fewer buckets than this are filled with empty buckets, because a new span would be larger.
-const GAP: i64 = 3;
+const MIN_SPAN_GAP: i64 = 3;
 
 /// Converts an `ExponentialHistogramDataPoint`. Returns `None` if its buckets are wider than Prometheus
 /// supports.
@@ -19,7 +19,7 @@ pub(super) fn from_exponential(point: &Message<'_>) -> Option<Histogram> {
         return None;
     }
     let scale_reduction = (scale - max_schema).max(0);
-    let side = |field| {
+    let convert_buckets = |field| {
         let bytes = point.bytes(field);
         let buckets = Message::new(&bytes);
         // Index 0 is the first bucket above 1 in OpenTelemetry, but the bucket that ends at 1 in Prometheus.
@@ -27,7 +27,7 @@ pub(super) fn from_exponential(point: &Message<'_>) -> Option<Histogram> {
         let index = |at: usize| ((first + at as i64) >> scale_reduction.min(63)) + 1;
         sparse(buckets.varints(2).into_iter().enumerate().map(|(at, count)| (index(at), count)))
     };
-    let ((positive_spans, positive), (negative_spans, negative)) = (side(8), side(9));
+    let ((positive_spans, positive), (negative_spans, negative)) = (convert_buckets(8), convert_buckets(9));
     let threshold = point.double(14).filter(|threshold| *threshold > 0.0);
     Some(Histogram {
         schema: scale.min(max_schema),
@@ -75,7 +75,7 @@ fn sparse(buckets: impl Iterator<Item = (i64, u64)>) -> (Box<[Span]>, Box<[i64]>
     for (index, count) in merged {
         let gap = index - next;
         match spans.last_mut() {
-            Some(span) if gap < GAP => {
+            Some(span) if gap < MIN_SPAN_GAP => {
                 for _ in 0..gap {
                     deltas.push(-previous);
                     previous = 0;

@@ -165,11 +165,12 @@ impl Prometheus {
             batch.timestamps = Some(rows.iter().map(|row| row.time).collect());
         }
         let (mut histograms, mut exemplars, mut created) = (Vec::new(), Vec::new(), Vec::new());
-        for (at, row) in rows.into_iter().enumerate() {
-            let at = at as u32;
-            histograms.extend(row.histogram.filter(|_| !row.is_stale).map(|histogram| (at, *histogram)));
-            exemplars.extend(row.exemplars.into_iter().map(|exemplar| (at, exemplar)));
-            created.extend(row.created.map(|created| (at, created)));
+        for (row_index, row) in rows.into_iter().enumerate() {
+            let row_index = row_index as u32;
+            histograms
+                .extend(row.histogram.filter(|_| !row.is_stale).map(|histogram| (row_index, *histogram)));
+            exemplars.extend(row.exemplars.into_iter().map(|exemplar| (row_index, exemplar)));
+            created.extend(row.created.map(|created| (row_index, created)));
         }
         Some(batch.with_details(Details {
             histograms: histograms.into(),

@@ -24,7 +24,7 @@ pub(super) struct Row<'a> {
     family: Rc<Family<'a>>,
     attributes: Message<'a>,
     attributes_field: u32,
-    extra: Option<(&'static str, f64)>,
+    extra_label: Option<(&'static str, f64)>,
     suffix: &'static str,
     pub metadata: Option<Arc<Metadata>>,
     /// Milliseconds since the epoch.
@@ -55,7 +55,7 @@ impl Row<'_> {
         for (name, value) in self.family.labels.iter().filter(|(_, value)| !value.is_empty()) {
             labels.set(name, value);
         }
-        if let Some((name, value)) = self.extra {
+        if let Some((name, value)) = self.extra_label {
             labels.set(name, &bound(value));
         }
         labels.build()
@@ -200,7 +200,7 @@ impl<'a, 'r> Rows<'a, 'r> {
 
     fn point(&mut self, point: &Point<'a>, is_counter: bool) {
         let with_start_times = self.arguments.start_timestamp_zero_ingestion;
-        let from = self.rows.len();
+        let first_row = self.rows.len();
         match point.shape {
             MetricKind::Gauge | MetricKind::Sum => {
                 let exemplars = if is_counter { exemplars(&point.message, 5) } else { Vec::new() };
@@ -238,7 +238,7 @@ impl<'a, 'r> Rows<'a, 'r> {
         if with_start_times && (is_counter || !matches!(point.shape, MetricKind::Gauge | MetricKind::Sum)) {
             let start_millis = point.message.number(2) / 1_000_000;
             let created = if start_millis > 0 { Some(start_millis as i64) } else { None };
-            self.rows[from..].iter_mut().for_each(|row| row.created = created);
+            self.rows[first_row..].iter_mut().for_each(|row| row.created = created);
         }
     }
 
@@ -253,8 +253,8 @@ impl<'a, 'r> Rows<'a, 'r> {
         let mut remaining = exemplars(&point.message, 8);
         let mut total = 0.0;
         let buckets = bounds.into_iter().zip(counts).chain([(f64::INFINITY, 0)]);
-        for (bound, in_bucket) in buckets {
-            total += in_bucket as f64;
+        for (bound, bucket_count) in buckets {
+            total += bucket_count as f64;
             let value = if bound.is_infinite() { count } else { total };
             let exemplars =
                 remaining.extract_if(.., |exemplar| exemplar.value <= bound || bound.is_infinite()).collect();
@@ -270,7 +270,7 @@ impl<'a> Row<'a> {
             family,
             attributes: Message::default(),
             attributes_field: 0,
-            extra: None,
+            extra_label: None,
             suffix: "",
             metadata: None,
             time: 0,
@@ -334,15 +334,15 @@ impl<'a> Point<'a> {
         }
     }
 
-    fn row(&self, suffix: &'static str, extra: Option<(&'static str, f64)>, value: f64) -> Row<'a> {
+    fn row(&self, suffix: &'static str, extra_label: Option<(&'static str, f64)>, value: f64) -> Row<'a> {
         let mut identity = xxh3_64_with_seed(suffix.as_bytes(), self.identity);
-        if let Some((name, value)) = extra {
+        if let Some((name, value)) = extra_label {
             identity = xxh3_64_with_seed(&value.to_bits().to_le_bytes(), identity ^ name.len() as u64);
         }
         Row {
             attributes: self.message.clone(),
             attributes_field: self.shape.attributes(),
-            extra,
+            extra_label,
             suffix,
             metadata: self.metadata.clone(),
             time: self.time,

@@ -11,13 +11,13 @@ use super::*;
 /// Converts a request and returns one line per sample.
 fn samples(arguments: &str, json: &str) -> Vec<String> {
     let collected = MockQueue::default();
-    let to = MetricsReceiver::new("to");
-    to.fill(collected.clone());
+    let receiver = MetricsReceiver::new("to");
+    receiver.fill(collected.clone());
     let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
     let arguments =
         syntax::decode_str(&format!("forward_to = []\n{arguments}"), &syntax::Scope::new()).unwrap();
     let bridge = Prometheus::new(&arguments, &setup).unwrap();
-    let next = Fanout::new(vec![to], &setup).unwrap();
+    let next = Fanout::new(vec![receiver], &setup).unwrap();
     let bytes = from_json(Kind::Metrics, json.as_bytes()).unwrap();
     // The second pass uses the cached series.
     for _ in 0..2 {

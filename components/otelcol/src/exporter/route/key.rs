@@ -96,7 +96,7 @@ fn digest(message: &Message<'_>, field: u32) -> [u8; 16] {
 }
 
 fn write_map(mut pairs: Vec<(Cow<'_, str>, Value<'_>)>, out: &mut Vec<u8>) {
-    pairs.sort_by(|(one, _), (other, _)| one.cmp(other));
+    pairs.sort_by(|(left, _), (right, _)| left.cmp(right));
     for (name, value) in pairs {
         out.push(0xf4);
         out.extend_from_slice(name.as_bytes());
@@ -105,8 +105,8 @@ fn write_map(mut pairs: Vec<(Cow<'_, str>, Value<'_>)>, out: &mut Vec<u8>) {
 }
 
 fn write_value(value: Value<'_>, out: &mut Vec<u8>) {
-    let mut put = |mark: u8, bytes: &[u8]| {
-        out.push(mark);
+    let mut put = |type_tag: u8, bytes: &[u8]| {
+        out.push(type_tag);
         out.extend_from_slice(bytes);
     };
     match value {

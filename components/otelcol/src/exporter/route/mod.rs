@@ -68,8 +68,8 @@ fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, T
         owners.extend(ring.backend_for(&key.key_for(entry)));
         true
     });
-    let all: BTreeSet<&Arc<str>> = owners.iter().copied().collect();
-    if let (1, Some(only)) = (all.len(), all.first()) {
+    let distinct_owners: BTreeSet<&Arc<str>> = owners.iter().copied().collect();
+    if let (1, Some(only)) = (distinct_owners.len(), distinct_owners.first()) {
         return vec![((*only).clone(), telemetry)];
     }
     let share = |owner: &&Arc<str>| {
@@ -77,7 +77,7 @@ fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, T
         let share = telemetry.clone().rewrite(level, &mut |_| entry_owners.next() == Some(owner));
         ((*owner).clone(), share)
     };
-    let shares = all.iter().map(share).collect();
+    let shares = distinct_owners.iter().map(share).collect();
     Otlp::acknowledge(telemetry); // The shares now carry its parts.
     shares
 }

@@ -43,8 +43,8 @@ fn request(kind: Kind) -> Telemetry {
 fn owners(key: RoutingKey, kind: Kind, backends: u8) -> String {
     let addresses: Vec<String> = (0..backends).map(|at| format!("127.0.0.{}:14317", at + 1)).collect();
     let sinks: Vec<CollectedTelemetry> = addresses.iter().map(|_| CollectedTelemetry::default()).collect();
-    let named = addresses.iter().zip(&sinks);
-    let named: Vec<(String, BackendInput)> = named
+    let inputs = addresses.iter().zip(&sinks);
+    let inputs: Vec<(String, BackendInput)> = inputs
         .flat_map(|(address, sink)| {
             Kind::ALL.map(|kind| (endpoint_name(kind, address), Arc::new(sink.clone()) as BackendInput))
         })
@@ -54,7 +54,7 @@ fn owners(key: RoutingKey, kind: Kind, backends: u8) -> String {
     router.set(
         key,
         &addresses,
-        &named.iter().map(|(name, input)| (&**name, input.clone())).collect::<Vec<_>>(),
+        &inputs.iter().map(|(name, input)| (&**name, input.clone())).collect::<Vec<_>>(),
     );
     router.consume(request(kind));
     let mut owners = vec!['-'; ITEMS as usize];
@@ -95,7 +95,13 @@ fn routing_matches_opentelemetry_collector() {
 
 #[test]
 fn adding_a_backend_moves_only_its_traces() {
-    let [few, more] = [3, 4].map(|backends| owners(RoutingKey::TraceId, Kind::Traces, backends));
-    assert!(more.contains('d'), "{more}");
-    assert!(few.chars().zip(more.chars()).all(|(one, other)| one == other || other == 'd'), "{few} {more}");
+    let [before, after] = [3, 4].map(|backends| owners(RoutingKey::TraceId, Kind::Traces, backends));
+    assert!(after.contains('d'), "{after}");
+    assert!(
+        before
+            .chars()
+            .zip(after.chars())
+            .all(|(old_owner, new_owner)| old_owner == new_owner || new_owner == 'd'),
+        "{before} {after}"
+    );
 }

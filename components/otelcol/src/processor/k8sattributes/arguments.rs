@@ -174,8 +174,8 @@ impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if let Some(unknown) = self.extract.metadata.iter().find(|name| !METADATA.contains(&name.as_str())) {
             let nearest = syntax::nearest(METADATA.iter().map(|supported| (unknown.as_str(), *supported)));
-            let all = || format!("expected one of {}", METADATA.join(", "));
-            return Err(format!("unknown metadata {unknown:?}; {}", nearest.unwrap_or_else(all)));
+            let list_supported = || format!("expected one of {}", METADATA.join(", "));
+            return Err(format!("unknown metadata {unknown:?}; {}", nearest.unwrap_or_else(list_supported)));
         }
         for field in self.extract.label.iter().chain(&self.extract.annotation) {
             field.validate()?;

@@ -253,14 +253,14 @@ impl Rules {
     pub fn without_pod(&self, existing: &dyn Fn(&str) -> String, related: &RelatedViews) -> AttributeList {
         let mut attributes = AttributeList::new();
         self.related_labels(&|kind| existing(&format!("k8s.{kind}.name")), related, &mut attributes);
-        for (name, kind, select) in [
+        for (name, kind, object_name) in [
             ("k8s.node.uid", "node", existing("k8s.node.name")),
             ("k8s.cluster.uid", "namespace", "kube-system".to_owned()),
         ] {
             if self.is_enabled(name) {
                 attributes.push((
                     name.to_owned(),
-                    related.map_meta(kind, &select, |object| object.uid.to_string()),
+                    related.map_meta(kind, &object_name, |object| object.uid.to_string()),
                 ));
             }
         }

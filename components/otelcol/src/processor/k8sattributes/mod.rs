@@ -84,11 +84,12 @@ impl Transform for K8sAttributes {
         };
         let related =
             kinds.into_iter().map(|kind| (related::resource(kind), !["namespace", "node"].contains(&kind)));
-        let all = std::iter::once((Pod::RESOURCE, true)).chain(related);
-        all.map(|(resource, is_namespaced)| {
-            Permission::watch(resource.group, resource.plural, scope(is_namespaced))
-        })
-        .collect()
+        let resources = std::iter::once((Pod::RESOURCE, true)).chain(related);
+        resources
+            .map(|(resource, is_namespaced)| {
+                Permission::watch(resource.group, resource.plural, scope(is_namespaced))
+            })
+            .collect()
     }
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
@@ -96,7 +97,7 @@ impl Transform for K8sAttributes {
         let views = self.views.read();
         let telemetry = telemetry.rewrite(Level::Resource, &mut |entry| {
             if self.arguments.passthrough {
-                add(entry, "k8s.pod.ip", pods::sender_ip(entry).as_deref().unwrap_or_default());
+                set_if_missing(entry, "k8s.pod.ip", pods::sender_ip(entry).as_deref().unwrap_or_default());
             } else if let (Some(pods), Some(views)) = (&**index, &*views) {
                 self.add_attributes(entry, pods, views);
             }
@@ -119,7 +120,8 @@ impl Transform for K8sAttributes {
         let is_complete = pods.is_complete() && (related.is_complete() || self.has_timed_out());
         let has_changes = updates.iter().any(|updates| updates.events != kubernetes::EventCounts::default());
         if is_complete && (has_changes || self.index.load().is_none()) {
-            let before = Arc::into_inner(self.index.swap(Arc::new(None))).flatten().unwrap_or_default();
+            let previous_index =
+                Arc::into_inner(self.index.swap(Arc::new(None))).flatten().unwrap_or_default();
             let attribute = |pod: &Pod, name: &str| {
                 let pod_attributes = self.rules.pod_attributes(pod, related);
                 pod_attributes
@@ -128,8 +130,8 @@ impl Transform for K8sAttributes {
                     .map(|(_, value)| value)
                     .unwrap_or_default()
             };
-            let now = self.matcher.build_index(&pods.objects(), before, &attribute);
-            self.index.store(Arc::new(Some(now)));
+            let new_index = self.matcher.build_index(&pods.objects(), previous_index, &attribute);
+            self.index.store(Arc::new(Some(new_index)));
         }
     }
 
@@ -205,13 +207,13 @@ impl K8sAttributes {
             None => self.rules.without_pod(&existing, &views.related),
         };
         for (name, value) in &new_attributes {
-            add(entry, name, value);
+            set_if_missing(entry, name, value);
         }
     }
 }
 
 /// Sets a resource attribute, unless it already has a non-empty value.
-fn add(entry: &mut Entry<'_>, name: &str, value: &str) {
+fn set_if_missing(entry: &mut Entry<'_>, name: &str, value: &str) {
     let is_set = entry.resource.attribute(1, name).is_some_and(|existing| !existing.to_text().is_empty());
     if !is_set && !value.is_empty() {
         let value: Value<'_> = value.into();

@@ -18,7 +18,7 @@ use super::attributes::short_id;
 pub(super) struct PodIndex {
     by_key: Vec<HashMap<String, Arc<Pod>>>,
     /// The pods that existed when the index was built, by UID.
-    all: HashMap<Box<str>, Arc<Pod>>,
+    by_uid: HashMap<Box<str>, Arc<Pod>>,
     /// Deleted pods within their grace period, with the time when the deletion was noticed.
     deleted: Vec<(Instant, Arc<Pod>)>,
 }
@@ -39,19 +39,23 @@ impl PodMatcher {
         attribute: &dyn Fn(&Pod, &str) -> String,
     ) -> PodIndex {
         let now = Instant::now();
-        let all: HashMap<Box<str>, Arc<Pod>> =
+        let by_uid: HashMap<Box<str>, Arc<Pod>> =
             objects.values().map(|pod| (pod.metadata.uid.clone(), pod)).collect();
         let mut deleted = previous.deleted;
         deleted.extend(
-            previous.all.into_iter().filter(|(uid, _)| !all.contains_key(uid)).map(|(_, pod)| (now, pod)),
+            previous
+                .by_uid
+                .into_iter()
+                .filter(|(uid, _)| !by_uid.contains_key(uid))
+                .map(|(_, pod)| (now, pod)),
         );
-        deleted.retain(|(since, _)| now - *since < self.grace);
+        deleted.retain(|(deleted_at, _)| now - *deleted_at < self.grace);
         let mut pods =
-            PodIndex { by_key: vec![HashMap::new(); self.associations.len().max(1)], all, deleted };
+            PodIndex { by_key: vec![HashMap::new(); self.associations.len().max(1)], by_uid, deleted };
         // Later insertions win: existing pods take precedence over deleted ones, and newer over older.
-        let mut order: Vec<&Arc<Pod>> = pods.all.values().collect();
-        order.sort_by(|one, other| one.metadata.created.cmp(&other.metadata.created));
-        for pod in pods.deleted.iter().map(|(_, pod)| pod).chain(order) {
+        let mut oldest_first: Vec<&Arc<Pod>> = pods.by_uid.values().collect();
+        oldest_first.sort_by(|left, right| left.metadata.created.cmp(&right.metadata.created));
+        for pod in pods.deleted.iter().map(|(_, pod)| pod).chain(oldest_first) {
             if self.is_excluded(pod) {
                 continue;
             }
@@ -66,8 +70,8 @@ impl PodMatcher {
     }
 
     fn is_excluded(&self, pod: &Pod) -> bool {
-        let ignores = pod.metadata.annotations.get("opentelemetry.io/k8s-processor/ignore");
-        ignores.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        let ignore_annotation = pod.metadata.annotations.get("opentelemetry.io/k8s-processor/ignore");
+        ignore_annotation.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
             || self.excluded.iter().any(|name| name.is_match(&pod.metadata.name))
     }
 

@@ -17,7 +17,7 @@ struct Harness {
     component: K8sAttributes,
     next: Fanout<Otlp>,
     collected: CollectedTelemetry,
-    _to: Consumer,
+    _receiver: Consumer,
 }
 
 impl Harness {
@@ -29,11 +29,11 @@ impl Harness {
         let url = syntax::decode_str::<Url>(&format!("url = {:?}", server.url()), &Scope::new()).unwrap().url;
         let access = Access::Server { url, client: Box::new(HttpClientConfig::default()) };
         let component = K8sAttributes::with_access(&arguments, access, &setup).unwrap();
-        let to = Receiver::new("to");
+        let receiver = Receiver::new("to");
         let collected = CollectedTelemetry::default();
-        to.fill(collected.clone());
-        let next = Fanout::new(vec![to.only(Kind::Traces)], &setup).unwrap();
-        let harness = Self { component, next, collected, _to: to };
+        receiver.fill(collected.clone());
+        let next = Fanout::new(vec![receiver.only(Kind::Traces)], &setup).unwrap();
+        let harness = Self { component, next, collected, _receiver: receiver };
         assert_eq!(
             harness.component.capacity(),
             Capacity::Blocked,

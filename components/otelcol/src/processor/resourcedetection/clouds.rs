@@ -63,7 +63,7 @@ impl MetadataClient {
         let get = async |path: &str| self.fetch(Method::GET, path, token).await;
         let document = json(&get("/latest/dynamic/instance-identity/document").await?)?;
         let host = get("/latest/meta-data/hostname").await.unwrap_or_default();
-        let names = [
+        let attributes = [
             ("cloud.provider", "aws"),
             ("cloud.platform", "aws_ec2"),
             ("cloud.region", text(&document, "region")),
@@ -74,7 +74,8 @@ impl MetadataClient {
             ("host.type", text(&document, "instanceType")),
             ("host.name", &host),
         ];
-        let mut detected = enabled_attributes(&names, |name| settings.resource_attributes.is_enabled(name));
+        let mut detected =
+            enabled_attributes(&attributes, |name| settings.resource_attributes.is_enabled(name));
         if !settings.tags.is_empty() {
             let tags = get("/latest/meta-data/tags/instance").await.unwrap_or_default();
             for tag in tags.lines().filter(|tag| matches_any(&settings.tags, tag)) {
@@ -88,10 +89,11 @@ impl MetadataClient {
     /// <https://cloud.google.com/compute/docs/metadata/predefined-metadata-keys>
     pub async fn gcp(&self, settings: &Gcp) -> Result<DetectedAttributes, String> {
         let path = "/computeMetadata/v1/?recursive=true";
-        let all = json(&self.fetch(Method::GET, path, ("metadata-flavor", "Google")).await?)?;
-        let (instance, project) = (&all["instance"], &all["project"]);
-        let last = |name: &str| text(instance, name).rsplit('/').next().unwrap_or_default().to_owned();
-        let (zone, kind) = (last("zone"), last("machineType"));
+        let metadata = json(&self.fetch(Method::GET, path, ("metadata-flavor", "Google")).await?)?;
+        let (instance, project) = (&metadata["instance"], &metadata["project"]);
+        let last_segment =
+            |name: &str| text(instance, name).rsplit('/').next().unwrap_or_default().to_owned();
+        let (zone, machine_type) = (last_segment("zone"), last_segment("machineType"));
         let region = zone.rsplit_once('-').map_or("", |(region, _)| region);
         let cluster = text(&instance["attributes"], "cluster-name");
         // The format is `projects/1/zones/a/instanceGroupManagers/b`, or the same with `regions`
@@ -103,7 +105,7 @@ impl MetadataClient {
             _ => ("", "", ""),
         };
         let platform = if cluster.is_empty() { "gcp_compute_engine" } else { "gcp_kubernetes_engine" };
-        let names = [
+        let attributes = [
             ("cloud.provider", "gcp"),
             ("cloud.platform", platform),
             ("cloud.account.id", text(project, "projectId")),
@@ -111,7 +113,7 @@ impl MetadataClient {
             ("cloud.region", region),
             ("k8s.cluster.name", cluster),
             ("host.id", &instance["id"].to_string()),
-            ("host.type", &kind),
+            ("host.type", &machine_type),
             ("host.name", text(instance, "name")),
             ("gcp.gce.instance.name", text(instance, "name")),
             ("gcp.gce.instance.hostname", text(instance, "hostname")),
@@ -119,7 +121,7 @@ impl MetadataClient {
             ("gcp.gce.instance.group_manager.zone", group_zone),
             ("gcp.gce.instance.group_manager.region", group_region),
         ];
-        Ok(enabled_attributes(&names, |name| settings.resource_attributes.is_enabled(name)))
+        Ok(enabled_attributes(&attributes, |name| settings.resource_attributes.is_enabled(name)))
     }
 
     /// <https://learn.microsoft.com/en-us/azure/virtual-machines/instance-metadata-service>
@@ -133,7 +135,7 @@ impl MetadataClient {
         let machine = self.azure_machine().await?;
         // In a scale set, the VM name (`set_0`) differs from the hostname (`set000000`).
         let host = Some(text(&machine["osProfile"], "computerName")).filter(|host| !host.is_empty());
-        let names = [
+        let attributes = [
             ("cloud.provider", "azure"),
             // The value has a dot, as in semantic conventions 1.40, which Alloy's detector follows.
             ("cloud.platform", "azure.vm"),
@@ -147,7 +149,8 @@ impl MetadataClient {
             ("azure.vm.scaleset.name", text(&machine, "vmScaleSetName")),
             ("azure.resourcegroup.name", text(&machine, "resourceGroupName")),
         ];
-        let mut detected = enabled_attributes(&names, |name| settings.resource_attributes.is_enabled(name));
+        let mut detected =
+            enabled_attributes(&attributes, |name| settings.resource_attributes.is_enabled(name));
         for tag in machine["tagsList"].as_array().into_iter().flatten() {
             if matches_any(&settings.tags, text(tag, "name")) {
                 detected
@@ -169,11 +172,11 @@ pub(super) fn text<'a>(object: &'a Json, name: &str) -> &'a str {
 
 /// Returns the attributes that are enabled and have a value.
 pub(super) fn enabled_attributes(
-    names: &[(&str, &str)],
+    attributes: &[(&str, &str)],
     is_enabled: impl Fn(&str) -> bool,
 ) -> DetectedAttributes {
     let enabled =
-        names.iter().filter(|(name, value)| is_enabled(name) && !value.is_empty() && *value != "null");
+        attributes.iter().filter(|(name, value)| is_enabled(name) && !value.is_empty() && *value != "null");
     enabled.map(|(name, value)| ((*name).to_owned(), Value::from((*value).to_owned()))).collect()
 }
 

@@ -21,10 +21,10 @@ use arguments::Detector;
 use clouds::MetadataClient;
 
 /// The address of the AWS and Azure metadata services.
-const LINK_LOCAL: &str = "http://169.254.169.254";
-const GOOGLE: &str = "http://metadata.google.internal";
+const LINK_LOCAL_METADATA_URL: &str = "http://169.254.169.254";
+const GCP_METADATA_URL: &str = "http://metadata.google.internal";
 /// The Docker Engine address to use if `DOCKER_HOST` is not set.
-const DOCKER: &str = "unix:///var/run/docker.sock";
+const DEFAULT_DOCKER_HOST: &str = "unix:///var/run/docker.sock";
 /// The delay before a failed detection is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
@@ -93,7 +93,7 @@ impl Transform for ResourceDetection {
             let (arguments, detected, health) =
                 (self.arguments.clone(), self.detected.clone(), self.health.clone());
             DetectionTask(tokio::spawn(async move {
-                let result = detect(&arguments, LINK_LOCAL, GOOGLE, &health).await;
+                let result = detect(&arguments, LINK_LOCAL_METADATA_URL, GCP_METADATA_URL, &health).await;
                 drop(detected.set(result));
             }))
         });
@@ -171,7 +171,7 @@ async fn run_detector(
         Detector::Azure => MetadataClient::new(link_local)?.azure(&arguments.azure).await,
         Detector::Docker => {
             let host = Some(variable("DOCKER_HOST")).filter(|host| !host.is_empty());
-            platforms::docker(host.as_deref().unwrap_or(DOCKER), &arguments.docker).await
+            platforms::docker(host.as_deref().unwrap_or(DEFAULT_DOCKER_HOST), &arguments.docker).await
         }
         Detector::Ecs => {
             let names = ["ECS_CONTAINER_METADATA_URI_V4", "ECS_CONTAINER_METADATA_URI"];

@@ -35,8 +35,8 @@ const CLUSTER_DEFAULTS: [&str; 2] = ["cloud.provider", "cloud.platform"];
 /// Detects the attributes of the Docker host.
 pub(super) async fn docker(host: &str, settings: &Platform) -> Result<DetectedAttributes, String> {
     let info = Engine::new(host, &HttpClientConfig::default())?.info().await?;
-    let names = [("host.name", &*info.name), ("os.type", &*info.os_type)];
-    Ok(enabled_attributes(&names, |name| settings.is_enabled(name, &["host.name", "os.type"])))
+    let attributes = [("host.name", &*info.name), ("os.type", &*info.os_type)];
+    Ok(enabled_attributes(&attributes, |name| settings.is_enabled(name, &["host.name", "os.type"])))
 }
 
 /// <https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-metadata-endpoint-v4-response.html>
@@ -52,7 +52,7 @@ pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<DetectedA
         arn if arn.contains(':') => arn.to_owned(),
         name => format!("arn:aws:ecs:{region}:{account}:cluster/{name}"),
     };
-    let names = [
+    let attributes = [
         ("cloud.provider", "aws"),
         ("cloud.platform", "aws_ecs"),
         ("cloud.region", region),
@@ -66,7 +66,7 @@ pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<DetectedA
         ("aws.ecs.launchtype", &text(&task, "LaunchType").to_lowercase()),
     ];
     let is_enabled = |name: &str| settings.resource_attributes.is_enabled(name) != Some(false);
-    let mut detected = enabled_attributes(&names, is_enabled);
+    let mut detected = enabled_attributes(&attributes, is_enabled);
     detected.extend(
         logs(&task, text(&own_container, "DockerId"), account)
             .into_iter()
@@ -103,7 +103,7 @@ fn logs(task: &Json, own_container: &str, account: &str) -> DetectedAttributes {
 /// Detects an EKS cluster by the version of its API server.
 pub(super) async fn eks(
     api: &Arc<Api>,
-    machine: &str,
+    metadata_url: &str,
     settings: &Platform,
 ) -> Result<DetectedAttributes, String> {
     let response = api.get(&["version"], &[], ACCEPT.1).await.map_err(|rejection| rejection.to_string())?;
@@ -117,8 +117,8 @@ pub(super) async fn eks(
     if settings.resource_attributes == Default::default() {
         return Ok(detected);
     }
-    let all = Ec2 { tags: vec![format!("^{EKS_TAG}$")], ..Ec2::default() };
-    for (name, value) in MetadataClient::new(machine)?.ec2(&all).await? {
+    let ec2_settings = Ec2 { tags: vec![format!("^{EKS_TAG}$")], ..Ec2::default() };
+    for (name, value) in MetadataClient::new(metadata_url)?.ec2(&ec2_settings).await? {
         let name = if name.ends_with(EKS_TAG) { "k8s.cluster.name".to_owned() } else { name };
         if is_enabled(&name) && !CLUSTER_DEFAULTS.contains(&&*name) {
             detected.push((name, value));
@@ -130,12 +130,12 @@ pub(super) async fn eks(
 /// Detects an AKS cluster, that is, Kubernetes on an Azure virtual machine.
 pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<DetectedAttributes, String> {
     let machine = MetadataClient::new(machine)?.azure_machine().await?;
-    let names = [
+    let attributes = [
         ("cloud.provider", "azure"),
         ("cloud.platform", "azure.aks"),
         ("k8s.cluster.name", aks_name(&machine)),
     ];
-    Ok(enabled_attributes(&names, |name| settings.is_enabled(name, &CLUSTER_DEFAULTS)))
+    Ok(enabled_attributes(&attributes, |name| settings.is_enabled(name, &CLUSTER_DEFAULTS)))
 }
 
 /// Extracts the cluster name from the default resource group name `MC_GROUP_CLUSTER_LOCATION`. A custom group

@@ -28,9 +28,9 @@ pub(super) fn parse_env_attributes(text: &str) -> Result<DetectedAttributes, Str
 pub(super) fn detect_system(settings: &System) -> DetectedAttributes {
     let is_enabled = |name: &str| settings.resource_attributes.is_enabled(name);
     let release = read_to_string("/etc/os-release").unwrap_or_default();
-    let processor = read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let cpu_info = read_to_string("/proc/cpuinfo").unwrap_or_default();
     let release_field = |name: &str| field(&release, name, '=');
-    let cpu_field = |name: &str| field(&processor, name, ':');
+    let cpu_field = |name: &str| field(&cpu_info, name, ':');
     let names = [
         ("host.name", hostname(&settings.hostname_sources)),
         ("os.type", "linux".to_owned()),
@@ -73,23 +73,23 @@ pub(super) fn detect_system(settings: &System) -> DetectedAttributes {
 
 /// Returns the value of the first line of the form `name : value` or `name="value"`.
 fn field(text: &str, name: &str, separator: char) -> String {
-    let detected = text
+    let entry = text
         .lines()
         .find_map(|line| line.split_once(separator).filter(|(candidate, _)| candidate.trim() == name));
-    detected.map(|(_, value)| value.trim().trim_matches('"').to_owned()).unwrap_or_default()
+    entry.map(|(_, value)| value.trim().trim_matches('"').to_owned()).unwrap_or_default()
 }
 
 fn hostname(sources: &[String]) -> String {
     let kernel_name = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
     let hosts = read_to_string("/etc/hosts").unwrap_or_default();
     let lookup = |source: &String| {
-        if source == "os" { Some(kernel_name.clone()) } else { qualified(&hosts, &kernel_name) }
+        if source == "os" { Some(kernel_name.clone()) } else { fully_qualified_name(&hosts, &kernel_name) }
     };
     sources.iter().find_map(lookup).unwrap_or(kernel_name)
 }
 
 /// Looks up the fully qualified form of `name` in the contents of `/etc/hosts`.
-fn qualified(hosts: &str, name: &str) -> Option<String> {
+fn fully_qualified_name(hosts: &str, name: &str) -> Option<String> {
     let lines =
         hosts.lines().map(|line| line.split('#').next().unwrap_or_default().split_whitespace().skip(1));
     lines
@@ -108,8 +108,9 @@ fn arch() -> &'static str {
 }
 
 fn addresses() -> Vec<String> {
-    let all = if_addrs::get_if_addrs().unwrap_or_default();
-    all.iter()
+    let network_interfaces = if_addrs::get_if_addrs().unwrap_or_default();
+    network_interfaces
+        .iter()
         .filter(|interface| !interface.is_loopback())
         .map(|interface| interface.ip().to_string())
         .collect()
@@ -153,14 +154,14 @@ mod tests {
     #[test]
     fn fully_qualified_name_comes_from_hosts_file() {
         let hosts = "127.0.0.1 localhost\n10.0.0.1 web.shop.internal web # web.other\n";
-        assert_eq!(qualified(hosts, "web").as_deref(), Some("web.shop.internal"));
-        assert_eq!(qualified(hosts, "db"), None);
+        assert_eq!(fully_qualified_name(hosts, "web").as_deref(), Some("web.shop.internal"));
+        assert_eq!(fully_qualified_name(hosts, "db"), None);
     }
 
     #[test]
     fn system_detector_returns_only_enabled_attributes() {
-        let all = "resource_attributes { host.arch { enabled = true }\nos.type { enabled = false }\nhost.interface { enabled = true } }";
-        let settings: System = syntax::decode_str(all, &syntax::Scope::new()).unwrap();
+        let source = "resource_attributes { host.arch { enabled = true }\nos.type { enabled = false }\nhost.interface { enabled = true } }";
+        let settings: System = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
         let names: Vec<String> = detect_system(&settings).into_iter().map(|(name, _)| name).collect();
         assert_eq!(names, ["host.name", "host.arch", "host.interface"]);
     }

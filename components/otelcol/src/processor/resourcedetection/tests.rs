@@ -14,20 +14,20 @@ use tokio::net::TcpListener;
 use super::*;
 
 /// Returns the response of the AWS, Google or Azure service, if the request has the required header.
-fn mock_response(path: &str, has: impl Fn(&str) -> bool) -> Option<String> {
+fn mock_response(path: &str, has_header: impl Fn(&str) -> bool) -> Option<String> {
     Some(match path {
-        "/latest/api/token" if has("x-aws-ec2-metadata-token-ttl-seconds") => "t".to_owned(),
-        "/latest/dynamic/instance-identity/document" if has("x-aws-ec2-metadata-token") => {
+        "/latest/api/token" if has_header("x-aws-ec2-metadata-token-ttl-seconds") => "t".to_owned(),
+        "/latest/dynamic/instance-identity/document" if has_header("x-aws-ec2-metadata-token") => {
             json!({"region": "eu-1", "availabilityZone": "eu-1a", "accountId": "7", "instanceId": "i-1", "imageId": "ami", "instanceType": "t3"}).to_string()
         }
-        "/latest/meta-data/tags/instance" if has("x-aws-ec2-metadata-token") => "team\nother".to_owned(),
-        "/latest/meta-data/tags/instance/team" if has("x-aws-ec2-metadata-token") => "blue".to_owned(),
-        "/computeMetadata/v1/" if has("metadata-flavor") => json!({
+        "/latest/meta-data/tags/instance" if has_header("x-aws-ec2-metadata-token") => "team\nother".to_owned(),
+        "/latest/meta-data/tags/instance/team" if has_header("x-aws-ec2-metadata-token") => "blue".to_owned(),
+        "/computeMetadata/v1/" if has_header("metadata-flavor") => json!({
             "project": {"projectId": "p"},
             "instance": {"id": 12, "name": "vm", "zone": "projects/1/zones/europe-west1-b", "machineType": "projects/1/machineTypes/e2", "attributes": {"cluster-name": "c"}},
         })
         .to_string(),
-        "/metadata/instance/compute" if has("metadata") => {
+        "/metadata/instance/compute" if has_header("metadata") => {
             json!({"location": "west", "name": "vm", "osProfile": {"computerName": "vm0"}, "vmId": "v", "resourceGroupName": "MC_shop_prod_west", "tagsList": [{"name": "team", "value": "red"}]}).to_string()
         }
         "/info" => json!({"Name": "moby", "OSType": "linux", "Containers": 3}).to_string(),
@@ -89,10 +89,10 @@ async fn start_mock_cloud() -> String {
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             let service = service_fn(async |request: http::Request<hyper::body::Incoming>| {
-                let detected =
+                let content =
                     mock_response(request.uri().path(), |name| request.headers().contains_key(name));
-                let status = if detected.is_some() { 200 } else { 404 };
-                let body = Full::new(Bytes::from(detected.unwrap_or_default()));
+                let status = if content.is_some() { 200 } else { 404 };
+                let body = Full::new(Bytes::from(content.unwrap_or_default()));
                 Ok::<_, Infallible>(Response::builder().status(status).body(body).unwrap())
             });
             tokio::spawn(

@@ -63,7 +63,7 @@ pub struct DecisionCache {
 pub struct Policy {
     /// The name, type and type-specific settings.
     #[syntax(squash)]
-    pub shared: Shared,
+    pub shared: BasePolicy,
     /// Settings for the type `and`, which matches a trace if all of its sub-policies match.
     #[syntax(block)]
     pub and: Option<And>,
@@ -81,7 +81,7 @@ pub struct Policy {
 
 /// A policy's name and type, and the block that its type selects.
 #[derive(Block, Clone, Debug, PartialEq)]
-pub struct Shared {
+pub struct BasePolicy {
     /// Name of the policy, used in metrics and in the settings of a `composite` policy.
     #[syntax(required)]
     pub name: String,
@@ -265,7 +265,7 @@ pub struct TraceState {
 pub struct And {
     /// A sub-policy that must match. Repeat the block for more sub-policies.
     #[syntax(block, required)]
-    pub and_sub_policy: Vec<Shared>,
+    pub and_sub_policy: Vec<BasePolicy>,
 }
 
 /// Settings for the type `not`, which matches a trace if its sub-policy does not.
@@ -273,7 +273,7 @@ pub struct And {
 pub struct Not {
     /// The sub-policy whose result is inverted.
     #[syntax(block, required)]
-    pub not_sub_policy: Shared,
+    pub not_sub_policy: BasePolicy,
 }
 
 /// Settings for the type `drop`, which drops a trace if all of its sub-policies match, regardless of other
@@ -282,7 +282,7 @@ pub struct Not {
 pub struct Drop {
     /// A sub-policy that must match. Repeat the block for more sub-policies.
     #[syntax(block, required)]
-    pub drop_sub_policy: Vec<Shared>,
+    pub drop_sub_policy: Vec<BasePolicy>,
 }
 
 /// Settings for the type `composite`, which divides a rate of spans per second among sub-policies.
@@ -309,7 +309,7 @@ pub struct Composite {
 pub struct CompositeSubPolicy {
     /// The name, type and type-specific settings.
     #[syntax(squash)]
-    pub shared: Shared,
+    pub shared: BasePolicy,
     /// Settings for the type `and`, which matches a trace if all of its sub-policies match.
     #[syntax(block)]
     pub and: Option<And>,

@@ -27,7 +27,7 @@ const PARENT: u32 = 4;
 /// The memory limit for all buffered traces. Above it, the oldest traces are decided early.
 const MAX_BYTES: usize = 2 << 30;
 
-type Id = Box<[u8]>;
+type TraceId = Box<[u8]>;
 
 /// The `otelcol.processor.tail_sampling` component.
 pub struct TailSampling {
@@ -43,11 +43,11 @@ pub struct TailSampling {
 
 #[derive(Default)]
 struct State {
-    buffered: HashMap<Id, BufferedTrace>,
+    buffered: HashMap<TraceId, BufferedTrace>,
     /// Buffered traces in arrival order. May still contain traces that have been decided.
-    order: VecDeque<(Id, Instant)>,
+    order: VecDeque<(TraceId, Instant)>,
     /// Traces whose root span has arrived, in order of that arrival.
-    rooted: VecDeque<(Id, Instant)>,
+    rooted: VecDeque<(TraceId, Instant)>,
     bytes: usize,
     /// The decision caches: dropped traces at index 0, kept traces at index 1.
     decided: [TraceIdCache; 2],
@@ -58,18 +58,18 @@ struct State {
 struct BufferedTrace {
     request: Vec<u8>,
     spans: usize,
-    since: Instant,
+    arrived_at: Instant,
 }
 
 /// A bounded set of trace IDs that evicts the oldest first.
 #[derive(Default)]
 struct TraceIdCache {
-    ids: HashSet<Id>,
-    order: VecDeque<Id>,
+    ids: HashSet<TraceId>,
+    order: VecDeque<TraceId>,
 }
 
 impl TraceIdCache {
-    fn add(&mut self, id: Id, max: usize) {
+    fn add(&mut self, id: TraceId, max: usize) {
         if self.ids.insert(id.clone()) {
             self.order.push_back(id);
         }
@@ -168,10 +168,10 @@ impl Transform for TailSampling {
     }
 
     /// Decides the traces that are due. `flush_all` is set when the component stops or its arguments change.
-    fn release(&self, all: bool, next: &Fanout<Otlp>) {
-        let due_traces = self.take_due(all);
+    fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
+        let due_traces = self.take_due(flush_all);
         let mut kept = Telemetry::empty(Kind::Traces);
-        let is_dropped = all && self.arguments.drop_pending_traces_on_shutdown;
+        let is_dropped = flush_all && self.arguments.drop_pending_traces_on_shutdown;
         for (id, buffered_trace) in due_traces {
             let part =
                 Part { bytes: buffered_trace.request.into(), items: buffered_trace.spans, ..Part::default() };
@@ -209,7 +209,7 @@ impl TailSampling {
         let mut state = self.state.lock();
         for resource in telemetry.resources() {
             for scope in resource.scopes() {
-                let mut traces: HashMap<Id, (Vec<u8>, usize, bool)> = HashMap::new();
+                let mut traces: HashMap<TraceId, (Vec<u8>, usize, bool)> = HashMap::new();
                 for span in scope.items() {
                     let id = span.bytes(TRACE);
                     let (encoded_spans, span_count, has_root) = match traces.get_mut(&*id) {
@@ -221,13 +221,13 @@ impl TailSampling {
                     *has_root |= span.bytes(PARENT).iter().all(|byte| *byte == 0);
                 }
                 for (id, (spans, count, has_root)) in traces {
-                    let frame =
+                    let encode_spans =
                         |out: &mut Vec<u8>| write_spans(&resource.header(), &scope.header(), &spans, out);
                     if state.decided[1].ids.contains(&id) {
-                        frame(&mut late);
+                        encode_spans(&mut late);
                         late_spans += count;
                     } else if !state.decided[0].ids.contains(&id) {
-                        self.add(&mut state, id, count, has_root, &frame);
+                        self.add(&mut state, id, count, has_root, &encode_spans);
                     }
                 }
             }
@@ -236,7 +236,14 @@ impl TailSampling {
         super::super::connector::generated_telemetry(Kind::Traces, late, late_spans)
     }
 
-    fn add(&self, state: &mut State, id: Id, spans: usize, has_root: bool, frame: &dyn Fn(&mut Vec<u8>)) {
+    fn add(
+        &self,
+        state: &mut State,
+        id: TraceId,
+        spans: usize,
+        has_root: bool,
+        encode_spans: &dyn Fn(&mut Vec<u8>),
+    ) {
         let now = Instant::now();
         if !state.buffered.contains_key(&id) {
             self.metrics.new.inc();
@@ -245,10 +252,10 @@ impl TailSampling {
         let buffered_trace = state.buffered.entry(id.clone()).or_insert_with(|| BufferedTrace {
             request: Vec::new(),
             spans: 0,
-            since: now,
+            arrived_at: now,
         });
         let previous = buffered_trace.request.len();
-        frame(&mut buffered_trace.request);
+        encode_spans(&mut buffered_trace.request);
         buffered_trace.spans += spans;
         state.bytes += buffered_trace.request.len() - previous;
         let max_bytes = self.arguments.maximum_trace_size_bytes;
@@ -269,27 +276,27 @@ impl TailSampling {
     }
 
     /// Removes and returns the traces that are due, and the oldest traces while a limit is exceeded.
-    fn take_due(&self, all: bool) -> Vec<(Id, BufferedTrace)> {
+    fn take_due(&self, flush_all: bool) -> Vec<(TraceId, BufferedTrace)> {
         let Arguments { decision_wait, decision_wait_after_root_received: after_root, num_traces, .. } =
             &self.arguments;
         let mut state = self.state.lock();
         let mut due = Vec::new();
-        while let Some((_, since)) = state.order.front() {
-            let is_due = all || since.elapsed() >= *decision_wait;
+        while let Some((_, arrived_at)) = state.order.front() {
+            let is_due = flush_all || arrived_at.elapsed() >= *decision_wait;
             let is_early = !is_due && (state.buffered.len() > *num_traces || state.bytes > MAX_BYTES);
             if !is_due && !is_early {
                 break;
             }
             self.metrics.early.inc_by(u64::from(is_early));
-            if let Some((id, since)) = state.order.pop_front() {
-                due.extend(state.remove(id, since));
+            if let Some((id, arrived_at)) = state.order.pop_front() {
+                due.extend(state.remove(id, arrived_at));
             }
         }
-        while state.rooted.front().is_some_and(|(_, since)| since.elapsed() >= *after_root) {
+        while state.rooted.front().is_some_and(|(_, arrived_at)| arrived_at.elapsed() >= *after_root) {
             if let Some((id, _)) = state.rooted.pop_front()
-                && let Some(since) = state.buffered.get(&id).map(|trace| trace.since)
+                && let Some(arrived_at) = state.buffered.get(&id).map(|trace| trace.arrived_at)
             {
-                due.extend(state.remove(id, since));
+                due.extend(state.remove(id, arrived_at));
             }
         }
         self.metrics.buffered.set(state.buffered.len() as i64);
@@ -300,7 +307,7 @@ impl TailSampling {
     /// `tailsamplingprocessor/processor.go`).
     fn should_sample(&self, trace: &Telemetry) -> bool {
         let view = Trace { telemetry: trace, spans: trace.items(), bytes: trace.len() };
-        let mut best = Decision::NoMatch;
+        let mut strongest = Decision::NoMatch;
         for (name, policy) in &self.policies {
             let decision = policy.evaluate(&view, &self.failures);
             let is_sampled = decision == Decision::Keep;
@@ -308,26 +315,26 @@ impl TailSampling {
                 .policies
                 .with_label_values(&[&**name, if is_sampled { "true" } else { "false" }])
                 .inc();
-            best = best.max(decision);
+            strongest = strongest.max(decision);
             if decision == Decision::Drop
                 || decision == Decision::Keep && self.arguments.sample_on_first_match
             {
                 break;
             }
         }
-        best == Decision::Keep
+        strongest == Decision::Keep
     }
 }
 
 impl State {
     /// Returns the cached decision for a trace.
-    fn decision(&self, id: &Id) -> Option<bool> {
+    fn decision(&self, id: &TraceId) -> Option<bool> {
         [true, false].into_iter().find(|kept| self.decided[usize::from(*kept)].ids.contains(id))
     }
 
     /// Removes a buffered trace with this arrival time. A newer trace with the same ID is left in place.
-    fn remove(&mut self, id: Id, since: Instant) -> Option<(Id, BufferedTrace)> {
-        if self.buffered.get(&id)?.since != since {
+    fn remove(&mut self, id: TraceId, arrived_at: Instant) -> Option<(TraceId, BufferedTrace)> {
+        if self.buffered.get(&id)?.arrived_at != arrived_at {
             return None;
         }
         let buffered = self.buffered.remove(&id)?;

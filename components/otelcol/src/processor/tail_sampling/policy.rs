@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use regex::Regex;
 
 use super::arguments::{
-    And, BooleanAttribute, Composite, Latency, NumericAttribute, Policy, Probabilistic, Shared, SpanCount,
+    And, BasePolicy, BooleanAttribute, Composite, Latency, NumericAttribute, Policy, Probabilistic, SpanCount,
 };
 use crate::processor::select::pattern;
 use crate::processor::statements::{ErrorMode, StatementFailures};
@@ -70,7 +70,7 @@ impl Trace<'_> {
     }
 
     /// Returns whether any span or resource has the attribute `key` with a matching value.
-    fn has(&self, key: &str, predicate: impl Fn(&Value<'_>) -> bool) -> bool {
+    fn has_attribute(&self, key: &str, predicate: impl Fn(&Value<'_>) -> bool) -> bool {
         self.any(|resource, span| {
             let found = [resource.attribute(1, key), span.attribute(ATTRIBUTES, key)];
             found.into_iter().flatten().any(|value| predicate(&value))
@@ -167,7 +167,7 @@ pub(super) fn compile(policies: &[Policy]) -> Result<Vec<(String, CompiledPolicy
     Ok(compiled)
 }
 
-fn compile_all(policies: &[Shared]) -> Result<Vec<CompiledPolicy>, String> {
+fn compile_all(policies: &[BasePolicy]) -> Result<Vec<CompiledPolicy>, String> {
     policies.iter().map(compile_simple).collect()
 }
 
@@ -175,26 +175,26 @@ fn compile_composite(composite: &Composite) -> Result<CompiledPolicy, String> {
     let Composite {
         max_total_spans_per_second: total,
         policy_order,
-        composite_sub_policy: subs,
+        composite_sub_policy: sub_policies,
         rate_allocation,
     } = composite;
     let part = |name: &String| {
-        let sub = subs.iter().find(|sub| sub.shared.name == *name);
-        let sub =
-            sub.ok_or_else(|| format!("policy_order names {name:?}, which is not a composite_sub_policy"))?;
-        let compiled_policy = match (&*sub.shared.kind, &sub.and) {
+        let sub_policy = sub_policies.iter().find(|sub_policy| sub_policy.shared.name == *name);
+        let sub_policy = sub_policy
+            .ok_or_else(|| format!("policy_order names {name:?}, which is not a composite_sub_policy"))?;
+        let compiled_policy = match (&*sub_policy.shared.kind, &sub_policy.and) {
             ("and", Some(And { and_sub_policy })) => compile_all(and_sub_policy).map(CompiledPolicy::And)?,
-            _ => compile_simple(&sub.shared)?,
+            _ => compile_simple(&sub_policy.shared)?,
         };
         let share = rate_allocation.iter().find(|share| share.policy == *name).map(|share| share.percent);
-        let rate = share.map_or(total / subs.len().max(1) as u64, |percent| total * percent / 100);
+        let rate = share.map_or(total / sub_policies.len().max(1) as u64, |percent| total * percent / 100);
         Ok((compiled_policy, TokenBucket::new(rate, rate)))
     };
     let parts = policy_order.iter().map(part).collect::<Result<_, String>>()?;
     Ok(CompiledPolicy::Composite { total: TokenBucket::new(*total, *total), parts })
 }
 
-fn compile_simple(policy: &Shared) -> Result<CompiledPolicy, String> {
+fn compile_simple(policy: &BasePolicy) -> Result<CompiledPolicy, String> {
     let name = &policy.name;
     let missing = || format!("policy {name:?}: type {:?} requires a {} block", policy.kind, policy.kind);
     Ok(match &*policy.kind {
@@ -282,11 +282,11 @@ impl CompiledPolicy {
                 let (min, max) = (settings.min_value, settings.max_value);
                 let is_within = |number: i64| (min == 0 || number >= min) && (max == 0 || number <= max);
                 let predicate = |value: &Value<'_>| matches!(value, Value::Int(number) if is_within(*number));
-                inverted(settings.invert_match, trace.has(&settings.key, predicate))
+                inverted(settings.invert_match, trace.has_attribute(&settings.key, predicate))
             }
             Self::Boolean(settings) => inverted(
                 settings.invert_match,
-                trace.has(&settings.key, |value| *value == Value::Bool(settings.value)),
+                trace.has_attribute(&settings.key, |value| *value == Value::Bool(settings.value)),
             ),
             Self::Text { key, values, patterns, inverted: is_inverted } => {
                 let predicate = |value: &Value<'_>| {
@@ -294,7 +294,7 @@ impl CompiledPolicy {
                     patterns.iter().any(|pattern| pattern.is_match(text))
                         || patterns.is_empty() && values.iter().any(|value| value == text)
                 };
-                inverted(*is_inverted, trace.has(key, predicate))
+                inverted(*is_inverted, trace.has_attribute(key, predicate))
             }
             Self::Probabilistic(max_hash, seed) => {
                 let first = trace
@@ -374,7 +374,7 @@ fn evaluate_conditions(
         }
     };
     // `rewrite` is used only to visit the spans. The copy has no receipts, so it can be dropped.
-    let _same = trace.telemetry.clone().rewrite(Level::Item, &mut |entry| {
+    let _unchanged = trace.telemetry.clone().rewrite(Level::Item, &mut |entry| {
         scratch.next();
         evaluate(span, entry, &scratch);
         if !event.is_empty() {

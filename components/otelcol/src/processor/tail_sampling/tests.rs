@@ -13,7 +13,7 @@ struct Harness {
     sampling: TailSampling,
     next: Fanout<Otlp>,
     collected: CollectedTelemetry,
-    _to: Consumer,
+    _receiver: Consumer,
 }
 
 impl Harness {
@@ -22,11 +22,16 @@ impl Harness {
             syntax::decode_str(&format!("{settings}\noutput {{}}"), &Scope::new()).unwrap();
         let setup =
             Setup::detached("otelcol.processor.tail_sampling.x", Path::new("/nowhere"), Services::default());
-        let to: Consumer = Receiver::new("to");
+        let receiver: Consumer = Receiver::new("to");
         let collected = CollectedTelemetry::default();
-        to.fill(collected.clone());
-        let next = Fanout::new(vec![to.only(Kind::Traces)], &setup).unwrap();
-        Self { sampling: TailSampling::new(&arguments, &setup).unwrap(), next, collected, _to: to }
+        receiver.fill(collected.clone());
+        let next = Fanout::new(vec![receiver.only(Kind::Traces)], &setup).unwrap();
+        Self {
+            sampling: TailSampling::new(&arguments, &setup).unwrap(),
+            next,
+            collected,
+            _receiver: receiver,
+        }
     }
 
     fn send(&self, spans: &[Json]) {
@@ -39,8 +44,8 @@ impl Harness {
 
     /// Returns the trace number of each span that was kept.
     fn kept(&self) -> Vec<u8> {
-        let all = self.collected.take();
-        let spans = all
+        let forwarded = self.collected.take();
+        let spans = forwarded
             .iter()
             .flat_map(Telemetry::resources)
             .flat_map(|resource| resource.scopes())
@@ -74,11 +79,11 @@ fn policies_decide_for_whole_traces() {
         span(4, 10, attribute("debug", json!({"boolValue": true}))),
     ];
     let inverted = "string_attribute {\nkey = \"path\"\nvalues = [\"^/h\"]\nenabled_regex_matching = true\ninvert_match = true\n}";
-    let all = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
+    let always_sample = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
     let policy_config =
         |kind: &str, block: &str| format!("policy {{\nname = \"p\"\ntype = \"{kind}\"\n{block}\n}}");
     for (settings, expected) in [
-        (all.to_owned(), vec![1, 1, 2, 3, 4]),
+        (always_sample.to_owned(), vec![1, 1, 2, 3, 4]),
         (policy_config("latency", "latency { threshold_ms = 500 }"), vec![1, 1]),
         (policy_config("latency", "latency {\nthreshold_ms = 5\nupper_threshold_ms = 100\n}"), vec![2, 3, 4]),
         (
@@ -94,7 +99,7 @@ fn policies_decide_for_whole_traces() {
             vec![1, 1, 2, 3, 4],
         ),
         (policy_config("string_attribute", inverted), vec![1, 1, 3, 4]),
-        (format!("{all}\n{}", policy_config("string_attribute", inverted)), vec![1, 1, 2, 3, 4]),
+        (format!("{always_sample}\n{}", policy_config("string_attribute", inverted)), vec![1, 1, 2, 3, 4]),
         (
             policy_config("boolean_attribute", "boolean_attribute {\nkey = \"debug\"\nvalue = true\n}"),
             vec![4],
@@ -119,7 +124,7 @@ fn policies_decide_for_whole_traces() {
         ),
         (
             format!(
-                "{all}\n{}",
+                "{always_sample}\n{}",
                 policy_config(
                     "drop",
                     "drop { drop_sub_policy {\nname = \"x\"\ntype = \"span_count\"\nspan_count { min_spans = 2 }\n} }"
@@ -157,8 +162,8 @@ fn late_span_follows_decision_for_its_trace() {
 
 #[test]
 fn limits_cause_early_decisions_and_drop_large_traces() {
-    let all = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
-    let harness = Harness::new(&format!("{all}\nnum_traces = 2\nmaximum_trace_size_bytes = 400"));
+    let always_sample = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
+    let harness = Harness::new(&format!("{always_sample}\nnum_traces = 2\nmaximum_trace_size_bytes = 400"));
     harness.send(&[
         span(1, 1, json!({})),
         span(2, 1, json!({})),
@@ -169,7 +174,7 @@ fn limits_cause_early_decisions_and_drop_large_traces() {
     harness.send(&[span(4, 1, json!({}))]);
     harness.sampling.release(false, &harness.next);
     assert_eq!(harness.kept().len(), 1);
-    let harness = Harness::new(&format!("{all}\ndecision_wait_after_root_received = \"1ms\""));
+    let harness = Harness::new(&format!("{always_sample}\ndecision_wait_after_root_received = \"1ms\""));
     harness.send(&[span(1, 1, json!({"parentSpanId": ""})), span(2, 1, json!({}))]);
     std::thread::sleep(Duration::from_millis(2));
     harness.sampling.release(false, &harness.next);

@@ -34,10 +34,10 @@ use crate::expansion;
 use crate::server::Cors;
 
 /// The request size limit that applies if the configured limit is 0.
-const UNLIMITED: usize = 100 << 20;
+const MAX_PAYLOAD_SIZE: usize = 100 << 20;
 /// The log lines of a request may be this many times as large as `max_allowed_payload_size`, or as its
 /// default if that is larger.
-const LINES_PER_PAYLOAD: usize = 4;
+const MAX_EXPANSION_RATIO: usize = 4;
 const DEFAULT_PAYLOAD_SIZE: usize = 5 << 20;
 const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
 /// The request headers that the SDK sends, which CORS must allow.
@@ -156,7 +156,7 @@ impl From<&Arguments> for Settings {
 
 impl Push for Faro {
     const NAME: &'static str = "faro.receiver";
-    const METRICS: &'static str = "faro_receiver";
+    const METRICS_PREFIX: &'static str = "faro_receiver";
     type Arguments = Arguments;
     type Debug = DebugInfo;
     type Signal = Logs;
@@ -208,8 +208,8 @@ impl Push for Faro {
         }
     }
 
-    fn handle(intake: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(handle_request(intake, request))
+    fn handle(state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+        Box::pin(handle_request(state, request))
     }
 
     fn tick(&self) {
@@ -222,8 +222,8 @@ impl Push for Faro {
     }
 }
 
-async fn handle_request(intake: Arc<PushState<Faro>>, request: Request<RequestBody>) -> Reply {
-    let settings = intake.push.settings.load_full();
+async fn handle_request(state: Arc<PushState<Faro>>, request: Request<RequestBody>) -> Reply {
+    let settings = state.push.settings.load_full();
     match request.uri().path() {
         "/-/ready" => return Response::new(Bytes::from_static(b"ready").into()),
         "/collect" => {}
@@ -233,7 +233,7 @@ async fn handle_request(intake: Arc<PushState<Faro>>, request: Request<RequestBo
         return settings.cors.preflight(request.headers());
     }
     let origin = request.headers().get(header::ORIGIN).cloned();
-    let mut reply = match accept_request(&intake, &settings, request).await {
+    let mut reply = match accept_request(&state, &settings, request).await {
         Ok(()) => text_response(StatusCode::ACCEPTED, "ok"),
         Err(reply) => reply,
     };
@@ -244,31 +244,31 @@ async fn handle_request(intake: Arc<PushState<Faro>>, request: Request<RequestBo
 }
 
 async fn accept_request(
-    intake: &Arc<PushState<Faro>>,
+    state: &Arc<PushState<Faro>>,
     settings: &Arc<Settings>,
     request: Request<RequestBody>,
 ) -> Result<(), Reply> {
     let to_reply = |rejection: Rejection| rejection.to_response();
-    let too_many = || text_response(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests");
+    let rate_limited = || text_response(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests");
     let Server { api_key, rate_limiting, max_allowed_payload_size, include_metadata, .. } =
         &settings.arguments.server;
     if request.method() != Method::POST {
-        return Err(to_reply(Rejection::Method));
+        return Err(to_reply(Rejection::MethodNotAllowed));
     }
     if !is_authorized(api_key, request.headers()) {
         return Err(text_response(StatusCode::UNAUTHORIZED, "API key not provided or incorrect"));
     }
-    if !intake.push.limits.admits(rate_limiting) {
-        return Err(too_many());
+    if !state.push.limits.admits(rate_limiting) {
+        return Err(rate_limited());
     }
     let output = &settings.arguments.output;
-    check_capacity(intake, output, true, true).map_err(to_reply)?; // Check before the body is read into memory.
+    check_capacity(state, output, true, true).map_err(to_reply)?; // Check before the body is read into memory.
     let max = match max_allowed_payload_size.0 {
-        0 => UNLIMITED,
+        0 => MAX_PAYLOAD_SIZE,
         max => max as usize,
     };
     let peer = request.extensions().get::<Peer>().map(|peer| peer.0.ip());
-    let (parts, body) = intake.read(request, max).await.map_err(to_reply)?;
+    let (parts, body) = state.read(request, max).await.map_err(to_reply)?;
     let headers = parts.headers;
     let origin = Origin {
         peer,
@@ -276,44 +276,44 @@ async fn accept_request(
         attributes: Vec::new(),
     };
     let size = if headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
-    let read = intake.process(body, size, move |_, body| read(&headers, &body.bytes(), max));
+    let read = state.process(body, size, move |_, body| read(&headers, &body.bytes(), max));
     let mut payload = read.await.map_err(to_reply)?;
     let app = &payload.meta.app;
-    if !intake.push.limits.admits_app(rate_limiting, &app.name, &app.environment) {
-        return Err(too_many());
+    if !state.push.limits.admits_app(rate_limiting, &app.name, &app.environment) {
+        return Err(rate_limited());
     }
     let release = app.release.clone();
-    let limit = max.max(DEFAULT_PAYLOAD_SIZE).saturating_mul(LINES_PER_PAYLOAD);
+    let limit = max.max(DEFAULT_PAYLOAD_SIZE).saturating_mul(MAX_EXPANSION_RATIO);
     let mut budget = limit;
     for exception in &mut payload.exceptions {
-        intake.push.maps.resolve(&settings.arguments.sourcemaps, exception, &release, &mut budget).await;
+        state.push.maps.resolve(&settings.arguments.sourcemaps, exception, &release, &mut budget).await;
     }
     if budget == 0 {
         return Err(to_reply(expansion::exceeded(limit)));
     }
     let rendered = render(&settings.arguments, &payload, limit).map_err(to_reply)?;
     let has_spans = payload.traces.as_ref().is_some_and(|traces| traces.items() > 0);
-    check_capacity(intake, output, payload.counts() != [0; 4], has_spans).map_err(to_reply)?;
-    forward(intake, settings, payload, rendered, origin);
+    check_capacity(state, output, payload.counts() != [0; 4], has_spans).map_err(to_reply)?;
+    forward(state, settings, payload, rendered, origin);
     Ok(())
 }
 
 /// Checks the combined capacity of the log queues, the trace queues, or both.
 fn check_capacity(
-    intake: &PushState<Faro>,
+    state: &PushState<Faro>,
     output: &Output,
-    lines: bool,
-    spans: bool,
+    has_lines: bool,
+    has_spans: bool,
 ) -> Result<(), Rejection> {
     let mut capacities = Vec::new();
     let mut collect_capacity = |queue: &dyn QueueControl| capacities.push(queue.capacity());
-    if lines {
-        intake.downstream().queues((), &mut collect_capacity);
+    if has_lines {
+        state.downstream().queues((), &mut collect_capacity);
     }
-    if spans {
+    if has_spans {
         output.traces.iter().for_each(|consumer| consumer.queues(Kind::Traces, &mut collect_capacity));
     }
-    intake.admit(Capacity::combine_all(capacities))
+    state.admit(Capacity::combine_all(capacities))
 }
 
 /// Verifies the API key. Digests are compared so that timing reveals nothing about the key.
@@ -340,7 +340,7 @@ fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Rejecti
     if payload.counts().into_iter().any(|count| count > MAX_ENTRIES) {
         let text =
             format!("the request has more than {MAX_ENTRIES} entries of one kind; send fewer per request");
-        return Err(Rejection::ExpandsTooMuch(text));
+        return Err(Rejection::ExpansionLimit(text));
     }
     payload.traces.iter().try_for_each(expansion::check)?;
     Ok(payload)
@@ -373,13 +373,13 @@ fn render(arguments: &Arguments, payload: &Payload, limit: usize) -> Result<Rend
 }
 
 fn forward(
-    intake: &PushState<Faro>,
+    state: &PushState<Faro>,
     settings: &Settings,
     payload: Payload,
     rendered: Rendered,
     origin: Origin,
 ) {
-    for (counter, count) in intake.push.ingested.iter().zip(payload.counts()) {
+    for (counter, count) in state.push.ingested.iter().zip(payload.counts()) {
         counter.inc_by(count as u64);
     }
     let Rendered { lines, streams } = rendered;
@@ -391,7 +391,7 @@ fn forward(
         .collect();
     if !entries.is_empty() {
         let receipt = Receipt::default();
-        intake.downstream().consume(Lines {
+        state.downstream().consume(Lines {
             entries: &entries,
             streams: &streams,
             metadata: &[],
@@ -411,8 +411,10 @@ fn labels(configured: &BTreeMap<String, String>, pairs: &LineFields) -> Labels {
     let value = |name: &str, value: &str| {
         if value.is_empty() { pairs.get(name).unwrap_or_default() } else { value.to_owned() }
     };
-    let labels: Vec<(&str, String)> =
-        configured.iter().map(|(name, provided)| (name.as_str(), value(name, provided))).collect();
+    let labels: Vec<(&str, String)> = configured
+        .iter()
+        .map(|(name, configured_value)| (name.as_str(), value(name, configured_value)))
+        .collect();
     labels.iter().map(|(name, value)| (*name, value.as_str())).collect()
 }
 

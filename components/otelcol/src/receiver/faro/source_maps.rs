@@ -259,7 +259,7 @@ impl SourceMaps {
             .filter_map(|location| Some((location.path_for(release), location.strip_prefix(script)?)));
         let (remote, files): (Vec<_>, Vec<_>) = candidates.partition(|(path, _)| is_url(path));
         for (dir, rest) in files {
-            if let Some(bytes) = self.file(&dir, rest, script).await {
+            if let Some(bytes) = self.read_file(&dir, rest, script).await {
                 return Some((bytes, script.parse().ok()));
             }
         }
@@ -269,13 +269,13 @@ impl SourceMaps {
                 return Some((bytes, script.parse().ok()));
             }
         }
-        if config.download && is_url(script) && may_fetch(script, &config.download_from_origins) {
+        if config.download && is_url(script) && is_allowed_origin(script, &config.download_from_origins) {
             return self.download_referenced(script, config).await;
         }
         None
     }
 
-    async fn file(&self, dir: &str, rest: &str, script: &str) -> Option<Vec<u8>> {
+    async fn read_file(&self, dir: &str, rest: &str, script: &str) -> Option<Vec<u8>> {
         // Drop path segments that could leave the directory, because the client controls the script URL.
         let parts = rest.split('/').filter(|part| !matches!(*part, "" | "." | "..") && !part.contains('\\'));
         let path = parts.fold(PathBuf::from(dir), |path, part| path.join(part));
@@ -297,23 +297,24 @@ impl SourceMaps {
     ) -> Option<(Vec<u8>, Option<Url>)> {
         let content = self.fetch(script, config.download_timeout).await?;
         let content = String::from_utf8_lossy(&content);
-        let last = content.trim_end().lines().next_back()?;
-        let (_, name) = last.rsplit_once("sourceMappingURL=").or_else(|| last.rsplit_once("sourceURL="))?;
+        let last_line = content.trim_end().lines().next_back()?;
+        let (_, name) =
+            last_line.rsplit_once("sourceMappingURL=").or_else(|| last_line.rsplit_once("sourceURL="))?;
         if let Some(inline) = name.strip_prefix("data:") {
             let (_, data) = inline.split_once("base64,")?;
             return Some((BASE64_STANDARD.decode(data).ok()?, script.parse().ok()));
         }
         let url = script.parse::<Url>().ok()?.join(name.trim()).ok()?;
         // The referenced URL is subject to the same origin check as the script.
-        if !may_fetch(url.as_str(), &config.download_from_origins) {
+        if !is_allowed_origin(url.as_str(), &config.download_from_origins) {
             return None;
         }
         Some((self.fetch(url.as_str(), config.download_timeout).await?, Some(url)))
     }
 
-    async fn fetch(&self, url: &str, limit: Duration) -> Option<Vec<u8>> {
+    async fn fetch(&self, url: &str, timeout: Duration) -> Option<Vec<u8>> {
         let request = Request::get(url).body(Default::default()).ok()?;
-        let response = self.client.fetch(request, limit).await;
+        let response = self.client.fetch(request, timeout).await;
         let status = match &response {
             Ok(_) => "200".to_owned(),
             Err(FetchError::Rejected { status, .. }) => status.as_u16().to_string(),
@@ -331,7 +332,7 @@ fn is_url(text: &str) -> bool {
 }
 
 /// Returns whether a URL matches one of the origin patterns. A pattern may end with a path prefix.
-fn may_fetch(url: &str, patterns: &[String]) -> bool {
+fn is_allowed_origin(url: &str, patterns: &[String]) -> bool {
     let Ok(parsed) = url.parse::<Url>() else { return false };
     patterns.iter().any(|pattern| {
         let host = pattern.find("://").map_or(0, |at| at + 3);
@@ -378,7 +379,7 @@ mod tests {
             ("https://Example.com/assets/", "https://example.com/assets/x.js", true),
             ("https://example.com/assets/", "https://example.com/x.js", false),
         ] {
-            assert_eq!(may_fetch(url, &[pattern.to_owned()]), expected, "{pattern} {url}");
+            assert_eq!(is_allowed_origin(url, &[pattern.to_owned()]), expected, "{pattern} {url}");
         }
     }
 }

@@ -76,17 +76,17 @@ async fn request_is_rejected_if_no_output_has_capacity() {
     let logs = r#"{"logs": [{"message": "m"}]}"#;
     let traces = &format!("{{{}", &PAYLOAD[PAYLOAD.find("\"traces\"").unwrap()..]);
     let harness = Harness::new("", "");
-    for (for_lines, for_spans, expected) in [
+    for (log_capacity, trace_capacity, expected) in [
         (Available, Full, [202, 503, 202]),
         (Full, Available, [503, 202, 202]),
         (Full, Full, [503, 503, 503]),
         (Available, Blocked, [503, 503, 503]),
     ] {
-        harness.lines.queue().set_capacity(for_lines);
-        harness.spans.queue().set_capacity(for_spans);
+        harness.lines.queue().set_capacity(log_capacity);
+        harness.spans.queue().set_capacity(trace_capacity);
         for (body, status) in [logs, traces, PAYLOAD].into_iter().zip(expected) {
-            let reply = harness.send(Request::post("/"), body.to_owned()).await;
-            assert_eq!(reply.status(), status, "{for_lines:?} {for_spans:?} {body}");
+            let response = harness.send(Request::post("/"), body.to_owned()).await;
+            assert_eq!(response.status(), status, "{log_capacity:?} {trace_capacity:?} {body}");
         }
     }
 }
@@ -97,17 +97,20 @@ async fn api_key_cors_and_rate_limit_are_enforced() {
         "api_key = \"k\"\ncors_allowed_origins = [\"https://shop.example\"]\nrate_limiting {\nrate = 0.001\nburst_size = 1\n}",
         "log_format = \"json\"",
     );
-    let page = || Request::post("/").header("origin", "https://shop.example");
-    let rejected = harness.send(page().header("x-api-key", "wrong"), PAYLOAD).await;
+    let browser_request = || Request::post("/").header("origin", "https://shop.example");
+    let rejected = harness.send(browser_request().header("x-api-key", "wrong"), PAYLOAD).await;
     assert_eq!(
         (rejected.status().as_u16(), &rejected.headers()["access-control-allow-origin"]),
         (401, &"https://shop.example".parse().unwrap())
     );
     assert_eq!(
-        harness.send(page().header("x-api-key", "k"), r#"{"logs": [{"message": "m"}]}"#).await.status(),
+        harness
+            .send(browser_request().header("x-api-key", "k"), r#"{"logs": [{"message": "m"}]}"#)
+            .await
+            .status(),
         202
     );
-    assert_eq!(harness.send(page().header("x-api-key", "k"), PAYLOAD).await.status(), 429);
+    assert_eq!(harness.send(browser_request().header("x-api-key", "k"), PAYLOAD).await.status(), 429);
     assert_eq!(
         harness.lines.take()[0].text,
         r#"{"browser_mobile":"false","kind":"log","message":"m","timestamp":"0001-01-01 00:00:00 +0000 UTC"}"#

@@ -39,12 +39,12 @@ pub(super) type Reference = (bool, u128, u64);
 /// Converts references to links. A span without a parent takes a reference in the same trace as its parent.
 pub(super) fn apply_references(span: &mut Span<'_>, references: &[Reference]) {
     if span.parent == 0 {
-        let same = || references.iter().filter(|(_, trace, _)| *trace == span.trace);
-        let parent = same().find(|(is_child, _, _)| *is_child).or_else(|| same().next());
+        let in_same_trace = || references.iter().filter(|(_, trace, _)| *trace == span.trace);
+        let parent = in_same_trace().find(|(is_child, _, _)| *is_child).or_else(|| in_same_trace().next());
         span.parent = parent.map_or(0, |(_, _, id)| *id);
     }
-    let others = references.iter().filter(|(is_child, _, id)| !is_child || *id != span.parent);
-    span.links = others
+    let non_parent_references = references.iter().filter(|(is_child, _, id)| !is_child || *id != span.parent);
+    span.links = non_parent_references
         .map(|(is_child, trace, id)| {
             let kind = if *is_child { "child_of" } else { "follows_from" };
             Link { trace: *trace, id: *id, attributes: vec![("opentracing.ref_type".into(), kind.into())] }

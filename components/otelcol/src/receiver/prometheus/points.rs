@@ -37,14 +37,14 @@ impl<'a> Points<'a> {
 
     /// Adds a sample. `suffix` is the part of its name after the family name.
     pub fn add(&mut self, series: SeriesRef<'a>, suffix: &str, sample: &Sample<'_>) {
-        let part = match self.shape {
+        let bound_label = match self.shape {
             MetricKind::Histogram => "le",
             MetricKind::Summary => "quantile",
             _ => "",
         };
         let labels: Vec<_> =
-            series.iter().filter(|(name, _)| !is_reserved_label(name) && *name != part).collect();
-        let is_single = part.is_empty();
+            series.iter().filter(|(name, _)| !is_reserved_label(name) && *name != bound_label).collect();
+        let is_single = bound_label.is_empty();
         // The series of one point are adjacent, so search from the end.
         let existing = self.points.iter().rposition(|point| !is_single && point.labels == labels);
         let at = existing.unwrap_or_else(|| {
@@ -57,7 +57,7 @@ impl<'a> Points<'a> {
             "_sum" if !is_single => point.sum = Some(sample.value),
             "_count" if !is_single => point.count = Some(sample.value),
             _ if !is_single => {
-                let bound = series.get(part).and_then(|bound| bound.parse().ok());
+                let bound = series.get(bound_label).and_then(|bound| bound.parse().ok());
                 point.parts.extend(bound.map(|bound: f64| (bound, sample.value)));
             }
             _ => point.value = sample.value,
@@ -80,10 +80,10 @@ impl<'a> Points<'a> {
         let complete = || self.points.iter().filter(|point| !is_merged || point.count.is_some());
         for point in complete() {
             write::message(1, out, |out| match self.shape {
-                MetricKind::Gauge | MetricKind::Sum => point.number(out),
-                MetricKind::Histogram => point.buckets(out),
-                MetricKind::Exponential => point.exponential(out),
-                MetricKind::Summary => point.quantiles(out),
+                MetricKind::Gauge | MetricKind::Sum => point.write_number(out),
+                MetricKind::Histogram => point.write_histogram(out),
+                MetricKind::Exponential => point.write_exponential(out),
+                MetricKind::Summary => point.write_summary(out),
             });
         }
         complete().count()
@@ -148,7 +148,7 @@ impl<'a> Point<'a> {
         }
     }
 
-    fn number(&self, out: &mut Vec<u8>) {
+    fn write_number(&self, out: &mut Vec<u8>) {
         self.write_times(out);
         if !self.is_stale_marker {
             write::fixed64(4, self.value.to_bits(), out);
@@ -156,7 +156,7 @@ impl<'a> Point<'a> {
         self.write_common_fields(7, 5, 8, out);
     }
 
-    fn buckets(&self, out: &mut Vec<u8>) {
+    fn write_histogram(&self, out: &mut Vec<u8>) {
         self.write_times(out);
         let count = self.count.unwrap_or(0.0);
         let mut parts = self.parts.clone();
@@ -169,12 +169,12 @@ impl<'a> Point<'a> {
             }
         }
         let totals = parts.iter().map(|(_, total)| *total).chain([count]);
-        let mut before = 0.0;
+        let mut previous_total = 0.0;
         write::message(6, out, |out| {
             for total in totals {
-                let count = if self.is_stale_marker { 0.0 } else { (total - before).max(0.0) };
+                let count = if self.is_stale_marker { 0.0 } else { (total - previous_total).max(0.0) };
                 out.extend_from_slice(&(count as u64).to_le_bytes());
-                before = total;
+                previous_total = total;
             }
         });
         write::message(7, out, |out| {
@@ -183,7 +183,7 @@ impl<'a> Point<'a> {
         self.write_common_fields(9, 8, 10, out);
     }
 
-    fn quantiles(&self, out: &mut Vec<u8>) {
+    fn write_summary(&self, out: &mut Vec<u8>) {
         self.write_times(out);
         if !self.is_stale_marker {
             write::fixed64(4, self.count.unwrap_or(0.0) as u64, out);
@@ -198,7 +198,7 @@ impl<'a> Point<'a> {
         self.write_common_fields(7, 0, 8, out);
     }
 
-    fn exponential(&self, out: &mut Vec<u8>) {
+    fn write_exponential(&self, out: &mut Vec<u8>) {
         self.write_common_fields(1, 0, 10, out);
         self.write_times(out);
         let Some(Histogram { schema, zero_threshold, sum, counts, positive_spans, negative_spans, .. }) =

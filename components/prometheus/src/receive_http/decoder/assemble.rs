@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{Batch, Chunk, Details, Exemplar, Layout, LayoutBuilder, Metadata};
 
-use super::chunks::{self, ChunkCache, Run};
+use super::chunks::{self, ChunkCache, RowRun};
 use super::identity::{SOURCES, SeriesHasher, routing_key};
 use super::labels::LabelReader;
 use super::parsed::{MetadataRefs, ParsedRequest, Row, Series, reset};
@@ -66,7 +66,7 @@ impl<'a> Assembler<'a> {
         let mut current_series = CurrentSeries::default();
         scratch.batch_rows.clear();
         scratch.batch_rows.resize(if has_details { rows.len() } else { 0 }, REJECTED_ROW);
-        let ends = self.by_source(&mut scratch.order);
+        let ends = self.sort_by_source(&mut scratch.order);
         let order = std::mem::take(&mut scratch.order);
         let mut start = 0;
         for (source, end) in ends.into_iter().enumerate() {
@@ -76,7 +76,7 @@ impl<'a> Assembler<'a> {
                 continue;
             }
             scratch.accepted.clear();
-            let batch = self.batch(
+            let batch = self.build_batch(
                 source as u8,
                 source_rows,
                 &mut scratch.accepted,
@@ -95,7 +95,7 @@ impl<'a> Assembler<'a> {
         }
         scratch.order = order;
         if has_details {
-            self.details(&scratch.batch_rows, &mut decoded, rejections)?;
+            self.attach_details(&scratch.batch_rows, &mut decoded, rejections)?;
         }
         [&mut scratch.order, &mut scratch.accepted, &mut scratch.batch_rows].into_iter().for_each(reset);
         Ok(decoded)
@@ -106,7 +106,7 @@ impl<'a> Assembler<'a> {
     }
 
     /// Stably sorts the rows by source, and returns the end index of each source.
-    fn by_source(&self, order: &mut Vec<u32>) -> [usize; SOURCES] {
+    fn sort_by_source(&self, order: &mut Vec<u32>) -> [usize; SOURCES] {
         let mut ends = [0; SOURCES];
         let rows = self.parsed.rows.len() as u32;
         for row in 0..rows {
@@ -128,7 +128,7 @@ impl<'a> Assembler<'a> {
     }
 
     /// Builds the batch of one source, and collects the accepted rows.
-    fn batch(
+    fn build_batch(
         &self,
         source: u8,
         rows: &[u32],
@@ -147,21 +147,21 @@ impl<'a> Assembler<'a> {
                 accepted.extend_from_slice(run_rows);
                 continue;
             }
-            let built = self.build(run_rows, accepted, current_series, rejections)?;
+            let built = self.build_chunks(run_rows, accepted, current_series, rejections)?;
             if built.is_complete {
-                source_cache.insert(&Run { len: run.len, key: run.key }, &built.chunks);
+                source_cache.insert(&RowRun { len: run.len, key: run.key }, &built.chunks);
             }
             chunks.extend(built.chunks);
         }
         let layout = source_cache.layout(chunks);
         drop(source_cache);
         let layout = self.drop_conflicts(layout, accepted, rejections);
-        let all: &[Row] = &self.parsed.rows;
-        let values: Arc<[f64]> = accepted.iter().map(|row| all[*row as usize].value).collect();
-        let first = accepted.first().map_or(0, |row| all[*row as usize].timestamp);
-        let same_timestamp = accepted.iter().all(|row| all[*row as usize].timestamp == first);
+        let all_rows: &[Row] = &self.parsed.rows;
+        let values: Arc<[f64]> = accepted.iter().map(|row| all_rows[*row as usize].value).collect();
+        let first = accepted.first().map_or(0, |row| all_rows[*row as usize].timestamp);
+        let same_timestamp = accepted.iter().all(|row| all_rows[*row as usize].timestamp == first);
         let timestamps =
-            (!same_timestamp).then(|| accepted.iter().map(|row| all[*row as usize].timestamp).collect());
+            (!same_timestamp).then(|| accepted.iter().map(|row| all_rows[*row as usize].timestamp).collect());
         Ok(Batch { timestamps, ..Batch::new(routing_key(source), layout, first, values) })
     }
 
@@ -200,7 +200,7 @@ impl<'a> Assembler<'a> {
                 series().unwrap_or_default()
             )
         };
-        rejections.invalid(conflicts, reason);
+        rejections.reject_series(conflicts, reason);
         let mut index = 0;
         accepted.retain(|_| {
             let keep = rows.binary_search(&index).is_err();
@@ -211,7 +211,7 @@ impl<'a> Assembler<'a> {
     }
 
     /// Builds the chunks of an uncached run.
-    fn build(
+    fn build_chunks(
         &self,
         rows: &[u32],
         accepted: &mut Vec<u32>,
@@ -237,7 +237,7 @@ impl<'a> Assembler<'a> {
                 Ok(labels) => labels,
                 Err(reason) => {
                     is_complete = false;
-                    rejections.invalid(count, || reason.clone());
+                    rejections.reject_series(count, || reason.clone());
                     continue;
                 }
             };
@@ -260,7 +260,7 @@ impl<'a> Assembler<'a> {
     }
 
     /// Attaches histograms, start times and exemplars to the batches.
-    fn details(
+    fn attach_details(
         &self,
         batch_rows: &[u32],
         decoded: &mut DecodedRequest,
@@ -308,13 +308,13 @@ impl<'a> Assembler<'a> {
             let collected = source.map(|source| std::mem::take(&mut per_source[source])).unwrap_or_default();
             batch.details = Some(collected.finish()).filter(|details| !details.is_empty()).map(Arc::new);
         }
-        self.exemplar_batches(standalone, decoded, rejections)
+        self.add_exemplar_batches(standalone, decoded, rejections)
     }
 
     /// Adds batches for exemplars whose series has no sample in the request; Prometheus often sends the
     /// sample in an earlier one. Each exemplar comes with the number of its series. The batches have the
     /// routing keys of the samples, so they cannot overtake them.
-    fn exemplar_batches(
+    fn add_exemplar_batches(
         &self,
         mut exemplars: Vec<(u32, Exemplar)>,
         decoded: &mut DecodedRequest,
@@ -350,7 +350,8 @@ impl<'a> Assembler<'a> {
         }
         let now = self.max_timestamp - MAX_AHEAD_MS;
         for (source, (mut layout, rows)) in by_source {
-            let timestamp = rows.iter().map(|(_, one)| one.timestamp.unwrap_or(now)).max().unwrap_or(now);
+            let timestamp =
+                rows.iter().map(|(_, exemplar)| exemplar.timestamp.unwrap_or(now)).max().unwrap_or(now);
             decoded.exemplars += rows.len() as u64;
             let layout = Arc::new(layout.finish());
             decoded.batches.push(Batch::exemplars_only(routing_key(source), layout, timestamp, rows));

@@ -69,22 +69,22 @@ struct CachedChunks {
 }
 
 /// A run of rows that makes a chunk, and its key.
-pub(super) struct Run {
+pub(super) struct RowRun {
     pub len: usize,
     pub key: u128,
 }
 
 /// Returns the run that starts at the first of `rows`.
-pub(super) fn next_run(rows: &[u32], all: &[Row], series: &[Series], hasher: &SeriesHasher) -> Run {
+pub(super) fn next_run(rows: &[u32], all_rows: &[Row], series: &[Series], hasher: &SeriesHasher) -> RowRun {
     let mut key = 0;
     for (index, row) in rows.iter().enumerate().take(MAX_CHUNK_SERIES) {
-        let series_key = series[all[*row as usize].series as usize].key;
+        let series_key = series[all_rows[*row as usize].series as usize].key;
         key = hasher.combine(key, series_key);
         if index + 1 >= MIN_SERIES && (series_key >> 64) & END_MASK == 0 {
-            return Run { len: index + 1, key };
+            return RowRun { len: index + 1, key };
         }
     }
-    Run { len: rows.len().min(MAX_CHUNK_SERIES), key }
+    RowRun { len: rows.len().min(MAX_CHUNK_SERIES), key }
 }
 
 impl ChunkCache {
@@ -117,7 +117,7 @@ impl ChunkCache {
     /// Locks the cache of one source for a request.
     pub fn lock_source(&self, source: u8) -> SourceGuard<'_> {
         SourceGuard {
-            all: self,
+            cache: self,
             source: self.sources[usize::from(source)].lock(),
             now: self.now.load(Relaxed),
             all_cached: true,
@@ -143,7 +143,7 @@ impl SourceCache {
     }
 
     /// Records a chunk's key, and returns whether it was seen before.
-    fn was_seen(&mut self, key: u128) -> bool {
+    fn record_seen(&mut self, key: u128) -> bool {
         let key = (key >> 64) as u64;
         if self.seen.remove(&key) || self.seen_before.remove(&key) {
             return true;
@@ -158,7 +158,7 @@ impl SourceCache {
 
 /// See [`ChunkCache::lock_source`].
 pub(super) struct SourceGuard<'k> {
-    all: &'k ChunkCache,
+    cache: &'k ChunkCache,
     source: MutexGuard<'k, SourceCache>,
     now: u32,
     /// Whether all chunks so far were cached.
@@ -169,36 +169,36 @@ pub(super) struct SourceGuard<'k> {
 
 impl SourceGuard<'_> {
     /// Appends the chunks of a run if it is cached, and returns whether it was.
-    pub fn find(&mut self, run: &Run, hasher: &SeriesHasher, to: &mut Vec<Arc<Chunk>>) -> bool {
+    pub fn find(&mut self, run: &RowRun, hasher: &SeriesHasher, out: &mut Vec<Arc<Chunk>>) -> bool {
         let Some(entry) = self.source.chunks.get_mut(&run.key) else {
             self.all_cached = false;
-            self.all.new_series.fetch_add(run.len as u64, Relaxed);
+            self.cache.new_series.fetch_add(run.len as u64, Relaxed);
             return false;
         };
         entry.last_used = self.now;
-        to.extend_from_slice(&entry.chunks);
+        out.extend_from_slice(&entry.chunks);
         self.key = hasher.combine(self.key, run.key);
-        self.all.cached_series.fetch_add(run.len as u64, Relaxed);
+        self.cache.cached_series.fetch_add(run.len as u64, Relaxed);
         true
     }
 
     /// Caches the chunks of a run if it was seen before and the cache has capacity.
-    pub fn insert(&mut self, run: &Run, chunks: &[Arc<Chunk>]) {
-        if !self.source.was_seen(run.key) {
+    pub fn insert(&mut self, run: &RowRun, chunks: &[Arc<Chunk>]) {
+        if !self.source.record_seen(run.key) {
             return;
         }
         let bytes =
             OVERHEAD + chunks.iter().map(|chunk| size_of::<Chunk>() + chunk.heap_bytes()).sum::<usize>();
-        if self.all.bytes.load(Relaxed) + bytes > MAX_BYTES {
+        if self.cache.bytes.load(Relaxed) + bytes > MAX_BYTES {
             return;
         }
-        self.all.bytes.fetch_add(bytes, Relaxed);
-        if let Some(before) = self
+        self.cache.bytes.fetch_add(bytes, Relaxed);
+        if let Some(replaced) = self
             .source
             .chunks
             .insert(run.key, CachedChunks { chunks: chunks.into(), bytes, last_used: self.now })
         {
-            self.all.bytes.fetch_sub(before.bytes, Relaxed);
+            self.cache.bytes.fetch_sub(replaced.bytes, Relaxed);
         }
     }
 
@@ -220,8 +220,8 @@ mod tests {
     use super::*;
     use model::LayoutBuilder;
 
-    fn run(key: u128) -> Run {
-        Run { len: 1, key }
+    fn run(key: u128) -> RowRun {
+        RowRun { len: 1, key }
     }
 
     fn chunk() -> Arc<Chunk> {

@@ -33,11 +33,11 @@ impl TimedHistogram {
     ) -> Result<(), Malformed> {
         let histogram = match self.histogram {
             _ if self.timestamp > max_timestamp => {
-                rejections.sample(|| TOO_FAR_IN_FUTURE.to_owned());
+                rejections.reject_sample(|| TOO_FAR_IN_FUTURE.to_owned());
                 return Ok(());
             }
             Err(error) => {
-                rejections.sample(|| error.to_string());
+                rejections.reject_sample(|| error.to_string());
                 return Ok(());
             }
             Ok(histogram) => histogram,
@@ -56,7 +56,7 @@ impl TimedHistogram {
 
 /// The fields of the message.
 #[derive(Default)]
-struct Fields {
+struct HistogramFields {
     count_int: u64,
     count_float: Option<f64>,
     sum: f64,
@@ -64,14 +64,14 @@ struct Fields {
     zero_threshold: f64,
     zero_int: u64,
     zero_float: f64,
-    negative: Side,
-    positive: Side,
+    negative: SignedBuckets,
+    positive: SignedBuckets,
     hint: u64,
     custom_values: Vec<f64>,
 }
 
 #[derive(Default)]
-struct Side {
+struct SignedBuckets {
     spans: Vec<Span>,
     deltas: Vec<i64>,
     counts: Vec<f64>,
@@ -79,7 +79,7 @@ struct Side {
 
 /// Decodes a `Histogram` message. Memory is accounted for before it is allocated.
 pub(super) fn read(mut message: Reader<'_>, parsed: &mut ParsedRequest) -> Result<TimedHistogram, Malformed> {
-    let mut fields = Fields::default();
+    let mut fields = HistogramFields::default();
     let (mut timestamp, mut start) = (0, 0);
     parsed.reserve_details(size_of::<Histogram>())?;
     while let Some((number, value)) = message.field()? {
@@ -107,7 +107,7 @@ pub(super) fn read(mut message: Reader<'_>, parsed: &mut ParsedRequest) -> Resul
     Ok(TimedHistogram { timestamp, start, histogram: fields.finish() })
 }
 
-fn spans(value: Value<'_>, side: &mut Side, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
+fn spans(value: Value<'_>, side: &mut SignedBuckets, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
     let mut message = value.bytes()?;
     parsed.reserve_details(size_of::<Span>())?;
     let mut span = Span { offset: 0, length: 0 };
@@ -123,7 +123,7 @@ fn spans(value: Value<'_>, side: &mut Side, parsed: &mut ParsedRequest) -> Resul
 }
 
 /// Decodes deltas. Protobuf readers must accept both packed and unpacked encoding.
-fn deltas(value: Value<'_>, side: &mut Side, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
+fn deltas(value: Value<'_>, side: &mut SignedBuckets, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
     if let Value::Varint(number) = value {
         parsed.reserve_details(size_of::<i64>())?;
         side.deltas.push(signed(number));
@@ -137,21 +137,21 @@ fn deltas(value: Value<'_>, side: &mut Side, parsed: &mut ParsedRequest) -> Resu
     Ok(())
 }
 
-fn doubles(value: Value<'_>, all: &mut Vec<f64>, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
+fn doubles(value: Value<'_>, values: &mut Vec<f64>, parsed: &mut ParsedRequest) -> Result<(), Malformed> {
     if let Value::Fixed64(bits) = value {
         parsed.reserve_details(size_of::<f64>())?;
-        all.push(f64::from_bits(bits));
+        values.push(f64::from_bits(bits));
         return Ok(());
     }
     let mut packed = value.bytes()?;
     parsed.reserve_details(packed.rest().len())?;
     while !packed.is_empty() {
-        all.push(packed.double()?);
+        values.push(packed.double()?);
     }
     Ok(())
 }
 
-impl Fields {
+impl HistogramFields {
     fn finish(self) -> Result<Histogram, InvalidHistogram> {
         let counts = match self.count_float {
             None => Counts::Integer {

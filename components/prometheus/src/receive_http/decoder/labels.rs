@@ -44,9 +44,9 @@ impl<'a> LabelReader<'a> {
             }
         };
         match self.version {
-            Version::V1 => v1::each_label(message, push)?,
+            Version::V1 => v1::for_each_label(message, push)?,
             Version::V2 => {
-                v2::each_label(message, |name, value| push(self.symbol(name), self.symbol(value)))?;
+                v2::for_each_label(message, |name, value| push(self.symbol(name), self.symbol(value)))?;
             }
         }
         Ok(pairs)
@@ -127,7 +127,7 @@ fn validate(mut pairs: Vec<Pair<'_>>) -> Result<Vec<(&str, &str)>, String> {
         };
         labels.push((name, value));
     }
-    if let Some(duplicate) = labels.windows(2).find(|two| two[0].0 == two[1].0) {
+    if let Some(duplicate) = labels.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         return Err(format!("duplicate label {:?} in {}", duplicate[0].0, format_labels(&pairs)));
     }
     if labels.first().is_some_and(|(name, _)| name.is_empty()) {

@@ -28,14 +28,14 @@ use proto::wire::Malformed;
 
 /// The maximum size of a request, compressed or not (Prometheus: client_golang `exp/api/remote`,
 /// `maxDecodedSize`).
-pub const MAX_REQUEST: usize = 32 << 20;
+pub const MAX_REQUEST_BYTES: usize = 32 << 20;
 /// Samples further in the future than this are rejected (Prometheus: `storage/remote`, `maxAheadTime`).
 pub const MAX_AHEAD_MS: i64 = 10 * 60 * 1000;
 /// The error for such samples.
 const TOO_FAR_IN_FUTURE: &str = "out of bounds: timestamp is too far in the future";
 
 /// The number of pooled request buffers: one per runtime worker that may be decoding.
-const MAX_IDLE: usize = 8;
+const MAX_IDLE_BUFFERS: usize = 8;
 /// A larger decompression buffer is freed instead of pooled.
 const MAX_RETAINED_BYTES: usize = 4 << 20;
 /// The maximum number of rejection reasons in a response.
@@ -107,14 +107,14 @@ impl Rejections {
     }
 
     /// Records one rejected sample or histogram.
-    fn sample(&mut self, reason: impl FnOnce() -> String) {
+    fn reject_sample(&mut self, reason: impl FnOnce() -> String) {
         self.samples += 1;
         self.add(reason);
     }
 
     /// Appends the metric name to the reasons that were recorded since `count` had the value `since`.
     #[inline]
-    fn name_metric(&mut self, since: u64, name: &[u8]) {
+    fn append_metric_name(&mut self, since: u64, name: &[u8]) {
         for reason in self.reasons.iter_mut().skip(since as usize) {
             reason
                 .push_str(&format!(" (metric {:?})", String::from_utf8_lossy(&name[..name.len().min(100)])));
@@ -122,7 +122,7 @@ impl Rejections {
     }
 
     /// Records that the `samples` of a series were rejected because of its labels.
-    fn invalid(&mut self, samples: usize, reason: impl FnOnce() -> String) {
+    fn reject_series(&mut self, samples: usize, reason: impl FnOnce() -> String) {
         self.invalid_samples += samples as u64;
         self.samples += samples as u64;
         self.add(reason);
@@ -132,9 +132,9 @@ impl Rejections {
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = self.reasons.join("\n");
-        let more = self.count - self.reasons.len() as u64;
-        if more > 0 {
-            text.push_str(&format!("\nand {more} more"));
+        let omitted = self.count - self.reasons.len() as u64;
+        if omitted > 0 {
+            text.push_str(&format!("\nand {omitted} more"));
         }
         text
     }
@@ -145,7 +145,7 @@ pub struct RequestDecoder {
     hasher: SeriesHasher,
     chunk_cache: ChunkCache,
     options: Options,
-    idle: Mutex<Vec<Buffers>>,
+    idle_buffers: Mutex<Vec<Buffers>>,
 }
 
 /// The buffers for decoding one request.
@@ -165,7 +165,7 @@ impl RequestDecoder {
             hasher: SeriesHasher::random(),
             chunk_cache: ChunkCache::new(),
             options,
-            idle: Mutex::default(),
+            idle_buffers: Mutex::default(),
         }
     }
 
@@ -188,7 +188,7 @@ impl RequestDecoder {
         now_ms: i64,
         rejections: &mut Rejections,
     ) -> Result<DecodedRequest, InvalidRequest> {
-        let mut buffers = self.idle.lock().pop().unwrap_or_default();
+        let mut buffers = self.idle_buffers.lock().pop().unwrap_or_default();
         let decompressed = match compression {
             Compression::Snappy => decompress_snappy(body, &mut buffers.decompressed),
             Compression::Zstd => decompress_zstd(body, &mut buffers.decompressed),
@@ -212,7 +212,7 @@ impl RequestDecoder {
         now_ms: i64,
         rejections: &mut Rejections,
     ) -> Result<DecodedRequest, InvalidRequest> {
-        let mut buffers = self.idle.lock().pop().unwrap_or_default();
+        let mut buffers = self.idle_buffers.lock().pop().unwrap_or_default();
         let Buffers { parsed, scratch, .. } = &mut buffers;
         let decoded = self.read(request, version, now_ms, parsed, scratch, rejections);
         self.release(buffers);
@@ -266,9 +266,9 @@ impl RequestDecoder {
             buffers.decompressed = Vec::new();
         }
         buffers.parsed.clear();
-        let mut idle = self.idle.lock();
-        if idle.len() < MAX_IDLE {
-            idle.push(buffers);
+        let mut idle_buffers = self.idle_buffers.lock();
+        if idle_buffers.len() < MAX_IDLE_BUFFERS {
+            idle_buffers.push(buffers);
         }
     }
 }
@@ -277,9 +277,9 @@ impl RequestDecoder {
 fn decompress_snappy(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, InvalidRequest> {
     let corrupt = |error: snap::Error| InvalidRequest(format!("invalid snappy block: {error}"));
     let declared = snap::raw::decompress_len(body).map_err(corrupt)?;
-    if declared > MAX_REQUEST {
+    if declared > MAX_REQUEST_BYTES {
         return Err(InvalidRequest(format!(
-            "decoded size exceeds the {MAX_REQUEST} bytes limit: the snappy block declares {declared}"
+            "decoded size exceeds the {MAX_REQUEST_BYTES} bytes limit: the snappy block declares {declared}"
         )));
     }
     if buffer.len() < declared {
@@ -294,8 +294,8 @@ fn decompress_zstd(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, InvalidRe
     let mut output = vec![0; OUTPUT_BUFFER];
     buffer.clear();
     decoder.feed(body, &mut output, |chunk| {
-        if buffer.len() + chunk.len() > MAX_REQUEST {
-            return Err(InvalidRequest(format!("decoded size exceeds the {MAX_REQUEST} bytes limit")));
+        if buffer.len() + chunk.len() > MAX_REQUEST_BYTES {
+            return Err(InvalidRequest(format!("decoded size exceeds the {MAX_REQUEST_BYTES} bytes limit")));
         }
         buffer.extend_from_slice(chunk);
         Ok(())

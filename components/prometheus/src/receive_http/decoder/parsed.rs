@@ -143,16 +143,16 @@ impl ParsedRequest {
     }
 }
 
-fn truncate_from<T>(all: &mut Vec<T>, is_beyond: impl Fn(&T) -> bool) {
-    while all.last().is_some_and(&is_beyond) {
-        all.pop();
+fn truncate_from<T>(items: &mut Vec<T>, is_beyond: impl Fn(&T) -> bool) {
+    while items.last().is_some_and(&is_beyond) {
+        items.pop();
     }
 }
 
 /// Clears a vector, and frees it if it has grown unusually large.
-pub(super) fn reset<T>(all: &mut Vec<T>) {
-    all.clear();
-    if all.capacity() > MAX_RETAINED_CAPACITY {
-        *all = Vec::new();
+pub(super) fn reset<T>(items: &mut Vec<T>) {
+    items.clear();
+    if items.capacity() > MAX_RETAINED_CAPACITY {
+        *items = Vec::new();
     }
 }

@@ -8,7 +8,7 @@ use super::parsed::{MetadataRefs, ParsedRequest, Series};
 use super::{Rejections, TOO_FAR_IN_FUTURE};
 use proto::wire::{Malformed, Reader, Value};
 
-const LABEL: u8 = 0x0a;
+const LABEL_TAG: u8 = 0x0a;
 
 /// Parses a request. Samples after the maximum timestamp, in milliseconds, are rejected.
 ///
@@ -22,10 +22,10 @@ pub(super) fn parse(
     rejections: &mut Rejections,
 ) -> Result<(), Malformed> {
     let mut reader = Reader::new(request);
-    let mut last = LastRoute::default();
+    let mut last_route = LastRoute::default();
     while let Some((number, value)) = reader.field()? {
         if number == 1 {
-            series(value.bytes()?, request, (hasher, max_timestamp), &mut last, into, rejections)?;
+            series(value.bytes()?, request, (hasher, max_timestamp), &mut last_route, into, rejections)?;
         }
     }
     Ok(())
@@ -35,7 +35,7 @@ fn series<'a>(
     message: Reader<'a>,
     request: &'a [u8],
     (hasher, max_timestamp): (&SeriesHasher, i64),
-    last: &mut LastRoute<'a>,
+    last_route: &mut LastRoute<'a>,
     into: &mut ParsedRequest,
     rejections: &mut Rejections,
 ) -> Result<(), Malformed> {
@@ -43,7 +43,7 @@ fn series<'a>(
     let rejected_before = rejections.count;
     let mut rest = message;
     let mut routing = RoutingLabels::default();
-    while rest.rest().first() == Some(&LABEL) {
+    while rest.rest().first() == Some(&LABEL_TAG) {
         rest.varint()?;
         check_routing_label(rest.bytes()?, &mut routing)?;
     }
@@ -58,7 +58,7 @@ fn series<'a>(
             2 => {
                 let (value, timestamp) = sample(value.bytes()?)?;
                 if timestamp > max_timestamp {
-                    rejections.sample(|| TOO_FAR_IN_FUTURE.to_owned());
+                    rejections.reject_sample(|| TOO_FAR_IN_FUTURE.to_owned());
                 } else {
                     into.push_row(value, timestamp)?;
                 }
@@ -71,7 +71,7 @@ fn series<'a>(
             _ => {}
         }
     }
-    rejections.name_metric(rejected_before, routing.name);
+    rejections.append_metric_name(rejected_before, routing.name);
     if into.rows.len() == first_row && into.exemplars.len() == first_exemplar {
         return Ok(());
     }
@@ -82,7 +82,7 @@ fn series<'a>(
         hasher.hash_bytes(&request[from..labels_end])
     };
     let last_row = (into.rows.len() > first_row).then(|| into.rows.len() as u32 - 1);
-    let source = last.source(routing);
+    let source = last_route.source(routing);
     into.push_series(Series {
         key,
         from: from as u32,
@@ -95,18 +95,18 @@ fn series<'a>(
 
 /// Computes the key of a series whose labels are not all at the start of its message.
 fn scattered_key(message: Reader<'_>, hasher: &SeriesHasher) -> Result<u128, Malformed> {
-    let mut all = Vec::new();
-    each_label(message, |name, value| {
+    let mut bytes = Vec::new();
+    for_each_label(message, |name, value| {
         for part in [name, value] {
-            all.extend_from_slice(&(part.len() as u64).to_le_bytes());
-            all.extend_from_slice(part);
+            bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
+            bytes.extend_from_slice(part);
         }
     })?;
-    Ok(hasher.hash_bytes(&all))
+    Ok(hasher.hash_bytes(&bytes))
 }
 
 /// Visits the name and value of each label of a `TimeSeries` or `Exemplar`, in wire order.
-pub(super) fn each_label<'a>(
+pub(super) fn for_each_label<'a>(
     mut message: Reader<'a>,
     mut visit: impl FnMut(&'a [u8], &'a [u8]),
 ) -> Result<(), Malformed> {

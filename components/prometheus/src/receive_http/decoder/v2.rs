@@ -34,10 +34,10 @@ pub(super) fn parse(
 ) -> Result<(), InvalidRequest> {
     symbols(request, context.hasher, into)?;
     let mut reader = Reader::new(request);
-    let mut last = LastRoute::default();
+    let mut last_route = LastRoute::default();
     while let Some((number, value)) = reader.field()? {
         if number == 5 {
-            series(value.bytes()?, request, context, &mut last, into, rejections)?;
+            series(value.bytes()?, request, context, &mut last_route, into, rejections)?;
         }
     }
     Ok(())
@@ -69,7 +69,7 @@ fn series<'a>(
     message: Reader<'a>,
     request: &'a [u8],
     context: &ParseContext<'_>,
-    last: &mut LastRoute<'a>,
+    last_route: &mut LastRoute<'a>,
     into: &mut ParsedRequest,
     rejections: &mut Rejections,
 ) -> Result<(), InvalidRequest> {
@@ -96,16 +96,16 @@ fn series<'a>(
     }
     let rows = into.rows.len() - first_row;
     let labels = match labels {
-        Some(Value::Bytes(packed)) if label_fields == 1 => References::Packed(packed),
-        _ => References::Fields(message),
+        Some(Value::Bytes(packed)) if label_fields == 1 => LabelRefs::Packed(packed),
+        _ => LabelRefs::Fields(message),
     };
     let identified = identify(labels, request, metadata_refs, context, into)?;
     if let Ok((_, routing)) = &identified {
-        rejections.name_metric(rejected_before, routing.name);
+        rejections.append_metric_name(rejected_before, routing.name);
     }
     match identified {
         Err(reason) => {
-            rejections.invalid(rows, || reason);
+            rejections.reject_series(rows, || reason);
             into.truncate_rows(first_row);
         }
         Ok(_) if rows == 0 && into.exemplars.len() == first_exemplar => {
@@ -120,7 +120,7 @@ fn series<'a>(
                 to,
                 metadata_refs,
                 last_row,
-                source: last.source(routing),
+                source: last_route.source(routing),
             })?;
         }
     }
@@ -138,7 +138,7 @@ fn sample(
 ) -> Result<(), Malformed> {
     let (value, timestamp, start) = read_sample(message)?;
     if timestamp > max_timestamp {
-        rejections.sample(|| TOO_FAR_IN_FUTURE.to_owned());
+        rejections.reject_sample(|| TOO_FAR_IN_FUTURE.to_owned());
         return Ok(());
     }
     let row = into.push_row(value, timestamp)?;
@@ -184,7 +184,7 @@ fn metadata(mut message: Reader<'_>) -> Result<MetadataRefs, Malformed> {
 
 /// Returns the key and routing labels of a series, or why its references are invalid.
 fn identify<'a>(
-    labels: References<'a>,
+    labels: LabelRefs<'a>,
     request: &'a [u8],
     metadata_refs: MetadataRefs,
     context: &ParseContext<'_>,
@@ -195,7 +195,7 @@ fn identify<'a>(
     let mut key = 0;
     let mut routing = RoutingLabels::default();
     let mut error = None;
-    let is_paired = labels.each(|name, value| {
+    let is_paired = labels.for_each(|name, value| {
         let (Some(name_symbol), Some(value_symbol)) = (symbol_at(symbols, name), symbol_at(symbols, value))
         else {
             let size = symbols.len();
@@ -246,22 +246,22 @@ fn symbol_at(symbols: &[Symbol], number: u64) -> Option<&Symbol> {
 
 /// Visits the references of every label of a `TimeSeries` or `Exemplar`; false if the last one has
 /// no value.
-pub(super) fn each_label(message: Reader<'_>, visit: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
-    References::Fields(message).each(visit)
+pub(super) fn for_each_label(message: Reader<'_>, visit: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
+    LabelRefs::Fields(message).for_each(visit)
 }
 
 /// Where a message's references to symbols are.
-enum References<'a> {
+enum LabelRefs<'a> {
     /// In one packed field, which is the usual encoding.
     Packed(Reader<'a>),
     /// Anywhere in the message.
     Fields(Reader<'a>),
 }
 
-impl References<'_> {
-    /// See [`each_label`].
+impl LabelRefs<'_> {
+    /// See [`for_each_label`].
     #[inline]
-    fn each(self, mut visit: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
+    fn for_each(self, mut visit: impl FnMut(u64, u64)) -> Result<bool, Malformed> {
         let mut message = match self {
             Self::Packed(mut packed) => {
                 while !packed.is_empty() {
@@ -282,7 +282,7 @@ impl References<'_> {
         };
         while let Some((number, value)) = message.field()? {
             match (number, value) {
-                (1, Value::Varint(one)) => reference(one),
+                (1, Value::Varint(symbol)) => reference(symbol),
                 (1, value) => {
                     let mut packed = value.bytes()?;
                     while !packed.is_empty() {

@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use cluster::{LostNode, Peer, State};
 use tokio::time::Instant;
 
-const FILE: &str = "peers";
+const PEERS_FILE: &str = "peers";
 /// How long an absent node is tracked. It matches the cluster's retention of lost nodes.
 const RETENTION: Duration = Duration::from_secs(3600);
 /// The maximum number of nodes that are expected to return.
@@ -24,13 +24,13 @@ const MAX_EXPECTED: usize = 1024;
 /// How long a node had been absent at a given instant.
 #[derive(Clone, Copy)]
 struct Absence {
-    at: Instant,
+    observed_at: Instant,
     ago: Duration,
 }
 
 impl Absence {
     fn ago(self, now: Instant) -> Duration {
-        self.ago + (now - self.at)
+        self.ago + (now - self.observed_at)
     }
 }
 
@@ -49,7 +49,7 @@ pub(super) struct AbsentNodes {
 impl AbsentNodes {
     /// Expects the nodes that the previous process has recorded.
     pub(super) fn load(directory: &Path, now: Instant) -> Self {
-        let (mut absent, mut members, path) = (Self::default(), BTreeSet::new(), directory.join(FILE));
+        let (mut absent, mut members, path) = (Self::default(), BTreeSet::new(), directory.join(PEERS_FILE));
         for line in std::fs::read_to_string(&path).unwrap_or_default().lines().take(MAX_EXPECTED) {
             let (name, since) = line.split_once('\t').unwrap_or((line, ""));
             let since = since.parse().ok().and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
@@ -57,37 +57,38 @@ impl AbsentNodes {
                 members.insert(name.to_owned());
             }
             let ago = since.and_then(|since| since.elapsed().ok()).unwrap_or_default();
-            absent.expected.insert(name.to_owned(), Absence { at: now, ago });
+            absent.expected.insert(name.to_owned(), Absence { observed_at: now, ago });
         }
-        let written = std::fs::metadata(path).and_then(|file| file.modified());
-        absent.previous_members = written.ok().map(|written| (members, written));
+        let modified_at = std::fs::metadata(path).and_then(|file| file.modified());
+        absent.previous_members = modified_at.ok().map(|modified_at| (members, modified_at));
         absent
     }
 
     /// Expects a node that leaves with a backlog.
-    pub(super) fn expect(&mut self, node: String, now: Instant) {
+    pub(super) fn expect_return(&mut self, node: String, now: Instant) {
         if let Some((members, _)) = &mut self.previous_members {
             members.remove(&node);
         }
         if self.expected.len() < MAX_EXPECTED {
-            self.expected.insert(node, Absence { at: now, ago: Duration::ZERO });
+            self.expected.insert(node, Absence { observed_at: now, ago: Duration::ZERO });
         }
     }
 
     /// Forgets the nodes that have returned, and adds those that were lost.
     pub(super) fn update(&mut self, members: &[Peer], lost: Vec<LostNode>, now: Instant) {
         // A peer that started before the file was written reports which previous members may have a backlog.
-        let has_witness = |(_, written): &mut (_, SystemTime)| {
-            members.iter().any(|member| !member.is_self && member.started < *written)
+        let has_older_peer = |(_, modified_at): &mut (_, SystemTime)| {
+            members.iter().any(|member| !member.is_self && member.started < *modified_at)
         };
-        if let Some((previous, _)) = self.previous_members.take_if(has_witness) {
+        if let Some((previous, _)) = self.previous_members.take_if(has_older_peer) {
             self.expected.retain(|name, _| !previous.contains(name));
         }
         for member in members.iter().filter(|member| member.state != State::Terminating) {
             self.expected.remove(&member.name);
         }
         self.expected.retain(|_, since| since.ago(now) < RETENTION);
-        self.lost = lost.into_iter().map(|node| (node.name, Absence { at: now, ago: node.ago })).collect();
+        self.lost =
+            lost.into_iter().map(|node| (node.name, Absence { observed_at: now, ago: node.ago })).collect();
     }
 
     /// Returns the absent nodes, with the time since each disappeared.
@@ -100,7 +101,7 @@ impl AbsentNodes {
 /// Replaces the file, or deletes it if there are no `nodes`. An absent node has the time since it
 /// disappeared.
 pub(super) fn save(directory: &Path, nodes: &BTreeMap<String, Option<Duration>>) -> io::Result<()> {
-    let path = directory.join(FILE);
+    let path = directory.join(PEERS_FILE);
     if nodes.is_empty() {
         return match std::fs::remove_file(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

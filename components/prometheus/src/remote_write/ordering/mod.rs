@@ -25,15 +25,15 @@ use tracing::Instrument as _;
 
 use absent::AbsentNodes;
 use messages::{Request, Response};
-use rounds::Rounds;
+use rounds::OrderingTask;
 
 /// A stopped endpoint reports its backlog for this long: until its replacement has started, or its node has
 /// transferred the backlog and left.
-const REPORTS_AFTER_STOP: Duration = Duration::from_secs(30);
+const STOPPED_REPORT_RETENTION: Duration = Duration::from_secs(30);
 /// How long a leaving node waits for its peers to acknowledge that it keeps a backlog.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A backlog transfer that takes longer may be cut short by the shutdown deadline.
-const SLOW_TRANSFER: Duration = Duration::from_secs(9);
+const SLOW_TRANSFER_THRESHOLD: Duration = Duration::from_secs(9);
 
 /// How long newer samples wait for the older ones of an unavailable node: `--cluster.backlog-wait`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,61 +46,61 @@ impl Default for BacklogWait {
 }
 
 /// The ordering of one component's endpoints.
-pub(super) struct Ordering {
-    peers: Peers,
+pub(super) struct SampleOrdering {
+    peers: PeerClient,
     wait: Duration,
     endpoints: Arc<Endpoints>,
 }
 
 /// Sends requests to the same component on the other nodes.
 #[derive(Clone)]
-struct Peers {
+struct PeerClient {
     cluster: Cluster,
     kind: String,
 }
 
 /// The endpoints by name. The request handler owns them, so they outlive the component as the process exits.
 #[derive(Default)]
-struct Endpoints(Mutex<HashMap<String, Arc<Reporter>>>);
+struct Endpoints(Mutex<HashMap<String, Arc<BacklogReporter>>>);
 
 /// The backlog state that one endpoint reports to peers.
-struct Reporter {
-    backlog: Mutex<Backlog>,
+struct BacklogReporter {
+    backlog: Mutex<BacklogSource>,
     absent: Mutex<AbsentNodes>,
     /// The sources that were held when the endpoint stopped for its replacement.
-    held: Mutex<Vec<u64>>,
+    held_sources: Mutex<Vec<u64>>,
 }
 
 #[derive(Clone)]
-enum Backlog {
+enum BacklogSource {
     Live(Arc<EndpointQueue>),
     Stopped { report: Arc<BacklogReport>, at: Instant },
 }
 
-impl Ordering {
+impl SampleOrdering {
     /// Starts responding to peers for the component `id`.
     pub(super) fn new(cluster: Cluster, id: &str, wait: BacklogWait) -> Self {
         let kind = format!("remote_write.ordering {id}");
         let endpoints = Arc::new(Endpoints::default());
-        let (served, runtime) = (endpoints.clone(), Handle::current());
+        let (handler_endpoints, runtime) = (endpoints.clone(), Handle::current());
         cluster.on_request(&kind, move |body: Bytes| {
             // A report scans the queue, which is too much work for the thread that sends heartbeats.
-            let endpoints = served.clone();
+            let endpoints = handler_endpoints.clone();
             let response = runtime.spawn(async move { endpoints.respond(&body) });
             async move { response.await.map_err(|_| "the node is shutting down".to_owned())? }
         });
-        Self { peers: Peers { cluster, kind }, wait: wait.0, endpoints }
+        Self { peers: PeerClient { cluster, kind }, wait: wait.0, endpoints }
     }
 
     /// Orders the samples of the endpoint `name` until the registration is dropped.
-    pub(super) fn register(&self, name: &str, delivery: &Delivery, directory: &Path) -> Registration {
+    pub(super) fn register(&self, name: &str, delivery: &Delivery, directory: &Path) -> OrderingRegistration {
         let queue = delivery.queue();
         let mut endpoints = self.endpoints.0.lock();
         endpoints.retain(|_, reporter| !reporter.has_expired());
         let absent = match endpoints.get(name) {
             Some(replaced) => {
                 // The disk queue lacks the targets that were acquired and have not been scraped yet.
-                for source in std::mem::take(&mut *replaced.held.lock()) {
+                for source in std::mem::take(&mut *replaced.held_sources.lock()) {
                     queue.pause(source);
                     queue.resume(source);
                 }
@@ -108,15 +108,16 @@ impl Ordering {
             }
             None => AbsentNodes::load(directory, Instant::now()),
         };
-        let reporter = Arc::new(Reporter {
-            backlog: Mutex::new(Backlog::Live(queue.clone())),
+        let reporter = Arc::new(BacklogReporter {
+            backlog: Mutex::new(BacklogSource::Live(queue.clone())),
             absent: Mutex::new(absent),
-            held: Mutex::default(),
+            held_sources: Mutex::default(),
         });
         endpoints.insert(name.to_owned(), reporter.clone());
-        let rounds = Rounds::new(self.peers.clone(), name, queue, reporter.clone(), directory, self.wait);
+        let rounds =
+            OrderingTask::new(self.peers.clone(), name, queue, reporter.clone(), directory, self.wait);
         let task = tokio::spawn(rounds.run().in_current_span()).abort_handle();
-        Registration { peers: self.peers.clone(), endpoint: name.to_owned(), reporter, task }
+        OrderingRegistration { peers: self.peers.clone(), endpoint: name.to_owned(), reporter, task }
     }
 }
 
@@ -132,23 +133,23 @@ impl Endpoints {
             }
             Request::Oldest { sources, .. } => Ok(messages::encode(&reporter.report(sources))),
             Request::KeepsBacklog { node, .. } => {
-                reporter.absent.lock().expect(node, Instant::now());
+                reporter.absent.lock().expect_return(node, Instant::now());
                 Ok(Bytes::new())
             }
         }
     }
 }
 
-impl Reporter {
+impl BacklogReporter {
     fn has_expired(&self) -> bool {
-        matches!(&*self.backlog.lock(), Backlog::Stopped { at, .. } if at.elapsed() > REPORTS_AFTER_STOP)
+        matches!(&*self.backlog.lock(), BacklogSource::Stopped { at, .. } if at.elapsed() > STOPPED_REPORT_RETENTION)
     }
 
     fn report(&self, mut sources: Vec<u64>) -> Response {
         let backlog = self.backlog.lock().clone();
         let report = match backlog {
-            Backlog::Live(queue) => queue.report(&sources),
-            Backlog::Stopped { report, .. } => {
+            BacklogSource::Live(queue) => queue.report(&sources),
+            BacklogSource::Stopped { report, .. } => {
                 sources.sort_unstable();
                 let oldest = report.oldest.iter().filter(|(source, _)| sources.binary_search(source).is_ok());
                 BacklogReport { activity: report.activity, oldest: oldest.copied().collect() }
@@ -159,24 +160,24 @@ impl Reporter {
 }
 
 /// An endpoint's registration for sample ordering. Dropping it stops the ordering task.
-pub(super) struct Registration {
-    peers: Peers,
+pub(super) struct OrderingRegistration {
+    peers: PeerClient,
     endpoint: String,
-    reporter: Arc<Reporter>,
+    reporter: Arc<BacklogReporter>,
     task: AbortHandle,
 }
 
-impl Registration {
+impl OrderingRegistration {
     /// Stops the endpoint without sending its held samples, and leaves its holds to its replacement.
     pub(super) async fn stop_for_replacement(&self, delivery: Delivery) -> DrainResult {
-        *self.reporter.held.lock() = delivery.queue().begin_round().sources;
+        *self.reporter.held_sources.lock() = delivery.queue().begin_round().sources;
         delivery.shutdown_for_handover(Duration::ZERO).await.drained()
     }
 
     /// Runs the backlog transfer of a node that leaves, and announces a remainder that is certain or likely.
     pub(super) async fn announce_remainder(&self, transfer: impl Future<Output = ShipResult>) {
         let mut transfer = std::pin::pin!(transfer);
-        match timeout(SLOW_TRANSFER, &mut transfer).await {
+        match timeout(SLOW_TRANSFER_THRESHOLD, &mut transfer).await {
             Ok(ShipResult { remaining: 0, .. }) => {}
             Ok(_) => self.announce_backlog().await,
             Err(_) => _ = tokio::join!(transfer, self.announce_backlog()),
@@ -185,7 +186,7 @@ impl Registration {
 
     /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.
     async fn announce_backlog(&self) {
-        let Peers { cluster, kind } = &self.peers;
+        let PeerClient { cluster, kind } = &self.peers;
         let members = cluster.peers();
         let Some(node) = members.iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()) else {
             return;
@@ -199,12 +200,12 @@ impl Registration {
     }
 }
 
-impl Drop for Registration {
+impl Drop for OrderingRegistration {
     fn drop(&mut self) {
         self.task.abort();
         let mut backlog = self.reporter.backlog.lock();
-        if let Backlog::Live(queue) = &*backlog {
-            *backlog = Backlog::Stopped { report: Arc::new(queue.report_all()), at: Instant::now() };
+        if let BacklogSource::Live(queue) = &*backlog {
+            *backlog = BacklogSource::Stopped { report: Arc::new(queue.report_all()), at: Instant::now() };
         }
     }
 }

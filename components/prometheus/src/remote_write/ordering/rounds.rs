@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::messages::{self, Request, Response};
-use super::{Peers, Reporter, absent};
+use super::{BacklogReporter, PeerClient, absent};
 
 /// The interval between rounds while the limits advance. It doubles up to [`MAX_INTERVAL`] while they do not.
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -23,26 +23,26 @@ const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(10);
 const LOG_AFTER: Duration = Duration::from_secs(10);
 
 /// Queries the peers in rounds on behalf of one endpoint.
-pub(super) struct Rounds {
-    peers: Peers,
+pub(super) struct OrderingTask {
+    peers: PeerClient,
     endpoint: String,
     queue: Arc<EndpointQueue>,
-    reporter: Arc<Reporter>,
+    reporter: Arc<BacklogReporter>,
     directory: PathBuf,
     wait: Duration,
     coordinator: Coordinator,
     /// The nodes in the file of peers, and whether each is absent, once this process has written the file.
-    saved: Option<Vec<(String, bool)>>,
+    saved_peers: Option<Vec<(String, bool)>>,
     /// When the current wait began, and whether it has been logged.
     waiting: Option<(Instant, bool)>,
 }
 
-impl Rounds {
+impl OrderingTask {
     pub(super) fn new(
-        peers: Peers,
+        peers: PeerClient,
         endpoint: &str,
         queue: Arc<EndpointQueue>,
-        reporter: Arc<Reporter>,
+        reporter: Arc<BacklogReporter>,
         directory: &Path,
         wait: Duration,
     ) -> Self {
@@ -54,7 +54,7 @@ impl Rounds {
             directory: directory.to_owned(),
             wait,
             coordinator: Coordinator::new(wait),
-            saved: None,
+            saved_peers: None,
             waiting: None,
         }
     }
@@ -68,7 +68,7 @@ impl Rounds {
                 self.coordinator.suspend();
                 Decision::default()
             } else {
-                let peers = self.query(&round, &members, &absent).await;
+                let peers = self.query_peers(&round, &members, &absent).await;
                 self.coordinator.decide(&round, &peers, Instant::now())
             };
             if !round.sources.is_empty() {
@@ -102,13 +102,13 @@ impl Rounds {
     }
 
     /// Returns the state of every node that may have samples for this endpoint.
-    async fn query(
+    async fn query_peers(
         &self,
         round: &Round,
         members: &[Peer],
         absent: &[(String, Duration)],
     ) -> BTreeMap<String, PeerState> {
-        let Peers { cluster, kind } = &self.peers;
+        let PeerClient { cluster, kind } = &self.peers;
         let request = Request::Oldest { endpoint: self.endpoint.clone(), sources: round.sources.clone() };
         let body = messages::encode(&request);
         let others = || members.iter().filter(|member| !member.is_self);
@@ -118,8 +118,8 @@ impl Rounds {
         for (peer, response) in others().zip(responses) {
             let state = match response.map(|body| messages::decode::<Response>(&body)) {
                 Ok(Ok(response)) => {
-                    let (report, also_absent) = response.into_parts();
-                    absent.extend(also_absent);
+                    let (report, reported_absent) = response.into_parts();
+                    absent.extend(reported_absent);
                     PeerState::Reported(report)
                 }
                 // The peer lacks the endpoint or runs an earlier release. A viewer may not have loaded it
@@ -130,8 +130,10 @@ impl Rounds {
             states.insert(peer.name.clone(), state);
         }
         // A node that has not joined yet does not know its peers.
-        if let Some(own) = members.iter().find(|member| member.is_self && member.state == State::Viewer) {
-            states.insert(own.name.clone(), PeerState::Unresponsive);
+        if let Some(local_node) =
+            members.iter().find(|member| member.is_self && member.state == State::Viewer)
+        {
+            states.insert(local_node.name.clone(), PeerState::Unresponsive);
         }
         // A member that has restarted during the round may have responded as its previous process.
         let is_known = |peer: &Peer| {
@@ -193,12 +195,12 @@ impl Rounds {
             }
         }
         let summary: Vec<_> = nodes.iter().map(|(name, ago)| (name.clone(), ago.is_some())).collect();
-        if self.saved.as_ref() == Some(&summary) {
+        if self.saved_peers.as_ref() == Some(&summary) {
             return;
         }
         let directory = self.directory.clone();
         match tokio::task::spawn_blocking(move || absent::save(&directory, &nodes)).await {
-            Ok(Ok(())) => self.saved = Some(summary),
+            Ok(Ok(())) => self.saved_peers = Some(summary),
             // The queue reports a failing disk. The next round retries.
             Ok(Err(error)) => debug!(%error, "failed to save the peers of the queue"),
             Err(_) => {}

@@ -18,12 +18,12 @@ const FOREVER: Duration = Duration::from_secs(3600);
 
 /// One node's connection to the receiver.
 #[derive(Clone)]
-struct Link {
+struct MockLink {
     is_up: Arc<AtomicBool>,
     received: Arc<Mutex<Vec<i64>>>,
 }
 
-impl Post for Link {
+impl Post for MockLink {
     async fn post(&self, _: http::HeaderMap, body: Bytes) -> Result<remote_write::Response, PostError> {
         if !self.is_up.load(Relaxed) {
             return Ok(remote_write::Response { status: 503, ..<_>::default() });
@@ -38,20 +38,20 @@ impl Post for Link {
 
 struct Node {
     cluster: Cluster,
-    ordering: Ordering,
+    ordering: SampleOrdering,
     delivery: Delivery,
-    registration: Registration,
-    link: Link,
+    registration: OrderingRegistration,
+    link: MockLink,
 }
 
-struct Nodes {
+struct TestCluster {
     network: Network,
     storage: TempDir,
     received: Arc<Mutex<Vec<i64>>>,
     wait: Duration,
 }
 
-impl Nodes {
+impl TestCluster {
     fn new(wait: Duration) -> Self {
         Self {
             network: Network::new(),
@@ -69,21 +69,27 @@ impl Nodes {
     async fn start(&self, number: u8, peers: &[u8], is_up: bool) -> Node {
         let address = |number: &u8| format!("10.0.0.{number}:1");
         let addresses: Vec<String> = peers.iter().map(address).collect();
-        let own = Config::new(format!("n{number}").as_str(), address(&number).parse().unwrap());
-        let own = own.joining(addresses.iter().map(String::as_str)).unwrap();
+        let cluster_config = Config::new(format!("n{number}").as_str(), address(&number).parse().unwrap());
+        let cluster_config = cluster_config.joining(addresses.iter().map(String::as_str)).unwrap();
         let (registry, handle) = (prometheus::Registry::new(), Handle::current());
         let cluster =
-            Cluster::start_in_memory(own, &self.network, Clock::system(), &registry, &handle).unwrap();
+            Cluster::start_in_memory(cluster_config, &self.network, Clock::system(), &registry, &handle)
+                .unwrap();
 
-        let link = Link { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
-        let ordering = Ordering::new(cluster.clone(), "x", BacklogWait(self.wait));
+        let link = MockLink { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
+        let ordering = SampleOrdering::new(cluster.clone(), "x", BacklogWait(self.wait));
         let (delivery, registration) = self.endpoint(number, &ordering, &link);
         cluster.participate();
-        until(|| cluster.peers().len() > peers.len()).await;
+        wait_until(|| cluster.peers().len() > peers.len()).await;
         Node { cluster, ordering, delivery, registration, link }
     }
 
-    fn endpoint(&self, number: u8, ordering: &Ordering, link: &Link) -> (Delivery, Registration) {
+    fn endpoint(
+        &self,
+        number: u8,
+        ordering: &SampleOrdering,
+        link: &MockLink,
+    ) -> (Delivery, OrderingRegistration) {
         let source = "endpoint {\nurl = \"http://localhost/write\"\nqueue_config {\n\
                       batch_send_deadline = \"10ms\"\nmax_backoff = \"50ms\"\n}\n}";
         let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
@@ -106,7 +112,7 @@ impl Nodes {
     }
 
     async fn assert_received(&self, expected: &[i64]) {
-        until(|| self.received.lock().len() >= expected.len()).await;
+        wait_until(|| self.received.lock().len() >= expected.len()).await;
         assert_eq!(*self.received.lock(), expected);
     }
 }
@@ -120,8 +126,8 @@ impl Node {
         times.iter().for_each(|time| consumer.consume(testkit::samples(TARGET, *time, &[1.0])));
     }
 
-    async fn until_failing(&self) {
-        until(|| self.delivery.queue().report(&[]).activity == Activity::Failing).await;
+    async fn wait_until_failing(&self) {
+        wait_until(|| self.delivery.queue().report(&[]).activity == Activity::Failing).await;
     }
 
     /// Stops without notifying the peers, with the backlog on disk.
@@ -132,7 +138,7 @@ impl Node {
     }
 }
 
-async fn until(mut condition: impl FnMut() -> bool) {
+async fn wait_until(mut condition: impl FnMut() -> bool) {
     let poll = async {
         while !condition() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -142,49 +148,49 @@ async fn until(mut condition: impl FnMut() -> bool) {
 }
 
 /// Returns when node `number` has recorded that `peer` may have a backlog.
-async fn until_awaited(nodes: &Nodes, number: u8, peer: &str) {
+async fn wait_until_awaited(nodes: &TestCluster, number: u8, peer: &str) {
     let file = nodes.directory(number).join("peers");
-    until(|| std::fs::read_to_string(&file).is_ok_and(|names| names.contains(peer))).await;
+    wait_until(|| std::fs::read_to_string(&file).is_ok_and(|names| names.contains(peer))).await;
 }
 
 #[tokio::test]
 async fn target_moving_during_outage_arrives_in_order() {
     // The timeout is short, and does not run during the outage.
-    let nodes = Nodes::new(Duration::from_secs(10));
+    let nodes = TestCluster::new(Duration::from_secs(10));
     let a = nodes.start(1, &[], false).await;
     a.scrape(&[1, 2]);
-    a.until_failing().await;
+    a.wait_until_failing().await;
     let b = nodes.start(2, &[1], true).await;
     b.scrape(&[3, 4]);
-    until(|| a.cluster.peers().len() == 2).await;
+    wait_until(|| a.cluster.peers().len() == 2).await;
     a.scrape(&[5]);
-    until_awaited(&nodes, 2, "n1").await;
+    wait_until_awaited(&nodes, 2, "n1").await;
     a.link.is_up.store(true, Relaxed);
     nodes.assert_received(&[1, 2, 3, 4, 5]).await;
-    until(|| !nodes.directory(2).join("peers").exists()).await;
+    wait_until(|| !nodes.directory(2).join("peers").exists()).await;
 }
 
 #[tokio::test]
 async fn backlog_of_restarted_node_arrives_first() {
-    let nodes = Nodes::new(FOREVER);
+    let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
     let b = nodes.start(2, &[1], true).await;
     a.scrape(&[1, 2]);
-    a.until_failing().await;
+    a.wait_until_failing().await;
     a.crash().await;
-    until(|| !b.cluster.lost_nodes().is_empty()).await;
+    wait_until(|| !b.cluster.lost_nodes().is_empty()).await;
     // A node that joins afterwards learns of the loss from its peers.
-    until_awaited(&nodes, 2, "n1").await;
+    wait_until_awaited(&nodes, 2, "n1").await;
     let c = nodes.start(3, &[2], true).await;
     c.scrape(&[3, 4]);
-    until_awaited(&nodes, 3, "n2").await;
+    wait_until_awaited(&nodes, 3, "n2").await;
     let _a = nodes.start(1, &[2], true).await;
     nodes.assert_received(&[1, 2, 3, 4]).await;
 }
 
 #[tokio::test]
 async fn new_samples_are_sent_if_lost_node_does_not_return() {
-    let nodes = Nodes::new(Duration::from_millis(300));
+    let nodes = TestCluster::new(Duration::from_millis(300));
     let a = nodes.start(1, &[], false).await;
     let b = nodes.start(2, &[1], true).await;
     a.scrape(&[1]);
@@ -195,34 +201,34 @@ async fn new_samples_are_sent_if_lost_node_does_not_return() {
 
 #[tokio::test]
 async fn node_leaving_with_disk_backlog_is_awaited() {
-    let nodes = Nodes::new(FOREVER);
+    let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
     let b = nodes.start(2, &[1], true).await;
     a.scrape(&[1]);
-    a.until_failing().await;
+    a.wait_until_failing().await;
     a.cluster.drain(Duration::from_secs(10)).await;
-    until(|| b.cluster.peers().iter().any(|peer| peer.state == cluster::State::Terminating)).await;
+    wait_until(|| b.cluster.peers().iter().any(|peer| peer.state == cluster::State::Terminating)).await;
     a.registration.announce_remainder(async { ShipResult { samples: 0, remaining: 1 } }).await;
     a.cluster.announce_leave().await;
     a.crash().await;
-    until(|| b.cluster.peers().len() == 1).await;
+    wait_until(|| b.cluster.peers().len() == 1).await;
     b.scrape(&[2]);
-    until_awaited(&nodes, 2, "n1").await;
+    wait_until_awaited(&nodes, 2, "n1").await;
     let _a = nodes.start(1, &[2], true).await;
     nodes.assert_received(&[1, 2]).await;
 }
 
 #[tokio::test]
 async fn first_node_after_full_restart_waits_for_previous_peers() {
-    let nodes = Nodes::new(FOREVER);
+    let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
     let b = nodes.start(2, &[1], false).await;
     a.scrape(&[1]);
     b.scrape(&[2]);
-    until_awaited(&nodes, 2, "n1").await;
+    wait_until_awaited(&nodes, 2, "n1").await;
     tokio::join!(a.crash(), b.crash());
     let b = nodes.start(2, &[], true).await;
-    until(|| b.cluster.peers()[0].state == cluster::State::Participant).await;
+    wait_until(|| b.cluster.peers()[0].state == cluster::State::Participant).await;
     // Another target shows that the node would have sent by now.
     b.delivery.consumer().consume(testkit::samples(TARGET + 1, 100, &[1.0]));
     nodes.assert_received(&[100]).await;
@@ -233,7 +239,7 @@ async fn first_node_after_full_restart_waits_for_previous_peers() {
 #[tokio::test]
 async fn reload_keeps_holds_with_and_without_samples() {
     for before_reload in [&[2][..], &[]] {
-        let nodes = Nodes::new(FOREVER);
+        let nodes = TestCluster::new(FOREVER);
         let a = nodes.start(1, &[], false).await;
         let b = nodes.start(2, &[1], true).await;
         a.scrape(&[1]);

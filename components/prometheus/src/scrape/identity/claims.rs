@@ -10,10 +10,10 @@ use tokio::sync::{mpsc, watch};
 
 use super::super::ownership::{self, TargetShare};
 use super::ReplicaKeys;
-use super::domain::{Domain, Member, Message};
+use super::domain::{Domain, DomainMessage, Member};
 
 /// Messages that can wait for a replica. When the channel is full, events wait in the cluster's inbox.
-const CAPACITY: usize = 256;
+const CHANNEL_CAPACITY: usize = 256;
 
 /// The claims of one replica. Dropping it releases the keys.
 pub(in crate::scrape) struct ReplicaClaims {
@@ -21,14 +21,14 @@ pub(in crate::scrape) struct ReplicaClaims {
     engine: Arc<Engine>,
     share: Arc<TargetShare>,
     member: Member,
-    messages: mpsc::Receiver<Message>,
+    messages: mpsc::Receiver<DomainMessage>,
     changes: watch::Receiver<()>,
     /// The engine's keys with their intervals.
-    wanted: Vec<(u64, u64)>,
+    engine_keys: Vec<(u64, u64)>,
     /// Every domain that the replica has used, by its name without the rank.
     domains: HashMap<Name, Arc<Domain>>,
     /// The domain that started each key that the engine holds.
-    sources: HashMap<u64, Name>,
+    key_domains: HashMap<u64, Name>,
     /// Each release to another component holds a clone until its running scrape has finished.
     releases: Arc<()>,
 }
@@ -45,7 +45,7 @@ impl ReplicaClaims {
         engine: Arc<Engine>,
         share: Arc<TargetShare>,
     ) -> Self {
-        let (sender, messages) = mpsc::channel(CAPACITY);
+        let (sender, messages) = mpsc::channel(CHANNEL_CAPACITY);
         let zone_source = engine.clone();
         let member = Member {
             id: keys.pool.directory.next_member(),
@@ -54,13 +54,13 @@ impl ReplicaClaims {
             locator: Arc::new(move || zone_source.zones()),
         };
         let changes = keys.pool.changes.clone();
-        let (wanted, domains, sources, releases) = Default::default();
-        Self { keys, engine, share, member, messages, changes, wanted, domains, sources, releases }
+        let (engine_keys, domains, key_domains, releases) = Default::default();
+        Self { keys, engine, share, member, messages, changes, engine_keys, domains, key_domains, releases }
     }
 
     /// Claims the engine's keys, given with their intervals in milliseconds.
     pub(in crate::scrape) fn set_keys(&mut self, keys: Vec<(u64, u64)>) {
-        self.wanted = keys;
+        self.engine_keys = keys;
         self.publish();
     }
 
@@ -69,13 +69,14 @@ impl ReplicaClaims {
         let mut by_domain: HashMap<Name, HashMap<u64, u64>> =
             self.domains.keys().chain([&pool.name]).map(|name| (name.clone(), HashMap::new())).collect();
         let assignment = self.keys.assignment.lock();
-        let foreign: HashMap<u64, &Name> = assignment
+        let inherited_domains: HashMap<u64, &Name> = assignment
             .aliases
             .values()
             .filter_map(|alias| Some((alias.key, alias.domain.as_ref()?)))
             .collect();
-        for (key, interval_ms) in self.wanted.iter().filter(|(key, _)| !assignment.pending.contains(key)) {
-            let domain = foreign.get(key).copied().unwrap_or(&pool.name);
+        for (key, interval_ms) in self.engine_keys.iter().filter(|(key, _)| !assignment.pending.contains(key))
+        {
+            let domain = inherited_domains.get(key).copied().unwrap_or(&pool.name);
             by_domain.entry(domain.clone()).or_default().insert(*key, *interval_ms);
         }
         for (name, keys) in by_domain {
@@ -90,27 +91,27 @@ impl ReplicaClaims {
             tokio::select! {
                 Ok(()) = self.changes.changed() => self.refresh(),
                 message = self.messages.recv() => match message? {
-                    Message::Event(domain, ClaimEvent::Start(start)) => {
-                        self.sources.insert(start.key, domain);
+                    DomainMessage::Event(domain, ClaimEvent::Start(start)) => {
+                        self.key_domains.insert(start.key, domain);
                         return Some(ClaimEvent::Start(start));
                     }
-                    Message::Event(domain, ClaimEvent::Stop(stop)) => {
+                    DomainMessage::Event(domain, ClaimEvent::Stop(stop)) => {
                         if self.stop_applies(&domain, stop.key) {
                             return Some(ClaimEvent::Stop(stop));
                         }
                     }
-                    Message::Release(domain, key, reply) => {
+                    DomainMessage::Release(domain, key, reply) => {
                         if self.stop_applies(&domain, key) {
                             self.share.remove_lease(key);
                             let released = self.engine.release(key, MAX_STATE_BYTES);
-                            let pending = self.releases.clone();
+                            let release_guard = self.releases.clone();
                             component::spawn(async move {
                                 drop(reply.send(released.await));
-                                drop(pending);
+                                drop(release_guard);
                             });
                         }
                     }
-                    Message::Closed => return None,
+                    DomainMessage::Closed => return None,
                 },
             }
         }
@@ -118,9 +119,9 @@ impl ReplicaClaims {
 
     /// Whether a stop applies. It does not if another domain has started the same key since.
     fn stop_applies(&mut self, domain: &Name, key: u64) -> bool {
-        let applies = self.sources.get(&key).is_none_or(|source| source == domain);
+        let applies = self.key_domains.get(&key).is_none_or(|source| source == domain);
         if applies {
-            self.sources.remove(&key);
+            self.key_domains.remove(&key);
         }
         applies
     }
@@ -128,7 +129,7 @@ impl ReplicaClaims {
     /// Applies claims that were resolved after the targets were set.
     fn refresh(&mut self) {
         if !self.keys.refresh() {
-            self.wanted = self.engine.rebuild_targets().keys;
+            self.engine_keys = self.engine.rebuild_targets().keys;
         }
         self.publish();
     }

@@ -24,7 +24,7 @@ const LINGER_WITHOUT_PEERS: Duration = Duration::from_secs(2);
 const STOPPED_KEY_RETENTION: Duration = Duration::from_secs(60);
 
 /// A message from a domain to one of its members.
-pub(super) enum Message {
+pub(super) enum DomainMessage {
     /// An event of the named domain.
     Event(Name, ClaimEvent),
     /// Another member takes over the key and needs its state.
@@ -41,13 +41,13 @@ pub(super) type Reporter<T> = Arc<dyn Fn() -> Vec<(u64, T)> + Send + Sync>;
 pub(super) struct Member {
     /// Increases with each new member. The newest member gets a key that several want.
     pub(super) id: u64,
-    pub(super) messages: mpsc::Sender<Message>,
+    pub(super) messages: mpsc::Sender<DomainMessage>,
     pub(super) weigher: Reporter<u64>,
     pub(super) locator: Reporter<Name>,
 }
 
 /// The member that received the last start of a key.
-struct Holder {
+struct KeyHolder {
     member: u64,
     /// `None` after the key was stopped.
     lease: Option<Lease>,
@@ -61,7 +61,7 @@ struct Holder {
 struct Routes {
     /// Members with the interval of each key that they want.
     members: BTreeMap<u64, (Member, HashMap<u64, u64>)>,
-    holders: HashMap<u64, Holder>,
+    holders: HashMap<u64, KeyHolder>,
 }
 
 impl Routes {
@@ -72,12 +72,12 @@ impl Routes {
 }
 
 #[derive(Default)]
-struct Shared {
+struct DomainState {
     routes: Mutex<Routes>,
     changed: Notify,
 }
 
-impl Shared {
+impl DomainState {
     fn report<T>(&self, reporter: fn(&Member) -> &Reporter<T>) -> Vec<(u64, T)> {
         let reporters: Vec<Reporter<T>> =
             self.routes.lock().members.values().map(|(member, _)| reporter(member).clone()).collect();
@@ -88,7 +88,7 @@ impl Shared {
 /// A claimed domain. Dropping it releases the claims.
 pub(super) struct Domain {
     name: Name,
-    shared: Arc<Shared>,
+    shared: Arc<DomainState>,
     task: AbortHandle,
 }
 
@@ -100,7 +100,7 @@ impl Drop for Domain {
 
 impl Domain {
     pub(super) fn claim(cluster: &Cluster, name: Name) -> Self {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(DomainState::default());
         let claims = cluster.claims(&name);
         let (for_weights, for_zones) = (shared.clone(), shared.clone());
         claims.set_weigher(move || for_weights.report(|member| &member.weigher));
@@ -112,7 +112,7 @@ impl Domain {
             shared: shared.clone(),
             transfers: FuturesUnordered::new(),
             deferred: HashMap::new(),
-            linger_ends: None,
+            linger_deadline: None,
         };
         Self { name, shared, task: tokio::spawn(router.run()).abort_handle() }
     }
@@ -145,22 +145,22 @@ struct Router {
     name: Name,
     cluster: Cluster,
     claims: Claims,
-    shared: Arc<Shared>,
+    shared: Arc<DomainState>,
     /// Starts that wait for the state of another member, with their recipient.
     transfers: FuturesUnordered<BoxFuture<'static, (u64, StartEvent)>>,
     /// Later events of the keys in `transfers`. A transfer lasts at most as long as one scrape.
     deferred: HashMap<u64, Vec<ClaimEvent>>,
-    linger_ends: Option<Instant>,
+    linger_deadline: Option<Instant>,
 }
 
 impl Router {
     async fn run(mut self) {
         let shared = self.shared.clone();
         loop {
-            let linger_ends = self.linger_ends;
+            let linger_deadline = self.linger_deadline;
             tokio::select! {
                 () = shared.changed.notified() => self.reconcile().await,
-                () = sleep_until(linger_ends.unwrap_or_else(Instant::now)), if linger_ends.is_some() => {
+                () = sleep_until(linger_deadline.unwrap_or_else(Instant::now)), if linger_deadline.is_some() => {
                     self.reconcile().await;
                 }
                 Some((member, start)) = self.transfers.next() => {
@@ -178,7 +178,7 @@ impl Router {
         }
         let members: Vec<u64> = shared.routes.lock().members.keys().copied().collect();
         for member in members {
-            self.send(member, Message::Closed).await;
+            self.send(member, DomainMessage::Closed).await;
         }
     }
 
@@ -208,14 +208,15 @@ impl Router {
                 || holder.idle_since.is_some_and(|since| now < since + STOPPED_KEY_RETENTION)
         });
         let mut moved = Vec::new();
-        self.linger_ends = None;
+        self.linger_deadline = None;
         for (key, holder) in holders {
             let Some(lease) = &holder.lease else { continue };
             let Some((member, interval_ms)) = wanted.get(key).copied() else {
-                let ends = *holder.idle_since.get_or_insert(now) + linger;
-                if now < ends && lease.is_held() {
+                let deadline = *holder.idle_since.get_or_insert(now) + linger;
+                if now < deadline && lease.is_held() {
                     specs.push(KeySpec { key: *key, interval_ms: holder.interval_ms });
-                    self.linger_ends = Some(self.linger_ends.map_or(ends, |other| other.min(ends)));
+                    self.linger_deadline =
+                        Some(self.linger_deadline.map_or(deadline, |other| other.min(deadline)));
                 }
                 continue;
             };
@@ -267,7 +268,7 @@ impl Router {
             // A key can arrive just after its member has dropped it. Its series still need an owner.
             let newest = routes.members.keys().next_back().map(|member| (*member, 1));
             let Some((member, interval_ms)) = route.or(last_user).or(newest) else { return };
-            let holder = Holder {
+            let holder = KeyHolder {
                 member,
                 lease: Some(start.lease.clone()),
                 interval_ms,
@@ -283,7 +284,7 @@ impl Router {
         };
         let Some(previous) = previous else { return self.deliver(member, ClaimEvent::Start(start)).await };
         let (reply, released) = oneshot::channel();
-        self.send(previous.member, Message::Release(self.name.clone(), start.key, reply)).await;
+        self.send(previous.member, DomainMessage::Release(self.name.clone(), start.key, reply)).await;
         let slots = self.claims.slots(KeySpec { key: start.key, interval_ms });
         let next_slot = slots.next_after(self.claims.clock().now().wall_ms);
         self.deferred.insert(start.key, Vec::new());
@@ -298,11 +299,11 @@ impl Router {
     }
 
     fn deliver(&self, member: u64, event: ClaimEvent) -> impl Future<Output = ()> + use<> {
-        self.send(member, Message::Event(self.name.clone(), event))
+        self.send(member, DomainMessage::Event(self.name.clone(), event))
     }
 
     /// Waits for capacity. A message for a member that has left is dropped, which closes its reply channel.
-    fn send(&self, member: u64, message: Message) -> impl Future<Output = ()> + use<> {
+    fn send(&self, member: u64, message: DomainMessage) -> impl Future<Output = ()> + use<> {
         let messages =
             self.shared.routes.lock().members.get(&member).map(|(recipient, _)| recipient.messages.clone());
         async move {

@@ -20,14 +20,14 @@ use cluster::Cluster;
 use cluster::ownership::Name;
 use component::Setup;
 use parking_lot::Mutex;
-use scrape::{Alias, KeyHint};
+use scrape::{KeyAlias, KeyHint};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 pub(super) use claims::ReplicaClaims;
 use domain::Domain;
-use table::{Assignment, Table};
+use table::{Assignment, ClaimTable};
 
 /// The claims of all clustered scrapes of a node. A node has one, which its components get as a service.
 #[derive(Clone)]
@@ -35,10 +35,10 @@ pub struct ClaimDirectory(Arc<Inner>);
 
 struct Inner {
     cluster: Cluster,
-    table: Arc<Mutex<Table>>,
+    table: Arc<Mutex<ClaimTable>>,
     /// By name, including the rank.
     domains: Mutex<HashMap<Name, Weak<Domain>>>,
-    members: AtomicU64,
+    next_member_id: AtomicU64,
     tasks: [AbortHandle; 2],
 }
 
@@ -53,17 +53,23 @@ impl ClaimDirectory {
     /// participant without a directory as an older release.
     #[must_use]
     pub fn start(cluster: Cluster) -> Self {
-        let table = Arc::new(Mutex::new(Table::default()));
+        let table = Arc::new(Mutex::new(ClaimTable::default()));
         sync::serve(&cluster, &table);
         let tasks = [
             tokio::spawn(sync::follow_coordinator(cluster.clone(), table.clone())).abort_handle(),
             tokio::spawn(sync::detect_older_peers(cluster.clone(), table.clone())).abort_handle(),
         ];
-        Self(Arc::new(Inner { cluster, table, domains: Mutex::default(), members: AtomicU64::new(0), tasks }))
+        Self(Arc::new(Inner {
+            cluster,
+            table,
+            domains: Mutex::default(),
+            next_member_id: AtomicU64::new(0),
+            tasks,
+        }))
     }
 
     fn next_member(&self) -> u64 {
-        self.0.members.fetch_add(1, Ordering::Relaxed)
+        self.0.next_member_id.fetch_add(1, Ordering::Relaxed)
     }
 
     /// The domain of this name, which is claimed if no component uses it yet.
@@ -79,20 +85,20 @@ impl ClaimDirectory {
 }
 
 /// A component's registration in the directory.
-pub(super) struct Pool {
+pub(super) struct PoolRegistration {
     directory: ClaimDirectory,
     id: u64,
     name: Name,
     changes: watch::Receiver<()>,
 }
 
-impl Drop for Pool {
+impl Drop for PoolRegistration {
     fn drop(&mut self) {
         self.directory.0.table.lock().remove_pool(self.id, Instant::now());
     }
 }
 
-impl Pool {
+impl PoolRegistration {
     /// Registers a component; `None` outside a cluster. Without the service, the component gets a directory
     /// of its own.
     pub(super) fn register(setup: &Setup) -> Option<Arc<Self>> {
@@ -108,20 +114,20 @@ impl Pool {
 
 /// The keys that the engine of one replica uses.
 pub(super) struct ReplicaKeys {
-    pool: Arc<Pool>,
+    pool: Arc<PoolRegistration>,
     rank: u32,
     /// The assignment that the engine's targets were built with.
     assignment: Mutex<Assignment>,
 }
 
 impl ReplicaKeys {
-    pub(super) fn new(pool: Arc<Pool>, rank: u32) -> Self {
+    pub(super) fn new(pool: Arc<PoolRegistration>, rank: u32) -> Self {
         Self { pool, rank, assignment: Mutex::default() }
     }
 
     /// The aliases for the engine's new targets; `hints` is `None` if they are not shared. The first replica
     /// registers the targets, and the others use its claims so that the copies stay on different nodes.
-    pub(super) fn assign(&self, hints: Option<&dyn Fn() -> Vec<KeyHint>>) -> HashMap<u64, Alias> {
+    pub(super) fn assign(&self, hints: Option<&dyn Fn() -> Vec<KeyHint>>) -> HashMap<u64, KeyAlias> {
         let registered = match hints {
             _ if self.rank != 0 => None,
             Some(hints) => Some(hints()),

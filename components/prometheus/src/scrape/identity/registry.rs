@@ -26,10 +26,10 @@ pub(super) struct Claim {
 }
 
 /// A natural claim together with the claim that is used for it.
-pub(super) type Bound<'a> = (&'a Claim, &'a Claim);
+pub(super) type BoundClaim<'a> = (&'a Claim, &'a Claim);
 
 /// Whether one node cannot use both. A claim has one user, and an engine distinguishes its targets by key.
-pub(super) fn conflict((natural, claim): Bound<'_>, (other_natural, other): Bound<'_>) -> bool {
+pub(super) fn conflict((natural, claim): BoundClaim<'_>, (other_natural, other): BoundClaim<'_>) -> bool {
     natural != other_natural
         && claim.key == other.key
         && (claim.domain == other.domain || natural.domain == other_natural.domain)
@@ -37,7 +37,7 @@ pub(super) fn conflict((natural, claim): Bound<'_>, (other_natural, other): Boun
 
 /// A request for the claim of the targets with one natural claim.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Query {
+pub(super) struct ClaimQuery {
     /// The claim that follows from the requester's configuration.
     pub(super) natural: Claim,
     /// Hash of the series labels; 0 disables inheritance.
@@ -47,7 +47,7 @@ pub(super) struct Query {
     /// The claim that the requester uses now, or else the natural claim.
     pub(super) current: Claim,
     /// Natural claims of the requester's other targets, whose claims this one must not get.
-    pub(super) rivals: Vec<Claim>,
+    pub(super) competing_claims: Vec<Claim>,
 }
 
 struct Binding {
@@ -62,32 +62,32 @@ struct Binding {
 
 /// Maps natural claims to the claims that the cluster uses.
 #[derive(Default)]
-pub(super) struct Registry {
+pub(super) struct ClaimRegistry {
     bindings: HashMap<Claim, Binding>,
     /// Natural claims by series hash.
     by_series: BTreeSet<(u64, Claim)>,
     sequence: u64,
 }
 
-impl Registry {
+impl ClaimRegistry {
     /// The claim that is bound to a natural claim.
     pub(super) fn get(&self, natural: &Claim) -> Option<&Claim> {
         self.bindings.get(natural).map(|binding| &binding.claim)
     }
 
     /// The existing binding, or else the claim of the target that the queried one replaces.
-    pub(super) fn lookup(&self, query: &Query) -> Option<Claim> {
-        let valid = self.bindings.get(&query.natural).filter(|bound| {
+    pub(super) fn lookup(&self, query: &ClaimQuery) -> Option<Claim> {
+        let valid = self.bindings.get(&query.natural).filter(|binding| {
             // With other series it is a new target at an old URL, which has no priority.
-            let sequence = if bound.series == query.series { bound.sequence } else { u64::MAX };
-            !self.is_taken(query, &bound.claim, sequence)
+            let sequence = if binding.series == query.series { binding.sequence } else { u64::MAX };
+            !self.has_conflict(query, &binding.claim, sequence)
         });
-        valid.map(|bound| bound.claim.clone()).or_else(|| self.inherit(query))
+        valid.map(|binding| binding.claim.clone()).or_else(|| self.inherit(query))
     }
 
     /// Resolves a query, and binds the result so that later queries get the same one.
-    pub(super) fn resolve(&mut self, query: &Query, now: Instant) -> Claim {
-        let claim = self.lookup(query).unwrap_or_else(|| self.unused(query));
+    pub(super) fn resolve(&mut self, query: &ClaimQuery, now: Instant) -> Claim {
+        let claim = self.lookup(query).unwrap_or_else(|| self.unused_claim(query));
         let existing = self.bindings.get(&query.natural);
         if existing.is_some() || self.bindings.len() < MAX_BINDINGS {
             let is_local = existing.is_some_and(|binding| binding.expires.is_none());
@@ -133,10 +133,10 @@ impl Registry {
     }
 
     /// Whether a competing binding that is older than `sequence` conflicts with `claim`.
-    fn is_taken(&self, query: &Query, claim: &Claim, sequence: u64) -> bool {
-        query.rivals.iter().any(|rival| {
-            self.bindings.get(rival).is_some_and(|binding| {
-                binding.sequence < sequence && conflict((&query.natural, claim), (rival, &binding.claim))
+    fn has_conflict(&self, query: &ClaimQuery, claim: &Claim, sequence: u64) -> bool {
+        query.competing_claims.iter().any(|competitor| {
+            self.bindings.get(competitor).is_some_and(|binding| {
+                binding.sequence < sequence && conflict((&query.natural, claim), (competitor, &binding.claim))
             })
         })
     }
@@ -144,7 +144,7 @@ impl Registry {
     /// The claim of the most similar target with the same series labels, if there is exactly one. Targets
     /// that differ in both component and path are unrelated, such as a kubelet's `/metrics` and
     /// `/metrics/cadvisor`.
-    fn inherit(&self, query: &Query) -> Option<Claim> {
+    fn inherit(&self, query: &ClaimQuery) -> Option<Claim> {
         if query.series == 0 {
             return None;
         }
@@ -160,7 +160,7 @@ impl Registry {
                     natural.domain == query.natural.domain,
                 ];
                 let is_eligible =
-                    similarity.contains(&true) && !self.is_taken(query, &binding.claim, u64::MAX);
+                    similarity.contains(&true) && !self.has_conflict(query, &binding.claim, u64::MAX);
                 is_eligible.then_some((similarity, &binding.claim))
             })
             .collect();
@@ -170,13 +170,13 @@ impl Registry {
     }
 
     /// Returns a claim without conflicts: preferably the one in use, then the natural one.
-    fn unused(&self, query: &Query) -> Claim {
+    fn unused_claim(&self, query: &ClaimQuery) -> Claim {
         let mut claim = query.current.clone();
-        if self.is_taken(query, &claim, u64::MAX) {
+        if self.has_conflict(query, &claim, u64::MAX) {
             claim = query.natural.clone();
         }
         let mut seed = 0;
-        while self.is_taken(query, &claim, u64::MAX) {
+        while self.has_conflict(query, &claim, u64::MAX) {
             seed += 1;
             claim.key = xxh3_64_with_seed(&query.natural.key.to_le_bytes(), seed);
         }
@@ -192,14 +192,14 @@ pub(super) mod tests {
         Claim { key, domain: domain.into() }
     }
 
-    fn query(domain: &str, key: u64, path: u64) -> Query {
+    fn query(domain: &str, key: u64, path: u64) -> ClaimQuery {
         let natural = claim(domain, key);
-        Query { current: natural.clone(), natural, series: 7, path, rivals: Vec::new() }
+        ClaimQuery { current: natural.clone(), natural, series: 7, path, competing_claims: Vec::new() }
     }
 
     /// A registry with targets of one node.
-    fn registry_with(queries: &[Query]) -> Registry {
-        let mut registry = Registry::default();
+    fn registry_with(queries: &[ClaimQuery]) -> ClaimRegistry {
+        let mut registry = ClaimRegistry::default();
         for query in queries {
             registry.pin(&query.natural, query.current.clone(), query.series, query.path);
         }
@@ -217,8 +217,8 @@ pub(super) mod tests {
 
     #[test]
     fn other_targets_keep_their_natural_claim() {
-        let additional = Query { rivals: vec![claim("a", 1)], ..query("b", 1, 1) };
-        for other in [Query { series: 8, ..query("a", 2, 1) }, query("b", 2, 2), additional] {
+        let additional = ClaimQuery { competing_claims: vec![claim("a", 1)], ..query("b", 1, 1) };
+        for other in [ClaimQuery { series: 8, ..query("a", 2, 1) }, query("b", 2, 2), additional] {
             assert_eq!(registry_with(&[query("a", 1, 1)]).resolve(&other, Instant::now()), other.natural);
         }
     }
@@ -233,13 +233,14 @@ pub(super) mod tests {
     #[test]
     fn newer_binding_loses_conflict() {
         let now = Instant::now();
-        let mut registry = registry_with(&[Query { current: claim("a", 1), ..query("a", 2, 1) }]);
+        let mut registry = registry_with(&[ClaimQuery { current: claim("a", 1), ..query("a", 2, 1) }]);
         // Another target now has the URL that the first one had before.
-        let newer = Query { series: 8, ..query("a", 1, 1) };
+        let newer = ClaimQuery { series: 8, ..query("a", 1, 1) };
         assert_eq!(registry.resolve(&newer, now), claim("a", 1));
-        let older = Query { rivals: vec![claim("a", 1)], ..query("a", 2, 1) };
+        let older = ClaimQuery { competing_claims: vec![claim("a", 1)], ..query("a", 2, 1) };
         assert_eq!(registry.resolve(&older, now), claim("a", 1));
-        let replaced = registry.resolve(&Query { rivals: vec![claim("a", 2)], ..newer.clone() }, now);
+        let replaced =
+            registry.resolve(&ClaimQuery { competing_claims: vec![claim("a", 2)], ..newer.clone() }, now);
         assert_ne!(replaced, claim("a", 1));
         assert_eq!(registry.resolve(&newer, now), replaced, "every node gets the same claim");
     }
@@ -247,7 +248,7 @@ pub(super) mod tests {
     #[test]
     fn only_unused_bindings_expire() {
         let now = Instant::now();
-        let mut registry = registry_with(&[query("a", 1, 1), Query { series: 8, ..query("a", 2, 1) }]);
+        let mut registry = registry_with(&[query("a", 1, 1), ClaimQuery { series: 8, ..query("a", 2, 1) }]);
         registry.resolve(&query("a", 1, 1), now);
         registry.resolve(&query("b", 3, 3), now);
         registry.unpin(&claim("a", 2), now);

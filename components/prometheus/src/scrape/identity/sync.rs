@@ -10,8 +10,8 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::registry::{Claim, Query};
-use super::table::Table;
+use super::registry::{Claim, ClaimQuery};
+use super::table::ClaimTable;
 use super::wire;
 
 /// How often the node checks for new targets and peers. New targets of one interval share a request.
@@ -24,14 +24,14 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Identifies a process: a restarted node has the same name.
-type Process = (String, SystemTime);
+type ProcessId = (String, SystemTime);
 
-fn process(peer: &Peer) -> Process {
+fn process_id(peer: &Peer) -> ProcessId {
     (peer.name.clone(), peer.started)
 }
 
 /// Registers the request handlers.
-pub(super) fn serve(cluster: &Cluster, table: &Arc<Mutex<Table>>) {
+pub(super) fn serve(cluster: &Cluster, table: &Arc<Mutex<ClaimTable>>) {
     handle(cluster, wire::DIGEST, table, |table, _| Some(wire::encode_digest(&table.digest())));
     handle(cluster, wire::RESOLVE, table, |table, body| {
         let queries = wire::decode_queries(body)?;
@@ -42,8 +42,8 @@ pub(super) fn serve(cluster: &Cluster, table: &Arc<Mutex<Table>>) {
 fn handle(
     cluster: &Cluster,
     kind: &str,
-    table: &Arc<Mutex<Table>>,
-    respond: fn(&mut Table, &[u8]) -> Option<Bytes>,
+    table: &Arc<Mutex<ClaimTable>>,
+    respond: fn(&mut ClaimTable, &[u8]) -> Option<Bytes>,
 ) {
     let table = table.clone();
     cluster.on_request(kind, move |body: Bytes| {
@@ -57,8 +57,8 @@ fn handle(
 }
 
 /// Resolves new targets and periodically compares all claims. Runs until it is aborted.
-pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<Table>>) {
-    let mut compared: Option<(Process, Instant)> = None;
+pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<ClaimTable>>) {
+    let mut last_comparison: Option<(ProcessId, Instant)> = None;
     let mut failing_since: Option<Instant> = None;
     loop {
         sleep(POLL_INTERVAL).await;
@@ -67,21 +67,21 @@ pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<Table>
         let participants = peers.iter().filter(|peer| peer.state == State::Participant);
         let Some(coordinator) = participants.min_by_key(|peer| (peer.started, &peer.name)) else { continue };
         let started_at = Instant::now();
-        let mut outcome = Ok(());
-        let is_current = |(compared_process, compared_at): &(Process, Instant)| {
+        let mut result = Ok(());
+        let is_current = |(compared_process, compared_at): &(ProcessId, Instant)| {
             compared_process.0 == coordinator.name
                 && compared_process.1 == coordinator.started
                 && started_at < *compared_at + COMPARE_INTERVAL
         };
-        if !compared.as_ref().is_some_and(is_current) {
+        if !last_comparison.as_ref().is_some_and(is_current) {
             table.lock().registry.prune(started_at);
-            outcome = compare(&cluster, coordinator, &table).await;
-            compared = if outcome.is_ok() { Some((process(coordinator), started_at)) } else { None };
+            result = compare(&cluster, coordinator, &table).await;
+            last_comparison = if result.is_ok() { Some((process_id(coordinator), started_at)) } else { None };
         }
-        if outcome.is_ok() {
-            outcome = resolve(&cluster, coordinator, &table).await;
+        if result.is_ok() {
+            result = resolve(&cluster, coordinator, &table).await;
         }
-        let Err(error) = outcome else {
+        let Err(error) = result else {
             failing_since = None;
             continue;
         };
@@ -100,7 +100,11 @@ fn malformed() -> RequestError {
     RequestError::Failed("malformed claim response".to_owned())
 }
 
-async fn compare(cluster: &Cluster, coordinator: &Peer, table: &Mutex<Table>) -> Result<(), RequestError> {
+async fn compare(
+    cluster: &Cluster,
+    coordinator: &Peer,
+    table: &Mutex<ClaimTable>,
+) -> Result<(), RequestError> {
     if !coordinator.is_self && !table.lock().is_natural_only() {
         let response = request(cluster, coordinator, wire::DIGEST, Bytes::new()).await?;
         table.lock().compare(&wire::decode_digest(&response).ok_or_else(malformed)?);
@@ -109,14 +113,18 @@ async fn compare(cluster: &Cluster, coordinator: &Peer, table: &Mutex<Table>) ->
 }
 
 /// Sends the queries that are due, in as many requests as necessary.
-async fn resolve(cluster: &Cluster, coordinator: &Peer, table: &Mutex<Table>) -> Result<(), RequestError> {
+async fn resolve(
+    cluster: &Cluster,
+    coordinator: &Peer,
+    table: &Mutex<ClaimTable>,
+) -> Result<(), RequestError> {
     loop {
-        let (ids, queries): (Vec<_>, Vec<Query>) = {
+        let (ids, queries): (Vec<_>, Vec<ClaimQuery>) = {
             let table = table.lock();
             if table.is_natural_only() {
                 return Ok(());
             }
-            table.due(Instant::now(), false, wire::MAX_QUERIES).into_iter().unzip()
+            table.due_queries(Instant::now(), false, wire::MAX_QUERIES).into_iter().unzip()
         };
         if queries.is_empty() {
             return Ok(());
@@ -144,35 +152,36 @@ async fn resolve(cluster: &Cluster, coordinator: &Peer, table: &Mutex<Table>) ->
 }
 
 /// Resolves pending targets with this node's own registry. The coordinator confirms or corrects them later.
-fn resolve_provisionally(table: &mut Table) {
+fn resolve_provisionally(table: &mut ClaimTable) {
     let now = Instant::now();
-    let (ids, queries): (Vec<_>, Vec<Query>) = table.due(now, true, usize::MAX).into_iter().unzip();
+    let (ids, queries): (Vec<_>, Vec<ClaimQuery>) =
+        table.due_queries(now, true, usize::MAX).into_iter().unzip();
     let claims = table.resolve(&queries, now);
     table.apply(ids.into_iter().zip(claims).collect(), false);
 }
 
 /// Restricts the table to natural claims while a peer runs a release that has no claim directory: such a
 /// peer would scrape a target under its natural claim as well. Runs until it is aborted.
-pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<Table>>) {
-    let mut supported: HashMap<Process, bool> = HashMap::new();
-    let mut checked: Option<Arc<Vec<Peer>>> = None;
+pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<ClaimTable>>) {
+    let mut supported: HashMap<ProcessId, bool> = HashMap::new();
+    let mut checked_peers: Option<Arc<Vec<Peer>>> = None;
     loop {
         sleep(POLL_INTERVAL).await;
         let peers = cluster.peers();
-        if checked.as_ref().is_some_and(|checked| Arc::ptr_eq(checked, &peers)) {
+        if checked_peers.as_ref().is_some_and(|checked_peers| Arc::ptr_eq(checked_peers, &peers)) {
             continue;
         }
         // A viewer owns nothing, and may not have registered its handlers yet.
         let owners: Vec<&Peer> =
             peers.iter().filter(|peer| !peer.is_self && peer.state != State::Viewer).collect();
-        let unknown = owners.iter().filter(|peer| !supported.contains_key(&process(peer)));
+        let unknown = owners.iter().filter(|peer| !supported.contains_key(&process_id(peer)));
         let probes = unknown.map(|peer| probe(&cluster, peer));
         let results = join_all(probes).await;
         supported.extend(results.into_iter().flatten());
-        let support_of = |peer: &&Peer| {
-            supported.get_key_value(&process(peer)).map(|(id, is_supported)| (id.clone(), *is_supported))
+        let cached_support = |peer: &&Peer| {
+            supported.get_key_value(&process_id(peer)).map(|(id, is_supported)| (id.clone(), *is_supported))
         };
-        supported = owners.iter().filter_map(support_of).collect();
+        supported = owners.iter().filter_map(cached_support).collect();
         let natural_only = supported.values().any(|supported| !supported);
         if table.lock().is_natural_only() != natural_only {
             table.lock().set_natural_only(natural_only);
@@ -182,7 +191,7 @@ pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<Table>
             );
         }
         if supported.len() == owners.len() {
-            checked = Some(peers.clone());
+            checked_peers = Some(peers.clone());
         } else {
             sleep(RETRY_DELAY).await;
         }
@@ -190,10 +199,10 @@ pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<Table>
 }
 
 /// Whether a peer has a claim directory; `None` if it did not respond.
-async fn probe(cluster: &Cluster, peer: &Peer) -> Option<(Process, bool)> {
+async fn probe(cluster: &Cluster, peer: &Peer) -> Option<(ProcessId, bool)> {
     match request(cluster, peer, wire::DIGEST, Bytes::new()).await {
-        Ok(_) => Some((process(peer), true)),
-        Err(RequestError::Failed(_)) => Some((process(peer), false)),
+        Ok(_) => Some((process_id(peer), true)),
+        Err(RequestError::Failed(_)) => Some((process_id(peer), false)),
         Err(_) => None,
     }
 }

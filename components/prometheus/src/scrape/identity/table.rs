@@ -4,18 +4,18 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use scrape::{Alias, KeyHint};
+use scrape::{KeyAlias, KeyHint};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::registry::{Claim, Query, Registry, conflict};
+use super::registry::{Claim, ClaimQuery, ClaimRegistry, conflict};
 
 /// Nodes compare their claims in this many buckets.
 pub(super) const BUCKETS: usize = 256;
 
 /// A target inherits no claim if more targets than this have the same series labels.
-pub(super) const MAX_RIVALS: usize = 8;
+pub(super) const MAX_COMPETING_CLAIMS: usize = 8;
 
 /// How long a new target waits for another component to drop a target with the same series labels. A reload
 /// updates components in any order, so a moved target can briefly be in both.
@@ -31,31 +31,31 @@ pub(super) type EntryId = (u64, u64);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Assignment {
     /// By natural key: targets that use another claim.
-    pub(super) aliases: HashMap<u64, Alias>,
+    pub(super) aliases: HashMap<u64, KeyAlias>,
     /// Engine keys that must not be claimed yet.
     pub(super) pending: HashSet<u64>,
 }
 
-struct Entry {
+struct TargetEntry {
     series: u64,
     path: u64,
     /// `None` until the claim is known.
     claim: Option<Claim>,
     /// The natural claim of a local target that got the same claim.
-    rival: Option<Claim>,
-    added: Instant,
+    competing_claim: Option<Claim>,
+    added_at: Instant,
 }
 
 /// The targets of one component.
 struct Pool {
     name: Arc<str>,
-    entries: HashMap<u64, Entry>,
+    entries: HashMap<u64, TargetEntry>,
     changed: watch::Sender<()>,
 }
 
 /// The clustered targets of this node and their claims.
-pub(super) struct Table {
-    pub(super) registry: Registry,
+pub(super) struct ClaimTable {
+    pub(super) registry: ClaimRegistry,
     pools: HashMap<u64, Pool>,
     next_pool: u64,
     by_series: BTreeSet<(u64, EntryId)>,
@@ -67,10 +67,10 @@ pub(super) struct Table {
     natural_only: bool,
 }
 
-impl Default for Table {
+impl Default for ClaimTable {
     fn default() -> Self {
         Self {
-            registry: Registry::default(),
+            registry: ClaimRegistry::default(),
             pools: HashMap::new(),
             next_pool: 0,
             by_series: BTreeSet::new(),
@@ -82,7 +82,7 @@ impl Default for Table {
     }
 }
 
-impl Table {
+impl ClaimTable {
     /// Adds a component. The receiver signals changes of its [`Assignment`] that [`Self::assign`] did not
     /// return.
     pub(super) fn add_pool(&mut self, name: Arc<str>) -> (u64, watch::Receiver<()>) {
@@ -99,26 +99,27 @@ impl Table {
 
     /// Replaces a component's targets. A new target gets its claim at once if this node knows its series.
     pub(super) fn assign(&mut self, pool: u64, hints: &[KeyHint], now: Instant) {
-        let mut wanted: HashMap<u64, (u64, u64)> = HashMap::with_capacity(hints.len());
+        let mut identities: HashMap<u64, (u64, u64)> = HashMap::with_capacity(hints.len());
         for hint in hints {
             // The smallest hash represents several targets with one key, regardless of their order.
             let identity = (hint.series, hint.path);
-            wanted
+            identities
                 .entry(hint.key)
                 .and_modify(|existing| *existing = identity.min(*existing))
                 .or_insert(identity);
         }
         let Some(Pool { entries, .. }) = self.pools.get(&pool) else { return };
-        let outdated = entries.iter().filter(|(key, old)| wanted.get(key) != Some(&(old.series, old.path)));
+        let outdated =
+            entries.iter().filter(|(key, old)| identities.get(key) != Some(&(old.series, old.path)));
         let outdated: Vec<u64> = outdated.map(|(key, _)| *key).collect();
-        let mut added: Vec<_> = wanted
+        let mut added: Vec<_> = identities
             .into_iter()
             .filter(|(key, identity)| entries.get(key).is_none_or(|old| (old.series, old.path) != *identity))
             .collect();
         added.sort_unstable();
         outdated.into_iter().for_each(|key| self.remove((pool, key), now));
         for (key, (series, path)) in added.iter().copied() {
-            let entry = Entry { series, path, claim: None, rival: None, added: now };
+            let entry = TargetEntry { series, path, claim: None, competing_claim: None, added_at: now };
             if let Some(pool) = self.pools.get_mut(&pool) {
                 pool.entries.insert(key, entry);
             }
@@ -142,11 +143,11 @@ impl Table {
                 Some(claim) if claim.key == *key && claim.domain == *name => {}
                 Some(claim) => {
                     let domain = (claim.domain != *name).then(|| claim.domain.clone());
-                    assignment.aliases.insert(*key, Alias { key: claim.key, domain });
+                    assignment.aliases.insert(*key, KeyAlias { key: claim.key, domain });
                 }
                 // A placeholder keeps the target from being scraped under another target's lease.
-                None if with_hash(&self.by_claim_key, *key).any(|(user, _)| user == pool) => {
-                    assignment.aliases.insert(*key, Alias { key: !key, domain: None });
+                None if entries_with_hash(&self.by_claim_key, *key).any(|(user, _)| user == pool) => {
+                    assignment.aliases.insert(*key, KeyAlias { key: !key, domain: None });
                     assignment.pending.insert(!key);
                 }
                 None => {
@@ -158,15 +159,20 @@ impl Table {
     }
 
     /// At most `limit` queries for the coordinator. With `only_pending`, omits targets that have a claim.
-    pub(super) fn due(&self, now: Instant, only_pending: bool, limit: usize) -> Vec<(EntryId, Query)> {
+    pub(super) fn due_queries(
+        &self,
+        now: Instant,
+        only_pending: bool,
+        limit: usize,
+    ) -> Vec<(EntryId, ClaimQuery)> {
         let is_due = |id: &&EntryId| {
             self.entry(**id).is_some_and(|entry| match entry.claim {
                 Some(_) => !only_pending,
-                None => now >= entry.added + MOVE_WINDOW || !self.may_be_moving(**id, entry),
+                None => now >= entry.added_at + MOVE_WINDOW || !self.may_be_moving(**id, entry),
             })
         };
-        let due = self.unconfirmed.iter().filter(is_due);
-        due.filter_map(|id| Some((*id, self.query(*id)?))).take(limit).collect()
+        let due_queries = self.unconfirmed.iter().filter(is_due);
+        due_queries.filter_map(|id| Some((*id, self.query(*id)?))).take(limit).collect()
     }
 
     /// Applies the results of queries. Returns how many targets changed a claim that they were using.
@@ -192,15 +198,15 @@ impl Table {
     }
 
     /// Resolves queries as the coordinator.
-    pub(super) fn resolve(&mut self, queries: &[Query], now: Instant) -> Vec<Claim> {
+    pub(super) fn resolve(&mut self, queries: &[ClaimQuery], now: Instant) -> Vec<Claim> {
         if self.natural_only {
             return queries.iter().map(|query| query.natural.clone()).collect();
         }
-        let resolve = |query: &Query| {
+        let resolve = |query: &ClaimQuery| {
             let before = self.registry.get(&query.natural).cloned();
             let claim = self.registry.resolve(query, now);
             if let Some(before) = before.filter(|before| *before != claim) {
-                self.unconfirmed.extend(with_hash(&self.by_claim_key, before.key));
+                self.unconfirmed.extend(entries_with_hash(&self.by_claim_key, before.key));
             }
             claim
         };
@@ -231,11 +237,11 @@ impl Table {
         self.natural_only = natural_only;
     }
 
-    fn entry(&self, (pool, key): EntryId) -> Option<&Entry> {
+    fn entry(&self, (pool, key): EntryId) -> Option<&TargetEntry> {
         self.pools.get(&pool)?.entries.get(&key)
     }
 
-    fn entry_mut(&mut self, (pool, key): EntryId) -> Option<&mut Entry> {
+    fn entry_mut(&mut self, (pool, key): EntryId) -> Option<&mut TargetEntry> {
         self.pools.get_mut(&pool)?.entries.get_mut(&key)
     }
 
@@ -243,23 +249,23 @@ impl Table {
         Some(Claim { key, domain: self.pools.get(&pool)?.name.clone() })
     }
 
-    fn may_be_moving(&self, (pool, _): EntryId, entry: &Entry) -> bool {
-        let mut others = with_hash(&self.by_series, entry.series).take(MAX_RIVALS + 1);
+    fn may_be_moving(&self, (pool, _): EntryId, entry: &TargetEntry) -> bool {
+        let mut others = entries_with_hash(&self.by_series, entry.series).take(MAX_COMPETING_CLAIMS + 1);
         others.any(|other| other.0 != pool && self.entry(other).is_some_and(|other| other.claim.is_some()))
     }
 
-    fn query(&self, id: EntryId) -> Option<Query> {
+    fn query(&self, id: EntryId) -> Option<ClaimQuery> {
         let (entry, natural) = (self.entry(id)?, self.natural(id)?);
-        let others = with_hash(&self.by_series, entry.series).filter(|other| *other != id);
-        let mut rivals: Vec<Claim> =
-            others.take(MAX_RIVALS + 1).filter_map(|other| self.natural(other)).collect();
-        let series = if rivals.len() > MAX_RIVALS { 0 } else { entry.series };
+        let others = entries_with_hash(&self.by_series, entry.series).filter(|other| *other != id);
+        let mut competing_claims: Vec<Claim> =
+            others.take(MAX_COMPETING_CLAIMS + 1).filter_map(|other| self.natural(other)).collect();
+        let series = if competing_claims.len() > MAX_COMPETING_CLAIMS { 0 } else { entry.series };
         if series == 0 {
-            rivals.clear();
+            competing_claims.clear();
         }
-        rivals.extend(entry.rival.clone());
+        competing_claims.extend(entry.competing_claim.clone());
         let current = entry.claim.clone().unwrap_or_else(|| natural.clone());
-        Some(Query { natural, series, path: entry.path, current, rivals })
+        Some(ClaimQuery { natural, series, path: entry.path, current, competing_claims })
     }
 
     fn remove(&mut self, id: EntryId, now: Instant) {
@@ -285,14 +291,14 @@ impl Table {
     /// go to the coordinator again.
     fn set_claim(&mut self, id: EntryId, claim: Claim) {
         let Some(natural) = self.natural(id) else { return };
-        let user = with_hash(&self.by_claim_key, claim.key).find_map(|other| {
+        let user = entries_with_hash(&self.by_claim_key, claim.key).find_map(|other| {
             let (other_natural, used) = (self.natural(other)?, self.entry(other)?.claim.as_ref()?);
             conflict((&natural, &claim), (&other_natural, used)).then_some((other, other_natural))
         });
         if let Some((other, other_natural)) = user {
-            for (id, rival) in [(id, other_natural), (other, natural)] {
+            for (id, competing_claim) in [(id, other_natural), (other, natural)] {
                 if let Some(entry) = self.entry_mut(id) {
-                    entry.rival = Some(rival);
+                    entry.competing_claim = Some(competing_claim);
                 }
                 self.unconfirmed.insert(id);
             }
@@ -315,7 +321,7 @@ fn bucket(key: u64) -> usize {
     (key % BUCKETS as u64) as usize
 }
 
-fn with_hash(index: &BTreeSet<(u64, EntryId)>, hash: u64) -> impl Iterator<Item = EntryId> {
+fn entries_with_hash(index: &BTreeSet<(u64, EntryId)>, hash: u64) -> impl Iterator<Item = EntryId> {
     index.range((hash, (0, 0))..=(hash, (u64::MAX, u64::MAX))).map(|(_, id)| *id)
 }
 
@@ -329,25 +335,26 @@ mod tests {
     }
 
     /// A node with one component.
-    fn node(name: &str, hints: &[KeyHint]) -> Table {
-        let mut table = Table::default();
+    fn node(name: &str, hints: &[KeyHint]) -> ClaimTable {
+        let mut table = ClaimTable::default();
         let (pool, _) = table.add_pool(name.into());
         table.assign(pool, hints, Instant::now());
         table
     }
 
     /// Exchanges queries until none is left; without a coordinator the node resolves them itself.
-    fn converge(table: &mut Table, mut coordinator: Option<&mut Table>) {
+    fn converge(table: &mut ClaimTable, mut coordinator: Option<&mut ClaimTable>) {
         let now = Instant::now() + MOVE_WINDOW;
         for _ in 0..4 {
-            let (ids, queries): (Vec<_>, Vec<_>) = table.due(now, false, usize::MAX).into_iter().unzip();
+            let (ids, queries): (Vec<_>, Vec<_>) =
+                table.due_queries(now, false, usize::MAX).into_iter().unzip();
             let claims = coordinator.as_deref_mut().unwrap_or(table).resolve(&queries, now);
             table.apply(ids.into_iter().zip(claims).collect(), true);
         }
         assert!(table.unconfirmed.is_empty());
     }
 
-    fn used(table: &Table, id: EntryId) -> Option<Claim> {
+    fn used(table: &ClaimTable, id: EntryId) -> Option<Claim> {
         table.entry(id).unwrap().claim.clone()
     }
 
@@ -358,7 +365,7 @@ mod tests {
         converge(&mut table, None);
         assert_eq!(table.assignment(1), Assignment::default());
         table.assign(1, &[hint(2, 7)], Instant::now());
-        let aliases = [(2, Alias { key: 1, domain: None })].into();
+        let aliases = [(2, KeyAlias { key: 1, domain: None })].into();
         assert_eq!(table.assignment(1), Assignment { aliases, pending: HashSet::new() });
     }
 
@@ -369,7 +376,7 @@ mod tests {
         let now = Instant::now();
         let (b, _) = table.add_pool("b".into());
         table.assign(b, &[hint(1, 7)], now);
-        assert_eq!(table.due(now, false, usize::MAX), []);
+        assert_eq!(table.due_queries(now, false, usize::MAX), []);
         table.assign(1, &[], now);
         converge(&mut table, None);
         assert_eq!(used(&table, (b, 1)), Some(claim("a", 1)));

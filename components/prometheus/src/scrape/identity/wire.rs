@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
 
-use super::registry::{Claim, Query};
+use super::registry::{Claim, ClaimQuery};
 use super::table::{BUCKETS, Digest};
 
 /// The request kind for the coordinator's [`Digest`]. The request has no body.
@@ -53,11 +53,11 @@ impl Reader<'_> {
         Some(Claim { key, domain: self.domains.get(index)?.clone() })
     }
 
-    fn query(&mut self) -> Option<Query> {
+    fn query(&mut self) -> Option<ClaimQuery> {
         let (natural, current) = (self.claim()?, self.claim()?);
         let (series, path) = (self.bytes.try_get_u64().ok()?, self.bytes.try_get_u64().ok()?);
         let rivals = (0..self.bytes.try_get_u8().ok()?).map(|_| self.claim()).collect::<Option<_>>()?;
-        Some(Query { natural, series, path, current, rivals })
+        Some(ClaimQuery { natural, series, path, current, competing_claims: rivals })
     }
 }
 
@@ -70,20 +70,20 @@ fn decode_all<'a, T>(bytes: &'a [u8], read: impl Fn(&mut Reader<'a>) -> Option<T
     reader.bytes.is_empty().then_some(items)
 }
 
-pub(super) fn encode_queries(queries: &[Query]) -> Bytes {
+pub(super) fn encode_queries(queries: &[ClaimQuery]) -> Bytes {
     let mut writer = Writer::default();
     for query in queries {
         writer.claim(&query.natural);
         writer.claim(&query.current);
         writer.bytes.put_u64(query.series);
         writer.bytes.put_u64(query.path);
-        writer.bytes.put_u8(query.rivals.len() as u8);
-        query.rivals.iter().for_each(|rival| writer.claim(rival));
+        writer.bytes.put_u8(query.competing_claims.len() as u8);
+        query.competing_claims.iter().for_each(|rival| writer.claim(rival));
     }
     writer.bytes.into()
 }
 
-pub(super) fn decode_queries(bytes: &[u8]) -> Option<Vec<Query>> {
+pub(super) fn decode_queries(bytes: &[u8]) -> Option<Vec<ClaimQuery>> {
     decode_all(bytes, Reader::query)
 }
 
@@ -115,9 +115,15 @@ mod tests {
         (any::<u64>(), "[ab]{0,2}").prop_map(|(key, domain)| Claim { key, domain: domain.into() })
     }
 
-    fn queries() -> impl Strategy<Value = Query> {
+    fn queries() -> impl Strategy<Value = ClaimQuery> {
         (claims(), claims(), any::<(u64, u64)>(), prop::collection::vec(claims(), 0..3)).prop_map(
-            |(natural, current, (series, path), rivals)| Query { natural, series, path, current, rivals },
+            |(natural, current, (series, path), rivals)| ClaimQuery {
+                natural,
+                series,
+                path,
+                current,
+                competing_claims: rivals,
+            },
         )
     }
 

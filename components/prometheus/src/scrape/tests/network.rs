@@ -47,12 +47,12 @@ async fn handover_waits_for_scrape_beyond_handover_timeout() {
     let network = Network::new();
     let (target, address) = MockTarget::start(2 * cluster::HANDOVER_TIMEOUT).await;
     let start = |name, last_octet, peers: &[&str]| {
-        let (cluster, collected) = (cluster_node(&network, name, last_octet, peers), MockQueue::default());
+        let (cluster, queue) = (cluster_node(&network, name, last_octet, peers), MockQueue::default());
         let (scrape_interval, scrape_timeout) = (Duration::from_secs(5), Duration::from_secs(5));
-        let defaults = arguments(&address, &receiver(collected.clone()));
+        let defaults = arguments(&address, &receiver(queue.clone()));
         let task =
             spawn_component(&cluster, Arguments { scrape_interval, scrape_timeout, ..defaults }, |_| {});
-        (cluster, collected, task)
+        (cluster, queue, task)
     };
     let (a, samples_a, _a) = start("a", 1, &[]);
     wait_until(|| target.requests() > 0).await;

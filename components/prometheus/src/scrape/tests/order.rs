@@ -47,7 +47,7 @@ async fn current_version_owner_defers_ordering_to_endpoints() {
     let [a, b] = nodes(&network).await;
     let ((_order_a, queue_a), (order_b, queue_b)) = (order_on(&a), order_on(&b));
     queue_a.pause(7);
-    order_b.acquired(7, Some("a"));
+    order_b.on_acquired(7, Some("a"));
     wait_until(|| queue_b.calls() == ["pause 7", "resume 7"]).await;
 }
 
@@ -71,14 +71,14 @@ async fn key_stays_paused_until_older_owners_have_delivered() {
     // Node a has delivered both keys, and waits for node b for the second.
     a.on_request(KIND, |_| async { Ok(Bytes::from_static(&[1, 1, 1, b'b', 1, 0, 1, 0])) });
     let (polls, is_delivered) = (Arc::new(Mutex::new(0)), Arc::new(AtomicBool::new(false)));
-    let (counted, delivered) = (polls.clone(), is_delivered.clone());
+    let (poll_count, delivered) = (polls.clone(), is_delivered.clone());
     b.on_request(KIND, move |_| {
-        *counted.lock() += 1;
+        *poll_count.lock() += 1;
         let response = Bytes::from(vec![1, u8::from(delivered.load(Ordering::Relaxed))]);
         async move { Ok(response) }
     });
     let (order, queue) = order_on(&c);
-    order.acquired(7, Some("a"));
+    order.on_acquired(7, Some("a"));
     wait_until(|| *polls.lock() >= 2).await;
     assert_eq!(queue.calls(), ["pause 7"]);
     is_delivered.store(true, Ordering::Relaxed);
@@ -96,10 +96,10 @@ async fn previous_owner_is_polled_for_every_key() {
     a.on_request(KIND, move |keys: Bytes| {
         let keys = keys.as_chunks::<8>().0;
         recorded.lock().extend(keys.iter().map(|key| u64::from_le_bytes(*key)).filter(|key| *key < KEYS));
-        let none_is_delivered = Bytes::from(vec![0; keys.len()]);
-        async move { Ok(none_is_delivered) }
+        let response = Bytes::from(vec![0; keys.len()]);
+        async move { Ok(response) }
     });
     let (order, _) = order_on(&b);
-    (0..KEYS).for_each(|key| order.acquired(key, Some("a")));
+    (0..KEYS).for_each(|key| order.on_acquired(key, Some("a")));
     wait_until(|| polled.lock().len() == KEYS as usize).await;
 }

@@ -10,7 +10,7 @@ use super::*;
 /// A node whose component is updated through a channel, and removed when the channel closes.
 struct Node {
     cluster: Cluster,
-    collected: MockQueue,
+    queue: MockQueue,
     updates: mpsc::UnboundedSender<Arguments>,
     running: JoinHandle<()>,
 }
@@ -30,19 +30,19 @@ impl Node {
         extra: &str,
     ) -> Self {
         let cluster = cluster_node(network, name, last_octet, peers);
-        let collected = MockQueue::default();
+        let queue = MockQueue::default();
         let setup = Setup::detached(
             "prometheus.scrape.x",
             Path::new("/nowhere"),
             Services::default().with(cluster.clone()),
         );
         let (mut scrape, _) =
-            Scrape::build(arguments_with(address, &receiver(collected.clone()), extra), &setup).unwrap();
+            Scrape::build(arguments_with(address, &receiver(queue.clone()), extra), &setup).unwrap();
         let (updates, mut update_rx) = mpsc::unbounded_channel();
         let running = tokio::spawn(async move {
             loop {
                 tokio::select! {
-                    (rank, event) = replica::next_claim(&mut scrape.replicas) => scrape.replicas[rank].handle_event(event),
+                    (rank, event) = replica::next_claim_event(&mut scrape.replicas) => scrape.replicas[rank].handle_event(event),
                     update = update_rx.recv() => match update {
                         Some(arguments) => scrape.update(arguments, &setup).await,
                         None => break,
@@ -51,24 +51,24 @@ impl Node {
             }
             scrape.shutdown(Stop::Removed).await;
         });
-        Self { cluster, collected, updates, running }
+        Self { cluster, queue, updates, running }
     }
 
     async fn remove(self) -> (Cluster, MockQueue) {
         drop(self.updates);
         self.running.await.unwrap();
-        (self.cluster, self.collected)
+        (self.cluster, self.queue)
     }
 }
 
 /// Returns the timestamps of the samples of `m`, and of its staleness markers.
-fn m_timestamps(collected: &[&MockQueue]) -> (Vec<i64>, Vec<i64>) {
-    replica_timestamps(collected, None)
+fn m_timestamps(queue: &[&MockQueue]) -> (Vec<i64>, Vec<i64>) {
+    replica_timestamps(queue, None)
 }
 
 /// The same, for one replica.
-fn replica_timestamps(collected: &[&MockQueue], replica: Option<&str>) -> (Vec<i64>, Vec<i64>) {
-    let batches: Vec<Batch> = collected.iter().flat_map(|collected| collected.batches()).collect();
+fn replica_timestamps(queue: &[&MockQueue], replica: Option<&str>) -> (Vec<i64>, Vec<i64>) {
+    let batches: Vec<Batch> = queue.iter().flat_map(|queue| queue.batches()).collect();
     let is_replica = |labels: &Labels| replica.is_none() || labels.get("__replica__") == replica;
     let all = batches
         .iter()
@@ -90,7 +90,7 @@ async fn series_go_stale_when_last_node_removes_component() {
     let network = Network::new();
     let address = target("m 1\n").await;
     let a = Node::start(&network, "a", 1, &[], &address);
-    wait_until(|| a.collected.value("m") == Some(1.0)).await;
+    wait_until(|| a.queue.value("m") == Some(1.0)).await;
     let b = Node::start(&network, "b", 2, &["10.0.0.1:1"], &address);
     wait_until(|| [&a, &b].iter().all(|node| node.cluster.peers().len() == 2)).await;
     // Remove the owner first.
@@ -100,12 +100,10 @@ async fn series_go_stale_when_last_node_removes_component() {
 
     let (_cluster, first_samples) = first.remove().await;
     // An owner that has just taken the target over has no sample of its own yet.
-    let before = m_timestamps(&[&first_samples, &last.collected]).0.into_iter().max().unwrap();
-    wait_until(|| {
-        m_timestamps(&[&last.collected]).0.iter().filter(|timestamp| **timestamp > before).count() > 3
-    })
-    .await;
-    let both_samples = [&first_samples, &last.collected.clone()];
+    let before = m_timestamps(&[&first_samples, &last.queue]).0.into_iter().max().unwrap();
+    wait_until(|| m_timestamps(&[&last.queue]).0.iter().filter(|timestamp| **timestamp > before).count() > 3)
+        .await;
+    let both_samples = [&first_samples, &last.queue.clone()];
     let (samples, markers) = m_timestamps(&both_samples);
     assert_eq!(markers, [0; 0], "no stale markers while a node has the component");
     assert!(samples.windows(2).all(|pair| pair[0] < pair[1]), "each slot is scraped once: {samples:?}");
@@ -124,18 +122,18 @@ async fn replica_removed_on_one_node_continues_on_others() {
     let start =
         |name, last, peers: &[&str]| Node::start_with(&network, name, last, peers, &address, &clustering(2));
     let mut nodes = vec![start("a", 1, &[]), start("b", 2, &["10.0.0.1:1"]), start("c", 3, &["10.0.0.1:1"])];
-    let newest = |node: &Node| replica_timestamps(&[&node.collected], Some("r1")).0.last().copied();
+    let newest = |node: &Node| replica_timestamps(&[&node.queue], Some("r1")).0.last().copied();
     wait_until(|| nodes.iter().any(|node| newest(node).is_some()) && nodes[0].cluster.peers().len() == 3)
         .await;
     // Pick the node that scraped it last.
     nodes.sort_by_key(newest);
     let first = nodes.pop().unwrap();
 
-    first.updates.send(arguments_with(&address, &receiver(first.collected.clone()), &clustering(1))).unwrap();
+    first.updates.send(arguments_with(&address, &receiver(first.queue.clone()), &clustering(1))).unwrap();
     let last_before_update = newest(&first);
     wait_until(|| nodes.iter().any(|node| newest(node) > last_before_update)).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let all: Vec<&MockQueue> = nodes.iter().chain([&first]).map(|node| &node.collected).collect();
+    let all: Vec<&MockQueue> = nodes.iter().chain([&first]).map(|node| &node.queue).collect();
     let (samples, markers) = replica_timestamps(&all, Some("r1"));
     assert_eq!(markers, [0; 0], "no stale markers while a node has the replica");
     assert!(samples.windows(2).all(|pair| pair[0] < pair[1]), "each slot is scraped once: {samples:?}");

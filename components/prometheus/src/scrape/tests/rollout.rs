@@ -13,9 +13,9 @@ const TARGETS: usize = 6;
 const INTERVAL_MS: i64 = 300;
 
 /// A component: its label, its targets, and further arguments.
-type Block = (&'static str, std::ops::Range<usize>, &'static str);
+type ComponentSpec = (&'static str, std::ops::Range<usize>, &'static str);
 
-const BEFORE: &[Block] = &[("a", 0..TARGETS, "")];
+const BEFORE: &[ComponentSpec] = &[("a", 0..TARGETS, "")];
 
 struct Node {
     cluster: Cluster,
@@ -25,29 +25,28 @@ struct Node {
 }
 
 /// Nodes whose components write to one receiver.
-struct Nodes {
+struct TestCluster {
     network: Network,
     address: String,
-    collected: MockQueue,
+    queue: MockQueue,
     to: MetricsReceiver,
     nodes: Vec<Node>,
     started: u8,
 }
 
-impl Nodes {
-    async fn start(size: usize, blocks: &[Block]) -> Self {
-        let collected = MockQueue::default();
-        let (address, to) = (target("m 1\n").await, receiver(collected.clone()));
-        let mut nodes =
-            Self { network: Network::new(), address, collected, to, nodes: Vec::new(), started: 0 };
+impl TestCluster {
+    async fn start(size: usize, blocks: &[ComponentSpec]) -> Self {
+        let queue = MockQueue::default();
+        let (address, to) = (target("m 1\n").await, receiver(queue.clone()));
+        let mut nodes = Self { network: Network::new(), address, queue, to, nodes: Vec::new(), started: 0 };
         for _ in 0..size {
             nodes.add_node(blocks).await;
         }
-        nodes.scrapes(2).await;
+        nodes.wait_for_scrapes(2).await;
         nodes
     }
 
-    async fn add_node(&mut self, blocks: &[Block]) {
+    async fn add_node(&mut self, blocks: &[ComponentSpec]) {
         self.started += 1;
         let newest = format!("10.0.0.{}:1", self.started - 1);
         let peers = if self.nodes.is_empty() { vec![] } else { vec![newest.as_str()] };
@@ -58,7 +57,7 @@ impl Nodes {
         wait_until(|| self.nodes.iter().all(|node| node.cluster.peers().len() == self.nodes.len())).await;
     }
 
-    fn load(&mut self, node: usize, blocks: &[Block]) {
+    fn load(&mut self, node: usize, blocks: &[ComponentSpec]) {
         let Node { services, components, .. } = &mut self.nodes[node];
         components.retain(|label, _| blocks.iter().any(|block| block.0 == *label));
         for (label, targets, extra) in blocks {
@@ -79,10 +78,10 @@ impl Nodes {
         }
     }
 
-    /// The timestamps of `up` by instance and replica, and the number of its staleness markers.
-    fn up(&self) -> (BTreeMap<String, Vec<i64>>, usize) {
+    /// The timestamps of `up_samples` by instance and replica, and the number of its staleness markers.
+    fn up_samples(&self) -> (BTreeMap<String, Vec<i64>>, usize) {
         let (mut samples, mut markers) = (BTreeMap::<String, Vec<i64>>::new(), 0);
-        let batches = self.collected.batches();
+        let batches = self.queue.batches();
         for (series, timestamp, value) in batches.iter().flat_map(Batch::iter) {
             match (series.metric_name(), model::stale::is_stale(value)) {
                 ("up", true) => markers += 1,
@@ -94,10 +93,10 @@ impl Nodes {
     }
 
     /// Waits until each series has `count` more samples.
-    async fn scrapes(&self, count: usize) {
-        let before = self.up().0;
+    async fn wait_for_scrapes(&self, count: usize) {
+        let before = self.up_samples().0;
         wait_until(|| {
-            let now = self.up().0;
+            let now = self.up_samples().0;
             let has_grown = |(series, times): (&String, &Vec<i64>)| {
                 times.len() >= before.get(series).map_or(0, Vec::len) + count
             };
@@ -123,7 +122,7 @@ impl Nodes {
     }
 
     fn assert_one_writer(&self) {
-        let (samples, markers) = self.up();
+        let (samples, markers) = self.up_samples();
         assert_eq!(markers, 0, "expected no staleness markers");
         for (series, mut times) in samples {
             times.sort_unstable();
@@ -142,7 +141,7 @@ fn run(label: &str, arguments: Arguments, services: &Services) -> mpsc::Unbounde
     tokio::spawn(async move {
         loop {
             tokio::select! {
-                (rank, event) = replica::next_claim(&mut scrape.replicas) => {
+                (rank, event) = replica::next_claim_event(&mut scrape.replicas) => {
                     scrape.replicas[rank].handle_event(event);
                 }
                 update = updates.recv() => match update {
@@ -157,14 +156,14 @@ fn run(label: &str, arguments: Arguments, services: &Services) -> mpsc::Unbounde
 }
 
 /// Reloads the nodes one by one.
-async fn roll_out(size: usize, before: &[Block], after: &[Block], copies: usize) {
-    let mut nodes = Nodes::start(size, before).await;
-    let claims = nodes.claims(TARGETS * copies).await;
+async fn roll_out(size: usize, before: &[ComponentSpec], after: &[ComponentSpec], replicas: usize) {
+    let mut nodes = TestCluster::start(size, before).await;
+    let claims = nodes.claims(TARGETS * replicas).await;
     for node in (0..size).rev() {
         nodes.load(node, after);
-        nodes.scrapes(6).await;
+        nodes.wait_for_scrapes(6).await;
         nodes.assert_one_writer();
-        assert_eq!(nodes.claims(TARGETS * copies).await, claims);
+        assert_eq!(nodes.claims(TARGETS * replicas).await, claims);
     }
 }
 
@@ -182,26 +181,26 @@ async fn renamed_component_continues_series() {
 #[tokio::test]
 async fn renamed_component_finishes_running_scrape() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let collected = MockQueue::default();
+    let queue = MockQueue::default();
     let interval = Duration::from_secs(2);
     let arguments = Arguments {
         job_name: "job".to_owned(),
         scrape_interval: interval,
         scrape_timeout: interval,
-        ..arguments_with(&listener.local_addr().unwrap().to_string(), &receiver(collected.clone()), "")
+        ..arguments_with(&listener.local_addr().unwrap().to_string(), &receiver(queue.clone()), "")
     };
     let cluster = cluster_node(&Network::new(), "n", 1, &[]);
     let services = Services::default().with(cluster.clone()).with(ClaimDirectory::start(cluster));
     let old = run("a", arguments.clone(), &services);
 
-    // The target never responds, so the scrape runs until its timeout and then reports `up`.
+    // The target never responds, so the scrape runs until its timeout and then reports `up_samples`.
     let _connection = listener.accept().await.unwrap();
     let renamed_at = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
     drop(old);
     let _new = run("b", arguments, &services);
 
     let first_up = || {
-        let batches = collected.batches();
+        let batches = queue.batches();
         let mut samples = batches.iter().flat_map(Batch::iter);
         samples
             .find(|(series, ..)| series.metric_name() == "up")
@@ -223,21 +222,21 @@ async fn renamed_component_continues_series_of_each_replica() {
 
 #[tokio::test]
 async fn targets_moved_between_components_continue_series() {
-    const SPLIT: &[Block] = &[("b", 4..TARGETS, ""), ("a", 0..4, "")];
-    const MOVED: &[Block] = &[("b", 1..TARGETS, ""), ("a", 0..1, "")];
+    const SPLIT: &[ComponentSpec] = &[("b", 4..TARGETS, ""), ("a", 0..4, "")];
+    const MOVED: &[ComponentSpec] = &[("b", 1..TARGETS, ""), ("a", 0..1, "")];
     join_all([1, 2].map(|size| roll_out(size, SPLIT, MOVED, 1))).await;
 }
 
 #[tokio::test]
 async fn nodes_started_with_new_config_continue_series() {
-    let mut nodes = Nodes::start(2, BEFORE).await;
+    let mut nodes = TestCluster::start(2, BEFORE).await;
     let claims = nodes.claims(TARGETS).await;
     for _ in 0..3 {
         nodes.add_node(&[("b", 0..TARGETS, "params = {detail = [\"full\"]}")]).await;
-        nodes.scrapes(4).await;
+        nodes.wait_for_scrapes(4).await;
         let oldest = nodes.nodes.remove(0);
         oldest.cluster.leave(Duration::from_secs(30)).await;
-        nodes.scrapes(2).await;
+        nodes.wait_for_scrapes(2).await;
         nodes.assert_one_writer();
         assert_eq!(nodes.claims(TARGETS).await, claims);
     }
@@ -245,7 +244,7 @@ async fn nodes_started_with_new_config_continue_series() {
 
 #[tokio::test]
 async fn additional_component_with_same_targets_gets_own_claims() {
-    let mut nodes = Nodes::start(2, BEFORE).await;
+    let mut nodes = TestCluster::start(2, BEFORE).await;
     let claims = nodes.claims(TARGETS).await;
     for node in 0..2 {
         nodes.load(node, &[("a", 0..TARGETS, ""), ("b", 0..TARGETS, "")]);
@@ -255,18 +254,19 @@ async fn additional_component_with_same_targets_gets_own_claims() {
 
 #[tokio::test]
 async fn renamed_component_series_go_stale_on_removal() {
-    let mut nodes = Nodes::start(1, BEFORE).await;
+    let mut nodes = TestCluster::start(1, BEFORE).await;
     nodes.load(0, &[("b", 0..TARGETS, "")]);
-    nodes.scrapes(2).await;
+    nodes.wait_for_scrapes(2).await;
     nodes.load(0, &[]);
-    wait_until(|| nodes.up().1 == TARGETS).await;
+    wait_until(|| nodes.up_samples().1 == TARGETS).await;
 }
 
 #[tokio::test]
 async fn clustered_scrape_of_host_exporter_is_reported() {
     let cluster = cluster_node(&Network::new(), "a", 1, &[]);
-    let own = SelfMetrics { exposition: Arc::new(bytes::Bytes::new), memory_addr: "127.0.0.1:1".into() };
-    let services = Services::default().with(cluster).with(own);
+    let self_metrics =
+        SelfMetrics { exposition: Arc::new(bytes::Bytes::new), memory_addr: "127.0.0.1:1".into() };
+    let services = Services::default().with(cluster).with(self_metrics);
     let to = receiver(MockQueue::default());
     for (kind, extra, is_reported) in [
         ("unix", "", true),
@@ -279,7 +279,7 @@ async fn clustered_scrape_of_host_exporter_is_reported() {
         let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), services.clone());
         let arguments = Arguments { targets: vec![exporter], ..arguments_with("unused", &to, extra) };
         let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
-        scrape.report(&setup);
+        scrape.report_health(&setup);
         let message = setup.health().get().message;
         assert_eq!(message.contains("prometheus.exporter.unix.x is host-specific"), is_reported, "{message}");
     }

@@ -17,10 +17,10 @@ use tokio::runtime::Handle;
 use crate::{Api, error_response, respond_on_data_runtime, run_on_data_runtime};
 
 /// The number of displayed digits of a configuration hash, enough to distinguish those in a cluster.
-const SHORT_HASH: usize = 8;
+const SHORT_HASH_LEN: usize = 8;
 
 /// The maximum size of a request body for a component.
-const MAX_REQUEST: usize = 32 << 20;
+const MAX_REQUEST_BYTES: usize = 32 << 20;
 
 /// The module that holds the `remotecfg` configuration.
 const REMOTECFG_MODULE: &str = "remotecfg";
@@ -54,22 +54,23 @@ pub async fn list_remotecfg_module(state: State<Api>, Path(path): Path<String>) 
 }
 
 async fn list_components(api: Api, module: String) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     let list = async move {
-        let all = api.controller.components();
-        let exists = module.is_empty() || all.iter().any(|component| component.modules.contains(&module));
+        let components = api.controller.components();
+        let exists =
+            module.is_empty() || components.iter().any(|component| component.modules.contains(&module));
         if !exists {
             return (StatusCode::NOT_FOUND, "no such module\n").into_response();
         }
-        let inside = all.iter().filter(|component| component.module_id == module);
-        Json(inside.map(runtime::ComponentInfo::to_json).collect::<Value>()).into_response()
+        let in_module = components.iter().filter(|component| component.module_id == module);
+        Json(in_module.map(runtime::ComponentInfo::to_json).collect::<Value>()).into_response()
     };
     respond_on_data_runtime(&data, list).await
 }
 
 /// One component with arguments, exports and debug info.
 pub async fn detail(State(api): State<Api>, Path(id): Path<String>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     // Also serialize off the control runtime: a component may have ten thousand targets.
     let lookup = async move {
         api.controller.component_json(&id).await.map(|component| Json(component).into_response())
@@ -118,7 +119,7 @@ pub async fn peers(State(api): State<Api>) -> Json<Value> {
             "load": peer.load,
             "clustered": true,
             "clockSkewSeconds": peer.clock_ahead_ms.map(|ahead_ms| ahead_ms as f64 / 1000.0),
-            "configHash": peer.config_hash.chars().take(SHORT_HASH).collect::<String>(),
+            "configHash": peer.config_hash.chars().take(SHORT_HASH_LEN).collect::<String>(),
             "configDiffers": !peer.config_hash.is_empty() && peer.config_hash != majority_hash,
         });
         if peer.is_self {
@@ -137,9 +138,9 @@ fn lost_node_json(node: &LostNode) -> Value {
 fn majority_config_hash(peers: &[Peer]) -> String {
     let mut counts: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
     for peer in peers.iter().filter(|peer| !peer.config_hash.is_empty()) {
-        let (count, own) = counts.entry(&peer.config_hash).or_default();
+        let (count, includes_self) = counts.entry(&peer.config_hash).or_default();
         *count += 1;
-        *own |= peer.is_self;
+        *includes_self |= peer.is_self;
     }
     counts.into_iter().max_by_key(|(_, rank)| *rank).map(|(hash, _)| hash.to_owned()).unwrap_or_default()
 }
@@ -160,9 +161,9 @@ pub fn call_component(
     Some(Box::pin(async move {
         let response = run_on_data_runtime(&data, async move { handler.call(forwarded).await }).await;
         response.unwrap_or_else(|| {
-            let mut failed = http::Response::new(Bytes::new());
-            *failed.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
-            failed
+            let mut internal_error = http::Response::new(Bytes::new());
+            *internal_error.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+            internal_error
         })
     }))
 }
@@ -178,8 +179,11 @@ pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Re
         return (StatusCode::NOT_FOUND, "no such component, or it has no HTTP handler\n").into_response();
     };
     let (mut parts, body) = request.into_parts();
-    let Ok(body) = axum::body::to_bytes(body, MAX_REQUEST).await else {
-        return (StatusCode::PAYLOAD_TOO_LARGE, format!("request body is larger than {MAX_REQUEST} bytes\n"))
+    let Ok(body) = axum::body::to_bytes(body, MAX_REQUEST_BYTES).await else {
+        return (
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("request body is larger than {MAX_REQUEST_BYTES} bytes\n"),
+        )
             .into_response();
     };
     match with_path(&parts.uri, &subpath) {
@@ -187,8 +191,8 @@ pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Re
         None => return StatusCode::BAD_REQUEST.into_response(),
     }
     let request: http::Request<Bytes> = Request::from_parts(parts, body);
-    match run_on_data_runtime(&api.data, async move { handler.call(request).await }).await {
-        Some(reply) => reply.map(Body::from),
+    match run_on_data_runtime(&api.data_runtime, async move { handler.call(request).await }).await {
+        Some(response) => response.map(Body::from),
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
 }

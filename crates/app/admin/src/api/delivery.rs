@@ -59,7 +59,7 @@ const METRIC_FIELDS: [(&str, &str); 35] = [
 
 /// Registers the handler for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let (controller, flows, data) = (api.controller.clone(), api.flows.clone(), api.data.clone());
+    let (controller, flows, data) = (api.controller.clone(), api.flows.clone(), api.data_runtime.clone());
     cluster.on_request(REQUEST_KIND, move |_| {
         let (controller, flows, data) = (controller.clone(), flows.clone(), data.clone());
         async move {
@@ -75,7 +75,7 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
 
 /// Handles `/api/v1/cluster/delivery`.
 pub(crate) async fn list(State(api): State<Api>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     respond_on_data_runtime(&data, async move { Json(build_response(&api).await).into_response() }).await
 }
 
@@ -102,17 +102,18 @@ fn tag_with_node(node: &str, endpoints: Vec<Value>) -> Vec<Value> {
 pub(crate) fn local_endpoints(controller: &Controller, flows: &Flows) -> Vec<Value> {
     let mut endpoints = endpoints(&controller.gather_receivers());
     let components = controller.components();
-    let components: HashMap<&str, _> = components.iter().map(|one| (&*one.id, one)).collect();
+    let components: HashMap<&str, _> =
+        components.iter().map(|component| (&*component.id, component)).collect();
     for endpoint in &mut endpoints {
         let info = endpoint["component"].as_str().and_then(|id| components.get(id));
         endpoint["healthy"] =
             info.is_none_or(|component| component.health.state == HealthState::Healthy).into();
         let text = |name: &str| endpoint[name].as_str().unwrap_or_default();
         let max_bytes = endpoint["diskMaxBytes"].as_u64().unwrap_or_default();
-        let full_in = flows.seconds_until_full(text("component"), text("name"), max_bytes);
+        let seconds_until_full = flows.seconds_until_full(text("component"), text("name"), max_bytes);
         endpoint["message"] =
             info.map_or("", |component| endpoint_message(text("name"), &component.health)).into();
-        endpoint["diskFullInSeconds"] = full_in.into();
+        endpoint["diskFullInSeconds"] = seconds_until_full.into();
     }
     endpoints
 }
@@ -154,8 +155,8 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
                 continue;
             }
             let label = |names: &[&str]| {
-                let found = metric.get_label().iter().find(|label| names.contains(&label.name()));
-                found.map(|label| label.value().to_owned())
+                let matching_label = metric.get_label().iter().find(|label| names.contains(&label.name()));
+                matching_label.map(|label| label.value().to_owned())
             };
             // The label names follow Alloy and differ between writers.
             let kind = label(&["data_type"]);
@@ -171,14 +172,14 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
             if let Some(url) = label(&["url", "host"]) {
                 endpoint.url = syntax::mask_passwords(&url).into_owned();
             }
-            let has_lines =
+            let is_log_metric =
                 ["loki_", "collector_queue_"].iter().any(|start| family.name().starts_with(start));
             endpoint.items = match kind.as_deref() {
                 Some("traces") => "spans",
                 Some("metrics") => "data points",
                 Some(_) => "log records",
                 None if family.name().starts_with("pyroscope_") => "profiles",
-                None if has_lines || endpoint.items == "log entries" => "log entries",
+                None if is_log_metric || endpoint.items == "log entries" => "log entries",
                 None => "samples",
             };
             // A metric is either a counter or a gauge, so the other value is 0.
@@ -244,9 +245,9 @@ mod tests {
             registry.register(Box::new(gauge)).unwrap();
         }
         let endpoints = endpoints(&registry.gather());
-        let info = |at: usize| {
+        let info = |index: usize| {
             ["name", "items", "sentSamples", "waitingSamples", "lostSamples"]
-                .map(|f| endpoints[at][f].clone())
+                .map(|f| endpoints[index][f].clone())
         };
         assert_eq!(json!(info(0)), json!(["logs", "log records", 0, 0, 3]));
         assert_eq!(json!(info(1)), json!(["traces", "spans", 7, 2, 0]));

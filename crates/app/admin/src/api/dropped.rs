@@ -13,7 +13,7 @@ use runtime::Controller;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::listing::has_words;
+use crate::api::listing::contains_all_words;
 use crate::api::origin;
 use crate::{Api, respond_on_data_runtime};
 
@@ -58,7 +58,7 @@ impl Default for DroppedQuery {
 
 /// Handles `/api/v1/dropped`.
 pub(crate) async fn list(State(api): State<Api>, Query(query): Query<DroppedQuery>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     let response = async move {
         let (count, dropped) = page(&api, &query, true);
         let items: Vec<_> = dropped.iter().map(to_json).collect();
@@ -84,15 +84,17 @@ pub(crate) fn all(api: &Api, query: &DroppedQuery) -> (usize, Vec<DroppedTarget>
     page(api, query, !query.q.is_empty())
 }
 
-fn page(api: &Api, query: &DroppedQuery, with_scraped: bool) -> (usize, Vec<DroppedTarget>) {
-    let (mut all, unlisted) = collect_dropped(api);
+fn page(api: &Api, query: &DroppedQuery, include_scraped: bool) -> (usize, Vec<DroppedTarget>) {
+    let (mut dropped, unlisted) = collect_dropped(api);
     let search = &query.q;
-    let matches =
-        |one: &DroppedTarget| has_words(&format!("{} {} {}", one.component, one.why, one.labels), search);
-    all.retain(|one| (with_scraped || !one.is_scraped) && (search.is_empty() || matches(one)));
+    let matches = |target: &DroppedTarget| {
+        contains_all_words(&format!("{} {} {}", target.component, target.why, target.labels), search)
+    };
+    dropped
+        .retain(|target| (include_scraped || !target.is_scraped) && (search.is_empty() || matches(target)));
     // Targets that are only counted cannot be matched against a search.
-    let count = if search.is_empty() { all.len() + unlisted } else { all.len() };
-    (count, all.into_iter().skip(query.after).take(query.limit.min(MAX_PAGE_SIZE)).collect())
+    let count = if search.is_empty() { dropped.len() + unlisted } else { dropped.len() };
+    (count, dropped.into_iter().skip(query.after).take(query.limit.min(MAX_PAGE_SIZE)).collect())
 }
 
 /// Returns the dropped targets, unscraped ones first, and the number of unlisted ones. All nodes discover the
@@ -113,8 +115,8 @@ fn collect_dropped(api: &Api) -> (Vec<DroppedTarget>, usize) {
             labels: dropped.discovered.clone(),
         }));
     }
-    all.iter_mut().for_each(|one| one.labels = scrape::redact_labels(&one.labels));
-    all.sort_by_key(|one| one.is_scraped);
+    all.iter_mut().for_each(|target| target.labels = scrape::redact_labels(&target.labels));
+    all.sort_by_key(|target| target.is_scraped);
     (all, unlisted)
 }
 
@@ -123,34 +125,36 @@ pub(crate) fn find(api: &Api, search: &str) -> Vec<DroppedTarget> {
     let without_scheme = search.split_once("://").map_or(search, |(_, without_scheme)| without_scheme);
     let address = without_scheme.split('/').next().unwrap_or_default();
     // With or without its port.
-    let is_address =
-        |known: &str| known == address || known.rsplit_once(':').is_some_and(|(host, _)| host == address);
-    let job_components = components_of(&api.controller, search);
-    let matches = |one: &DroppedTarget| {
-        let is_named = ["instance", "job"].iter().any(|label| one.labels.get(label) == Some(search));
-        (!address.is_empty() && is_address(&one.address))
+    let is_address = |candidate: &str| {
+        candidate == address || candidate.rsplit_once(':').is_some_and(|(host, _)| host == address)
+    };
+    let job_components = job_components_with_upstream(&api.controller, search);
+    let matches = |target: &DroppedTarget| {
+        let is_named = ["instance", "job"].iter().any(|label| target.labels.get(label) == Some(search));
+        (!address.is_empty() && is_address(&target.address))
             || is_named
-            || job_components.contains(&one.component)
+            || job_components.contains(&target.component)
     };
     collect_dropped(api).0.into_iter().filter(matches).collect()
 }
 
 /// Returns the scrape components with this `job_name` or ID, and all components upstream of them.
-fn components_of(controller: &Controller, job: &str) -> HashSet<String> {
+fn job_components_with_upstream(controller: &Controller, job: &str) -> HashSet<String> {
     let components = controller.components();
     let is_job = |id: &str| {
         let scrape = controller.arguments(id).and_then(|any| any.as_any().downcast::<Scrape>().ok());
         scrape.is_some_and(|scrape| id == job || scrape.job_name == job)
     };
-    let mut next: Vec<String> = components.iter().map(|one| one.id.clone()).filter(|id| is_job(id)).collect();
-    let mut found = HashSet::new();
-    while let Some(id) = next.pop() {
+    let mut pending: Vec<String> =
+        components.iter().map(|one| one.id.clone()).filter(|id| is_job(id)).collect();
+    let mut visited = HashSet::new();
+    while let Some(id) = pending.pop() {
         let component = components.iter().find(|one| one.id == id);
-        if found.insert(id) {
-            next.extend(component.into_iter().flat_map(|one| one.references_to.iter().cloned()));
+        if visited.insert(id) {
+            pending.extend(component.into_iter().flat_map(|one| one.references_to.iter().cloned()));
         }
     }
-    found
+    visited
 }
 
 impl DroppedTarget {
@@ -171,14 +175,14 @@ struct RelabelResults {
 
 impl RelabelResults {
     fn collect(controller: &Controller) -> Self {
-        let mut all = Self::default();
+        let mut results = Self::default();
         for component in controller.components() {
             let arguments = controller.arguments(&component.id);
             if let Some(arguments) = arguments.and_then(|any| any.as_any().downcast::<Relabel>().ok()) {
-                all.add(&component.id, &arguments);
+                results.add(&component.id, &arguments);
             }
         }
-        all
+        results
     }
 
     fn add(&mut self, id: &str, arguments: &Relabel) {
@@ -187,14 +191,14 @@ impl RelabelResults {
         let rules = origin::compile_each(configs.iter().cloned());
         for Target(target) in arguments.targets.iter() {
             let mut labels = target.to_builder();
-            let Some(at) = rules.iter().position(|rule| !rule.apply(&mut labels)) else {
+            let Some(rule_index) = rules.iter().position(|rule| !rule.apply(&mut labels)) else {
                 self.inputs_by_output.entry(labels.build()).or_default().push(target.clone());
                 continue;
             };
-            let config = &configs[at];
+            let config = &configs[rule_index];
             self.dropped.push(DroppedTarget {
                 component: id.to_owned(),
-                rule: Some(at + 1),
+                rule: Some(rule_index + 1),
                 why: format!(
                     "{} where {} is {:?}",
                     config.action,
@@ -210,15 +214,15 @@ impl RelabelResults {
 
     /// Marks the dropped targets that are scraped through another component. This happens when several
     /// components split one discovery's targets.
-    fn mark_scraped(mut self, mut next: Vec<Labels>) -> Vec<DroppedTarget> {
+    fn mark_scraped(mut self, mut pending: Vec<Labels>) -> Vec<DroppedTarget> {
         let mut scraped = HashSet::new();
-        while let Some(target) = next.pop() {
-            next.extend(self.inputs_by_output.remove(&target).into_iter().flatten());
+        while let Some(target) = pending.pop() {
+            pending.extend(self.inputs_by_output.remove(&target).into_iter().flatten());
             scraped.insert(target);
         }
-        for one in self.dropped.iter_mut().filter(|one| scraped.contains(&one.labels)) {
-            one.is_scraped = true;
-            one.why += "; it is scraped through another component";
+        for target in self.dropped.iter_mut().filter(|target| scraped.contains(&target.labels)) {
+            target.is_scraped = true;
+            target.why += "; it is scraped through another component";
         }
         self.dropped
     }
@@ -242,7 +246,7 @@ mod tests {
 
     #[test]
     fn same_address_with_other_labels_is_not_marked_scraped() {
-        let keeps = |env: &str| {
+        let keep_config = |env: &str| {
             let targets = ["x", "y", "z"].map(|env| format!("{{ __address__ = \"a:1\", env = {env:?} }}"));
             format!(
                 "targets = [{}]\nrule {{\nsource_labels = [\"env\"]\nregex = {env:?}\naction = \"keep\"\n}}\n\
@@ -251,8 +255,9 @@ mod tests {
             )
         };
         let scraped = ["x", "y"].map(|env| Labels::from_iter([(ADDRESS, "a:1"), ("env", env), ("job", "j")]));
-        let all = relabeled(&[&keeps("x"), &keeps("y")]).mark_scraped(scraped.into());
-        let all: Vec<_> = all.iter().map(|one| (one.labels.get("env").unwrap(), one.is_scraped)).collect();
+        let all = relabeled(&[&keep_config("x"), &keep_config("y")]).mark_scraped(scraped.into());
+        let all: Vec<_> =
+            all.iter().map(|target| (target.labels.get("env").unwrap(), target.is_scraped)).collect();
         assert_eq!(all, [("y", true), ("z", false), ("x", true), ("z", false)]);
     }
 
@@ -262,7 +267,8 @@ mod tests {
                     rule {\n\tsource_labels = [\"env\"]\n\ttarget_label = \"stage\"\n}\n\
                     rule {\n\tsource_labels = [\"stage\"]\n\tregex = \"live\"\n\taction = \"keep\"\n}";
         let dropped = relabeled(&[text]).dropped;
-        let actual: Vec<_> = dropped.iter().map(|one| (&*one.address, one.rule, &*one.why)).collect();
+        let actual: Vec<_> =
+            dropped.iter().map(|target| (&*target.address, target.rule, &*target.why)).collect();
         assert_eq!(actual, [("a:1", Some(2), "keep where stage is \"live\"")]);
     }
 }

@@ -6,7 +6,7 @@ use axum::response::Response;
 use crate::error_response;
 
 /// The size limit of an error text, which is at worst a sentence with the request's URL.
-const MAX_TEXT: usize = 1 << 20;
+const MAX_TEXT_BYTES: usize = 1 << 20;
 /// The prefix of axum's error for an invalid query.
 const QUERY_ERROR_PREFIX: &str = "Failed to deserialize query string: ";
 
@@ -18,7 +18,7 @@ pub(crate) async fn as_json(response: Response) -> Response {
     if !is_text || !(status.is_client_error() || status.is_server_error()) {
         return response;
     }
-    let text = axum::body::to_bytes(response.into_body(), MAX_TEXT).await.unwrap_or_default();
+    let text = axum::body::to_bytes(response.into_body(), MAX_TEXT_BYTES).await.unwrap_or_default();
     let error =
         String::from_utf8_lossy(&text).trim().replacen(QUERY_ERROR_PREFIX, "invalid query string: ", 1);
     let kind = match status {

@@ -44,16 +44,16 @@ type ViewRequest = Vec<(String, u64)>;
 /// Registers the handler for peer requests.
 pub fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let status = cluster.status();
-    let board = api.targets.clone();
+    let target_registry = api.targets.clone();
     let node_name =
         cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()).unwrap_or_default();
     cluster.on_request(REQUEST_KIND, move |keys: Bytes| {
         let status = status.clone();
-        let board = board.clone();
+        let target_registry = target_registry.clone();
         let node_name = node_name.clone();
         async move {
             let keys: ViewRequest = serde_json::from_slice(&keys).map_err(|error| error.to_string())?;
-            let views = views(&status, &board, &node_name, &keys).await;
+            let views = views(&status, &target_registry, &node_name, &keys).await;
             serde_json::to_vec(&views).map(Bytes::from).map_err(|error| error.to_string())
         }
     });
@@ -63,7 +63,7 @@ pub fn register_peer_handlers(api: &Api, cluster: &Cluster) {
 /// status.
 async fn views(
     status: &StatusReader,
-    board: &TargetRegistry,
+    target_registry: &TargetRegistry,
     node_name: &str,
     keys: &ViewRequest,
 ) -> Vec<Value> {
@@ -77,7 +77,7 @@ async fn views(
         let Some(owner) = owners.get(key) else { return Value::Null };
         let mut view = ownership::view(node_name, owner);
         if view["stands"] == "held" {
-            view["targets"] = targets::scraped(board, &key.0, key.1).into();
+            view["targets"] = targets::scraped(target_registry, &key.0, key.1).into();
         }
         view
     };
@@ -86,7 +86,7 @@ async fn views(
 
 /// Handles `/api/v1/cluster/explain`.
 pub(crate) async fn explain(State(api): State<Api>, Query(query): Query<ExplainQuery>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     respond_on_data_runtime(&data, async move { build_response(&api, query.target.trim()).await }).await
 }
 
@@ -99,15 +99,17 @@ async fn build_response(api: &Api, search: &str) -> Response {
     let mut matches = find(api, search);
     let found = matches.len();
     let dropped = dropped::find(api, search);
-    let mut drops: Vec<String> = dropped.iter().take(MAX_MATCHES).map(DroppedTarget::describe).collect();
+    let mut drop_descriptions: Vec<String> =
+        dropped.iter().take(MAX_MATCHES).map(DroppedTarget::describe).collect();
     if dropped.len() > MAX_MATCHES {
-        drops.push(format!("{} more are dropped; see /api/v1/dropped", dropped.len() - MAX_MATCHES));
+        drop_descriptions
+            .push(format!("{} more are dropped; see /api/v1/dropped", dropped.len() - MAX_MATCHES));
     }
     if found == 0 {
-        let hint = if drops.is_empty() {
+        let hint = if drop_descriptions.is_empty() {
             "see /api/v1/targets?scope=cluster for all targets".to_owned()
         } else {
-            drops.join("\n")
+            drop_descriptions.join("\n")
         };
         let error = format!("no target on this node matches {search:?}; {hint}");
         return error_response(StatusCode::NOT_FOUND, "not_found", &error);
@@ -115,7 +117,7 @@ async fn build_response(api: &Api, search: &str) -> Response {
     matches.truncate(MAX_MATCHES);
     let keys: ViewRequest = matches
         .iter()
-        .map(|found| (targets::domain_of(&found.pool, &found.target), found.target.key))
+        .map(|found| (targets::claim_domain(&found.pool, &found.target), found.target.key))
         .collect();
     let (views, warnings) = query_views(api, &keys).await;
     let mut explained = Vec::with_capacity(matches.len());
@@ -128,22 +130,23 @@ async fn build_response(api: &Api, search: &str) -> Response {
             .collect();
         explained.push(explain_target(api, found, views).await);
     }
-    Json(success(json!({ "targets": explained, "found": found, "dropped": drops }), warnings)).into_response()
+    Json(success(json!({ "targets": explained, "found": found, "dropped": drop_descriptions }), warnings))
+        .into_response()
 }
 
 /// Explains the target with this key in a pool.
 pub(crate) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Value> {
     let pools = api.targets.pools();
-    let targets = &pools.iter().find(|known| known.pool == pool)?.targets;
+    let targets = &pools.iter().find(|candidate| candidate.pool == pool)?.targets;
     let target = targets.iter().find(|target| target.key == key)?.clone();
-    let (views, _) = query_views(api, &vec![(targets::domain_of(pool, &target), key)]).await;
+    let (views, _) = query_views(api, &vec![(targets::claim_domain(pool, &target), key)]).await;
     let views = views.into_iter().flatten().filter(|view| !view.is_null()).collect();
     Some(explain_target(api, &Match { pool: pool.to_owned(), target }, views).await)
 }
 
 /// Finds targets by exact URL, address, instance or key; else by job or component; else by URL substring.
 fn find(api: &Api, search: &str) -> Vec<Match> {
-    let all = || {
+    let all_targets = || {
         let pools = api.targets.pools();
         pools.into_iter().flat_map(|pool| {
             let name = pool.pool.clone();
@@ -161,15 +164,17 @@ fn find(api: &Api, search: &str) -> Vec<Match> {
             || target.labels.get("instance") == Some(search)
             || target.discovered.get("__address__") == Some(search)
     };
-    let is_job = |found: &Match| {
-        found.target.labels.get("job") == Some(search) || cluster::domain_without_rank(&found.pool) == search
+    let is_job = |target_match: &Match| {
+        target_match.target.labels.get("job") == Some(search)
+            || cluster::domain_without_rank(&target_match.pool) == search
     };
-    let mut matches: Vec<Match> = all().filter(|found| is_exact_match(&found.target)).collect();
+    let mut matches: Vec<Match> =
+        all_targets().filter(|target_match| is_exact_match(&target_match.target)).collect();
     if matches.is_empty() {
-        matches.extend(all().filter(is_job));
+        matches.extend(all_targets().filter(is_job));
     }
     if matches.is_empty() {
-        matches.extend(all().filter(|found| found.target.url.contains(search)));
+        matches.extend(all_targets().filter(|target_match| target_match.target.url.contains(search)));
     }
     matches
 }
@@ -182,9 +187,9 @@ async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Value>>, Vec<Str
     (responses.into_iter().map(|(_, views)| views).collect(), warnings)
 }
 
-async fn explain_target(api: &Api, found: &Match, views: Vec<Value>) -> Value {
-    let Match { pool, target } = found;
-    let mut explained = targets::known(pool, target);
+async fn explain_target(api: &Api, target_match: &Match, views: Vec<Value>) -> Value {
+    let Match { pool, target } = target_match;
+    let mut explained = targets::local_target_json(pool, target);
     let owners: Vec<&Value> = views.iter().filter(|view| view["stands"] == "held").collect();
     explained["owner"] = owners.first().map(|view| view["node"].clone()).unwrap_or_default();
     copy_owner_status(&mut explained, &owners);
@@ -194,13 +199,13 @@ async fn explain_target(api: &Api, found: &Match, views: Vec<Value>) -> Value {
     }
     let path = origin::trace_path(&api.controller, cluster::domain_without_rank(pool), &target.discovered);
     explained["way"] = path.iter().map(origin::Hop::to_json).collect();
-    explained["slots"] = slots(api, target);
+    explained["slots"] = scrape_schedule(api, target);
     if let Some(cluster) = &api.cluster {
         let peers = cluster.peers();
         let owner = peers.iter().find(|peer| explained["owner"] == *peer.name && !peer.zone.is_empty());
         explained["ownerZone"] = owner.map(|peer| peer.zone.clone()).into();
-        let candidates = cluster.candidates(&targets::domain_of(pool, target), target.key).await;
-        explained["candidates"] = candidates.iter().map(|candidacy| candidate(candidacy, &views)).collect();
+        let candidates = cluster.candidates(&targets::claim_domain(pool, target), target.key).await;
+        explained["candidates"] = candidates.iter().map(|info| candidate(info, &views)).collect();
     }
     explained["views"] = views.into();
     explained
@@ -208,8 +213,8 @@ async fn explain_target(api: &Api, found: &Match, views: Vec<Value>) -> Value {
 
 /// Describes a candidate. The candidate's own view overrides this node's record, which may predate its
 /// discovery.
-fn candidate(candidacy: &CandidateInfo, views: &[Value]) -> Value {
-    let mut candidate = ownership::candidate(candidacy);
+fn candidate(info: &CandidateInfo, views: &[Value]) -> Value {
+    let mut candidate = ownership::candidate(info);
     if let Some(view) = views.iter().find(|view| view["node"] == candidate["node"]) {
         candidate["knowsTarget"] = (view["stands"] != ownership::NOT_DISCOVERED).into();
     }
@@ -218,30 +223,31 @@ fn candidate(candidacy: &CandidateInfo, views: &[Value]) -> Value {
 
 /// Copies the last scrape's status from the owner, which alone has it. Older versions do not report it.
 fn copy_owner_status(explained: &mut Value, owners: &[&Value]) {
-    let all = || owners.iter().flat_map(|view| view["targets"].as_array().into_iter().flatten());
+    let owner_targets = || owners.iter().flat_map(|view| view["targets"].as_array().into_iter().flatten());
     // Several targets may share a key, and nodes may have different labels for a target.
-    let same = |fields: &'static [&'static str]| {
+    let matches_fields = |fields: &'static [&'static str]| {
         let explained = explained.clone();
         move |target: &&Value| fields.iter().all(|field| target[field] == explained[field])
     };
-    let Some(owner_target) =
-        all().find(same(&["scrapeUrl", "labels"])).or_else(|| all().find(same(&["scrapeUrl"])))
+    let Some(owner_target) = owner_targets()
+        .find(matches_fields(&["scrapeUrl", "labels"]))
+        .or_else(|| owner_targets().find(matches_fields(&["scrapeUrl"])))
     else {
         return;
     };
-    for field in targets::STATUS {
+    for field in targets::STATUS_FIELDS {
         explained[field] = owner_target[field].clone();
     }
 }
 
 /// Returns the target's scrape schedule, which is the same on every node.
-fn slots(api: &Api, target: &Target) -> Value {
+fn scrape_schedule(api: &Api, target: &Target) -> Value {
     let interval_ms = u64::try_from(target.interval.as_millis()).unwrap_or(u64::MAX).max(1);
     let name = api.cluster.as_ref().map_or("", |cluster| cluster.name());
     let phase_ms = cluster::slots::phase(name, target.key, interval_ms);
     let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
     let next_ms = now_ms.saturating_sub(phase_ms).next_multiple_of(interval_ms) + phase_ms;
-    json!({ "intervalMs": interval_ms, "phaseMs": phase_ms, "next": ownership::time(next_ms) })
+    json!({ "intervalMs": interval_ms, "phaseMs": phase_ms, "next": ownership::format_timestamp(next_ms) })
 }
 
 #[cfg(test)]
@@ -250,13 +256,12 @@ mod tests {
 
     #[test]
     fn candidates_own_view_overrides_the_local_record() {
-        let candidacy =
-            |knows| CandidateInfo { name: "n1".into(), basis: cluster::Basis::Ring, discovered: knows };
+        let info = |discovered| CandidateInfo { name: "n1".into(), basis: cluster::Basis::Ring, discovered };
         let view = |node: &str, stands: &str| json!({ "node": node, "stands": stands });
-        let knows = |before, view: Value| candidate(&candidacy(before), &[view])["knowsTarget"].clone();
-        assert_eq!(knows(false, view("n1", "left to others")), true);
-        assert_eq!(knows(true, view("n1", ownership::NOT_DISCOVERED)), false);
-        assert_eq!(knows(false, view("n2", "held")), false);
+        let discovered = |before, view: Value| candidate(&info(before), &[view])["knowsTarget"].clone();
+        assert_eq!(discovered(false, view("n1", "left to others")), true);
+        assert_eq!(discovered(true, view("n1", ownership::NOT_DISCOVERED)), false);
+        assert_eq!(discovered(false, view("n2", "held")), false);
     }
 
     #[test]

@@ -21,12 +21,12 @@ use crate::{Api, respond_on_data_runtime, success};
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "flows";
 /// The length of a step in seconds. Steps are aligned on all nodes, so that they can be summed.
-const STEP: u64 = 30;
-const STEPS: u64 = 60;
+const STEP_SECONDS: u64 = 30;
+const MAX_STEPS: u64 = 60;
 /// How long the latest step is hidden, so that it includes nodes whose clock is slightly behind.
 const CLOCK_SKEW_GRACE: Duration = Duration::from_secs(2);
 /// A component may route each of these to different receivers, so the count per receiver is unknown.
-pub(crate) const OPEN_TELEMETRY: [&str; 3] = ["spans", "data points", "log records"];
+pub(crate) const OTLP_ITEM_KINDS: [&str; 3] = ["spans", "data points", "log records"];
 /// A disk queue is reported if it will be full within this many seconds: one week.
 const FULL_WARNING_SECONDS: u64 = 7 * 24 * 3600;
 /// The number of steps used to estimate disk growth.
@@ -61,11 +61,11 @@ impl Flow {
 /// Flows by kind of item, and by step number since the epoch.
 type Steps = BTreeMap<String, BTreeMap<u64, Flow>>;
 /// A component or endpoint, and the name of its counter.
-type Counter = (String, String);
+type CounterKey = (String, String);
 
 /// A component's position in the pipeline.
 struct PipelineLink {
-    takes_data: bool,
+    has_receiver: bool,
     /// The components that it forwards to.
     receivers: Vec<String>,
 }
@@ -78,9 +78,9 @@ pub struct Flows(Arc<Mutex<FlowHistory>>);
 struct FlowHistory {
     steps: Steps,
     /// The counter values at the end of the last step.
-    last_totals: HashMap<Counter, u64>,
+    last_totals: HashMap<CounterKey, u64>,
     /// Bytes on disk at the end of each of the last steps, the newest last.
-    disk_usage: VecDeque<HashMap<Counter, u64>>,
+    disk_usage: VecDeque<HashMap<CounterKey, u64>>,
 }
 
 impl Flows {
@@ -88,39 +88,43 @@ impl Flows {
     pub async fn run(self, controller: Controller) {
         loop {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            let number = now.as_secs() / STEP + 1;
-            let rest = Duration::from_secs(number * STEP).saturating_sub(now);
+            let step_number = now.as_secs() / STEP_SECONDS + 1;
+            let until_next_step = Duration::from_secs(step_number * STEP_SECONDS).saturating_sub(now);
             tokio::select! {
-                () = tokio::time::sleep(rest) => {}
+                () = tokio::time::sleep(until_next_step) => {}
                 () = controller.stopped() => return,
             }
             let (flows, controller) = (self.clone(), controller.clone());
             // Reading all metrics may take some milliseconds.
-            let _ = tokio::task::spawn_blocking(move || flows.record(number, &controller)).await;
+            let _ = tokio::task::spawn_blocking(move || flows.record(step_number, &controller)).await;
         }
     }
 
-    fn record(&self, number: u64, controller: &Controller) {
+    fn record(&self, step_number: u64, controller: &Controller) {
         let links = controller.components().into_iter();
-        let links = links
-            .map(|one| (one.id, PipelineLink { takes_data: one.has_receiver, receivers: one.receivers }));
+        let links = links.map(|component| {
+            (
+                component.id,
+                PipelineLink { has_receiver: component.has_receiver, receivers: component.receivers },
+            )
+        });
         let endpoints = delivery::local_endpoints(controller, self);
-        self.0.lock().record(number, &links.collect(), &controller.sent(), &endpoints);
+        self.0.lock().record(step_number, &links.collect(), &controller.sent(), &endpoints);
     }
 
     /// Estimates the seconds until an endpoint's disk queue is full at its current growth rate.
     pub(crate) fn seconds_until_full(&self, component: &str, endpoint: &str, max_bytes: u64) -> Option<u64> {
         let history = self.0.lock();
         let key = (component.to_owned(), endpoint.to_owned());
-        let mut known = history
+        let mut usage = history
             .disk_usage
             .iter()
             .enumerate()
-            .filter_map(|(at, disk_usage)| Some((at, *disk_usage.get(&key)?)));
-        let (first_step, first) = known.next()?;
-        let (last_step, last) = known.next_back()?;
+            .filter_map(|(index, disk_usage)| Some((index, *disk_usage.get(&key)?)));
+        let (first_step, first) = usage.next()?;
+        let (last_step, last) = usage.next_back()?;
         let growth = last.checked_sub(first).filter(|growth| *growth > 0)?;
-        let elapsed_seconds = (last_step - first_step) as u64 * STEP;
+        let elapsed_seconds = (last_step - first_step) as u64 * STEP_SECONDS;
         let free_bytes = max_bytes.checked_sub(last)?;
         let estimate = (free_bytes as f64 / growth as f64 * elapsed_seconds as f64) as u64;
         (estimate < FULL_WARNING_SECONDS).then_some(estimate)
@@ -134,7 +138,7 @@ impl Flows {
 impl FlowHistory {
     fn record(
         &mut self,
-        number: u64,
+        step_number: u64,
         links: &HashMap<String, PipelineLink>,
         sent: &[(String, Vec<(&'static str, u64)>)],
         endpoints: &[Value],
@@ -143,14 +147,14 @@ impl FlowHistory {
         // A total below `reset_threshold(before)` means that the counter was reset.
         let mut delta = |owner: &str, counter: &str, total: u64, reset_threshold: fn(u64) -> u64| {
             let key = (owner.to_owned(), counter.to_owned());
-            let since =
+            let previous_total =
                 before.get(&key).copied().filter(|before| reset_threshold(*before) <= total).unwrap_or(0);
-            self.last_totals.insert(key, total.max(since));
-            total.saturating_sub(since)
+            self.last_totals.insert(key, total.max(previous_total));
+            total.saturating_sub(previous_total)
         };
         // Record zeros for kinds that have stopped flowing.
-        let known = self.steps.keys().map(|kind| (kind.clone(), Flow::default()));
-        let mut flows: BTreeMap<String, Flow> = known.collect();
+        let idle_flows = self.steps.keys().map(|kind| (kind.clone(), Flow::default()));
+        let mut flows: BTreeMap<String, Flow> = idle_flows.collect();
         let forwarded: Vec<(&str, &str, u64)> = sent
             .iter()
             .flat_map(|(id, kinds)| kinds.iter().map(move |(kind, total)| (&**id, *kind, *total)))
@@ -164,9 +168,9 @@ impl FlowHistory {
         }
         for (id, kind, count) in forwarded {
             let flow = flows.entry(kind.to_owned()).or_default();
-            if links.get(id).is_none_or(|link| !link.takes_data) {
+            if links.get(id).is_none_or(|link| !link.has_receiver) {
                 flow.came += count;
-            } else if !OPEN_TELEMETRY.contains(&kind)
+            } else if !OTLP_ITEM_KINDS.contains(&kind)
                 && let Some(received) = received.get(&(id, kind))
             {
                 flow.left_out += *received as i64 - count as i64;
@@ -187,10 +191,10 @@ impl FlowHistory {
         self.disk_usage.push_back(disk_usage);
         self.disk_usage.drain(..self.disk_usage.len().saturating_sub(TREND_STEPS));
         for (kind, flow) in flows {
-            self.steps.entry(kind).or_default().insert(number, flow);
+            self.steps.entry(kind).or_default().insert(step_number, flow);
         }
         self.steps.retain(|_, steps| {
-            *steps = steps.split_off(&(number + 1).saturating_sub(STEPS));
+            *steps = steps.split_off(&(step_number + 1).saturating_sub(MAX_STEPS));
             steps.values().any(|flow| *flow != Flow::default())
         });
     }
@@ -207,38 +211,40 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
 
 /// Handles `/api/v1/cluster/flows`.
 pub(crate) async fn list(State(api): State<Api>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     let response = async move {
         let (steps, warnings) = cluster_wide(&api).await;
-        let step = |(number, flow): (u64, Flow)| {
+        let step = |(step_number, flow): (u64, Flow)| {
             let mut entry = json!(flow);
-            entry["time"] = (number * STEP).into();
+            entry["time"] = (step_number * STEP_SECONDS).into();
             entry
         };
         let flows: BTreeMap<String, Vec<Value>> =
             steps.into_iter().map(|(kind, steps)| (kind, steps.into_iter().map(step).collect())).collect();
-        Json(success(json!({ "stepSeconds": STEP, "flows": flows }), warnings)).into_response()
+        Json(success(json!({ "stepSeconds": STEP_SECONDS, "flows": flows }), warnings)).into_response()
     };
     respond_on_data_runtime(&data, response).await
 }
 
 /// Returns the summed flows of all nodes, and warnings for those that did not respond.
 pub(crate) async fn cluster_wide(api: &Api) -> (Steps, Vec<String>) {
-    let mut all = api.flows.local_steps();
+    let mut merged_flows = api.flows.local_steps();
     let (responses, warnings) =
         peer_query::query_others(api, REQUEST_KIND, Bytes::new(), "its throughput").await;
-    responses.into_iter().for_each(|(_, remote)| merge(&mut all, remote));
+    responses.into_iter().for_each(|(_, remote)| merge(&mut merged_flows, remote));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let last = now.saturating_sub(CLOCK_SKEW_GRACE).as_secs() / STEP;
-    all.values_mut().for_each(|steps| steps.retain(|number, _| *number <= last));
-    all.retain(|_, steps| !steps.is_empty());
-    (all, warnings)
+    let last = now.saturating_sub(CLOCK_SKEW_GRACE).as_secs() / STEP_SECONDS;
+    merged_flows.values_mut().for_each(|steps| steps.retain(|step_number, _| *step_number <= last));
+    merged_flows.retain(|_, steps| !steps.is_empty());
+    (merged_flows, warnings)
 }
 
-fn merge(all: &mut Steps, other: Steps) {
+fn merge(merged_flows: &mut Steps, other: Steps) {
     for (kind, steps) in other {
-        let known = all.entry(kind).or_default();
-        steps.into_iter().for_each(|(number, flow)| known.entry(number).or_default().add(flow));
+        let merged_steps = merged_flows.entry(kind).or_default();
+        steps
+            .into_iter()
+            .for_each(|(step_number, flow)| merged_steps.entry(step_number).or_default().add(flow));
     }
 }
 
@@ -264,7 +270,7 @@ impl FlowSummary {
         let latest: Vec<&Flow> = steps.values().rev().take(2).collect();
         let per_second = |count: fn(&Flow) -> u64| {
             let sum: u64 = latest.iter().map(|flow| count(flow)).sum();
-            sum as f64 / (latest.len() as u64 * STEP) as f64
+            sum as f64 / (latest.len() as u64 * STEP_SECONDS) as f64
         };
         Some(Self {
             received: per_second(|flow| flow.came),
@@ -282,8 +288,8 @@ mod tests {
     use super::*;
 
     fn links() -> HashMap<String, PipelineLink> {
-        let link = |(from, to, takes_data): (&str, &str, bool)| {
-            (from.to_owned(), PipelineLink { takes_data, receivers: vec![to.to_owned()] })
+        let link = |(from, to, has_receiver): (&str, &str, bool)| {
+            (from.to_owned(), PipelineLink { has_receiver, receivers: vec![to.to_owned()] })
         };
         [("scrape", "relabel", false), ("relabel", "write", true)].map(link).into()
     }
@@ -317,14 +323,15 @@ mod tests {
         history.record(103, &links(), &sent(50, 50), &[endpoint(1310, 0, 0)]);
         let steps = &history.steps["samples"];
         assert_eq!((steps[&102].came, steps[&102].sent, steps[&103].sent), (50, 0, 10));
-        history.record(100 + STEPS, &links(), &sent(50, 50), &[]);
+        history.record(100 + MAX_STEPS, &links(), &sent(50, 50), &[]);
         assert!(!history.steps["samples"].contains_key(&100) && history.steps["samples"].contains_key(&101));
     }
 
     #[test]
     fn estimates_time_until_the_disk_queue_is_full() {
         let flows = Flows::default();
-        let record = |number, disk| flows.0.lock().record(number, &links(), &[], &[endpoint(0, 0, disk)]);
+        let record =
+            |step_number, disk| flows.0.lock().record(step_number, &links(), &[], &[endpoint(0, 0, disk)]);
         record(1, 0);
         assert_eq!(flows.seconds_until_full("write", "a", 1000), None);
         record(2, 100);
@@ -338,12 +345,12 @@ mod tests {
 
     #[test]
     fn node_flows_are_summed_per_step() {
-        let owner = |number, sent| -> Steps {
-            [("samples".to_owned(), [(number, Flow { sent, ..Flow::default() })].into())].into()
+        let owner = |step_number, sent| -> Steps {
+            [("samples".to_owned(), [(step_number, Flow { sent, ..Flow::default() })].into())].into()
         };
-        let mut all = owner(7, 10);
-        merge(&mut all, owner(7, 5));
-        merge(&mut all, owner(8, 1));
-        assert_eq!(all["samples"].values().map(|flow| flow.sent).collect::<Vec<_>>(), [15, 1]);
+        let mut merged_flows = owner(7, 10);
+        merge(&mut merged_flows, owner(7, 5));
+        merge(&mut merged_flows, owner(8, 1));
+        assert_eq!(merged_flows["samples"].values().map(|flow| flow.sent).collect::<Vec<_>>(), [15, 1]);
     }
 }

@@ -11,14 +11,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
-use crate::api::watch::{ALLOY_END, SHUTDOWN_POLL_INTERVAL, VIEWERS, streaming_response};
+use crate::api::watch::{ALLOY_ITEM_TERMINATOR, SHUTDOWN_POLL_INTERVAL, VIEWERS, streaming_response};
 use crate::{Api, bad_request};
 
 /// The default of `window`, the seconds between two updates.
-const WINDOW: u64 = 5;
-const MAX_WINDOW: u64 = 60;
+const DEFAULT_WINDOW_SECONDS: u64 = 5;
+const MAX_WINDOW_SECONDS: u64 = 60;
 /// Kinds of items, with Alloy's names for them (`internal/service/livedebugging/data.go`).
-const TYPES: [(&str, &str); 5] = [
+const ALLOY_TYPES: [(&str, &str); 5] = [
     ("samples", "prometheus_metric"),
     ("log entries", "loki_log"),
     ("spans", "otel_trace"),
@@ -45,9 +45,13 @@ pub(crate) async fn stream_module(
     Path(module): Path<String>,
     Query(params): Query<GraphQuery>,
 ) -> Response {
-    let window = params.window.as_deref().filter(|window| !window.is_empty()).map_or(Ok(WINDOW), str::parse);
-    let Some(window) = window.ok().filter(|window| (1..=MAX_WINDOW).contains(window)) else {
-        return bad_request(&format!("window must be a number of seconds from 1 to {MAX_WINDOW}"));
+    let window = params
+        .window
+        .as_deref()
+        .filter(|window| !window.is_empty())
+        .map_or(Ok(DEFAULT_WINDOW_SECONDS), str::parse);
+    let Some(window) = window.ok().filter(|window| (1..=MAX_WINDOW_SECONDS).contains(window)) else {
+        return bad_request(&format!("window must be a number of seconds from 1 to {MAX_WINDOW_SECONDS}"));
     };
     let exists = |component: &runtime::ComponentInfo| component.modules.contains(&module);
     if !module.is_empty() && !api.controller.components().iter().any(exists) {
@@ -67,15 +71,15 @@ pub(crate) async fn stream_module(
             }
         }
         let now = sent(&api, &module);
-        let text = Value::from(rates(&before, &now, window)).to_string() + ALLOY_END;
+        let text = Value::from(rates(&before, &now, window)).to_string() + ALLOY_ITEM_TERMINATOR;
         Some((text, (api, module, now, permit)))
     });
     streaming_response("text/plain; charset=utf-8", chunks)
 }
 
 fn sent(api: &Api, module: &str) -> SentTotals {
-    let is_inside = |id: &str| id.rsplit_once('/').map_or("", |(module, _)| module) == module;
-    let totals = api.controller.sent().into_iter().filter(|(id, _)| is_inside(id));
+    let is_in_module = |id: &str| id.rsplit_once('/').map_or("", |(module, _)| module) == module;
+    let totals = api.controller.sent().into_iter().filter(|(id, _)| is_in_module(id));
     totals
         .flat_map(|(id, kinds)| kinds.into_iter().map(move |(kind, total)| ((id.clone(), kind), total)))
         .collect()
@@ -85,11 +89,13 @@ fn sent(api: &Api, module: &str) -> SentTotals {
 fn rates(before: &SentTotals, now: &SentTotals, seconds: u64) -> Vec<Value> {
     let rate = |(key, total): (&(String, &'static str), &u64)| {
         // A rebuilt component's counter restarts at zero.
-        let since = before.get(key).filter(|since| *since <= total).unwrap_or(&0);
-        let count = total - since;
+        let previous_total = before.get(key).filter(|previous_total| *previous_total <= total).unwrap_or(&0);
+        let count = total - previous_total;
         let (id, kind) = key;
-        let alloy_type =
-            TYPES.iter().find(|(known, _)| known == kind).map_or(*kind, |(_, alloy_type)| alloy_type);
+        let alloy_type = ALLOY_TYPES
+            .iter()
+            .find(|(item_kind, _)| item_kind == kind)
+            .map_or(*kind, |(_, alloy_type)| alloy_type);
         let rate = count as f64 / seconds as f64;
         (count > 0)
             .then(|| json!({ "componentID": id, "targetComponentIDs": [], "type": alloy_type, "rate": rate }))

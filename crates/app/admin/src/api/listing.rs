@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use cluster::{Cluster, domain_without_rank};
 use component::is_same_or_subcomponent;
 use model::Labels;
-use scrape::{Health, Status, Target, TargetRegistry, redact_labels};
+use scrape::{Health, Target, TargetRegistry, TargetStatus, redact_labels};
 use serde::{Deserialize, Serialize};
 
 use crate::Api;
@@ -124,14 +124,14 @@ impl TargetRow {
 
 /// Registers the handler for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let (board, name, data) = (api.targets.clone(), api.name.clone(), api.data.clone());
+    let (target_registry, name, data) = (api.targets.clone(), api.name.clone(), api.data_runtime.clone());
     cluster.on_request(REQUEST_KIND, move |filter: Bytes| {
-        let (board, name, data) = (board.clone(), name.clone(), data.clone());
+        let (target_registry, name, data) = (target_registry.clone(), name.clone(), data.clone());
         async move {
             let find = move || {
                 let filter: TargetFilter =
                     serde_json::from_slice(&filter).map_err(|error| error.to_string())?;
-                serde_json::to_vec(&local_listing(&board, &name, &filter))
+                serde_json::to_vec(&local_listing(&target_registry, &name, &filter))
                     .map(Bytes::from)
                     .map_err(|error| error.to_string())
             };
@@ -145,14 +145,14 @@ pub(crate) async fn cluster_wide(api: &Api, filter: &TargetFilter) -> (TargetLis
     let mut listing = local_listing(&api.targets, &api.name, filter);
     let body = serde_json::to_vec(filter).unwrap_or_default();
     let (responses, warnings) = peer_query::query_others(api, REQUEST_KIND, body.into(), "its targets").await;
-    responses.into_iter().for_each(|(_, remote)| listing.add(remote));
+    responses.into_iter().for_each(|(_, remote)| listing.merge(remote));
     listing.rows.sort_by(|a, b| a.rank(filter.order).cmp(&b.rank(filter.order)));
     listing.rows.truncate(filter.rows);
     (listing, warnings)
 }
 
 impl TargetListing {
-    fn add(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         self.all += other.all;
         self.found += other.found;
         self.down += other.down;
@@ -160,16 +160,16 @@ impl TargetListing {
         self.jobs.extend(other.jobs);
         self.pools.extend(other.pools);
         for (job, causes) in other.causes {
-            let known = self.causes.entry(job).or_default();
-            causes.into_iter().for_each(|(cause, count)| *known.entry(cause).or_default() += count);
+            let cause_counts = self.causes.entry(job).or_default();
+            causes.into_iter().for_each(|(cause, count)| *cause_counts.entry(cause).or_default() += count);
         }
         self.rows.extend(other.rows);
     }
 
-    fn consider<'a>(
+    fn count_if_matching<'a>(
         &mut self,
         target: &'a Target,
-        status: Status,
+        status: TargetStatus,
         pool: &'a str,
         filter: &TargetFilter,
     ) -> Option<MatchedTarget<'a>> {
@@ -185,7 +185,7 @@ impl TargetListing {
                 || is_same_or_subcomponent(domain_without_rank(pool), &filter.pool))
             && matches(&filter.url, &target.url)
             && (filter.key.is_empty() || filter.key == format!("{:016x}", target.key))
-            && (filter.q.is_empty() || target_has_words(target, &status.last_error, &filter.q));
+            && (filter.q.is_empty() || target_contains_all_words(target, &status.last_error, &filter.q));
         if !is_selected {
             return None;
         }
@@ -207,34 +207,37 @@ impl TargetListing {
 /// A matching target.
 struct MatchedTarget<'a> {
     target: &'a Target,
-    status: Status,
+    status: TargetStatus,
     pool: &'a str,
 }
 
-fn local_listing(board: &TargetRegistry, name: &str, filter: &TargetFilter) -> TargetListing {
+fn local_listing(target_registry: &TargetRegistry, name: &str, filter: &TargetFilter) -> TargetListing {
     let mut listing = TargetListing::default();
     if !filter.node.is_empty() && filter.node != name {
         return listing;
     }
-    let pools = board.pools();
-    let mut found = Vec::new();
+    let pools = target_registry.pools();
+    let mut matched = Vec::new();
     for pool in &pools {
         listing.pools.insert(pool.pool.clone());
         for target in pool.targets.iter() {
             let status = target.status();
             if status.owned {
-                found.extend(listing.consider(target, status, &pool.pool, filter));
+                matched.extend(listing.count_if_matching(target, status, &pool.pool, filter));
             }
         }
     }
-    found.sort_by(|a, b| {
+    matched.sort_by(|a, b| {
         let rank = |MatchedTarget { status, .. }: &MatchedTarget<'_>| {
             filter.order.rank(status.health.as_str(), status.last_duration.as_millis(), status.samples)
         };
         (rank(a), &a.target.url).cmp(&(rank(b), &b.target.url))
     });
-    listing.rows =
-        found.into_iter().take(filter.rows.min(MAX_ROWS)).map(|found| found.row(name, filter)).collect();
+    listing.rows = matched
+        .into_iter()
+        .take(filter.rows.min(MAX_ROWS))
+        .map(|matched| matched.row(name, filter))
+        .collect();
     listing
 }
 
@@ -254,9 +257,9 @@ impl MatchedTarget<'_> {
             took_ms: u64::try_from(status.last_duration.as_millis()).unwrap_or(u64::MAX),
             samples: status.samples,
             last_ms: status.last_scrape,
-            since_ms: status.since,
+            since_ms: status.health_changed_at,
             node: node.to_owned(),
-            whole: filter.is_whole.then(|| targets::known(pool, target)).into(),
+            whole: filter.is_whole.then(|| targets::local_target_json(pool, target)).into(),
         }
     }
 }
@@ -271,15 +274,15 @@ fn labels_without_job(labels: &Labels) -> String {
 }
 
 /// Whether all words occur in a target's URL, displayed labels or error.
-fn target_has_words(target: &Target, error: &str, filter: &str) -> bool {
-    has_words(&format!("{} {error} {}", target.url, redact_labels(&target.labels)), filter)
+fn target_contains_all_words(target: &Target, error: &str, filter: &str) -> bool {
+    contains_all_words(&format!("{} {error} {}", target.url, redact_labels(&target.labels)), filter)
 }
 
 /// Whether a text contains all words, ignoring case and optionally quotes.
-pub(crate) fn has_words(text: &str, filter: &str) -> bool {
+pub(crate) fn contains_all_words(text: &str, filter: &str) -> bool {
     let text = text.to_lowercase();
-    let plain = text.replace(['"', '\\'], "");
-    filter.to_lowercase().split_whitespace().all(|word| text.contains(word) || plain.contains(word))
+    let unquoted = text.replace(['"', '\\'], "");
+    filter.to_lowercase().split_whitespace().all(|word| text.contains(word) || unquoted.contains(word))
 }
 
 /// Removes the target's address from an error, so that equal causes are grouped.
@@ -320,7 +323,7 @@ mod tests {
             ..TargetListing::default()
         };
         let mut all = listing_of(vec![row("a", "up")]);
-        all.add(listing_of(vec![row("b", "down")]));
+        all.merge(listing_of(vec![row("b", "down")]));
         all.rows.sort_by(|a, b| a.rank(SortOrder::Down).cmp(&b.rank(SortOrder::Down)));
         assert_eq!((all.found, all.causes["a"]["x"], &*all.rows[0].url), (2, 2, "b"));
     }

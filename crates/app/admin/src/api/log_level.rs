@@ -40,19 +40,19 @@ pub async fn get_level(State(api): State<Api>) -> Response {
 /// Sets the level. It uses `PUT`, which a browser does not send cross-origin without a preflight.
 pub async fn set_level(
     State(api): State<Api>,
-    Extension(from): Extension<SocketAddr>,
+    Extension(client_address): Extension<SocketAddr>,
     query: Query<LevelQuery>,
     request: Request,
 ) -> Response {
     let is_node =
         request.extensions().get::<Channel>().is_some_and(|channel| matches!(channel, Channel::Verified));
-    if !is_node && !is_local(from.ip(), request.headers()) {
+    if !is_node && !is_local(client_address.ip(), request.headers()) {
         let reason = "the log level can be set only from this machine, or with a cluster client certificate";
         return error_response(StatusCode::FORBIDDEN, "forbidden", reason);
     }
-    let lasting = match query.lasting.as_deref().map(go_duration) {
+    let duration = match query.lasting.as_deref().map(go_duration) {
         None => DEFAULT_DURATION,
-        Some(Ok(lasting)) => lasting,
+        Some(Ok(duration)) => duration,
         Some(Err(error)) => return bad_request(&format!("for: {error}")),
     };
     let level = match query.level.as_str() {
@@ -62,7 +62,7 @@ pub async fn set_level(
         "debug" => Level::DEBUG,
         "configured" => {
             api.logging.reset_level();
-            tracing::info!(from = %from.ip(), "log level reset to the configured level");
+            tracing::info!(from = %client_address.ip(), "log level reset to the configured level");
             return level_response(&api.logging);
         }
         other => {
@@ -72,26 +72,27 @@ pub async fn set_level(
         }
     };
     // Log the change before the new level can hide it.
-    let seconds = lasting.as_secs();
-    tracing::info!(to = query.level, seconds, from = %from.ip(), "log level changed");
-    api.logging.set_level(level, (!lasting.is_zero()).then_some(lasting));
+    let seconds = duration.as_secs();
+    tracing::info!(to = query.level, seconds, from = %client_address.ip(), "log level changed");
+    api.logging.set_level(level, (!duration.is_zero()).then_some(duration));
     level_response(&api.logging)
 }
 
 fn level_response(logging: &Logging) -> Response {
-    let now = logging.level();
-    let left = now.remaining.map(|left| left.as_secs());
-    Json(json!({ "status": "success", "data": { "level": now.level, "configured": now.configured, "secondsLeft": left } })).into_response()
+    let current = logging.level();
+    let remaining = current.remaining.map(|remaining| remaining.as_secs());
+    Json(json!({ "status": "success", "data": { "level": current.level, "configured": current.configured, "secondsLeft": remaining } })).into_response()
 }
 
 /// Whether a request was sent on this machine, by its address: loopback or that of an interface.
-fn is_local(from: IpAddr, headers: &HeaderMap) -> bool {
+fn is_local(address: IpAddr, headers: &HeaderMap) -> bool {
     if PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
         return false;
     }
-    let from = from.to_canonical();
-    from.is_loopback()
-        || if_addrs::get_if_addrs().is_ok_and(|own| own.iter().any(|interface| interface.ip() == from))
+    let address = address.to_canonical();
+    address.is_loopback()
+        || if_addrs::get_if_addrs()
+            .is_ok_and(|interfaces| interfaces.iter().any(|interface| interface.ip() == address))
 }
 
 #[cfg(test)]

@@ -56,17 +56,17 @@ fn goarch() -> &'static str {
 
 /// All metrics in the Prometheus text format.
 pub async fn exposition(State(api): State<Api>) -> Response {
-    let data = api.data.clone();
-    let text = run_on_data_runtime(&data, async move { exposition_of(&api.controller, &api.metrics) })
+    let data = api.data_runtime.clone();
+    let text = run_on_data_runtime(&data, async move { encode_metrics(&api.controller, &api.metrics) })
         .await
         .unwrap_or_default();
     ([(CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response()
 }
 
 /// Encodes all metrics, sorted by name, for `/metrics` and `prometheus.exporter.self`.
-pub fn exposition_of(controller: &runtime::Controller, own: &Metrics) -> Bytes {
+pub fn encode_metrics(controller: &runtime::Controller, process_metrics: &Metrics) -> Bytes {
     let mut families = controller.gather();
-    families.extend(own.registry.gather());
+    families.extend(process_metrics.registry.gather());
     families.sort_by(|a, b| a.name().cmp(b.name()));
     encode(&families).into()
 }
@@ -98,7 +98,7 @@ mod process {
         start: [Gauge; 2],
         /// Received, sent.
         network: [Counter; 2],
-        interfaces: Mutex<Interfaces>,
+        interfaces: Mutex<InterfaceCounters>,
         descs: Vec<Desc>,
     }
 
@@ -136,11 +136,12 @@ mod process {
             };
             let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
             process.start.iter().for_each(|gauge| gauge.set(now.as_secs_f64()));
-            process.descs = process.all().flat_map(|metric| metric.desc().into_iter().cloned()).collect();
+            process.descs =
+                process.collectors().flat_map(|metric| metric.desc().into_iter().cloned()).collect();
             Ok(process)
         }
 
-        fn all(&self) -> impl Iterator<Item = &dyn Collector> {
+        fn collectors(&self) -> impl Iterator<Item = &dyn Collector> {
             let gauges = [&self.resident, &self.virtual_, &self.start]
                 .into_iter()
                 .flatten()
@@ -148,14 +149,14 @@ mod process {
             self.cpu.iter().chain(&self.network).map(|counter| counter as &dyn Collector).chain(gauges)
         }
 
-        fn read(&self) -> Option<()> {
-            let used = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
-            let seconds = used.tv_sec as f64 + used.tv_nsec as f64 / 1e9;
+        fn refresh(&self) -> Option<()> {
+            let cpu_time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+            let seconds = cpu_time.tv_sec as f64 + cpu_time.tv_nsec as f64 / 1e9;
             for counter in &self.cpu {
                 counter.inc_by((seconds - counter.get()).max(0.0));
             }
             if let Ok(interfaces) = std::fs::read_to_string("/proc/self/net/dev") {
-                let growth = self.interfaces.lock().grow(traffic(&interfaces));
+                let growth = self.interfaces.lock().update(parse_traffic(&interfaces));
                 self.network.iter().zip(growth).for_each(|(counter, bytes)| counter.inc_by(bytes as f64));
             }
             let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
@@ -170,26 +171,26 @@ mod process {
 
     /// The bytes received and sent by each interface at the last reading.
     #[derive(Default)]
-    struct Interfaces(BTreeMap<String, [u64; 2]>);
+    struct InterfaceCounters(BTreeMap<String, [u64; 2]>);
 
-    impl Interfaces {
+    impl InterfaceCounters {
         /// Returns the total growth since the last reading. It is computed per interface, because interfaces
         /// come and go with pods, and a falling sum would look like a counter reset.
-        fn grow(&mut self, now: BTreeMap<String, [u64; 2]>) -> [u64; 2] {
-            let grown = now.iter().fold([0, 0], |[received, sent], (name, new)| {
+        fn update(&mut self, now: BTreeMap<String, [u64; 2]>) -> [u64; 2] {
+            let total_growth = now.iter().fold([0, 0], |[received, sent], (name, new)| {
                 let old = self.0.get(name).copied().unwrap_or_default();
                 // A lower count means that the interface was recreated.
                 let growth = |index: usize| new[index].checked_sub(old[index]).unwrap_or(new[index]);
                 [received + growth(0), sent + growth(1)]
             });
             self.0 = now;
-            grown
+            total_growth
         }
     }
 
     /// Bytes received and sent by each interface, loopback included as in Alloy: the first and the ninth
     /// number of a line of `/proc/net/dev` (proc_pid_net(5)).
-    fn traffic(interfaces: &str) -> BTreeMap<String, [u64; 2]> {
+    fn parse_traffic(interfaces: &str) -> BTreeMap<String, [u64; 2]> {
         let lines = interfaces.lines().filter_map(|line| line.split_once(':'));
         let traffic = lines.filter_map(|(name, numbers)| {
             let mut numbers = numbers.split_whitespace().map(str::parse);
@@ -204,8 +205,8 @@ mod process {
         }
 
         fn collect(&self) -> Vec<MetricFamily> {
-            let _ = self.read(); // without /proc the memory stays at its last value
-            self.all().flat_map(Collector::collect).collect()
+            let _ = self.refresh(); // without /proc the memory stays at its last value
+            self.collectors().flat_map(Collector::collect).collect()
         }
     }
 
@@ -217,25 +218,25 @@ mod process {
         fn traffic_is_counted_per_interface_and_never_decreases() {
             let header = "Inter-|   Receive                                                |  Transmit\n \
                           face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed\n";
-            let read = |lines: &str| traffic(&format!("{header}{lines}"));
-            let mut interfaces = Interfaces::default();
+            let read = |lines: &str| parse_traffic(&format!("{header}{lines}"));
+            let mut interfaces = InterfaceCounters::default();
             assert_eq!(
-                interfaces.grow(read("    lo:     100 1 0 0 0 0 0 0 100 1 0 0 0 0 0 0\n  eth0:2000 5 0 0 0 0 0 0 300 4 0 0 0 0 0 0\n")),
+                interfaces.update(read("    lo:     100 1 0 0 0 0 0 0 100 1 0 0 0 0 0 0\n  eth0:2000 5 0 0 0 0 0 0 300 4 0 0 0 0 0 0\n")),
                 [2100, 400]
             );
             assert_eq!(
-                interfaces.grow(read("lo: 110 1 0 0 0 0 0 0 110 1 0 0 0 0 0 0\n")),
+                interfaces.update(read("lo: 110 1 0 0 0 0 0 0 110 1 0 0 0 0 0 0\n")),
                 [10, 10],
                 "an interface was removed"
             );
             assert_eq!(
-                interfaces.grow(read(
+                interfaces.update(read(
                     "lo: 7 1 0 0 0 0 0 0 110 1 0 0 0 0 0 0\neth0: 1 0 0 0 0 0 0 0 2 0 0 0 0 0 0 0"
                 )),
                 [8, 2],
                 "interfaces were recreated"
             );
-            assert_eq!(interfaces.grow(read("")), [0, 0]);
+            assert_eq!(interfaces.update(read("")), [0, 0]);
         }
     }
 }

@@ -36,22 +36,22 @@ pub(crate) struct TargetMove {
 }
 
 impl TargetMove {
-    fn from_log_entry(moved: MoveEntry, node_name: &str) -> Option<Self> {
-        let (from, why) = match moved.direction {
+    fn from_log_entry(entry: MoveEntry, node_name: &str) -> Option<Self> {
+        let (from, why) = match entry.direction {
             MovedWay::From(node) => (node.to_string(), "handed over"),
             MovedWay::Free(Some(node)) => (node.to_string(), "previous owner is gone"),
             _ => return None,
         };
-        let at = moved.at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let at = entry.at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         Some(Self {
             at_ms: i64::try_from(at.as_millis()).unwrap_or(i64::MAX),
-            component: moved.domain.to_string(),
-            targets: moved.totals.keys,
+            component: entry.domain.to_string(),
+            targets: entry.totals.keys,
             from,
             to: node_name.to_owned(),
             why: why.to_owned(),
-            missed_scrapes: moved.totals.gap_slots,
-            unknown: moved.totals.gap_unknown,
+            missed_scrapes: entry.totals.gap_slots,
+            unknown: entry.totals.gap_unknown,
         })
     }
 }
@@ -66,12 +66,12 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
 }
 
 fn local_moves(log: &MoveLog, node_name: &str) -> Vec<TargetMove> {
-    log.list().into_iter().filter_map(|moved| TargetMove::from_log_entry(moved, node_name)).collect()
+    log.list().into_iter().filter_map(|entry| TargetMove::from_log_entry(entry, node_name)).collect()
 }
 
 /// Handles `/api/v1/cluster/moves`.
 pub(crate) async fn list(State(api): State<Api>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     let response = async move {
         let (moves, warnings) = cluster_wide(&api).await;
         Json(success(json!({ "moves": moves }), warnings)).into_response()
@@ -82,12 +82,12 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 /// Returns the moves of all nodes, newest first, and warnings for nodes that did not respond.
 pub(crate) async fn cluster_wide(api: &Api) -> (Vec<TargetMove>, Vec<String>) {
     let Some(cluster) = &api.cluster else { return (Vec::new(), Vec::new()) };
-    let mut all = local_moves(&cluster.move_log(), &api.name);
+    let mut moves = local_moves(&cluster.move_log(), &api.name);
     let (responses, warnings) =
         peer_query::query_others::<Vec<TargetMove>>(api, REQUEST_KIND, Bytes::new(), "its target moves")
             .await;
-    all.extend(responses.into_iter().flat_map(|(_, remote)| remote));
-    all.sort_by_key(|one| std::cmp::Reverse(one.at_ms));
-    all.truncate(MAX_MOVES);
-    (all, warnings)
+    moves.extend(responses.into_iter().flat_map(|(_, remote)| remote));
+    moves.sort_by_key(|target_move| std::cmp::Reverse(target_move.at_ms));
+    moves.truncate(MAX_MOVES);
+    (moves, warnings)
 }

@@ -43,7 +43,7 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let api = Api { cluster: None, ..api.clone() };
     let zone = zone(cluster);
     cluster.on_request(REQUEST_KIND, move |_| {
-        let (data, api, zone) = (api.data.clone(), api.clone(), zone.clone());
+        let (data, api, zone) = (api.data_runtime.clone(), api.clone(), zone.clone());
         async move {
             let encode = move || {
                 serde_json::to_vec(&local_stats(&api, &zone))
@@ -61,7 +61,7 @@ fn zone(cluster: &Cluster) -> String {
 
 fn local_stats(api: &Api, zone: &str) -> NodeStats {
     let mut stats = NodeStats {
-        memory_bytes: self_telemetry::scale::resident(),
+        memory_bytes: self_telemetry::scale::resident_memory_bytes(),
         behind_seconds: delivery::max_lag_seconds(&api.controller),
         ..NodeStats::default()
     };
@@ -81,7 +81,7 @@ fn local_stats(api: &Api, zone: &str) -> NodeStats {
 
 /// Handles `/api/v1/cluster/nodes`.
 pub(crate) async fn list(State(api): State<Api>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     let response = async move {
         let (nodes, warnings) = cluster_wide(&api).await;
         Json(success(json!({ "nodes": nodes }), warnings)).into_response()

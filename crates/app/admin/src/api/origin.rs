@@ -117,11 +117,14 @@ fn changes(before: &Labels, after: &Labels) -> Vec<(String, Option<String>, Opti
 
 /// Whether a component exports a target with exactly these labels.
 fn exports(controller: &Controller, id: &str, labels: &Labels) -> bool {
-    let exports = controller.exports(id).and_then(|exports| exports.to_object());
-    let lists = exports.iter().flat_map(|exports| exports.iter()).filter_map(|(_, value)| match value {
-        syntax::Value::Array(list) => Some(list),
-        _ => None,
-    });
+    let exported_object = controller.exports(id).and_then(|exported_object| exported_object.to_object());
+    let lists =
+        exported_object.iter().flat_map(|exported_object| exported_object.iter()).filter_map(|(_, value)| {
+            match value {
+                syntax::Value::Array(list) => Some(list),
+                _ => None,
+            }
+        });
     lists
         .flat_map(|list| list.iter())
         .any(|value| Target::from_value(value).is_ok_and(|target| target.0 == *labels))
@@ -130,8 +133,9 @@ fn exports(controller: &Controller, id: &str, labels: &Labels) -> bool {
 impl Hop {
     pub fn to_json(&self) -> Value {
         let steps: Vec<Value> = self.steps.iter().map(Step::to_json).collect();
-        let idle = (1..=self.rules).filter(|rule| self.steps.iter().all(|step| step.rule != *rule));
-        json!({ "component": self.component, "steps": steps, "rulesWithoutEffect": idle.collect::<Vec<_>>() })
+        let ineffective_rules =
+            (1..=self.rules).filter(|rule| self.steps.iter().all(|step| step.rule != *rule));
+        json!({ "component": self.component, "steps": steps, "rulesWithoutEffect": ineffective_rules.collect::<Vec<_>>() })
     }
 }
 

@@ -8,15 +8,14 @@ use serde_json::{Value, json};
 pub const NOT_DISCOVERED: &str = "no longer discovered here";
 
 /// Adds a key's ownership details to a target. Does nothing without clustering.
-pub fn add_to(target: &mut Value, owner: Option<&Owner>) {
+pub fn add_ownership(target: &mut Value, owner: Option<&Owner>) {
     let Some(owner) = owner else { return };
     target["ownerReason"] = reason(owner).into();
-    target["ownerSince"] = owner.since_ms.map(time).into();
+    target["ownerSince"] = owner.since_ms.map(format_timestamp).into();
     target["placedBy"] = basis(owner.basis).into();
     if let Some(last) = &owner.last_move {
         let direction = if last.arrived { "from" } else { "to" };
-        target["lastMove"] =
-            json!({ "at": time(last.at_ms), direction: last.peer.as_deref().unwrap_or_default() });
+        target["lastMove"] = json!({ "at": format_timestamp(last.at_ms), direction: last.peer.as_deref().unwrap_or_default() });
     }
 }
 
@@ -27,14 +26,14 @@ pub fn view(node: &str, owner: &Owner) -> Value {
         "stands": phase(owner.phase),
         "proposes": owner.proposed.as_deref().unwrap_or_default(),
         "because": basis(owner.basis),
-        "since": owner.since_ms.map(time),
+        "since": owner.since_ms.map(format_timestamp),
         "reason": reason(owner),
     })
 }
 
 /// Formats a candidate for a key.
-pub fn candidate(candidacy: &CandidateInfo) -> Value {
-    json!({ "node": &*candidacy.name, "because": basis(candidacy.basis), "knowsTarget": candidacy.discovered })
+pub fn candidate(info: &CandidateInfo) -> Value {
+    json!({ "node": &*info.name, "because": basis(info.basis), "knowsTarget": info.discovered })
 }
 
 /// Describes whether a target is scraped from its own zone. `None` unless both it and its owner have a zone.
@@ -49,7 +48,7 @@ pub fn describe_zones(target: &Value) -> Option<String> {
 }
 
 /// Milliseconds since the epoch as RFC 3339.
-pub fn time(ms: u64) -> String {
+pub fn format_timestamp(ms: u64) -> String {
     let at = i64::try_from(ms).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     at.unwrap_or_default().to_string()
 }
@@ -111,7 +110,7 @@ mod tests {
     #[test]
     fn target_gets_ownership_time_and_reason() {
         let mut target = json!({});
-        add_to(&mut target, Some(&owner(Some(StartReason::Handover { from: "b".into() }))));
+        add_ownership(&mut target, Some(&owner(Some(StartReason::Handover { from: "b".into() }))));
         let expected = json!({
             "ownerReason": "taken over from b",
             "ownerSince": "2023-11-14T22:13:20.5Z",

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 
 /// Lines of `/proc/self/status` that are shown (proc(5)).
-const MEMORY: [&str; 6] = ["VmHWM", "VmRSS", "RssAnon", "RssFile", "VmSwap", "Threads"];
+const MEMORY_FIELDS: [&str; 6] = ["VmHWM", "VmRSS", "RssAnon", "RssFile", "VmSwap", "Threads"];
 
 /// CPU time and memory as text.
 pub async fn index() -> String {
@@ -20,7 +20,7 @@ pub async fn index() -> String {
     }
     page.push_str("\nMemory:\n");
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    for line in status.lines().filter(|line| MEMORY.iter().any(|name| line.starts_with(name))) {
+    for line in status.lines().filter(|line| MEMORY_FIELDS.iter().any(|name| line.starts_with(name))) {
         let _ = writeln!(page, "  {}", line.replace('\t', " "));
     }
     page + "\n" + &perf_instructions(pid)
@@ -57,7 +57,7 @@ fn threads() -> Vec<(String, (usize, f64))> {
         *seconds += ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
     }
     let mut threads: Vec<_> = names.into_iter().collect();
-    threads.sort_by(|(_, (_, one)), (_, (_, other))| other.total_cmp(one));
+    threads.sort_by(|(_, (_, left)), (_, (_, right))| right.total_cmp(left));
     threads
 }
 

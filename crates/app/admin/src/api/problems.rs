@@ -80,25 +80,25 @@ impl Problem {
     }
 
     /// Sets the number of failing targets. The problem is unhealthy if all are down, and otherwise degraded.
-    fn set_down_count(&mut self, (down, all): (u64, u64)) {
-        self.down = Some((down, all));
-        self.state = if down == all { Severity::Unhealthy } else { Severity::Degraded };
-        self.what = match (down, all) {
+    fn set_down_count(&mut self, (down, total): (u64, u64)) {
+        self.down = Some((down, total));
+        self.state = if down == total { Severity::Unhealthy } else { Severity::Degraded };
+        self.what = match (down, total) {
             (1, 1) => "The only target is down".to_owned(),
-            _ if down == all => format!("All {} targets are down", number(all)),
-            (1, _) => format!("1 of {} targets is down", number(all)),
-            _ => format!("{} of {} targets are down", number(down), number(all)),
+            _ if down == total => format!("All {} targets are down", number(total)),
+            (1, _) => format!("1 of {} targets is down", number(total)),
+            _ => format!("{} of {} targets are down", number(down), number(total)),
         };
     }
 
     /// Merges the same problem from another node.
-    fn add(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         if self.nodes.is_empty() {
             (self.error, self.advice) = (other.error, other.advice);
         }
         self.nodes.extend(other.nodes);
-        if let (Some(ours), Some(remote)) = (self.down, other.down) {
-            self.set_down_count((ours.0 + remote.0, ours.1 + remote.1));
+        if let (Some(local), Some(remote)) = (self.down, other.down) {
+            self.set_down_count((local.0 + remote.0, local.1 + remote.1));
         }
         (self.waiting, self.lost) = (sum(self.waiting, other.waiting), sum(self.lost, other.lost));
         self.disk_full_in = self.disk_full_in.into_iter().chain(other.disk_full_in).min();
@@ -106,8 +106,8 @@ impl Problem {
     }
 }
 
-fn millis(at: SystemTime) -> Option<u64> {
-    u64::try_from(at.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis()).ok()
+fn unix_millis(time: SystemTime) -> Option<u64> {
+    u64::try_from(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis()).ok()
 }
 
 /// Registers the handler for peer requests.
@@ -118,7 +118,7 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     cluster.on_request(REQUEST_KIND, move |_| {
         let api = api.clone();
         async move {
-            let data = api.data.clone();
+            let data = api.data_runtime.clone();
             let encode = move || {
                 serde_json::to_vec(&mergeable_problems(&api))
                     .map(Bytes::from)
@@ -134,7 +134,7 @@ pub(crate) async fn list(State(api): State<Api>, Query(query): Query<ProblemsQue
     if !["", "node", "cluster"].contains(&query.scope.as_str()) {
         return bad_request(&format!("unknown scope {:?}; use \"node\" or \"cluster\"", query.scope));
     }
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     let response = async move {
         let (problems, warnings) = if query.scope == "cluster" {
             cluster_wide(&api).await
@@ -151,8 +151,9 @@ pub(crate) async fn cluster_wide(api: &Api) -> (Vec<Problem>, Vec<String>) {
     let local_problems = mergeable_problems(api);
     let (responses, warnings) =
         peer_query::query_others::<Vec<Problem>>(api, REQUEST_KIND, Bytes::new(), "its problems").await;
-    let mut all =
-        merged(local_problems.into_iter().chain(responses.into_iter().flat_map(|(_, remote)| remote)));
+    let mut all = merge_problems(
+        local_problems.into_iter().chain(responses.into_iter().flat_map(|(_, remote)| remote)),
+    );
     all.extend(different_configurations(api));
     sort(&mut all);
     (all, warnings)
@@ -166,15 +167,15 @@ fn different_configurations(api: &Api) -> Option<Problem> {
         nodes.entry(&peer.config_hash).or_default().push(&peer.name);
     }
     let majority_size = nodes.values().map(Vec::len).max()?;
-    let others = nodes.values().filter(|nodes| nodes.len() < majority_size).flatten();
-    let mut others: Vec<String> = others.map(|name| (*name).to_owned()).collect();
-    if nodes.len() > 1 && others.is_empty() {
-        others = peers.iter().map(|peer| peer.name.clone()).collect();
+    let outliers = nodes.values().filter(|nodes| nodes.len() < majority_size).flatten();
+    let mut outliers: Vec<String> = outliers.map(|name| (*name).to_owned()).collect();
+    if nodes.len() > 1 && outliers.is_empty() {
+        outliers = peers.iter().map(|peer| peer.name.clone()).collect();
     }
     let error = format!("there are {} different configurations in the cluster", nodes.len());
     let what = "Some nodes have a different configuration";
     let base = problem(api, Severity::Degraded, None, what, error, None);
-    (nodes.len() > 1).then_some(Problem { nodes: others, ..base })
+    (nodes.len() > 1).then_some(Problem { nodes: outliers, ..base })
 }
 
 /// Returns this node's problems for merging. Healthy clustered pools are included with an empty node list, so
@@ -191,11 +192,11 @@ fn mergeable_problems(api: &Api) -> Vec<Problem> {
 }
 
 /// Merges equal problems from several nodes.
-fn merged(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
+fn merge_problems(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
     let mut all = BTreeMap::<_, Problem>::new();
     for problem in problems {
         match all.get_mut(&problem.key()) {
-            Some(known) => known.add(problem),
+            Some(existing) => existing.merge(problem),
             None => drop(all.insert(problem.key(), problem)),
         }
     }
@@ -245,14 +246,14 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
 /// Counts this node's failing targets in a pool. The node list is empty if none is down.
 fn target_problem(api: &Api, pool: &PoolTargets) -> Problem {
     let statuses = pool.targets.iter().map(|target| target.status()).filter(|status| status.owned);
-    let (down, others): (Vec<_>, Vec<_>) = statuses.partition(|status| status.health == Health::Down);
+    let (down, not_down): (Vec<_>, Vec<_>) = statuses.partition(|status| status.health == Health::Down);
     let error = down.first().map(|status| status.last_error.to_string()).unwrap_or_default();
     let mut base = problem(api, Severity::Degraded, Some(pool.pool.clone()), "", error, None);
     if let Some(kind) = down.first().and_then(|status| status.failure_kind) {
         base.advice = Some(advice::for_scrape(kind).to_owned());
     }
-    base.set_down_count((down.len() as u64, (down.len() + others.len()) as u64));
-    base.since_ms = down.iter().filter_map(|status| u64::try_from(status.since).ok()).min();
+    base.set_down_count((down.len() as u64, (down.len() + not_down.len()) as u64));
+    base.since_ms = down.iter().filter_map(|status| u64::try_from(status.health_changed_at).ok()).min();
     if down.is_empty() {
         base.nodes.clear();
     }
@@ -265,11 +266,14 @@ fn local_problems_with_queues(api: &Api) -> Vec<Problem> {
     if problems.is_empty() {
         return problems;
     }
-    let index_by_component: HashMap<String, usize> =
-        problems.iter().enumerate().filter_map(|(at, one)| Some((one.component.clone()?, at))).collect();
+    let index_by_component: HashMap<String, usize> = problems
+        .iter()
+        .enumerate()
+        .filter_map(|(index, problem)| Some((problem.component.clone()?, index)))
+        .collect();
     for endpoint in delivery::local_endpoints(&api.controller, &api.flows) {
-        if let Some(at) = endpoint["component"].as_str().and_then(|id| index_by_component.get(id)) {
-            let problem = &mut problems[*at];
+        if let Some(index) = endpoint["component"].as_str().and_then(|id| index_by_component.get(id)) {
+            let problem = &mut problems[*index];
             problem.waiting = sum(problem.waiting, endpoint["waitingSamples"].as_u64());
             problem.lost = sum(problem.lost, endpoint["lostSamples"].as_u64());
             let full_in = endpoint["diskFullInSeconds"].as_u64();
@@ -279,8 +283,8 @@ fn local_problems_with_queues(api: &Api) -> Vec<Problem> {
     problems
 }
 
-fn sum(one: Option<u64>, other: Option<u64>) -> Option<u64> {
-    one.into_iter().chain(other).reduce(u64::saturating_add)
+fn sum(left: Option<u64>, right: Option<u64>) -> Option<u64> {
+    left.into_iter().chain(right).reduce(u64::saturating_add)
 }
 
 fn problem(
@@ -302,7 +306,7 @@ fn problem(
         disk_full_in: None,
         advice: advice::for_message(&error).map(str::to_owned),
         error,
-        since_ms: since.and_then(millis),
+        since_ms: since.and_then(unix_millis),
         nodes,
     }
 }
@@ -357,25 +361,32 @@ mod tests {
 
     #[test]
     fn equal_problems_of_several_nodes_are_merged() {
-        let mut all = merged([
+        let mut all = merge_problems([
             problem_on("a", "x", Some(5)),
             problem_on("b", "x", Some(3)),
             problem_on("c", "x", None),
             problem_on("b", "y", Some(9)),
         ]);
         sort(&mut all);
-        let seen: Vec<_> = all.iter().map(|one| (&*one.what, one.since_ms, one.nodes.len())).collect();
-        assert_eq!(seen, [("y", Some(9), 1), ("x", Some(3), 3)]);
+        let actual: Vec<_> =
+            all.iter().map(|problem| (&*problem.what, problem.since_ms, problem.nodes.len())).collect();
+        assert_eq!(actual, [("y", Some(9), 1), ("x", Some(3), 3)]);
     }
 
     #[test]
     fn down_targets_are_counted_across_nodes() {
         let down = |node, down| Problem { down: Some(down), ..problem_on(node, "", None) };
-        let [some] = &merged([down("", (0, 5)), down("b", (1, 1)), down("c", (2, 4))])[..] else { panic!() };
-        assert_eq!((&*some.what, some.state), ("3 of 10 targets are down", Severity::Degraded));
-        assert_eq!((&*some.error, some.nodes.len()), ("b", 2));
-        let all = merged([down("a", (2, 2)), down("b", (1, 1))]);
+        let [partial_outage] = &merge_problems([down("", (0, 5)), down("b", (1, 1)), down("c", (2, 4))])[..]
+        else {
+            panic!()
+        };
+        assert_eq!(
+            (&*partial_outage.what, partial_outage.state),
+            ("3 of 10 targets are down", Severity::Degraded)
+        );
+        assert_eq!((&*partial_outage.error, partial_outage.nodes.len()), ("b", 2));
+        let all = merge_problems([down("a", (2, 2)), down("b", (1, 1))]);
         assert_eq!((&*all[0].what, all[0].state), ("All 3 targets are down", Severity::Unhealthy));
-        assert!(merged([down("", (0, 5)), down("", (0, 4))]).is_empty());
+        assert!(merge_problems([down("", (0, 5)), down("", (0, 4))]).is_empty());
     }
 }

@@ -37,23 +37,23 @@ impl Rates {
         }
     }
 
-    fn record(&self, controller: &Controller, current: Instant) {
-        let count = (current, controller.sent().into_iter().collect());
+    fn record(&self, controller: &Controller, now: Instant) {
+        let reading = (now, controller.sent().into_iter().collect());
         let mut readings = self.0.lock();
         readings.truncate(MAX_READINGS - 1);
-        readings.push_front(count);
+        readings.push_front(reading);
     }
 
     /// Returns the rates by component ID. There are none before the second reading.
     pub fn current(&self) -> HashMap<String, Vec<Rate>> {
         let readings = self.0.lock();
-        let Some((until, last)) = readings.front() else { return HashMap::new() };
+        let Some((end, last)) = readings.front() else { return HashMap::new() };
         let rate = |id: &String, items: &'static str, total: u64| {
             // A new component's count is zero in the last reading before it existed.
             let first = readings.iter().rposition(|(_, count)| count.contains_key(id))?;
             let (start, before) = readings.get(first + 1).or(readings.get(first))?;
-            let before = before.get(id).into_iter().flatten().find(|(known, _)| *known == items);
-            let seconds = until.duration_since(*start).as_secs_f64();
+            let before = before.get(id).into_iter().flatten().find(|(kind, _)| *kind == items);
+            let seconds = end.duration_since(*start).as_secs_f64();
             // A rebuilt component's counter restarts at zero.
             let before = before.map(|(_, total)| *total).filter(|before| *before <= total);
             let sent = total - before.unwrap_or(0);
@@ -68,7 +68,7 @@ impl Rates {
 
 impl Rate {
     /// `31.2 k/s`
-    pub fn short(&self) -> String {
+    pub fn format_short(&self) -> String {
         let (value, unit) = match self.per_second {
             rate @ ..1e3 => (rate, ""),
             rate @ ..1e6 => (rate / 1e3, " k"),
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn short_format_uses_unit_prefixes() {
-        let short = |per_second| Rate { items: "samples", per_second }.short();
+        let short = |per_second| Rate { items: "samples", per_second }.format_short();
         assert_eq!(
             [0.0, 0.25, 99.0, 500.0, 31_234.0, 2.5e6].map(short),
             ["0/s", "0.2/s", "99.0/s", "500/s", "31.2 k/s", "2.5 M/s"]

@@ -27,7 +27,7 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     cluster.on_request(REQUEST_KIND, move |_| {
         let api = api.clone();
         async move {
-            let data = api.data.clone();
+            let data = api.data_runtime.clone();
             let encode = move || {
                 serde_json::to_vec(&local_load(&api)).map(Bytes::from).map_err(|error| error.to_string())
             };
@@ -38,7 +38,7 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
 
 /// Handles `/api/v1/cluster/scale`.
 pub(crate) async fn get_scale(State(api): State<Api>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     respond_on_data_runtime(&data, async move {
         let Recommendation { load, desired_replicas, reason } =
             Recommendation::from_loads(&consistent_loads(&api).await);
@@ -63,7 +63,7 @@ async fn node_loads(api: &Api) -> Vec<Option<Load>> {
     if api.cluster.is_none() {
         // Reads all metrics, which may be many.
         let api = api.clone();
-        return vec![api.data.clone().spawn_blocking(move || local_load(&api)).await.ok()];
+        return vec![api.data_runtime.clone().spawn_blocking(move || local_load(&api)).await.ok()];
     }
     let (responses, warnings) = peer_query::query_all(api, REQUEST_KIND, Bytes::new(), "its load").await;
     responses.into_iter().map(|(_, load)| Some(load)).chain(warnings.iter().map(|_| None)).collect()

@@ -26,7 +26,7 @@ pub(crate) struct SimulateQuery {
 
 /// Handles `/api/v1/cluster/simulate`.
 pub(crate) async fn simulate(State(api): State<Api>, Query(query): Query<SimulateQuery>) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     respond_on_data_runtime(&data, async move { build_response(&api, &query).await }).await
 }
 
@@ -95,27 +95,28 @@ fn forecast_json(api: &Api, forecast: &Forecast) -> Value {
     let mut urls: BTreeMap<(String, u64), (String, String)> = BTreeMap::new();
     for pool in api.targets.pools() {
         for target in pool.targets.iter() {
-            let domain = crate::api::targets::domain_of(&pool.pool, target);
+            let domain = crate::api::targets::claim_domain(&pool.pool, target);
             urls.insert((domain, target.key), (pool.pool.clone(), target.url.to_string()));
         }
     }
     let moves: Vec<Value> = forecast
         .moves
         .iter()
-        .map(|step| {
-            let known = urls.get(&(step.domain.to_string(), step.key));
-            let (pool, url) = known.map_or((&*step.domain, ""), |(pool, url)| (pool.as_str(), url.as_str()));
+        .map(|target_move| {
+            let target = urls.get(&(target_move.domain.to_string(), target_move.key));
+            let (pool, url) =
+                target.map_or((&*target_move.domain, ""), |(pool, url)| (pool.as_str(), url.as_str()));
             json!({
                 "scrapePool": pool,
-                "key": format!("{:016x}", step.key),
+                "key": format!("{:016x}", target_move.key),
                 "scrapeUrl": url,
-                "from": &*step.from,
-                "to": &*step.to,
-                "load": step.weight,
+                "from": &*target_move.from,
+                "to": &*target_move.to,
+                "load": target_move.weight,
             })
         })
         .collect();
-    json!({ "nodes": nodes(forecast), "moves": moves, "movedLoad": forecast.moves.iter().filter_map(|step| step.weight).sum::<u64>() })
+    json!({ "nodes": nodes(forecast), "moves": moves, "movedLoad": forecast.moves.iter().filter_map(|target_move| target_move.weight).sum::<u64>() })
 }
 
 /// Targets and load of every node before and after.
@@ -123,12 +124,12 @@ fn nodes(forecast: &Forecast) -> Vec<Value> {
     let mut names: Vec<_> = forecast.before.keys().chain(forecast.after.keys()).collect();
     names.sort_unstable();
     names.dedup();
-    let side = |loads: &BTreeMap<_, (usize, u64)>, name| {
+    let load_json = |loads: &BTreeMap<_, (usize, u64)>, name| {
         loads.get(name).map(|(keys, load)| json!({ "targets": keys, "load": load }))
     };
     names
         .into_iter()
-        .map(|name| json!({ "name": &**name, "before": side(&forecast.before, name), "after": side(&forecast.after, name) }))
+        .map(|name| json!({ "name": &**name, "before": load_json(&forecast.before, name), "after": load_json(&forecast.after, name) }))
         .collect()
 }
 

@@ -19,12 +19,12 @@ use zip::write::SimpleFileOptions;
 use crate::{Api, bad_request, respond_on_data_runtime};
 
 /// The top-level directory of the archive.
-const DIR: &str = "alloy-support-bundle";
+const ARCHIVE_DIR: &str = "alloy-support-bundle";
 /// The default and maximum of `duration`, the seconds between the two metrics snapshots.
 const DEFAULT_DURATION_SECONDS: u64 = 5;
 const MAX_DURATION_SECONDS: u64 = 30;
 /// The routes to capture, and their file names.
-const PAGES: [(&str, &str); 9] = [
+const CAPTURED_ROUTES: [(&str, &str); 9] = [
     ("/metrics", "alloy-metrics-sample-end.txt"),
     ("/api/v0/web/components", "alloy-components.json"),
     ("/api/v0/web/peers", "alloy-peers.json"),
@@ -36,7 +36,7 @@ const PAGES: [(&str, &str); 9] = [
     ("/debug/pprof", "pprof/threads.txt"),
 ];
 /// The environment variables that affect the process. Proxy passwords are redacted.
-const VARIABLES: [&str; 8] =
+const ENVIRONMENT_VARIABLES: [&str; 8] =
     ["HOSTNAME", "HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy", "TZ"];
 
 /// The query parameters.
@@ -57,7 +57,7 @@ pub async fn bundle(State(api): State<Api>, Query(params): Query<BundleQuery>) -
             "duration must be a number of seconds from 1 to {MAX_DURATION_SECONDS}"
         ));
     };
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     respond_on_data_runtime(&data, async move {
         match collect(&api, Duration::from_secs(seconds)).await.and_then(zip_files) {
             Ok(bundle) => {
@@ -75,10 +75,10 @@ pub async fn bundle(State(api): State<Api>, Query(params): Query<BundleQuery>) -
 type Files = Vec<(String, Vec<u8>)>;
 
 async fn collect(api: &Api, duration: Duration) -> ZipResult<Files> {
-    let mut files = vec![("alloy-metrics-sample-start.txt".to_owned(), page(api, "/metrics").await)];
+    let mut files = vec![("alloy-metrics-sample-start.txt".to_owned(), fetch_route(api, "/metrics").await)];
     tokio::time::sleep(duration).await;
-    for (path, name) in PAGES {
-        files.push((name.to_owned(), page(api, path).await));
+    for (path, name) in CAPTURED_ROUTES {
+        files.push((name.to_owned(), fetch_route(api, path).await));
     }
     let mut details = serde_json::Map::new();
     for component in api.controller.components() {
@@ -91,7 +91,7 @@ async fn collect(api: &Api, duration: Duration) -> ZipResult<Files> {
     files.push(text("alloy-metadata.yaml", metadata()));
     files.push(text("alloy-runtime-flags.txt", std::env::args().skip(1).collect::<Vec<_>>().join("\n")));
     let variable = |name: &str| Some(format!("{name}={}", std::env::var(name).ok()?));
-    let variables: Vec<String> = VARIABLES.into_iter().filter_map(variable).collect();
+    let variables: Vec<String> = ENVIRONMENT_VARIABLES.into_iter().filter_map(variable).collect();
     files.push(text("alloy-environment.txt", variables.join("\n")));
     files.push(text("alloy-logs.txt", api.logging.latest().join("\n")));
     for (name, source) in api.controller.sources().iter() {
@@ -103,7 +103,7 @@ async fn collect(api: &Api, duration: Duration) -> ZipResult<Files> {
 }
 
 /// Returns the response body of a local route.
-async fn page(api: &Api, path: &str) -> Vec<u8> {
+async fn fetch_route(api: &Api, path: &str) -> Vec<u8> {
     let Ok(request) = Request::get(path).body(Body::empty()) else { return Vec::new() };
     let response = match crate::routes(api.clone(), "", true).oneshot(request).await {
         Ok(response) => response,
@@ -133,7 +133,7 @@ fn file_name(name: &str) -> String {
 fn zip_files(files: Files) -> ZipResult<Vec<u8>> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in files {
-        zip.start_file(format!("{DIR}/{name}"), SimpleFileOptions::default())?;
+        zip.start_file(format!("{ARCHIVE_DIR}/{name}"), SimpleFileOptions::default())?;
         zip.write_all(&content)?;
     }
     Ok(zip.finish()?.into_inner())

@@ -48,11 +48,11 @@ pub(crate) struct Search {
 }
 
 impl TargetsQuery {
-    fn wants(&self, state: &str) -> bool {
+    fn includes_state(&self, state: &str) -> bool {
         self.state.is_empty() || self.state == "any" || self.state == state
     }
 
-    fn wants_pool(&self, pool: &str) -> bool {
+    fn includes_pool(&self, pool: &str) -> bool {
         self.scrape_pool.is_empty() || self.scrape_pool == pool
     }
 }
@@ -65,23 +65,23 @@ struct NodeTargets {
     /// The number of dropped targets by pool, including unlisted ones.
     dropped_counts: Map<String, Value>,
     /// Targets that the node knows and others scrape.
-    known: Vec<Value>,
+    not_owned: Vec<Value>,
 }
 
 /// Registers the handler for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let board = api.targets.clone();
-    let data = api.data.clone();
+    let target_registry = api.targets.clone();
+    let data = api.data_runtime.clone();
     let status = cluster.status();
     cluster.on_request(REQUEST_KIND, move |_| {
-        let board = board.clone();
+        let target_registry = target_registry.clone();
         let data = data.clone();
         let status = status.clone();
         async move {
             let owners = Owners::read(&status).await;
             // The requester adds the owner, and has its own lists of known and dropped targets.
             let encode = move || {
-                let NodeTargets { active, .. } = local_targets(&board, &owners, "");
+                let NodeTargets { active, .. } = local_targets(&target_registry, &owners, "");
                 serde_json::to_vec(&active).map(Bytes::from).map_err(|error| error.to_string())
             };
             data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
@@ -120,7 +120,7 @@ pub(crate) async fn list(
             query.state
         ));
     }
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     // Also serialize off the control runtime: a response may be tens of megabytes.
     respond_on_data_runtime(&data, async move { Json(build_response(&api, &query).await).into_response() })
         .await
@@ -130,35 +130,39 @@ async fn build_response(api: &Api, query: &TargetsQuery) -> Value {
     if query.search != Search::default() {
         return search(api, query).await;
     }
-    let node_name = api.cluster.as_ref().and_then(own_name).unwrap_or_else(|| api.name.to_string());
+    let node_name = api.cluster.as_ref().and_then(local_node_name).unwrap_or_else(|| api.name.to_string());
     let owners = match &api.cluster {
         Some(cluster) => Owners::read(&cluster.status()).await,
         None => Owners::default(),
     };
-    let mut all = local_targets(&api.targets, &owners, &node_name);
+    let mut node_targets = local_targets(&api.targets, &owners, &node_name);
     let mut warnings = Vec::new();
     if api.cluster.is_some() && query.scope == "cluster" {
         let responses;
         (responses, warnings) =
             peer_query::query_others::<Vec<Value>>(api, REQUEST_KIND, Bytes::new(), "its targets").await;
         for (peer, remote) in responses {
-            all.active.extend(remote.into_iter().map(|target| with_owner(target, &peer)));
+            node_targets.active.extend(remote.into_iter().map(|target| with_owner(target, &peer)));
         }
-        all.active.extend(unowned(&all, warnings.is_empty()));
+        node_targets.active.extend(unowned(&node_targets, warnings.is_empty()));
     }
-    all.active.retain(|target| query.wants_pool(target["scrapePool"].as_str().unwrap_or_default()));
-    all.dropped.retain(|target| query.wants_pool(target["scrapePool"].as_str().unwrap_or_default()));
+    node_targets
+        .active
+        .retain(|target| query.includes_pool(target["scrapePool"].as_str().unwrap_or_default()));
+    node_targets
+        .dropped
+        .retain(|target| query.includes_pool(target["scrapePool"].as_str().unwrap_or_default()));
     let mut data = Map::new();
     data.insert(
         "activeTargets".to_owned(),
-        if query.wants("active") { all.active.into() } else { json!([]) },
+        if query.includes_state("active") { node_targets.active.into() } else { json!([]) },
     );
     data.insert(
         "droppedTargets".to_owned(),
-        if query.wants("dropped") { all.dropped.into() } else { json!([]) },
+        if query.includes_state("dropped") { node_targets.dropped.into() } else { json!([]) },
     );
-    all.dropped_counts.retain(|pool, _| query.wants_pool(pool));
-    data.insert("droppedTargetCounts".to_owned(), all.dropped_counts.into());
+    node_targets.dropped_counts.retain(|pool, _| query.includes_pool(pool));
+    data.insert("droppedTargetCounts".to_owned(), node_targets.dropped_counts.into());
     success(data.into(), warnings)
 }
 
@@ -176,14 +180,14 @@ async fn search(api: &Api, query: &TargetsQuery) -> Value {
         ..TargetFilter::default()
     };
     let cluster = api.cluster.clone().filter(|_| query.scope == "cluster");
-    let (found, warnings) = listing::cluster_wide(&Api { cluster, ..api.clone() }, &filter).await;
-    let rows = found.rows.into_iter().skip(*after);
+    let (listing_result, warnings) = listing::cluster_wide(&Api { cluster, ..api.clone() }, &filter).await;
+    let rows = listing_result.rows.into_iter().skip(*after);
     let active: Vec<Value> = rows.map(|row| with_owner(row.whole, &row.node)).collect();
-    let data = json!({ "activeTargets": active, "droppedTargets": [], "count": found.shown, "causes": found.causes });
+    let data = json!({ "activeTargets": active, "droppedTargets": [], "count": listing_result.shown, "causes": listing_result.causes });
     success(data, warnings)
 }
 
-fn own_name(cluster: &Cluster) -> Option<String> {
+fn local_node_name(cluster: &Cluster) -> Option<String> {
     cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.name.clone())
 }
 
@@ -208,12 +212,12 @@ impl Owners {
 ///
 /// Several targets may share a key, and nodes may have different labels for a target. For each target that
 /// the key's owner scrapes with other labels, one unmatched local target counts as scraped.
-fn unowned(all: &NodeTargets, complete: bool) -> Vec<Value> {
+fn unowned(node_targets: &NodeTargets, complete: bool) -> Vec<Value> {
     if !complete {
         return Vec::new();
     }
     let mut scraped: HashMap<Key, HashMap<String, usize>> = HashMap::new();
-    for target in &all.active {
+    for target in &node_targets.active {
         *scraped.entry(key(target)).or_default().entry(identity(target)).or_default() += 1;
     }
     let is_scraped = |target: &&Value| {
@@ -226,17 +230,18 @@ fn unowned(all: &NodeTargets, complete: bool) -> Vec<Value> {
             _ => false,
         }
     };
-    let (_, mut rest): (Vec<&Value>, Vec<&Value>) = all.known.iter().partition(is_scraped);
+    let (_, mut unmatched_targets): (Vec<&Value>, Vec<&Value>) =
+        node_targets.not_owned.iter().partition(is_scraped);
     let mut unmatched: HashMap<Key, usize> =
         scraped.into_iter().map(|(key, targets)| (key, targets.values().sum())).collect();
-    rest.retain(|target| match unmatched.get_mut(&key(target)) {
+    unmatched_targets.retain(|target| match unmatched.get_mut(&key(target)) {
         Some(remaining) if *remaining > 0 => {
             *remaining -= 1;
             false
         }
         _ => true,
     });
-    rest.into_iter().cloned().collect()
+    unmatched_targets.into_iter().cloned().collect()
 }
 
 /// A key within its pool.
@@ -258,34 +263,34 @@ fn with_owner(mut target: Value, owner: &str) -> Value {
 }
 
 /// Returns this node's active, dropped and not owned targets.
-fn local_targets(board: &TargetRegistry, owners: &Owners, node_name: &str) -> NodeTargets {
+fn local_targets(target_registry: &TargetRegistry, owners: &Owners, node_name: &str) -> NodeTargets {
     let mut node = NodeTargets::default();
-    for pool in board.pools() {
+    for pool in target_registry.pools() {
         let own_domain = Name::from(pool.pool.as_str());
         for target in pool.targets.iter() {
             let status = target.status();
             let mut target_json = target_json(&pool.pool, target, &status, node_name);
-            let inherited = target.domain.as_ref().map(|_| domain_of(&pool.pool, target).into());
+            let inherited = target.domain.as_ref().map(|_| claim_domain(&pool.pool, target).into());
             let domain = inherited.unwrap_or_else(|| own_domain.clone());
-            ownership::add_to(&mut target_json, owners.0.get(&(domain, target.key)));
+            ownership::add_ownership(&mut target_json, owners.0.get(&(domain, target.key)));
             if status.owned {
                 node.active.push(target_json);
             } else {
-                node.known.push(with_owner(target_json, ""));
+                node.not_owned.push(with_owner(target_json, ""));
             }
         }
         node.dropped_counts.insert(pool.pool.clone(), pool.dropped_count.into());
         let dropped = pool.dropped.iter();
         node.dropped.extend(dropped.map(|dropped| {
             let reason = dropped.reason.to_string();
-            json!({ "discoveredLabels": object(&dropped.discovered), "scrapePool": pool.pool, "reason": reason })
+            json!({ "discoveredLabels": labels_json(&dropped.discovered), "scrapePool": pool.pool, "reason": reason })
         }));
     }
     node
 }
 
 /// The fields that only a target's owner knows.
-pub(crate) const STATUS: [&str; 8] = [
+pub(crate) const STATUS_FIELDS: [&str; 8] = [
     "health",
     "healthSince",
     "lastError",
@@ -297,31 +302,31 @@ pub(crate) const STATUS: [&str; 8] = [
 ];
 
 /// The claim domain of a target: its pool's, unless it has inherited that of another component.
-pub(crate) fn domain_of(pool: &str, target: &Target) -> String {
+pub(crate) fn claim_domain(pool: &str, target: &Target) -> String {
     let component = cluster::domain_without_rank(pool);
     format!("{}{}", target.domain.as_deref().unwrap_or(component), &pool[component.len()..])
 }
 
 /// The targets of a key that this node scrapes.
-pub(crate) fn scraped(board: &TargetRegistry, domain: &str, key: u64) -> Vec<Value> {
-    let mut found = Vec::new();
-    for pool in board.pools() {
+pub(crate) fn scraped(target_registry: &TargetRegistry, domain: &str, key: u64) -> Vec<Value> {
+    let mut targets = Vec::new();
+    for pool in target_registry.pools() {
         for target in pool.targets.iter().filter(|target| target.key == key) {
             let status = target.status();
-            if status.owned && domain_of(&pool.pool, target) == domain {
-                found.push(target_json(&pool.pool, target, &status, ""));
+            if status.owned && claim_domain(&pool.pool, target) == domain {
+                targets.push(target_json(&pool.pool, target, &status, ""));
             }
         }
     }
-    found
+    targets
 }
 
 /// Formats a target from this node's state, regardless of its owner.
-pub(crate) fn known(pool: &str, target: &Target) -> Value {
+pub(crate) fn local_target_json(pool: &str, target: &Target) -> Value {
     target_json(pool, target, &target.status(), "")
 }
 
-fn target_json(pool: &str, target: &Target, status: &scrape::Status, owner: &str) -> Value {
+fn target_json(pool: &str, target: &Target, status: &scrape::TargetStatus, owner: &str) -> Value {
     let timestamp = |ms| jiff::Timestamp::from_millisecond(ms).unwrap_or_default().to_string();
     // Prometheus shows a target that was never scraped with Go's zero time.
     let last_scrape = if status.last_scrape == 0 {
@@ -330,8 +335,8 @@ fn target_json(pool: &str, target: &Target, status: &scrape::Status, owner: &str
         timestamp(status.last_scrape)
     };
     json!({
-        "discoveredLabels": object(&target.discovered),
-        "labels": object(&target.labels),
+        "discoveredLabels": labels_json(&target.discovered),
+        "labels": labels_json(&target.labels),
         "scrapePool": pool,
         "scrapeUrl": target.url,
         "globalUrl": target.url,
@@ -340,7 +345,7 @@ fn target_json(pool: &str, target: &Target, status: &scrape::Status, owner: &str
         "lastScrape": last_scrape,
         "lastScrapeDuration": status.last_duration.as_secs_f64(),
         "health": status.health.as_str(),
-        "healthSince": (status.since > 0).then(|| timestamp(status.since)),
+        "healthSince": (status.health_changed_at > 0).then(|| timestamp(status.health_changed_at)),
         "scrapeInterval": syntax::format_duration(target.interval),
         "scrapeTimeout": syntax::format_duration(target.timeout),
         "owner": owner,
@@ -348,11 +353,11 @@ fn target_json(pool: &str, target: &Target, status: &scrape::Status, owner: &str
         "key": format!("{:016x}", target.key),
         "samples": status.samples,
         "bodyBytes": status.body_size,
-        "load": status.work_per_minute(target.interval),
+        "load": status.load_per_minute(target.interval),
     })
 }
 
-fn object(labels: &Labels) -> Value {
+fn labels_json(labels: &Labels) -> Value {
     let labels = scrape::redact_labels(labels);
     labels.iter().map(|(name, value)| (name.to_owned(), Value::from(value))).collect::<Map<_, _>>().into()
 }
@@ -365,30 +370,34 @@ mod tests {
         json!({ "scrapePool": "p", "key": key, "labels": { "shard": shard }, "scrapeUrl": "http://h/metrics", "owner": owner })
     }
 
-    fn unowned_of(active: &[Value], known: &[Value]) -> Vec<Value> {
-        let all = NodeTargets { active: active.to_vec(), known: known.to_vec(), ..NodeTargets::default() };
-        assert!(unowned(&all, false).is_empty(), "an unresponsive node may own them");
-        unowned(&all, true)
+    fn unowned_of(active: &[Value], discovered: &[Value]) -> Vec<Value> {
+        let node_targets =
+            NodeTargets { active: active.to_vec(), not_owned: discovered.to_vec(), ..NodeTargets::default() };
+        assert!(unowned(&node_targets, false).is_empty(), "an unresponsive node may own them");
+        unowned(&node_targets, true)
     }
 
     #[test]
     fn all_targets_of_an_unowned_key_are_unowned() {
-        let known = [target("1", "a", ""), target("1", "b", ""), target("2", "a", "")];
-        assert_eq!(unowned_of(&[target("2", "a", "n2")], &known), known[..2]);
+        let discovered = [target("1", "a", ""), target("1", "b", ""), target("2", "a", "")];
+        assert_eq!(unowned_of(&[target("2", "a", "n2")], &discovered), discovered[..2]);
     }
 
     #[test]
     fn only_targets_missing_on_the_keys_owner_are_unowned() {
-        let known = [target("1", "a", ""), target("1", "b", "")];
-        assert_eq!(unowned_of(&[target("1", "b", "n2"), target("1", "a", "n2")], &known), [Value::Null; 0]);
-        assert_eq!(unowned_of(&[target("1", "b", "n2")], &known), [target("1", "a", "")]);
+        let discovered = [target("1", "a", ""), target("1", "b", "")];
+        assert_eq!(
+            unowned_of(&[target("1", "b", "n2"), target("1", "a", "n2")], &discovered),
+            [Value::Null; 0]
+        );
+        assert_eq!(unowned_of(&[target("1", "b", "n2")], &discovered), [target("1", "a", "")]);
     }
 
     #[test]
     fn target_with_other_labels_on_its_owner_is_owned() {
-        let known = [target("1", "mine", ""), target("1", "same", "")];
+        let discovered = [target("1", "mine", ""), target("1", "same", "")];
         assert_eq!(
-            unowned_of(&[target("1", "theirs", "n2"), target("1", "same", "n2")], &known),
+            unowned_of(&[target("1", "theirs", "n2"), target("1", "same", "n2")], &discovered),
             [Value::Null; 0]
         );
     }

@@ -26,7 +26,7 @@ use crate::api::origin;
 /// The configuration that enables live debugging on a non-local listener.
 pub(crate) const ENABLE_SNIPPET: &str = "livedebugging {\n\tenabled = true\n}";
 /// The terminator of each item in Alloy's stream (`internal/web/api/api.go`, `liveDebugging`).
-pub(crate) const ALLOY_END: &str = "|;|";
+pub(crate) const ALLOY_ITEM_TERMINATOR: &str = "|;|";
 /// Limits the number of concurrent viewers.
 pub(crate) static VIEWERS: Semaphore = Semaphore::const_new(20);
 /// How often a stream checks for shutdown.
@@ -52,7 +52,7 @@ impl DebugQuery {
     }
 
     fn into_filter(self) -> Result<TapFilter, DebugRejection> {
-        let only = match &*self.show {
+        let outcome_filter = match &*self.show {
             "" | "all" => OutcomeFilter::All,
             "changed" => OutcomeFilter::Changed,
             "dropped" => OutcomeFilter::Dropped,
@@ -62,7 +62,7 @@ impl DebugQuery {
                 )));
             }
         };
-        Ok(TapFilter { text: self.q, outcome: only })
+        Ok(TapFilter { text: self.q, outcome: outcome_filter })
     }
 }
 
@@ -107,7 +107,7 @@ impl IntoResponse for DebugRejection {
 /// Whether live debugging is enabled for a request to `host`. Unless it is configured, it requires a loopback
 /// listener and a local host name, which prevents DNS rebinding.
 pub(crate) fn is_enabled(api: &Api, host: &str) -> bool {
-    api.controller.live_debugging().unwrap_or_else(|| api.is_private && is_local(host))
+    api.controller.live_debugging().unwrap_or_else(|| api.is_loopback && is_local(host))
 }
 
 /// Whether a `Host` is `localhost` or a loopback address.
@@ -118,7 +118,7 @@ fn is_local(host: &str) -> bool {
 }
 
 /// Returns the host that a request was sent to.
-pub(crate) fn host_of(headers: &HeaderMap, uri: &Uri) -> String {
+pub(crate) fn request_host(headers: &HeaderMap, uri: &Uri) -> String {
     let header = headers.get(HOST).and_then(|host| host.to_str().ok());
     uri.authority().map_or(header.unwrap_or_default(), |authority| authority.as_str()).to_owned()
 }
@@ -150,8 +150,8 @@ pub(crate) fn watch(
         api: api.clone(),
         id: id.to_owned(),
         host: host.to_owned(),
-        text: filter.text.clone(),
-        observation: tap.subscribe(filter),
+        search_text: filter.text.clone(),
+        events: tap.subscribe(filter),
         rules: None,
         _permit: permit,
     };
@@ -164,8 +164,8 @@ struct DebugStream {
     id: String,
     host: String,
     /// The search text.
-    text: String,
-    observation: mpsc::Receiver<TapEvent>,
+    search_text: String,
+    events: mpsc::Receiver<TapEvent>,
     /// The component's exported rules, and each rule compiled separately.
     rules: Option<(RelabelRules, Vec<Rules>)>,
     _permit: SemaphorePermit<'static>,
@@ -174,35 +174,35 @@ struct DebugStream {
 impl DebugStream {
     async fn next(&mut self) -> Option<DebugEvent> {
         loop {
-            let next = tokio::time::timeout(SHUTDOWN_POLL_INTERVAL, self.observation.recv()).await;
+            let next = tokio::time::timeout(SHUTDOWN_POLL_INTERVAL, self.events.recv()).await;
             // A reload may have switched it off.
             if self.api.phase.is_leaving() || !is_enabled(&self.api, &self.host) {
                 return None;
             }
             let Ok(next) = next else { continue };
             let next = next?;
-            if matches_redacted(&next, &self.text) {
+            if matches_redacted(&next, &self.search_text) {
                 return Some(self.next_event(next));
             }
         }
     }
 
-    fn next_event(&mut self, observation: TapEvent) -> DebugEvent {
+    fn next_event(&mut self, events: TapEvent) -> DebugEvent {
         self.refresh_rules();
         let rules = self.rules.as_ref().map(|(_, rules)| &**rules).unwrap_or_default();
         let steps =
-            observation.input.as_ref().map(|input| origin::steps(&input.labels, rules)).unwrap_or_default();
-        DebugEvent { at: SystemTime::now(), observation, steps }
+            events.input.as_ref().map(|input| origin::steps(&input.labels, rules)).unwrap_or_default();
+        DebugEvent { at: SystemTime::now(), observation: events, steps }
     }
 
     /// Recompiles the rules if they have changed.
     fn refresh_rules(&mut self) {
         let exports = self.api.controller.exports(&self.id).and_then(|exports| exports.to_object());
         let rules = exports.and_then(|exports| RelabelRules::from_value(exports.get("rules")?).ok());
-        if rules.as_ref() != self.rules.as_ref().map(|(known, _)| known) {
+        if rules.as_ref() != self.rules.as_ref().map(|(current, _)| current) {
             let with_compiled = |rules: RelabelRules| {
-                let each = origin::compile_each(rules.0.configs().cloned());
-                (rules, each)
+                let compiled = origin::compile_each(rules.0.configs().cloned());
+                (rules, compiled)
             };
             self.rules = rules.map(with_compiled);
         }
@@ -237,12 +237,12 @@ pub(crate) fn streaming_response(
 }
 
 /// `/api/v0/web/debug/{id}`, as Alloy's UI reads it.
-pub(crate) fn as_alloy() -> MethodRouter<Api> {
-    streaming("text/plain; charset=utf-8", |event| line(event) + ALLOY_END)
+pub(crate) fn alloy_route() -> MethodRouter<Api> {
+    streaming("text/plain; charset=utf-8", |event| line(event) + ALLOY_ITEM_TERMINATOR)
 }
 
 /// `/api/v1/debug/{id}`: an object in each line.
-pub(crate) fn as_json() -> MethodRouter<Api> {
+pub(crate) fn json_route() -> MethodRouter<Api> {
     streaming("application/x-ndjson", |event| format!("{}\n", json(event)))
 }
 
@@ -252,9 +252,9 @@ fn streaming(kind: &'static str, write: fn(&DebugEvent) -> String) -> MethodRout
                         Query(query): Query<DebugQuery>,
                         uri: Uri,
                         headers: HeaderMap| async move {
-        match watch(&api, &id, query, &host_of(&headers, &uri)) {
+        match watch(&api, &id, query, &request_host(&headers, &uri)) {
             Ok(event) => streaming_response(kind, event.map(move |event| write(&event))),
-            Err(rejected) => rejected.into_response(),
+            Err(rejection) => rejection.into_response(),
         }
     };
     get(handler)
@@ -274,10 +274,10 @@ fn json(event: &DebugEvent) -> Value {
             "text": item.text,
         })
     };
-    let TapEvent { input, output: outputs, dropped_by: by } = &event.observation;
+    let TapEvent { input, output: outputs, dropped_by } = &event.observation;
     json!({
         "what": outcome(&event.observation),
-        "by": by,
+        "by": dropped_by,
         "received": input.as_ref().map(item),
         "sent": outputs.as_ref().map(|outputs| outputs.iter().map(item).collect::<Vec<_>>()),
         "steps": event.steps.iter().map(origin::Step::to_json).collect::<Vec<_>>(),
@@ -297,12 +297,12 @@ pub(crate) fn outcome(observation: &TapEvent) -> &'static str {
 
 /// As one line of text.
 pub(crate) fn line(event: &DebugEvent) -> String {
-    let TapEvent { input, output: outputs, dropped_by: by } = &event.observation;
+    let TapEvent { input, output: outputs, dropped_by } = &event.observation;
     let items =
         input.iter().chain(outputs.iter().flatten().filter(|outputs| Some(*outputs) != input.as_ref()));
     let items: Vec<String> = items.map(format_item).collect();
-    let by = by.iter().map(|by| format!(" by {by}")).collect::<String>();
-    format!("{}{by} {}", outcome(&event.observation), items.join(" → "))
+    let dropped_by = dropped_by.iter().map(|dropped_by| format!(" by {dropped_by}")).collect::<String>();
+    format!("{}{dropped_by} {}", outcome(&event.observation), items.join(" → "))
 }
 
 /// Formats an item: `up{job="a"} 1`, `{job="a"} GET /`.
@@ -366,9 +366,9 @@ mod tests {
     fn search_does_not_match_passwords() {
         let sent = item(&[("instance", "me:hunter2@db")], "1");
         let observation = TapEvent { output: Some(vec![sent]), ..TapEvent::default() };
-        let found = ["", "@db", "instance=me:", "me:h", "instance=hunter"]
+        let matches = ["", "@db", "instance=me:", "me:h", "instance=hunter"]
             .map(|text| matches_redacted(&observation, text));
-        assert_eq!(found, [true, true, true, false, false]);
+        assert_eq!(matches, [true, true, true, false, false]);
     }
 
     #[test]
@@ -376,8 +376,9 @@ mod tests {
         let (a, b) = (item(&[("job", "a")], "1"), item(&[("job", "b")], "1"));
         let line = |input: Option<&Item>, outputs: Option<&[&Item]>| {
             let outputs = outputs.map(|outputs| outputs.iter().map(|item| (*item).clone()).collect());
-            let by = outputs.as_ref().filter(|outputs: &&Vec<_>| outputs.is_empty()).map(|_| "x".to_owned());
-            let observation = TapEvent { input: input.cloned(), output: outputs, dropped_by: by };
+            let dropped_by =
+                outputs.as_ref().filter(|outputs: &&Vec<_>| outputs.is_empty()).map(|_| "x".to_owned());
+            let observation = TapEvent { input: input.cloned(), output: outputs, dropped_by };
             line(&DebugEvent { at: SystemTime::now(), observation, steps: vec![] })
         };
         assert_eq!(line(Some(&a), Some(&[&b])), "changed {job=\"a\"} 1 → {job=\"b\"} 1");

@@ -22,7 +22,7 @@ pub struct ConnectionLimiter {
 
 struct Inner {
     limit: usize,
-    next: AtomicU64,
+    next_sequence: AtomicU64,
     occupancy: Mutex<Occupancy>,
     open: IntGauge,
     evictions: IntCounter,
@@ -39,7 +39,7 @@ struct Occupancy {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct EvictionRank {
     busy: bool,
-    since: u64,
+    sequence: u64,
 }
 
 /// The slot of one connection.
@@ -86,7 +86,7 @@ impl ConnectionLimiter {
         Ok(Self {
             inner: Arc::new(Inner {
                 limit,
-                next: AtomicU64::new(0),
+                next_sequence: AtomicU64::new(0),
                 occupancy: Mutex::default(),
                 open,
                 evictions,
@@ -139,7 +139,7 @@ impl ConnectionPermit {
         if !activity.evicted && activity.streams == 0 {
             let rank = EvictionRank {
                 busy: activity.responses > 0,
-                since: inner.next.fetch_add(1, Ordering::Relaxed),
+                sequence: inner.next_sequence.fetch_add(1, Ordering::Relaxed),
             };
             activity.rank = Some(rank);
             occupancy.evictable.insert(rank, self.close.clone());
@@ -233,13 +233,13 @@ mod tests {
 
     #[test]
     fn new_connection_evicts_the_longest_idle_one() {
-        let all = limiter(3);
-        let three: Vec<_> = (0..3).map(|_| all.acquire().unwrap()).collect();
-        drop(three[0].begin_request(RequestKind::Response));
-        let _fourth = all.acquire().unwrap();
-        assert_eq!(evicted(&three), [1], "the first connection was used most recently");
+        let connections = limiter(3);
+        let permits: Vec<_> = (0..3).map(|_| connections.acquire().unwrap()).collect();
+        drop(permits[0].begin_request(RequestKind::Response));
+        let _fourth = connections.acquire().unwrap();
+        assert_eq!(evicted(&permits), [1], "the first connection was used most recently");
         assert_eq!(
-            (all.inner.open.get(), all.inner.evictions.get()),
+            (connections.inner.open.get(), connections.inner.evictions.get()),
             (4, 1),
             "an evicted connection counts until it closes"
         );
@@ -247,29 +247,29 @@ mod tests {
 
     #[test]
     fn evicts_idle_before_busy_and_never_streams() {
-        let all = limiter(3);
-        let three: Vec<_> = (0..3).map(|_| all.acquire().unwrap()).collect();
-        let stream = three[0].begin_request(RequestKind::Stream);
-        let _response = three[1].begin_request(RequestKind::Response);
+        let connections = limiter(3);
+        let permits: Vec<_> = (0..3).map(|_| connections.acquire().unwrap()).collect();
+        let stream = permits[0].begin_request(RequestKind::Stream);
+        let _response = permits[1].begin_request(RequestKind::Response);
         let streams: Vec<_> =
-            (0..2).map(|_| all.acquire().unwrap().begin_request(RequestKind::Stream)).collect();
-        assert_eq!(evicted(&three), [1, 2]);
-        assert!(all.acquire().is_none(), "all three slots are held by streams");
+            (0..2).map(|_| connections.acquire().unwrap().begin_request(RequestKind::Stream)).collect();
+        assert_eq!(evicted(&permits), [1, 2]);
+        assert!(connections.acquire().is_none(), "all three slots are held by streams");
         drop(stream);
-        assert!(all.acquire().is_some());
-        assert_eq!(evicted(&three), [0], "a connection is evictable once its stream ends");
+        assert!(connections.acquire().is_some());
+        assert_eq!(evicted(&permits), [0], "a connection is evictable once its stream ends");
         drop(streams);
     }
 
     #[test]
     fn evicted_connection_frees_its_slot_once() {
-        let all = limiter(2);
-        let (first, second) = (all.acquire().unwrap(), all.acquire().unwrap());
-        let third = all.acquire().unwrap();
+        let connections = limiter(2);
+        let (first, second) = (connections.acquire().unwrap(), connections.acquire().unwrap());
+        let third = connections.acquire().unwrap();
         drop(first.begin_request(RequestKind::Response));
         drop(first);
-        assert_eq!(all.inner.occupancy.lock().count, 2);
+        assert_eq!(connections.inner.occupancy.lock().count, 2);
         drop((second, third));
-        assert_eq!((all.inner.occupancy.lock().count, all.inner.open.get()), (0, 0));
+        assert_eq!((connections.inner.occupancy.lock().count, connections.inner.open.get()), (0, 0));
     }
 }

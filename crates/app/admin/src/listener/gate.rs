@@ -247,8 +247,8 @@ impl Gate {
     ) -> Option<Response<A>> {
         let rules = self.rules.load();
         if !rules.is_open {
-            let is_harmless = ALWAYS_OPEN_PATHS.contains(&request.uri().path());
-            return (!is_harmless).then(|| rejection(StatusCode::SERVICE_UNAVAILABLE));
+            let is_always_open = ALWAYS_OPEN_PATHS.contains(&request.uri().path());
+            return (!is_always_open).then(|| rejection(StatusCode::SERVICE_UNAVAILABLE));
         }
         if rules.tls.is_some() && !meets_tls_policy {
             return Some(rejection(StatusCode::BAD_REQUEST));
@@ -353,12 +353,12 @@ mod tests {
 
     #[test]
     fn invalid_credentials_and_tls_files_are_rejected() {
-        let error_of = |body: &str| {
+        let decode_error = |body: &str| {
             syntax::decode_str::<Arguments>(body, &syntax::Scope::new()).unwrap_err().to_string()
         };
         let empty = "auth {\nbasic {\nusername = \"a\"\npassword = \"\"\n}\n}";
-        assert!(error_of(empty).contains("password must not be empty"));
-        assert!(error_of("tls {\ncert_file = \"c\"\n}").contains("key_pem or key_file"));
+        assert!(decode_error(empty).contains("password must not be empty"));
+        assert!(decode_error("tls {\ncert_file = \"c\"\n}").contains("key_pem or key_file"));
         let tls = "tls {\ncert_file = \"/nowhere/c\"\nkey_file = \"/nowhere/k\"\n}";
         let arguments = syntax::decode_str(tls, &syntax::Scope::new()).unwrap();
         assert!(Gate::default().set(&arguments).unwrap_err().contains("/nowhere/c"));

@@ -3,7 +3,7 @@
 
 pub(crate) mod connection_limit;
 pub mod gate;
-pub(crate) mod traced;
+pub(crate) mod request_tracing;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ pub struct AccessControl {
     /// The rules of the `http` block.
     pub gate: Gate,
     /// Connections from the collector's own components, which are always allowed.
-    pub own: InternalConnections,
+    pub internal_connections: InternalConnections,
 }
 
 /// Serves connections until it is stopped.
@@ -100,7 +100,7 @@ impl Listener {
         loop {
             let accepted = tokio::select! {
                 accepted = socket.accept() => accepted,
-                () = stopping(&mut stop) => return Ok(()),
+                () = wait_for_stop(&mut stop) => return Ok(()),
             };
             match accepted {
                 Ok((stream, from)) => {
@@ -117,7 +117,7 @@ impl Listener {
                             tokio::task::yield_now().await;
                         }
                         // The connection is closed, and another may reuse its address.
-                        None => self.access.own.unregister(from),
+                        None => self.access.internal_connections.unregister(from),
                     }
                 }
                 Err(error) => {
@@ -139,12 +139,12 @@ impl Listener {
         permit: Arc<ConnectionPermit>,
         stop: watch::Receiver<bool>,
     ) {
-        let own = self.access.own.clone();
+        let internal_connections = self.access.internal_connections.clone();
         tokio::select! {
             () = self.serve_connection(stream, from, &permit, stop) => {}
             () = permit.evicted() => tracing::debug!(%from, "connection evicted at the connection limit"),
         }
-        own.unregister(from);
+        internal_connections.unregister(from);
     }
 
     async fn serve_connection(
@@ -158,7 +158,7 @@ impl Listener {
         let negotiation = tokio::time::timeout(HEADER_TIMEOUT, self.negotiate(stream, from));
         let negotiated = tokio::select! {
             negotiated = negotiation => negotiated,
-            () = stopping(&mut stop) => return,
+            () = wait_for_stop(&mut stop) => return,
         };
         match negotiated {
             Ok(Negotiated::Plain(stream)) => {
@@ -192,10 +192,11 @@ impl Listener {
         if byte[0] != TLS_HANDSHAKE {
             return Negotiated::Plain(stream);
         }
-        let Some((hello, config, uses_cluster_tls)) = self.hello(stream, from).await else {
+        let Some((read_client_hello, config, uses_cluster_tls)) = self.read_client_hello(stream, from).await
+        else {
             return Negotiated::Closed;
         };
-        match hello.into_stream(config).into_fallible().await {
+        match read_client_hello.into_stream(config).into_fallible().await {
             Ok(stream) => Negotiated::Tls(Box::new(stream), uses_cluster_tls),
             Err((error, stream)) => {
                 // Other failures usually come from tools that do not trust the cluster's CA. A peer logs its
@@ -213,21 +214,23 @@ impl Listener {
 
     /// Reads the ClientHello and selects the TLS configuration: the cluster's for peers, which offer only
     /// HTTP/2, and that of the `http` block for other clients.
-    async fn hello(
+    async fn read_client_hello(
         &self,
         stream: TcpStream,
         from: SocketAddr,
     ) -> Option<(StartHandshake<TcpStream>, Arc<rustls::ServerConfig>, bool)> {
-        let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await;
-        let hello = hello.inspect_err(|error| tracing::debug!(%from, %error, "TLS handshake failed")).ok()?;
-        let is_peer = hello.client_hello().alpn().is_some_and(|names| names.eq([b"h2"]));
+        let read_client_hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await;
+        let read_client_hello = read_client_hello
+            .inspect_err(|error| tracing::debug!(%from, %error, "TLS handshake failed"))
+            .ok()?;
+        let is_peer = read_client_hello.client_hello().alpn().is_some_and(|names| names.eq([b"h2"]));
         let block_config = self.access.gate.tls().filter(|_| !is_peer || self.tls.is_none());
         let uses_cluster_tls = block_config.is_none();
         let config = block_config.or_else(|| Some(self.tls.as_ref()?.server()));
         if config.is_none() {
             self.reject_tls(from, "it uses TLS, but this node does not have --cluster.enable-tls");
         }
-        Some((hello, config?, uses_cluster_tls))
+        Some((read_client_hello, config?, uses_cluster_tls))
     }
 
     fn reject_tls(&self, from: SocketAddr, cause: &str) {
@@ -260,7 +263,7 @@ impl Listener {
         tokio::pin!(serve_connection);
         let ended = tokio::select! {
             outcome = serve_connection.as_mut() => Some(outcome),
-            () = stopping(&mut stop) => None,
+            () = wait_for_stop(&mut stop) => None,
         };
         let outcome = match ended {
             Some(outcome) => outcome,
@@ -279,16 +282,17 @@ impl Listener {
             self.cluster.as_ref().filter(|_| cluster::is_cluster_path(request.uri().path()))
         {
             let response = cluster.serve(request);
-            let purpose =
+            let request_kind =
                 if response.status().is_success() { RequestKind::Stream } else { RequestKind::Response };
-            let guard = permit.begin_request(purpose);
+            let guard = permit.begin_request(request_kind);
             return response.map(|body| Body::new(GuardedBody::new(Body::new(body), guard)));
         }
         let from = request.extensions().get::<SocketAddr>();
-        let is_own = || from.is_some_and(|from| self.access.own.contains(*from));
+        let is_internal = || from.is_some_and(|from| self.access.internal_connections.contains(*from));
         let meets_tls_policy =
             request.extensions().get().is_some_and(|MeetsTlsPolicy(meets_tls_policy)| *meets_tls_policy);
-        if let Some(rejection) = self.access.gate.rejection(&request, meets_tls_policy).filter(|_| !is_own())
+        if let Some(rejection) =
+            self.access.gate.rejection(&request, meets_tls_policy).filter(|_| !is_internal())
         {
             return explain_unavailable(rejection);
         }
@@ -345,6 +349,6 @@ async fn linger(mut stream: TcpStream) {
 }
 
 /// Waits for the stop signal. A dropped sender counts as one.
-async fn stopping(stop: &mut watch::Receiver<bool>) {
+async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }

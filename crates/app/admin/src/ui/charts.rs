@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::page::UNEVEN;
+use super::page::OVERLOAD_RATIO;
 
 /// Draws a sparkline, scaled from 0 to the highest value.
 pub(super) fn sparkline(values: &[u64]) -> String {
@@ -24,7 +24,7 @@ pub(super) fn sparkline(values: &[u64]) -> String {
 /// Draws loads as bars up to twice the mean, which a line marks. One bar is horizontal, several are vertical.
 pub(super) fn load_bars(load_bars: &[f64]) -> String {
     let length = |load: f64| load.min(2.0) * 50.0;
-    let class = |load: f64| if load > UNEVEN { " class=\"over\"" } else { "" };
+    let class = |load: f64| if load > OVERLOAD_RATIO { " class=\"over\"" } else { "" };
     if let [load] = *load_bars {
         return format!(
             "<svg class=\"bar\" viewBox=\"0 0 100 8\" preserveAspectRatio=\"none\" aria-hidden=\"true\">\

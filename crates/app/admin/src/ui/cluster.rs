@@ -6,8 +6,8 @@ use cluster::ownership::Name;
 use cluster::{Cluster, Peer};
 
 use super::page::{
-    Control, Field, Form, Inline, Line, Page, Part, State, Table, UNEVEN, component, count, format_duration,
-    link, number, since, text, time_from_millis,
+    Control, Field, Form, Inline, Line, OVERLOAD_RATIO, Page, Part, State, Table, component, count,
+    format_duration, link, number, since, text, time_from_millis,
 };
 use super::query;
 use super::{PageRequest, partial_data_notes};
@@ -24,8 +24,8 @@ const MAX_LISTED_MOVES: usize = 20;
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let Some(cluster) = &api.cluster else {
         let command = "collector join --peers 10.0.0.1:12345,10.0.0.2:12345 config.alloy";
-        let more = vec![text("It scrapes all of its targets. To share them with other nodes, run:")];
-        let summary = Part::Summary { title: "Clustering is disabled".to_owned(), details: more };
+        let details = vec![text("It scrapes all of its targets. To share them with other nodes, run:")];
+        let summary = Part::Summary { title: "Clustering is disabled".to_owned(), details };
         return Page {
             title: "Standalone".to_owned(),
             parts: vec![summary, Part::Code("command", vec![text(command)])],
@@ -36,13 +36,13 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let ((stats, warnings), (moves, _)) = tokio::join!(figures::cluster_wide(api), moves::cluster_wide(api));
     let notes = Part::Notes(lost(api).into_iter().chain(partial_data_notes(warnings)).collect());
     let mut parts = vec![summary(&peers, &stats, mean), notes];
-    let find = Field {
+    let search_field = Field {
         name: "q",
         label: "Find a target",
         value: String::new(),
         control: Control::Search("address, label, job"),
     };
-    parts.push(Part::Form(Form { action: Some("/targets"), fields: vec![find], button: "Find" }));
+    parts.push(Part::Form(Form { action: Some("/targets"), fields: vec![search_field], button: "Find" }));
     let load_note = "Load is the cost that is balanced across nodes: 1 per sample plus 100 per scrape.";
     let load_note = Part::Text(vec![Inline::Muted(load_note.to_owned())]);
     parts.push(Part::Section("Nodes", vec![Part::Table(nodes(&peers, &stats, mean)), load_note]));
@@ -70,7 +70,7 @@ pub(super) fn lost(api: &Api) -> Vec<String> {
 fn summary(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Part {
     let busiest = peers.iter().max_by_key(|peer| peer.load);
     let max_ratio = busiest.map_or(0.0, |peer| peer.load as f64 / mean.max(1.0));
-    let evenness = if max_ratio > UNEVEN { "unevenly" } else { "evenly" };
+    let evenness = if max_ratio > OVERLOAD_RATIO { "unevenly" } else { "evenly" };
     let targets = stats.values().map(|node| node.shared as usize).sum();
     let title = match peers.len() {
         1 => "This is the only node in its cluster".to_owned(),
@@ -78,9 +78,9 @@ fn summary(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Pa
         nodes if targets == 0 => format!("{nodes} nodes, no clustered targets"),
         nodes => format!("{nodes} nodes share {} {evenness}", count(targets, "target")),
     };
-    let mut more = Vec::new();
+    let mut details = Vec::new();
     if let Some(busiest) = busiest.filter(|_| mean > 0.0 && peers.len() > 1) {
-        more.push(text(format!(
+        details.push(text(format!(
             "The busiest node, {}, has {max_ratio:.2} times the average load.",
             busiest.name
         )));
@@ -88,14 +88,15 @@ fn summary(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Pa
     let hashes: std::collections::BTreeSet<&str> =
         peers.iter().map(|peer| &*peer.config_hash).filter(|hash| !hash.is_empty()).collect();
     if hashes.len() > 1 {
-        more.push(vec![Inline::Alert(format!("The nodes run {} different configurations.", hashes.len()))]);
+        details
+            .push(vec![Inline::Alert(format!("The nodes run {} different configurations.", hashes.len()))]);
     }
     if peers.len() > LOAD_CHART_THRESHOLD {
-        more.push(vec![Inline::LoadBars(
+        details.push(vec![Inline::LoadBars(
             peers.iter().map(|peer| peer.load as f64 / mean.max(1.0)).collect(),
         )]);
     }
-    Part::Summary { title, details: more }
+    Part::Summary { title, details }
 }
 
 fn nodes(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Table {
@@ -105,16 +106,16 @@ fn nodes(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Tabl
             name.push(Inline::Muted(" this node".to_owned()));
         }
         let stats = stats.get(&peer.name);
-        let (mark, state) = match (stats, peer.state.to_string()) {
+        let (icon_state, state) = match (stats, peer.state.to_string()) {
             (None, _) => (State::Unknown, "no response".to_owned()),
             (_, state) if state == "participant" => (State::Healthy, state),
             (_, state) => (State::Unknown, state),
         };
         let load = peer.load as f64 / mean.max(1.0);
-        let clock = peer.clock_ahead_ms.map(|ahead| format!("{ahead:+} ms")).unwrap_or_default();
+        let clock_skew = peer.clock_ahead_ms.map(|ahead| format!("{ahead:+} ms")).unwrap_or_default();
         vec![
             name,
-            vec![Inline::StateIcon(mark), Inline::Text(state)],
+            vec![Inline::StateIcon(icon_state), Inline::Text(state)],
             text(stats.map(|node| number(node.targets)).unwrap_or_default()),
             match stats.map(|node| node.down) {
                 None => Line::new(),
@@ -128,10 +129,14 @@ fn nodes(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Tabl
             vec![Inline::LoadBars(vec![load])],
             text(stats.map(|node| format!("{} s", node.behind_seconds)).unwrap_or_default()),
             text(stats.map(|node| format!("{} MiB", number(node.memory_bytes >> 20))).unwrap_or_default()),
-            text(clock),
+            text(clock_skew),
             match stats.map_or(0, |node| node.in_other_zones) {
                 0 => text(&peer.zone),
-                others => text(format!("{}, {} in other zones", peer.zone, count(others as usize, "target"))),
+                other_zone_targets => text(format!(
+                    "{}, {} in other zones",
+                    peer.zone,
+                    count(other_zone_targets as usize, "target")
+                )),
             },
             vec![Inline::Code(peer.config_hash.chars().take(8).collect())],
             text(&peer.version),
@@ -163,21 +168,21 @@ fn nodes(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Tabl
 
 /// The last moves of targets between nodes.
 fn moves_table(moves: &[TargetMove]) -> Table {
-    let row = |one: &TargetMove| {
-        let missed = match (one.missed_scrapes, one.unknown) {
+    let row = |target_move: &TargetMove| {
+        let missed = match (target_move.missed_scrapes, target_move.unknown) {
             (0, 0) => "none".to_owned(),
             (missed, 0) => number(missed),
-            (_, unknown) if unknown == one.targets => "unknown".to_owned(),
+            (_, unknown) if unknown == target_move.targets => "unknown".to_owned(),
             (missed, unknown) => format!("{}, unknown for {}", number(missed), number(unknown)),
         };
         vec![
-            time_from_millis(one.at_ms).map(since).unwrap_or_default(),
-            text(number(one.targets)),
-            text(&one.from),
-            text(&one.to),
-            text(&one.why),
+            time_from_millis(target_move.at_ms).map(since).unwrap_or_default(),
+            text(number(target_move.targets)),
+            text(&target_move.from),
+            text(&target_move.to),
+            text(&target_move.why),
             text(missed),
-            vec![component(&one.component)],
+            vec![component(&target_move.component)],
         ]
     };
     Table {
@@ -213,8 +218,8 @@ async fn simulation(cluster: &Cluster, peers: &[Peer], request: &PageRequest) ->
     let mut parts = vec![Part::Form(form)];
     let remove: Vec<String> =
         request.query.iter().filter(|(name, _)| name == "remove").map(|(_, value)| value.clone()).collect();
-    let known: Vec<String> = peers.iter().map(|peer| peer.name.clone()).collect();
-    let add = match simulate::added_nodes(request.get("add"), &known) {
+    let node_names: Vec<String> = peers.iter().map(|peer| peer.name.clone()).collect();
+    let add = match simulate::added_nodes(request.get("add"), &node_names) {
         Ok(add) => add,
         Err(error) => {
             parts.push(Part::Text(vec![Inline::Alert(error)]));
@@ -235,7 +240,7 @@ async fn simulation(cluster: &Cluster, peers: &[Peer], request: &PageRequest) ->
         }
     };
     parts.push(Part::Text(text(format!("{} would move.", count(forecast.moves.len(), "target")))));
-    let side = |load: Option<&(usize, u64)>| match load {
+    let load_cells = |load: Option<&(usize, u64)>| match load {
         Some((targets, load)) => [number(*targets as u64), number(load / 60)],
         None => ["–".to_owned(), "–".to_owned()],
     };
@@ -243,8 +248,8 @@ async fn simulation(cluster: &Cluster, peers: &[Peer], request: &PageRequest) ->
     names.sort_unstable();
     names.dedup();
     let row = |name: &Name| {
-        let [targets, load] = side(forecast.before.get(name));
-        let [targets_after, load_after] = side(forecast.after.get(name));
+        let [targets, load] = load_cells(forecast.before.get(name));
+        let [targets_after, load_after] = load_cells(forecast.after.get(name));
         vec![text(name.to_string()), text(targets), text(targets_after), text(load), text(load_after)]
     };
     parts.push(Part::Table(Table {

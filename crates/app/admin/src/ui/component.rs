@@ -20,7 +20,7 @@ const MAX_LINES: usize = 200;
 /// The maximum number of links to a component's module graphs.
 const MAX_GRAPHS: usize = 20;
 /// The number of log lines on the page.
-const LOG_LINES: usize = 20;
+const MAX_LOG_LINES: usize = 20;
 
 pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
     if let Some(location) = value::parse_path(id) {
@@ -34,9 +34,13 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
     let id = &*owning_component;
     let component = api.controller.component(id).await?;
     let info = &component.info;
-    let ((mut problems, warnings), scraped) = tokio::join!(problems::cluster_wide(api), scraped(api, id));
-    problems.retain(|one| {
-        one.component.as_deref().is_some_and(|of| is_same_or_subcomponent(domain_without_rank(of), id))
+    let ((mut problems, warnings), targets_section) =
+        tokio::join!(problems::cluster_wide(api), targets_section(api, id));
+    problems.retain(|problem| {
+        problem
+            .component
+            .as_deref()
+            .is_some_and(|component_id| is_same_or_subcomponent(domain_without_rank(component_id), id))
     });
     let affects_this_node =
         problems.iter().flat_map(|problem| &problem.nodes).any(|node| **node == *api.name);
@@ -45,14 +49,14 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
     if !component.original.is_empty() {
         left.push(Part::Section("Source", vec![Part::Code("original", source::lines(&component))]));
     }
-    left.extend(scraped);
+    left.extend(targets_section);
     let endpoints = overview::endpoints(api, Some(id));
     if !endpoints.rows.is_empty() {
         left.push(Part::Section("Destinations", vec![Part::Table(endpoints)]));
     }
-    let all = api.controller.components();
-    left.extend(inside(&all, &info.modules));
-    left.extend(connections(&all, info));
+    let components = api.controller.components();
+    left.extend(nested_components(&components, &info.modules));
+    left.extend(connections(&components, info));
     let mut right = Vec::new();
     for (title, location, body) in [
         ("Arguments", "arguments", &component.arguments),
@@ -60,11 +64,11 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
         ("Debug info", "debug", &component.debug_info),
     ] {
         if !body.is_empty() {
-            right.push(Part::Section(title, body_of(id, location, body)));
+            right.push(Part::Section(title, render_body(id, location, body)));
         }
     }
-    let mut log = vec![Part::Table(log_table(&entries, LOG_LINES))];
-    if entries.len() > LOG_LINES {
+    let mut log = vec![Part::Table(log_table(&entries, MAX_LOG_LINES))];
+    if entries.len() > MAX_LOG_LINES {
         log.push(Part::Text(vec![link(format!("/component/{id}/log"), "More lines")]));
     }
     left.push(Part::Section("Log", log));
@@ -83,31 +87,31 @@ fn summary(api: &Api, component: &ComponentDetail, has_problems: bool, entries: 
         State::Healthy if has_problems => State::Degraded,
         state => state,
     };
-    let on = if api.cluster.is_some() { format!(" on {}", api.name) } else { String::new() };
+    let node_suffix = if api.cluster.is_some() { format!(" on {}", api.name) } else { String::new() };
     let mut health = page::state(state);
-    health.push(Inline::Text(format!("{on} since ")));
+    health.push(Inline::Text(format!("{node_suffix} since ")));
     health.extend(page::since(info.health.since));
     health.push(Inline::Text(format!(": {}", info.health.message)));
-    let mut more = vec![health];
+    let mut details = vec![health];
     if state == State::Healthy
         && let Some(last) = entries.iter().find(|entry| is_warning_or_error(entry))
     {
         let (before, error) = ("Last error at ".to_owned(), format!(": {}", last.text));
-        more.push(vec![Inline::Text(before), Inline::Time(last.at), Inline::Text(error)]);
+        details.push(vec![Inline::Text(before), Inline::Time(last.at), Inline::Text(error)]);
     }
     let mut location = vec![Inline::Text("Declared in ".to_owned()), Inline::Code(info.location.clone())];
     if !info.module_id.is_empty() {
         location
             .extend([Inline::Text(", inside ".to_owned()), page::component(graph::owner(&info.module_id))]);
     }
-    more.push(location);
-    more.extend(component.definition.as_ref().map(definition_line));
-    more.push(links(info));
-    Part::Summary { title: info.id.clone(), details: more }
+    details.push(location);
+    details.extend(component.definition.as_ref().map(definition_line));
+    details.push(links(info));
+    Part::Summary { title: info.id.clone(), details }
 }
 
 /// Summarizes a scraping component's targets on all nodes.
-async fn scraped(api: &Api, id: &str) -> Option<Part> {
+async fn targets_section(api: &Api, id: &str) -> Option<Part> {
     api.targets.pools().iter().find(|pool| is_same_or_subcomponent(domain_without_rank(&pool.pool), id))?;
     let (listing, _) =
         listing::cluster_wide(api, &TargetFilter { pool: id.to_owned(), ..TargetFilter::default() }).await;
@@ -130,7 +134,7 @@ fn links(ComponentInfo { id, name, modules, live_debugging, .. }: &ComponentInfo
         modules.is_empty().then(|| link(format!("/reference/{name}"), format!("Reference for {name}"))),
         Some(link(format!("/api/v0/web/components/{id}"), "View as JSON")),
     ];
-    page::joined(links.into_iter().flatten(), " · ")
+    page::join_inlines(links.into_iter().flatten(), " · ")
 }
 
 /// Describes the origin and version of a custom component's definition.
@@ -146,14 +150,14 @@ pub(super) fn definition_line(
 }
 
 /// Lists the components inside a custom component or `foreach`, with links to their graphs.
-fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
+fn nested_components(components: &[ComponentInfo], modules: &[String]) -> Option<Part> {
     if modules.is_empty() {
         return None;
     }
     let module_ids: HashSet<&String> = modules.iter().collect();
-    let mut inside: Vec<_> =
-        all.iter().filter(|component| module_ids.contains(&component.module_id)).collect();
-    inside.sort_by_key(|component| State::from(&component.health));
+    let mut nested_components: Vec<_> =
+        components.iter().filter(|component| module_ids.contains(&component.module_id)).collect();
+    nested_components.sort_by_key(|component| State::from(&component.health));
     let row = |component: &ComponentInfo| {
         let state = page::state(State::from(&component.health));
         vec![vec![page::component(&component.id)], state, page::text(&component.health.message)]
@@ -161,7 +165,7 @@ fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
     let table = Table {
         id: "inside",
         columns: &["Component", "State", "Message"],
-        rows: inside.into_iter().map(row).collect(),
+        rows: nested_components.into_iter().map(row).collect(),
         empty: page::text("No nested components."),
     };
     let graphs = modules.iter().take(MAX_GRAPHS).map(|module| {
@@ -173,8 +177,10 @@ fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
 
 /// The component that an ID belongs to.
 fn owning_component(api: &Api, id: &str) -> Option<String> {
-    let all = api.controller.components().into_iter().map(|component| component.id);
-    all.filter(|known| is_same_or_subcomponent(domain_without_rank(id), known)).max_by_key(String::len)
+    let components = api.controller.components().into_iter().map(|component| component.id);
+    components
+        .filter(|candidate| is_same_or_subcomponent(domain_without_rank(id), candidate))
+        .max_by_key(String::len)
 }
 
 /// `/component/{id}/log`: all retained log lines.
@@ -185,8 +191,8 @@ fn log(api: &Api, id: &str) -> Option<Page> {
     Some(Page { title: id.to_owned(), parts: vec![summary, Part::Table(log_table(&entries, entries.len()))] })
 }
 
-fn is_warning_or_error(entries: &LogEntry) -> bool {
-    ["warn", "error"].contains(&entries.level)
+fn is_warning_or_error(entry: &LogEntry) -> bool {
+    ["warn", "error"].contains(&entry.level)
 }
 
 /// The last lines of the log.
@@ -208,30 +214,33 @@ fn log_table(entries: &[LogEntry], max: usize) -> Table {
 }
 
 /// Lists the components connected to this one, if there are any.
-fn connections(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
-    let from = all.iter().filter(|other| other.data_flow_edges_to.contains(&info.id));
-    let from: Vec<String> = from.map(|other| other.id.clone()).collect();
+fn connections(components: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
+    let sources = components.iter().filter(|other| other.data_flow_edges_to.contains(&info.id));
+    let sources: Vec<String> = sources.map(|other| other.id.clone()).collect();
     let lists = [
-        ("Receives data from", &from),
+        ("Receives data from", &sources),
         ("Sends data to", &info.data_flow_edges_to),
         ("References", &info.references_to),
         ("Referenced by", &info.referenced_by),
     ];
     let line = |(name, ids): (&str, &Vec<String>)| {
-        (name.to_owned(), page::joined(ids.iter().map(|id| page::component(id)), ", "))
+        (name.to_owned(), page::join_inlines(ids.iter().map(|id| page::component(id)), ", "))
     };
     let list: Vec<_> = lists.into_iter().filter(|(_, ids)| !ids.is_empty()).map(line).collect();
     (!list.is_empty()).then(|| Part::Section("Connections", vec![Part::List("neighbours", list)]))
 }
 
 /// Renders statements, and links to long lists instead of including them.
-fn body_of(id: &str, location: &'static str, body: &[Statement]) -> Vec<Part> {
+fn render_body(id: &str, location: &'static str, body: &[Statement]) -> Vec<Part> {
     let has_pages = location != "debug";
-    let short: Vec<Statement> =
-        body.iter().filter(|one| !has_pages || value::long_list(one).is_none()).cloned().collect();
+    let inline_statements: Vec<Statement> = body
+        .iter()
+        .filter(|statement| !has_pages || value::long_list(statement).is_none())
+        .cloned()
+        .collect();
     let mut parts = Vec::new();
-    if !short.is_empty() {
-        parts.push(Part::Code(location, lines(&short).into_iter().map(page::text).collect()));
+    if !inline_statements.is_empty() {
+        parts.push(Part::Code(location, lines(&inline_statements).into_iter().map(page::text).collect()));
     }
     for (name, elements) in body.iter().filter(|_| has_pages).filter_map(value::long_list) {
         let text = format!("{name}: {}", page::count(elements.len(), "element"));

@@ -9,7 +9,7 @@ use std::convert::Infallible;
 
 use super::html::{Escaped, timestamp};
 use super::page::{self, Control, Field, Form, Inline, Page, Part, Table, link, text};
-use super::{PageRequest, bounds, live};
+use super::{PageRequest, live, truncation};
 use crate::Api;
 use crate::api::origin;
 use crate::api::watch::{self, DebugEvent, DebugQuery};
@@ -23,7 +23,7 @@ pub(super) fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
     }
     let component = api.controller.components().into_iter().find(|component| component.id == id)?;
     let paragraph = |text: &str| vec![page::text(text)];
-    let (more, parts) = if !component.live_debugging {
+    let (details, parts) = if !component.live_debugging {
         (paragraph("This component does not support live debugging: no data passes through it."), vec![])
     } else if watch::is_enabled(api, &request.host) {
         let stream = Part::Stream { rows: MAX_ROWS };
@@ -34,14 +34,18 @@ pub(super) fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
         }
         (paragraph("Shows up to 20 items per second, newest first."), vec![Part::Form(form), stream])
     } else {
-        let switch = watch::ENABLE_SNIPPET.lines().map(text).collect();
+        let snippet = watch::ENABLE_SNIPPET.lines().map(text).collect();
         let explanation = "Live debugging exposes telemetry data, and this page is reachable from other machines. To \
              enable it, add this to the configuration:";
-        (paragraph(explanation), vec![Part::Code("switch", switch)])
+        (paragraph(explanation), vec![Part::Code("switch", snippet)])
     };
-    let mut more = more;
-    more.push(vec![page::component(id), Inline::Text(" · ".to_owned()), link("/debug", "Other components")]);
-    let summary = Part::Summary { title: format!("Live data of {id}"), details: more };
+    let mut details = details;
+    details.push(vec![
+        page::component(id),
+        Inline::Text(" · ".to_owned()),
+        link("/debug", "Other components"),
+    ]);
+    let summary = Part::Summary { title: format!("Live data of {id}"), details };
     Some(Page { title: id.to_owned(), parts: std::iter::once(summary).chain(parts).collect() })
 }
 
@@ -66,8 +70,8 @@ fn component_list(api: &Api) -> Page {
         rows: debuggable.iter().map(row).collect(),
         empty: text("No component supports live debugging."),
     };
-    let more = vec![text("See the data that passes through a component in real time.")];
-    let summary = Part::Summary { title: "Select a component".to_owned(), details: more };
+    let details = vec![text("See the data that passes through a component in real time.")];
+    let summary = Part::Summary { title: "Select a component".to_owned(), details };
     Page { title: "Live debugging".to_owned(), parts: vec![summary, Part::Table(table)] }
 }
 
@@ -75,25 +79,25 @@ fn filter(request: &PageRequest) -> Form {
     let choices = [("", "all items"), ("changed", "changed items"), ("dropped", "dropped items")];
     let choices = choices.map(|(value, text)| (value.to_owned(), text.to_owned())).into();
     let value = |name| request.get(name).to_owned();
-    let example = Control::Search("text, or a label like job=cart");
+    let search_box = Control::Search("text, or a label like job=cart");
     Form {
         action: None,
         button: "Filter",
         fields: vec![
-            Field { name: "q", label: "Contains", value: value("q"), control: example },
+            Field { name: "q", label: "Contains", value: value("q"), control: search_box },
             Field { name: "show", label: "Show", value: value("show"), control: Control::Select(choices) },
         ],
     }
 }
 
-/// Streams items as HTML rows if `is_page` is set, and otherwise as lines of text.
-pub(super) fn stream(api: &Api, id: &str, request: &PageRequest, is_page: bool) -> Response {
+/// Streams items as HTML rows if `as_html` is set, and otherwise as lines of text.
+pub(super) fn stream(api: &Api, id: &str, request: &PageRequest, as_html: bool) -> Response {
     let event =
         match watch::watch(api, id, DebugQuery::new(request.get("q"), request.get("show")), &request.host) {
             Ok(event) => event,
-            Err(rejected) => return rejected.into_response(),
+            Err(rejection) => return rejection.into_response(),
         };
-    if !is_page {
+    if !as_html {
         let lines = event.map(|event| {
             format!("{} {}\n", timestamp(event.at), super::text::sanitize(&watch::line(&event)))
         });
@@ -109,13 +113,13 @@ fn format_item(item: &model::Item) -> String {
     if let Some(labels) = text.strip_suffix(&item.text).filter(|labels| labels.starts_with('{')) {
         text = format!("{} {}", item.text, labels.trim_end());
     }
-    bounds::text(&mut text, bounds::MAX_TEXT);
+    truncation::text(&mut text, truncation::MAX_TEXT_BYTES);
     text
 }
 
 /// Renders an expandable row.
 fn row(event: &DebugEvent) -> String {
-    let (index, outcome) = (timestamp(event.at), watch::outcome(&event.observation));
+    let (time, outcome) = (timestamp(event.at), watch::outcome(&event.observation));
     let class = match outcome {
         "dropped" => "t-warning",
         "changed" => "",
@@ -125,14 +129,14 @@ fn row(event: &DebugEvent) -> String {
     let outputs = event.observation.output.iter().flatten();
     let summary_text = input.or(outputs.clone().next()).map(format_item).unwrap_or_default();
     let mut out = format!(
-        "<details><summary><span class=\"soft\"><time datetime=\"{index}\">{}</time></span><span class=\"{class}\">{outcome}</span>\
+        "<details><summary><span class=\"soft\"><time datetime=\"{time}\">{}</time></span><span class=\"{class}\">{outcome}</span>\
          <span>{}</span></summary><ol class=\"steps\">",
-        index.get(11..19).unwrap_or_default(),
+        time.get(11..19).unwrap_or_default(),
         Escaped(&summary_text),
     );
     event.steps.iter().for_each(|step| write_step(step, &mut out));
-    if let Some(by) = &event.observation.dropped_by {
-        let _ = write!(out, "<li><span></span><div><b>dropped</b> by {}</div></li>", Escaped(by));
+    if let Some(dropped_by) = &event.observation.dropped_by {
+        let _ = write!(out, "<li><span></span><div><b>dropped</b> by {}</div></li>", Escaped(dropped_by));
     }
     for outputs in outputs.filter(|outputs| input.is_some() && Some(*outputs) != input) {
         let _ = write!(

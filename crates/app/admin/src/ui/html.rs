@@ -65,11 +65,11 @@ pub fn render(page: &Page, frame: &PageFrame<'_>) -> String {
     }
     let _ = write!(out, "</nav>{}</header><main id=\"main\" tabindex=\"-1\">", health(frame));
     page.parts.iter().for_each(|part| writer.part(part, &mut out));
-    let tables = tables(&page.parts);
+    let copyable_ids = copyable_ids(&page.parts);
     let _ = write!(
         out,
         "<p class=\"take\"><button type=\"button\" data-copy=\"{}\">Copy as text</button><code>{}</code></p></main><footer>",
-        tables.join(" "),
+        copyable_ids.join(" "),
         Escaped(&frame.command)
     );
     for line in &frame.footer {
@@ -84,13 +84,13 @@ pub fn render(page: &Page, frame: &PageFrame<'_>) -> String {
 }
 
 /// Returns the IDs of the parts that can be copied as text.
-fn tables(parts: &[Part]) -> Vec<&'static str> {
+fn copyable_ids(parts: &[Part]) -> Vec<&'static str> {
     let collect = |part: &Part| match part {
         Part::Table(table) => vec![table.id],
         Part::Code(id, _) => vec![*id],
         Part::Stream { .. } => vec!["stream"],
-        Part::Section(_, parts) | Part::Columns(parts) => tables(parts),
-        Part::Split(halves) => halves.iter().flat_map(|half| tables(half)).collect(),
+        Part::Section(_, parts) | Part::Columns(parts) => copyable_ids(parts),
+        Part::Split(halves) => halves.iter().flat_map(|half| copyable_ids(half)).collect(),
         _ => Vec::new(),
     };
     parts.iter().flat_map(collect).collect()
@@ -98,7 +98,7 @@ fn tables(parts: &[Part]) -> Vec<&'static str> {
 
 /// Renders the parts that update live, with their IDs.
 pub fn regions(page: &Page, frame: &PageFrame<'_>) -> Vec<(&'static str, String)> {
-    fn collect(part: &Part, writer: &HtmlWriter<'_>, found: &mut Vec<(&'static str, String)>) {
+    fn collect(part: &Part, writer: &HtmlWriter<'_>, regions_html: &mut Vec<(&'static str, String)>) {
         let id = match part {
             Part::Summary { .. } => "answer",
             Part::Problems(..) => "problems",
@@ -107,20 +107,20 @@ pub fn regions(page: &Page, frame: &PageFrame<'_>) -> Vec<(&'static str, String)
             Part::Table(table) => table.id,
             Part::List(id, _) => id,
             Part::Section(_, parts) | Part::Columns(parts) => {
-                return parts.iter().for_each(|part| collect(part, writer, found));
+                return parts.iter().for_each(|part| collect(part, writer, regions_html));
             }
             Part::Split(halves) => {
-                return halves.iter().flatten().for_each(|part| collect(part, writer, found));
+                return halves.iter().flatten().for_each(|part| collect(part, writer, regions_html));
             }
             _ => return,
         };
         let mut html = String::new();
         writer.part(part, &mut html);
-        found.push((id, html));
+        regions_html.push((id, html));
     }
-    let mut found = vec![("health", health(frame))];
-    page.parts.iter().for_each(|part| collect(part, &HtmlWriter { base: frame.base }, &mut found));
-    found
+    let mut regions_html = vec![("health", health(frame))];
+    page.parts.iter().for_each(|part| collect(part, &HtmlWriter { base: frame.base }, &mut regions_html));
+    regions_html
 }
 
 /// Renders this node's health for the page header.
@@ -132,19 +132,19 @@ fn health(frame: &PageFrame<'_>) -> String {
         [(State::Unhealthy, failures, "failure"), (State::Degraded, warnings, "warning")]
     {
         if number > 0 {
-            let end = if number == 1 { "" } else { "s" };
-            let _ = write!(out, "{}{number}<span> {noun}{end}</span>", mark(state));
+            let plural_suffix = if number == 1 { "" } else { "s" };
+            let _ = write!(out, "{}{number}<span> {noun}{plural_suffix}</span>", state_icon(state));
         }
     }
     if frame.problem_counts == (0, 0) {
-        let _ = write!(out, "{}this node is healthy", mark(State::Healthy));
+        let _ = write!(out, "{}this node is healthy", state_icon(State::Healthy));
     } else {
         out.push_str("<span> on this node</span>");
     }
     out + "</a></p>"
 }
 
-fn mark(state: State) -> String {
+fn state_icon(state: State) -> String {
     let class = if state == State::Degraded { "warning" } else { state.name() };
     format!("<i class=\"h {class}\"></i>")
 }
@@ -187,10 +187,10 @@ fn cell_class(cell: &[Inline]) -> &'static str {
 }
 
 /// Whether a cell needs its column's name when rows are laid out as paragraphs. A lone number or word does.
-fn needs_name(cell: &[Inline], column: &Column) -> bool {
+fn needs_label(cell: &[Inline], column: &Column) -> bool {
     let is_word =
         matches!(cell, [Inline::Text(text) | Inline::Code(text)] if text.len() <= MAX_UNWRAPPED_LEN);
-    column.is_number
+    column.is_numeric
         || (is_word && column.index > 0 && (1..=2).contains(&column.heading.split_whitespace().count()))
 }
 
@@ -215,9 +215,9 @@ impl HtmlWriter<'_> {
                     let class = if *is_code { " class=\"id wrap\"" } else { "" };
                     write!(out, "<a href=\"{}\"{class}>{}</a>", self.href(to), Escaped(text))
                 }
-                Inline::StateIcon(state) => write!(out, "{}", mark(*state)),
+                Inline::StateIcon(state) => write!(out, "{}", state_icon(*state)),
                 Inline::Time(time) => {
-                    let part = if time.elapsed().is_ok_and(|ago| ago > DAY) { 0..10 } else { 11..16 };
+                    let part = if time.elapsed().is_ok_and(|age| age > DAY) { 0..10 } else { 11..16 };
                     let time = timestamp(*time);
                     write!(out, "<time datetime=\"{time}\">{}</time>", time.get(part).unwrap_or_default())
                 }
@@ -230,13 +230,13 @@ impl HtmlWriter<'_> {
 
     fn part(&self, part: &Part, out: &mut String) {
         let _ = match part {
-            Part::Summary { title, details: more } => {
+            Part::Summary { title, details } => {
                 let _ = write!(
                     out,
                     "<div class=\"answer\" id=\"answer\" data-live><h1 class=\"wrap\">{}</h1>",
                     Escaped(title)
                 );
-                for line in more {
+                for line in details {
                     let _ = write!(out, "<p>{}</p>", self.line(line));
                 }
                 write!(out, "</div>")
@@ -251,13 +251,13 @@ impl HtmlWriter<'_> {
             Part::Pages(line) => {
                 write!(out, "<p class=\"pages\" id=\"pages\" data-live>{}</p>", self.line(line))
             }
-            Part::Problems(problems, rest) => {
+            Part::Problems(problems, omitted) => {
                 out.push_str("<ol class=\"problems\" id=\"problems\" data-live>");
                 problems.iter().for_each(|problem| self.problem(problem, out));
-                if *rest > 0 {
-                    let (all, rest) = (self.href(ALL_PROBLEMS), count(*rest, "more problem"));
+                if *omitted > 0 {
+                    let (all, omitted) = (self.href(ALL_PROBLEMS), count(*omitted, "more problem"));
                     let _ =
-                        write!(out, "<li class=\"warning\"><p>And <a href=\"{all}\">{rest}</a>.</p></li>");
+                        write!(out, "<li class=\"warning\"><p>And <a href=\"{all}\">{omitted}</a>.</p></li>");
                 }
                 write!(out, "</ol>")
             }
@@ -324,32 +324,24 @@ impl HtmlWriter<'_> {
     }
 
     fn problem(&self, problem: &ProblemView, out: &mut String) {
-        let ProblemView {
-            state,
-            title: what,
-            subject: on,
-            error: why,
-            since,
-            impact: meanwhile,
-            advice,
-            details_link: see,
-        } = problem;
+        let ProblemView { state, title, subject, error, since, impact, advice, details_link } = problem;
         let class = if *state == State::Degraded { "warning" } else { "unhealthy" };
         let _ = write!(
             out,
             "<li class=\"{class}\"><div class=\"what\"><h3>{}{}</h3><p>{}</p><p class=\"wrap why\">{}</p></div><p>{}</p><div>{}{}</div></li>",
-            mark(*state),
-            Escaped(what),
-            self.line(on),
-            Escaped(why),
+            state_icon(*state),
+            Escaped(title),
+            self.line(subject),
+            Escaped(error),
             since.map(|time| format!("since {}", self.line(&super::page::since(time)))).unwrap_or_default(),
-            [meanwhile, advice]
+            [impact, advice]
                 .into_iter()
-                .filter(|more| !more.is_empty())
-                .map(|more| format!("<p>{}</p>", Escaped(more)))
+                .filter(|paragraph| !paragraph.is_empty())
+                .map(|paragraph| format!("<p>{}</p>", Escaped(paragraph)))
                 .collect::<String>(),
-            see.as_ref()
-                .map(|see| format!("<p>{}</p>", self.line(std::slice::from_ref(see))))
+            details_link
+                .as_ref()
+                .map(|details_link| format!("<p>{}</p>", self.line(std::slice::from_ref(details_link))))
                 .unwrap_or_default(),
         );
     }
@@ -364,18 +356,18 @@ impl HtmlWriter<'_> {
             if is_hidden { " hidden" } else { "" }
         );
         let columns = table.visible_columns();
-        let extra = |column: &Column| if column.is_extra { " extra" } else { "" };
+        let extra = |column: &Column| if column.is_optional { " extra" } else { "" };
         for column in &columns {
-            let class = if column.is_number { "n" } else { "" };
+            let class = if column.is_numeric { "n" } else { "" };
             let _ = write!(out, "<th class=\"{class}{}\">{}", extra(column), column.heading);
         }
         out.push_str("</thead><tbody>");
         for row in &table.rows {
             out.push_str("<tr>");
             for (column, cell) in columns.iter().filter_map(|column| Some((column, row.get(column.index)?))) {
-                let class = if column.is_number { "n" } else { cell_class(cell) };
+                let class = if column.is_numeric { "n" } else { cell_class(cell) };
                 let _ = write!(out, "<td class=\"{class}{}\"", extra(column));
-                if needs_name(cell, column) {
+                if needs_label(cell, column) {
                     let _ = write!(out, " data-l=\"{}\"", column.heading.to_lowercase());
                 }
                 let _ = write!(out, ">{}", self.line(cell));

@@ -82,7 +82,7 @@ impl Viewer {
             let rates = (request.path == "/graph").then(|| graph::live_updates(&api));
             (html::regions(&page, &frame(&api, &base, &request.path, String::new())), rates)
         };
-        let (regions, rates) = run_on_data_runtime(&self.api.data, regions).await?;
+        let (regions, rates) = run_on_data_runtime(&self.api.data_runtime, regions).await?;
         let viewers = (MAX_VIEWERS - VIEWERS.available_permits()) as u32;
         self.interval = (started.elapsed() * TIME_BUDGET_DIVISOR * viewers).clamp(MIN_INTERVAL, MAX_INTERVAL);
         let mut events = Vec::new();

@@ -1,7 +1,6 @@
 //! The web UI. Each URL has three representations: HTML for browsers, text for `curl`, and live updates for
 //! an `EventSource` (`docs/development/adr/0019-pages-are-data.md`).
 
-mod bounds;
 mod charts;
 mod cluster;
 mod component;
@@ -14,11 +13,12 @@ mod overview;
 mod page;
 mod reference;
 #[cfg(test)]
-mod size;
+mod size_tests;
 mod source;
 mod target;
 mod targets;
 mod text;
+mod truncation;
 mod value;
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -71,7 +71,7 @@ struct PageRequest {
 
 impl PageRequest {
     fn new(uri: &Uri, base: &str) -> Self {
-        let path = decoded(uri.path().strip_prefix(base).unwrap_or_default());
+        let path = percent_decode(uri.path().strip_prefix(base).unwrap_or_default());
         let query = url::form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
         Self {
             base: base.to_owned(),
@@ -83,19 +83,19 @@ impl PageRequest {
 
     /// A value of the query; empty if it has none.
     fn get(&self, name: &str) -> &str {
-        self.query.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
+        self.query.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value)
     }
 
     /// Returns the URL of this page with one query parameter changed and pagination reset.
     fn with(&self, name: &str, value: &str) -> String {
-        let others = self.query.iter().filter(|(known, _)| known != name && known != "page");
-        let all = others.map(|(name, value)| (&**name, &**value)).chain([(name, value)]);
+        let other_parameters = self.query.iter().filter(|(key, _)| key != name && key != "page");
+        let all = other_parameters.map(|(name, value)| (&**name, &**value)).chain([(name, value)]);
         query(&self.path, all)
     }
 }
 
 /// Percent-decodes a path. Component labels may contain any letters.
-fn decoded(path: &str) -> String {
+fn percent_decode(path: &str) -> String {
     let mut bytes = Vec::with_capacity(path.len());
     let mut rest = path.as_bytes();
     while let [first, after @ ..] = rest {
@@ -171,14 +171,16 @@ fn redirect_target(path: &str) -> Option<String> {
             Some(id) => Some(format!("/component/remotecfg/{id}")),
             None => Some(query("/graph", [("module", "remotecfg")])),
         },
-        ("graph", module) if !module.is_empty() => Some(query("/graph", [("module", &*decoded(module))])),
+        ("graph", module) if !module.is_empty() => {
+            Some(query("/graph", [("module", &*percent_decode(module))]))
+        }
         _ => None,
     }
 }
 
 /// Serves a page. Rendering runs off the control runtime.
 async fn serve_page(api: Api, base: Arc<str>, uri: Uri, headers: HeaderMap) -> Response {
-    let request = PageRequest { host: watch::host_of(&headers, &uri), ..PageRequest::new(&uri, &base) };
+    let request = PageRequest { host: watch::request_host(&headers, &uri), ..PageRequest::new(&uri, &base) };
     if let Some(to) = redirect_target(&request.path) {
         return (StatusCode::FOUND, [(LOCATION, format!("{base}{to}"))]).into_response();
     }
@@ -193,7 +195,7 @@ async fn serve_page(api: Api, base: Arc<str>, uri: Uri, headers: HeaderMap) -> R
     if is_live {
         return live::stream(api, base, request);
     }
-    let (data, request_headers) = (api.data.clone(), headers);
+    let (data, request_headers) = (api.data_runtime.clone(), headers);
     let response = async move {
         let peer_timeout = if accept.contains("text/html") || request.path == "/" {
             PAGE_PEER_TIMEOUT
@@ -228,8 +230,8 @@ async fn serve_page(api: Api, base: Arc<str>, uri: Uri, headers: HeaderMap) -> R
 
 /// Returns a `curl` command for the page's text form, safe to paste into a shell.
 fn curl_command(uri: &Uri, host: &str) -> String {
-    let is_plain = |char: char| char.is_ascii_alphanumeric() || ".:_-[]".contains(char);
-    let host = if host.chars().all(is_plain) { host } else { "127.0.0.1:12345" };
+    let is_safe = |char: char| char.is_ascii_alphanumeric() || ".:_-[]".contains(char);
+    let host = if host.chars().all(is_safe) { host } else { "127.0.0.1:12345" };
     let path = uri.path_and_query().map_or("/", |path| path.as_str()).replace('\'', "%27");
     format!("curl '{}://{host}{path}'", uri.scheme_str().unwrap_or("http"))
 }
@@ -251,15 +253,15 @@ async fn page(api: &Api, request: &PageRequest, peer_timeout: Duration) -> Optio
         ("reference", name) => reference::page(api, name, request),
         _ => None,
     }?;
-    bounds::truncate_parts(&mut page.parts);
+    truncation::truncate_parts(&mut page.parts);
     Some(page)
 }
 
 /// The page for a missing or removed resource.
 fn not_found_page() -> Page {
     let explanation = "The configuration may have changed, or the target may no longer exist. ";
-    let more = vec![vec![Inline::Text(explanation.to_owned()), link("/", "Back to the overview")]];
-    let summary = Part::Summary { title: "Page not found".to_owned(), details: more };
+    let details = vec![vec![Inline::Text(explanation.to_owned()), link("/", "Back to the overview")]];
+    let summary = Part::Summary { title: "Page not found".to_owned(), details };
     Page { title: "Not found".to_owned(), parts: vec![summary] }
 }
 
@@ -307,7 +309,7 @@ mod tests {
         assert_eq!((&*request.path, request.get("q"), request.get("job")), ("/targets", "a&b", ""));
         assert_eq!(request.with("page", "4"), "/targets?q=a%26b&page=4");
         assert_eq!(request.with("job", "x"), "/targets?q=a%26b&job=x", "changing a filter resets the page");
-        assert_eq!(decoded("/gr%C3%B6%C3%9Fe%2"), "/größe%2");
+        assert_eq!(percent_decode("/gr%C3%B6%C3%9Fe%2"), "/größe%2");
         assert_eq!(PageRequest::new(&"/x".parse().unwrap(), "/x").path, "/");
     }
 
@@ -337,21 +339,21 @@ mod tests {
 
     #[test]
     fn untrusted_text_is_escaped() {
-        let hostile = "<script>alert('x')</script>\u{1b}[2J\nline";
+        let untrusted = "<script>alert('x')</script>\u{1b}[2J\nline";
         let table = page::Table {
             id: "t",
             columns: &["Name", "Count#"],
-            rows: vec![vec![vec![Inline::Code(hostile.to_owned())], page::text("7")]],
+            rows: vec![vec![vec![Inline::Code(untrusted.to_owned())], page::text("7")]],
             ..page::Table::default()
         };
-        let response = Part::Summary { title: hostile.to_owned(), details: Vec::new() };
-        let page = Page { title: hostile.to_owned(), parts: vec![response, Part::Table(table)] };
+        let response = Part::Summary { title: untrusted.to_owned(), details: Vec::new() };
+        let page = Page { title: untrusted.to_owned(), parts: vec![response, Part::Table(table)] };
         let frame = PageFrame {
             base: "/x",
             path: "/",
-            name: hostile,
-            footer: vec![page::text(hostile)],
-            command: hostile.to_owned(),
+            name: untrusted,
+            footer: vec![page::text(untrusted)],
+            command: untrusted.to_owned(),
             problem_counts: (1, 0),
             assets: "0",
         };

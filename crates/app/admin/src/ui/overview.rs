@@ -40,8 +40,8 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let is_partial = !warnings.is_empty() || !lost.is_empty();
     let summary = match not_ready_reason(api) {
         Some(reason) => {
-            let more = vec![text(capitalize(&reason) + ".")];
-            Part::Summary { title: "This node is not ready".to_owned(), details: more }
+            let details = vec![text(capitalize(&reason) + ".")];
+            Part::Summary { title: "This node is not ready".to_owned(), details }
         }
         None => {
             let title = headline(components.len(), &problems, is_partial);
@@ -68,17 +68,17 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
 
 fn headline(components: usize, problems: &[Problem], is_partial: bool) -> String {
     let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy);
-    let broken: HashSet<_> = failures.filter_map(|problem| problem.component.as_ref()).collect();
+    let unhealthy: HashSet<_> = failures.filter_map(|problem| problem.component.as_ref()).collect();
     // Other nodes may have components that this one lacks.
-    let all = count(components.max(broken.len()), "component");
-    match (broken.len(), problems) {
+    let total = count(components.max(unhealthy.len()), "component");
+    match (unhealthy.len(), problems) {
         (0, []) if components == 0 => "No components are configured".to_owned(),
         (0, []) if is_partial => "Responding nodes are healthy, but some nodes did not respond".to_owned(),
         (0, []) => "All components are healthy".to_owned(),
         (0, [only]) => only.what.clone(),
         (0, _) => format!("All components are running, with {}", count(problems.len(), "problem")),
-        (1, _) => format!("1 of {all} is unhealthy"),
-        (broken, _) => format!("{} of {all} are unhealthy", page::number(broken as u64)),
+        (1, _) => format!("1 of {total} is unhealthy"),
+        (unhealthy, _) => format!("{} of {total} are unhealthy", page::number(unhealthy as u64)),
     }
 }
 
@@ -118,12 +118,12 @@ pub(super) fn problem_list(api: &Api, problems: &[Problem]) -> Part {
 
 fn to_page_problem(problem: &Problem, nodes: usize) -> page::ProblemView {
     let state = if problem.state == Severity::Unhealthy { State::Unhealthy } else { State::Degraded };
-    let mut on: Line = problem.component.iter().map(|id| page::component(id)).collect();
-    on.push(Inline::Text(match problem.nodes.len() {
+    let mut subject: Line = problem.component.iter().map(|id| page::component(id)).collect();
+    subject.push(Inline::Text(match problem.nodes.len() {
         _ if nodes == 1 => String::new(),
-        all if all == nodes => format!(" on all {nodes} nodes"),
-        some if some > MAX_NODES => {
-            format!(" on {} and {} more", problem.nodes[..MAX_NODES].join(", "), some - MAX_NODES)
+        affected if affected == nodes => format!(" on all {nodes} nodes"),
+        affected if affected > MAX_NODES => {
+            format!(" on {} and {} more", problem.nodes[..MAX_NODES].join(", "), affected - MAX_NODES)
         }
         _ => format!(" on {}", problem.nodes.join(", ")),
     }));
@@ -131,7 +131,7 @@ fn to_page_problem(problem: &Problem, nodes: usize) -> page::ProblemView {
     page::ProblemView {
         state,
         title: problem.what.clone(),
-        subject: on,
+        subject,
         error: problem.error.clone(),
         since: problem.since(),
         impact: data_impact(problem),
@@ -143,23 +143,23 @@ fn to_page_problem(problem: &Problem, nodes: usize) -> page::ProblemView {
 
 /// Describes the queued and lost data of a failing writer.
 fn data_impact(problem: &Problem) -> String {
-    let (Some(waiting), Some(lost)) = (problem.waiting, problem.lost) else { return String::new() };
+    let (Some(pending), Some(lost)) = (problem.waiting, problem.lost) else { return String::new() };
     let lost = if lost == 0 { "none lost".to_owned() } else { format!("{} lost", page::number(lost)) };
-    let full = problem.disk_full_in.filter(|_| problem.lost == Some(0)).map(|seconds| {
+    let disk_full_note = problem.disk_full_in.filter(|_| problem.lost == Some(0)).map(|seconds| {
         format!(
             " At this rate, the disk queue will be full in about {}.",
             page::format_duration(Duration::from_secs(seconds))
         )
     });
-    format!("{} pending, {lost}.{}", page::number(waiting), full.unwrap_or_default())
+    format!("{} pending, {lost}.{}", page::number(pending), disk_full_note.unwrap_or_default())
 }
 
 /// Renders the received, sent and lost items of all nodes, by kind.
 fn throughput_table(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
     let row = |(kind, steps): (&String, &BTreeMap<u64, Flow>)| {
         let flow = FlowSummary::from_steps(steps)?;
-        let rate = |per_second| text(Rate { items: "", per_second }.short());
-        let is_otlp = flows::OPEN_TELEMETRY.contains(&&**kind);
+        let rate = |per_second| text(Rate { items: "", per_second }.format_short());
+        let is_otlp = flows::OTLP_ITEM_KINDS.contains(&&**kind);
         let suffix = is_otlp.then(|| Inline::Muted(" (OpenTelemetry)".to_owned()));
         Some(vec![
             text(capitalize(kind)).into_iter().chain(suffix).collect(),
@@ -182,7 +182,7 @@ fn throughput_table(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
     }
 }
 
-fn size(bytes: u64) -> String {
+fn format_size(bytes: u64) -> String {
     match bytes >> 20 {
         0..10 => format!("{} KiB", page::number(bytes.div_ceil(1 << 10))),
         mebibytes => format!("{} MiB", page::number(mebibytes)),
@@ -190,9 +190,9 @@ fn size(bytes: u64) -> String {
 }
 
 /// Adds the signal to an OpenTelemetry endpoint, because its exporter has one endpoint per signal.
-fn endpoint_of(url: &str, items: &str) -> Line {
-    let is_one_of_several = flows::OPEN_TELEMETRY.contains(&items);
-    let items = if is_one_of_several { format!(" {items}") } else { String::new() };
+fn endpoint_cell(url: &str, items: &str) -> Line {
+    let is_otlp = flows::OTLP_ITEM_KINDS.contains(&items);
+    let items = if is_otlp { format!(" {items}") } else { String::new() };
     vec![Inline::Code(url.to_owned()), Inline::Muted(items)]
 }
 
@@ -202,17 +202,17 @@ pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
         text(endpoint[name].as_u64().map(page::number).unwrap_or_else(|| "?".to_owned()))
     };
     let row = |endpoint: serde_json::Value| {
-        let text_of = |name: &str| endpoint[name].as_str().unwrap_or_default().to_owned();
+        let text_field = |name: &str| endpoint[name].as_str().unwrap_or_default().to_owned();
         let lag = endpoint["behindSeconds"]
             .as_u64()
             .map(|seconds| format!("{seconds} s"))
             .unwrap_or_else(|| if endpoint["sentSamples"] == 0 { "nothing sent yet" } else { "" }.to_owned());
         vec![
-            endpoint_of(&text_of("url"), &text_of("items")),
-            vec![page::component(&text_of("component"))],
+            endpoint_cell(&text_field("url"), &text_field("items")),
+            vec![page::component(&text_field("component"))],
             count_cell(&endpoint, "waitingSamples"),
             match endpoint["diskBytes"].as_u64() {
-                Some(bytes @ 1..) => text(size(bytes)),
+                Some(bytes @ 1..) => text(format_size(bytes)),
                 _ => Line::new(),
             },
             text(lag),
@@ -272,8 +272,8 @@ fn table(
     let search = request.get("q").to_lowercase();
     let matches_filter = |component: &&ComponentInfo| {
         let is_healthy = state(component) == State::Healthy;
-        let words = format!("{} {}", component.id, component.health.message).to_lowercase();
-        words.contains(&search) && (request.get("health").is_empty() || !is_healthy)
+        let searchable_text = format!("{} {}", component.id, component.health.message).to_lowercase();
+        searchable_text.contains(&search) && (request.get("health").is_empty() || !is_healthy)
     };
     let mut visible: Vec<&ComponentInfo> = components.iter().filter(matches_filter).collect();
     visible.sort_by_cached_key(|component| (state(component), component.id.clone()));

@@ -154,8 +154,8 @@ pub struct Column {
     /// Its index in a row.
     pub index: usize,
     pub heading: &'static str,
-    pub is_number: bool,
-    pub is_extra: bool,
+    pub is_numeric: bool,
+    pub is_optional: bool,
 }
 
 impl Table {
@@ -168,8 +168,8 @@ impl Table {
         let column = |(index, heading): (usize, &&'static str)| Column {
             index,
             heading: heading.trim_matches(['~', '#']),
-            is_number: heading.ends_with('#'),
-            is_extra: heading.starts_with('~'),
+            is_numeric: heading.ends_with('#'),
+            is_optional: heading.starts_with('~'),
         };
         self.columns.iter().enumerate().filter(|(index, _)| is_used(*index)).map(column).collect()
     }
@@ -217,7 +217,7 @@ pub enum Control {
 /// The URL of the complete list of problems.
 pub const ALL_PROBLEMS: &str = "/api/v1/problems?scope=cluster";
 /// A node with more than this multiple of the mean load is highlighted as overloaded.
-pub const UNEVEN: f64 = 1.3;
+pub const OVERLOAD_RATIO: f64 = 1.3;
 
 /// Plain text as a line.
 pub fn text(text: impl Into<String>) -> Line {
@@ -235,7 +235,7 @@ pub fn component(id: &str) -> Inline {
 }
 
 /// Joins pieces with a separator.
-pub fn joined(inlines: impl IntoIterator<Item = Inline>, separator: &str) -> Line {
+pub fn join_inlines(inlines: impl IntoIterator<Item = Inline>, separator: &str) -> Line {
     inlines.into_iter().flat_map(|inline| [Inline::Text(separator.to_owned()), inline]).skip(1).collect()
 }
 
@@ -280,11 +280,11 @@ pub fn count(count: usize, noun: &str) -> String {
 
 /// Formats a component's throughput, such as `1,200 samples/s`. Empty if it has none.
 pub fn rate(rates: Option<&Vec<Rate>>) -> String {
-    let one = |rate: &Rate| match rate.per_second {
-        few @ 0.05..9.95 => format!("{few:.1} {}/s", rate.items),
-        many => format!("{} {}/s", number(many.round() as u64), rate.items),
+    let format_rate = |rate: &Rate| match rate.per_second {
+        low_rate @ 0.05..9.95 => format!("{low_rate:.1} {}/s", rate.items),
+        high_rate => format!("{} {}/s", number(high_rate.round() as u64), rate.items),
     };
-    rates.into_iter().flatten().map(one).collect::<Vec<_>>().join(", ")
+    rates.into_iter().flatten().map(format_rate).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats a duration in a single unit.

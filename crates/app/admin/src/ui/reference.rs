@@ -7,7 +7,7 @@ use super::page::{self, Inline, Line, Page, Part, Table, link, text};
 use crate::Api;
 
 pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page> {
-    let all = &api.registrations;
+    let registrations = &api.registrations;
     if name.is_empty() {
         let row = |component: &&component::Registration| {
             let to = format!("/reference/{}", component.name);
@@ -17,31 +17,34 @@ pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page>
         let table = Table {
             id: "all",
             columns: &["Component", "Description"],
-            rows: all.iter().map(row).collect(),
+            rows: registrations.iter().map(row).collect(),
             ..Table::default()
         };
-        let title = format!("{} components", all.len());
+        let title = format!("{} components", registrations.len());
         let summary = Part::Summary {
             title,
             details: vec![text("The components built into this version of the collector.")],
         };
         return Some(Page { title: "Reference".to_owned(), parts: vec![summary, Part::Table(table)] });
     }
-    let component = all.iter().find(|component| component.name == name)?;
+    let component = registrations.iter().find(|component| component.name == name)?;
     let arguments = (component.arguments)();
     if !request.get("block").is_empty() {
         return block(name, arguments, request);
     }
-    let mut more: Vec<Line> = vec![text(arguments.doc.split("\n\n").next().unwrap_or_default())];
-    let used = api.controller.components();
-    let mut used: Vec<Inline> =
-        used.iter().filter(|used| used.name == name).map(|used| page::component(&used.id)).collect();
-    if !used.is_empty() {
-        used = used.into_iter().flat_map(|id| [Inline::Text(" ".to_owned()), id]).collect();
-        used.insert(0, Inline::Text("Used in this configuration as".to_owned()));
-        more.push(used);
+    let mut details: Vec<Line> = vec![text(arguments.doc.split("\n\n").next().unwrap_or_default())];
+    let instances = api.controller.components();
+    let mut instances: Vec<Inline> = instances
+        .iter()
+        .filter(|instances| instances.name == name)
+        .map(|instances| page::component(&instances.id))
+        .collect();
+    if !instances.is_empty() {
+        instances = instances.into_iter().flat_map(|id| [Inline::Text(" ".to_owned()), id]).collect();
+        instances.insert(0, Inline::Text("Used in this configuration as".to_owned()));
+        details.push(instances);
     }
-    let mut parts = vec![Part::Summary { title: name.to_owned(), details: more }];
+    let mut parts = vec![Part::Summary { title: name.to_owned(), details }];
     parts.extend(schema_sections(arguments, request));
     if let Some(table) = attributes((component.exports)(), "exports") {
         parts.push(Part::Section("Exports", vec![table]));
@@ -57,8 +60,8 @@ pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page>
 /// Renders a block of a component. The query parameter `block` is its path, such as `endpoint/queue_config`.
 fn block(name: &str, mut schema: &Schema, request: &PageRequest) -> Option<Page> {
     let mut doc = "";
-    for step in request.get("block").split('/') {
-        let field = schema.fields.iter().find(|field| field.name == step)?;
+    for segment in request.get("block").split('/') {
+        let field = schema.fields.iter().find(|field| field.name == segment)?;
         (schema, doc) = (field.nested?(), field.doc);
     }
     let title = request.get("block").replace('/', " › ");

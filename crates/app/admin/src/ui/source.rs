@@ -12,7 +12,7 @@ use super::page::{Inline, Line};
 /// The maximum number of lines. Some blocks embed whole configurations of other programs.
 const MAX_LINES: usize = 200;
 /// Longer values appear only in the arguments section.
-const MAX_VALUE: usize = 80;
+const MAX_VALUE_BYTES: usize = 80;
 
 /// The lines of a component's block.
 pub(super) fn lines(component: &ComponentDetail) -> Vec<Line> {
@@ -51,13 +51,13 @@ fn collect_values(body: &Body, statements: &[Statement], values: &mut Vec<(usize
         match node {
             Stmt::Block(block) => {
                 let name = block.full_name();
-                let mut same = statements.iter().filter_map(|statement| match statement {
-                    Statement::Block { name: known, body, .. } if *known == name => Some(body),
+                let mut same_name_bodies = statements.iter().filter_map(|statement| match statement {
+                    Statement::Block { name: block_name, body, .. } if *block_name == name => Some(body),
                     _ => None,
                 });
                 let index = block_counts.entry(name.clone()).or_default();
-                if let Some(inside) = same.nth(*index) {
-                    collect_values(&block.body, inside, values);
+                if let Some(block_body) = same_name_bodies.nth(*index) {
+                    collect_values(&block.body, block_body, values);
                 }
                 *index += 1;
             }
@@ -68,7 +68,8 @@ fn collect_values(body: &Body, statements: &[Statement], values: &mut Vec<(usize
                     }
                     _ => None,
                 });
-                let short = value.filter(|value| value.len() <= MAX_VALUE && !value.contains(['\n', '(']));
+                let short =
+                    value.filter(|value| value.len() <= MAX_VALUE_BYTES && !value.contains(['\n', '(']));
                 values.extend(short.map(|value| (attribute.value.span.end.line as usize, value)));
             }
             Stmt::Attribute(_) => {}
@@ -89,15 +90,18 @@ fn is_literal(expression: &Expr) -> bool {
 
 /// Appends text, with the names of referenced components as links.
 fn push_with_links(mut text: &str, info: &ComponentInfo, line: &mut Line) {
-    let local = |id: &'_ str| {
+    let module_prefix_len = |id: &'_ str| {
         id.strip_prefix(&*info.module_id).map_or(0, |rest| id.len() - rest.trim_start_matches('/').len())
     };
-    let named = |text: &str| {
-        let found = info.references_to.iter().filter_map(|id| Some((text.find(&id[local(id)..])?, &**id)));
-        found.min_by_key(|(index, id)| (*index, std::cmp::Reverse(id.len())))
+    let first_reference = |text: &str| {
+        let occurrences = info
+            .references_to
+            .iter()
+            .filter_map(|id| Some((text.find(&id[module_prefix_len(id)..])?, &**id)));
+        occurrences.min_by_key(|(index, id)| (*index, std::cmp::Reverse(id.len())))
     };
-    while let Some((index, id)) = named(text) {
-        let name = &id[local(id)..];
+    while let Some((index, id)) = first_reference(text) {
+        let name = &id[module_prefix_len(id)..];
         line.push(Inline::Text(text[..index].to_owned()));
         line.push(Inline::Link { to: format!("/component/{id}"), text: name.to_owned(), is_code: false });
         text = &text[index + name.len()..];

@@ -13,36 +13,37 @@ use crate::{Api, describe_zones};
 pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Option<Page> {
     let (pool, key) = location.rsplit_once('/')?;
     // Only the owner knows the target's status, and it may be another node.
-    let text_of = |name: &str| request.get(name).to_owned();
+    let text_field = |name: &str| request.get(name).to_owned();
     let filter = TargetFilter {
         pool: pool.to_owned(),
         key: key.to_owned(),
-        node: text_of("node"),
-        url: text_of("url"),
+        node: text_field("node"),
+        url: text_field("url"),
         rows: 1,
         ..TargetFilter::default()
     };
     let explained = explain::by_key(api, pool, u64::from_str_radix(key, 16).ok()?);
-    let ((found, mut unresponsive), explained) = tokio::join!(listing::cluster_wide(api, &filter), explained);
-    let mut row = found.rows.into_iter().next();
+    let ((listing_result, mut peer_warnings), explained) =
+        tokio::join!(listing::cluster_wide(api, &filter), explained);
+    let mut row = listing_result.rows.into_iter().next();
     if row.is_none() && !filter.node.is_empty() {
         // The target may have moved to another node.
         let filter = TargetFilter { node: String::new(), ..filter };
-        let (found, warnings) = listing::cluster_wide(api, &filter).await;
-        (row, unresponsive) = (found.rows.into_iter().next(), warnings);
+        let (listing_result, warnings) = listing::cluster_wide(api, &filter).await;
+        (row, peer_warnings) = (listing_result.rows.into_iter().next(), warnings);
     }
     let row = match (row, &explained) {
-        (None, None) if unresponsive.is_empty() => return None,
+        (None, None) if peer_warnings.is_empty() => return None,
         // The target may currently have no owner.
         (row, _) => row.unwrap_or_default(),
     };
     let target = explained.unwrap_or_default();
-    let known = target["scrapeUrl"].as_str().unwrap_or_default();
-    let url = if row.url.is_empty() { known } else { &row.url };
+    let local_url = target["scrapeUrl"].as_str().unwrap_or_default();
+    let url = if row.url.is_empty() { local_url } else { &row.url };
     let mut health = match (&*row.health, &row.error) {
         ("down", error) => vec![Inline::Alert(format!("Down: {error}"))],
         ("up", _) => text("Up"),
-        _ if !unresponsive.is_empty() => text("Unknown: its owner may be a node that did not respond"),
+        _ if !peer_warnings.is_empty() => text("Unknown: its owner may be a node that did not respond"),
         _ => text("Not scraped yet"),
     };
     if let Some(since) = page::time_from_millis(row.since_ms) {
@@ -52,7 +53,7 @@ pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Op
     let title = if url.is_empty() { key } else { url };
     let mut parts = vec![
         Part::Summary { title: title.to_owned(), details: vec![health] },
-        Part::Notes(partial_data_notes(unresponsive)),
+        Part::Notes(partial_data_notes(peer_warnings)),
     ];
     parts.push(Part::Columns(vec![
         Part::Section("Ownership", vec![Part::List("owner", owner(&target, &row, pool))]),
@@ -81,7 +82,7 @@ fn time(value: &Value) -> Option<SystemTime> {
 }
 
 fn owner(target: &Value, row: &TargetRow, pool: &str) -> Vec<(String, Line)> {
-    let text_of = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let text_field = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let node = row.node.clone();
     let views = target["views"].as_array().into_iter().flatten();
     let owner_view = views.filter(|view| view["stands"] == "held").find(|view| view["node"] == node);
@@ -95,25 +96,31 @@ fn owner(target: &Value, row: &TargetRow, pool: &str) -> Vec<(String, Line)> {
     }
     if let Some(owner_view) = owner_view {
         list.extend(time(&owner_view["since"]).map(|at| ("Since".to_owned(), page::since(at))));
-        list.extend(non_empty(vec![("Reason", text_of(&owner_view["reason"]))]));
+        list.extend(non_empty(vec![("Reason", text_field(&owner_view["reason"]))]));
     }
     if node.is_empty() {
         list.push(("Node".to_owned(), text("currently unassigned")));
     }
     let is_shared = target["views"].as_array().is_some_and(|views| !views.is_empty());
-    let next = target["candidates"].as_array().into_iter().flatten().map(|next| text_of(&next["node"]));
+    let next = target["candidates"].as_array().into_iter().flatten().map(|next| text_field(&next["node"]));
     let next: Vec<String> = next.filter(|next| is_shared && *next != node).take(3).collect();
     // This node has no schedule for a target that only other nodes know.
-    let when = target["slots"]["phaseMs"].as_u64().map(|phase| {
-        let interval = text_of(&target["scrapeInterval"]);
+    let schedule = target["slots"]["phaseMs"].as_u64().map(|phase| {
+        let interval = text_field(&target["scrapeInterval"]);
         format!("every {interval} at offset {phase} ms, on any node")
     });
-    let wait = time(&target["slots"]["next"]).and_then(|at| at.duration_since(SystemTime::now()).ok());
+    let until_next_scrape =
+        time(&target["slots"]["next"]).and_then(|at| at.duration_since(SystemTime::now()).ok());
     list.extend(non_empty(vec![
         ("Zone", describe_zones(target).unwrap_or_default()),
         ("Next candidates", next.join(", then ")),
-        ("Schedule", when.unwrap_or_default()),
-        ("Next scrape", wait.map(|wait| format!("in {}", page::format_duration(wait))).unwrap_or_default()),
+        ("Schedule", schedule.unwrap_or_default()),
+        (
+            "Next scrape",
+            until_next_scrape
+                .map(|until_next_scrape| format!("in {}", page::format_duration(until_next_scrape)))
+                .unwrap_or_default(),
+        ),
     ]));
     list.push(("Component".to_owned(), vec![page::component(pool)]));
     list
@@ -172,7 +179,12 @@ fn origin_table(target: &Value, pool: &str) -> Table {
 
 /// `job: "" → "a"`
 fn change(change: &Value) -> String {
-    let text_of =
+    let text_field =
         |field: &str| change[field].as_str().map_or("none".to_owned(), |value| format!("{value:?}"));
-    format!("{}: {} → {}", change["label"].as_str().unwrap_or_default(), text_of("before"), text_of("after"))
+    format!(
+        "{}: {} → {}",
+        change["label"].as_str().unwrap_or_default(),
+        text_field("before"),
+        text_field("after")
+    )
 }

@@ -20,7 +20,7 @@ const MAX_CAUSES: usize = 20;
 /// The maximum number of discovery components listed when there are no targets.
 const MAX_SOURCES: usize = 10;
 /// The maximum length of a URL or cause in a link.
-const MAX_LINKED: usize = 500;
+const MAX_LINK_BYTES: usize = 500;
 /// The last reachable page. Further targets require a filter.
 const MAX_PAGE: usize = 1_000;
 
@@ -29,13 +29,13 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     if request.get("health") == DROPPED {
         return dropped_page(api, request, page_number);
     }
-    let text_of = |name: &str| request.get(name).to_owned();
+    let parameter = |name: &str| request.get(name).to_owned();
     let target_filter = TargetFilter {
         q: request.get("q").to_lowercase(),
-        job: text_of("job"),
-        node: text_of("node"),
-        pool: text_of("pool"),
-        health: text_of("health"),
+        job: parameter("job"),
+        node: parameter("node"),
+        pool: parameter("pool"),
+        health: parameter("health"),
         rows: page_number * PAGE_SIZE,
         order: SortOrder::from_param(request.get("sort")).unwrap_or_default(),
         ..TargetFilter::default()
@@ -49,18 +49,18 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         (found, down) => format!("{} of {} are down", number(down as u64), count(found, "target")),
     };
     let title = if warnings.is_empty() { title } else { format!("{title}, on the nodes that responded") };
-    let more = match (request.query.is_empty(), listing.all) {
+    let details = match (request.query.is_empty(), listing.all) {
         (true, 0) => sources(api),
         (true, _) => {
             vec![vec![link(query("/targets", [("health", DROPPED)]), "Show dropped targets")]]
         }
         (false, _) => vec![vec![link("/targets", "Show all")]],
     };
-    let more = if listing.found == 0 && !request.get("q").is_empty() {
+    let details = if listing.found == 0 && !request.get("q").is_empty() {
         let dropped_search = query("/targets", [("health", DROPPED), ("q", request.get("q"))]);
-        more.into_iter().chain([vec![link(dropped_search, "Search dropped targets")]]).collect()
+        details.into_iter().chain([vec![link(dropped_search, "Search dropped targets")]]).collect()
     } else {
-        more
+        details
     };
     let page_number = page_number.min(listing.shown.div_ceil(PAGE_SIZE).max(1));
     let table = Table {
@@ -78,7 +78,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         empty: text("None."),
     };
     let parts = vec![
-        Part::Summary { title, details: more },
+        Part::Summary { title, details },
         Part::Notes(partial_data_notes(warnings)),
         Part::Form(filter(api, &listing, request)),
         Part::Table(causes(&listing)),
@@ -95,9 +95,11 @@ fn sources(api: &Api) -> Vec<Line> {
     if api.targets.pools().is_empty() {
         return vec![text("No scrape components are configured.")];
     }
-    let all = api.controller.components().into_iter().filter(|one| one.name.starts_with("discovery."));
-    let messages =
-        all.map(|one| vec![page::component(&one.id), Inline::Text(format!(": {}", one.health.message))]);
+    let all =
+        api.controller.components().into_iter().filter(|component| component.name.starts_with("discovery."));
+    let messages = all.map(|component| {
+        vec![page::component(&component.id), Inline::Text(format!(": {}", component.health.message))]
+    });
     let dropped = vec![link(query("/targets", [("health", DROPPED)]), "Show dropped targets")];
     messages.take(MAX_SOURCES).chain([dropped]).collect()
 }
@@ -115,10 +117,17 @@ fn dropped_page(api: &Api, request: &PageRequest, page_number: usize) -> Page {
         0 => "All discovered targets are scraped".to_owned(),
         _ => format!("{} not scraped", page::count(count, "discovered target")),
     };
-    let row = |one: DroppedTarget| {
-        let reason = one.rule.map_or(one.why.clone(), |rule| format!("rule {rule}: {}", one.why));
-        let labels = vec![Inline::Muted(one.labels.to_string())];
-        vec![vec![Inline::Code(one.address)], vec![page::component(&one.component)], text(reason), labels]
+    let row = |dropped_target: DroppedTarget| {
+        let reason = dropped_target
+            .rule
+            .map_or(dropped_target.why.clone(), |rule| format!("rule {rule}: {}", dropped_target.why));
+        let labels = vec![Inline::Muted(dropped_target.labels.to_string())];
+        vec![
+            vec![Inline::Code(dropped_target.address)],
+            vec![page::component(&dropped_target.component)],
+            text(reason),
+            labels,
+        ]
     };
     let table = Table {
         id: "dropped",
@@ -126,11 +135,11 @@ fn dropped_page(api: &Api, request: &PageRequest, page_number: usize) -> Page {
         rows: all.into_iter().map(row).collect(),
         empty: text("None."),
     };
-    let more = vec![vec![link("/targets", "Show active targets")]];
+    let details = vec![vec![link("/targets", "Show active targets")]];
     let pages = Part::Pages(pages(page_number, count, PAGE_SIZE, request));
     let mut filter = filter(api, &TargetListing::default(), request);
     filter.fields.retain(|field| ["q", "health"].contains(&field.name));
-    let parts = vec![Part::Summary { title, details: more }, Part::Form(filter), Part::Table(table), pages];
+    let parts = vec![Part::Summary { title, details }, Part::Form(filter), Part::Table(table), pages];
     Page { title: "Dropped targets".to_owned(), parts }
 }
 
@@ -147,7 +156,7 @@ fn row(target: &TargetRow) -> Vec<Line> {
     let ago = page::time_from_millis(target.last_ms).map(|time| time.elapsed().unwrap_or_default());
     // Pools of replicas end in `#1` and so on.
     let location = format!("/target/{}/{}", target.pool.replace('#', "%23"), target.key);
-    let url = if target.url.len() <= MAX_LINKED { &*target.url } else { "" };
+    let url = if target.url.len() <= MAX_LINK_BYTES { &*target.url } else { "" };
     let to = query(&location, [("node", &*target.node), ("url", url)]);
     vec![
         vec![
@@ -171,9 +180,9 @@ fn row(target: &TargetRow) -> Vec<Line> {
 
 /// Returns the instance of a failing target, if its URL does not contain it.
 fn name(target: &TargetRow) -> Option<String> {
-    let is_new =
+    let is_informative =
         !target.error.is_empty() && !target.instance.is_empty() && !target.url.contains(&target.instance);
-    is_new.then(|| format!(" instance {}", target.instance))
+    is_informative.then(|| format!(" instance {}", target.instance))
 }
 
 /// Failures by job and cause, the commonest first.
@@ -191,20 +200,20 @@ pub(super) fn causes(listing: &TargetListing) -> Table {
         ]
     };
     causes.truncate(MAX_CAUSES);
-    let rest = listing.down.saturating_sub(causes.iter().map(|(count, ..)| count).sum()) as u64;
-    let rest = (rest > 0).then(|| {
-        vec![text("Other causes"), text(number(rest)), text("Filter the targets to see these causes.")]
+    let others = listing.down.saturating_sub(causes.iter().map(|(count, ..)| count).sum()) as u64;
+    let others = (others > 0).then(|| {
+        vec![text("Other causes"), text(number(others)), text("Filter the targets to see these causes.")]
     });
-    let rows = causes.into_iter().map(row).chain(rest).collect();
+    let rows = causes.into_iter().map(row).chain(others).collect();
     Table { id: "causes", columns: &["Job", "Down#", "Cause"], rows, ..Table::default() }
 }
 
 /// Links to a job's targets with this failure cause, by searching for its longest address-free part.
 fn cause_link(job: &str, cause: &str) -> String {
-    let shared = cause.split('…').max_by_key(|part| part.len()).unwrap_or_default();
-    let shared = &shared[..shared.floor_char_boundary(MAX_LINKED)];
-    let job = if job.len() <= MAX_LINKED { job } else { "" };
-    query("/targets", [("job", job), ("health", "down"), ("q", shared.trim_matches([':', ' ']))])
+    let search_text = cause.split('…').max_by_key(|part| part.len()).unwrap_or_default();
+    let search_text = &search_text[..search_text.floor_char_boundary(MAX_LINK_BYTES)];
+    let job = if job.len() <= MAX_LINK_BYTES { job } else { "" };
+    query("/targets", [("job", job), ("health", "down"), ("q", search_text.trim_matches([':', ' ']))])
 }
 
 fn filter(api: &Api, listing: &TargetListing, request: &PageRequest) -> Form {
@@ -213,7 +222,7 @@ fn filter(api: &Api, listing: &TargetListing, request: &PageRequest) -> Form {
         let control = Control::Select(std::iter::once(all).chain(choices).collect());
         Field { name, label, value: request.get(name).to_owned(), control }
     };
-    let same = |text: &String| (text.clone(), text.clone());
+    let to_choice = |text: &String| (text.clone(), text.clone());
     let peers = api.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
     let states =
         [("up", "up"), ("down", "down"), ("unknown", "not scraped yet"), (DROPPED, "dropped by a rule")];
@@ -226,9 +235,9 @@ fn filter(api: &Api, listing: &TargetListing, request: &PageRequest) -> Form {
         button: "Filter",
         fields: vec![
             Field { name: "q", label: "Address, label, error", value: q, control: Control::Search("") },
-            choice("job", "Job", listing.jobs.iter().map(same).collect()),
-            choice("node", "Node", peers.iter().map(|peer| same(&peer.name)).collect()),
-            choice("pool", "Component", listing.pools.iter().map(same).collect()),
+            choice("job", "Job", listing.jobs.iter().map(to_choice).collect()),
+            choice("node", "Node", peers.iter().map(|peer| to_choice(&peer.name)).collect()),
+            choice("pool", "Component", listing.pools.iter().map(to_choice).collect()),
             choice("health", "State", states.map(owned).into()),
             Field {
                 name: "sort",
@@ -241,16 +250,16 @@ fn filter(api: &Api, listing: &TargetListing, request: &PageRequest) -> Form {
 }
 
 /// `1 to 100 of 512`, and links to the pages around.
-pub(super) fn pages(page_number: usize, all: usize, rows: usize, request: &PageRequest) -> Line {
-    if all == 0 {
+pub(super) fn pages(page_number: usize, total: usize, page_size: usize, request: &PageRequest) -> Line {
+    if total == 0 {
         return Line::new();
     }
-    let (from, to) = ((page_number - 1) * rows + 1, (page_number * rows).min(all));
+    let (from, to) = ((page_number - 1) * page_size + 1, (page_number * page_size).min(total));
     let mut line =
-        text(format!("{} to {} of {}", number(from as u64), number(to as u64), number(all as u64)));
+        text(format!("{} to {} of {}", number(from as u64), number(to as u64), number(total as u64)));
     for (page, name, exists) in [
         (page_number - 1, "Previous", page_number > 1),
-        (page_number + 1, "Next", to < all && page_number < MAX_PAGE),
+        (page_number + 1, "Next", to < total && page_number < MAX_PAGE),
     ] {
         if exists {
             line.extend([

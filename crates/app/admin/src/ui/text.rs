@@ -16,10 +16,10 @@ pub fn render(page: &Page) -> String {
 }
 
 fn line(line: &Line) -> String {
-    sanitize(&joined(line))
+    sanitize(&plain_text(line))
 }
 
-fn joined(line: &Line) -> String {
+fn plain_text(line: &Line) -> String {
     let mut out = String::new();
     for inline in line {
         match inline {
@@ -31,7 +31,7 @@ fn joined(line: &Line) -> String {
                 out.push_str(text);
             }
             Inline::StateIcon(_) | Inline::LoadBars(_) => {}
-            Inline::Time(index) => out.push_str(&timestamp(*index)),
+            Inline::Time(time) => out.push_str(&timestamp(*time)),
             Inline::Sparkline(values) => out.extend(sparkline(values)),
         }
     }
@@ -42,9 +42,9 @@ fn joined(line: &Line) -> String {
 fn sparkline(values: &[u64]) -> impl Iterator<Item = char> {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let buckets = values.chunks(values.len().div_ceil(20).max(1));
-    let sums: Vec<u64> = buckets.map(|bucket| bucket.iter().sum::<u64>() / bucket.len() as u64).collect();
-    let max = sums.iter().copied().max().unwrap_or_default().max(1);
-    sums.into_iter().map(move |sum| BARS[(sum * 7 / max) as usize])
+    let averages: Vec<u64> = buckets.map(|bucket| bucket.iter().sum::<u64>() / bucket.len() as u64).collect();
+    let max = averages.iter().copied().max().unwrap_or_default().max(1);
+    averages.into_iter().map(move |sum| BARS[(sum * 7 / max) as usize])
 }
 
 /// Replaces control characters, so that untrusted text cannot add lines or control the terminal.
@@ -55,10 +55,10 @@ pub fn sanitize(text: &str) -> String {
 fn write_part(part: &Part, out: &mut String) {
     // Writing to a string can't fail.
     match part {
-        Part::Summary { title, details: more } => {
+        Part::Summary { title, details } => {
             let _ = writeln!(out, "{}", sanitize(title));
-            for more in more {
-                let _ = writeln!(out, "{}", line(more));
+            for details in details {
+                let _ = writeln!(out, "{}", line(details));
             }
         }
         Part::Notes(notes) => {
@@ -69,10 +69,10 @@ fn write_part(part: &Part, out: &mut String) {
         Part::Text(text) | Part::Pages(text) => {
             let _ = writeln!(out, "\n{}", line(text));
         }
-        Part::Problems(problems, rest) => {
+        Part::Problems(problems, omitted) => {
             problems.iter().for_each(|problem| write_problem(problem, out));
-            if *rest > 0 {
-                let _ = writeln!(out, "\nAnd {}: {ALL_PROBLEMS}", count(*rest, "more problem"));
+            if *omitted > 0 {
+                let _ = writeln!(out, "\nAnd {}: {ALL_PROBLEMS}", count(*omitted, "more problem"));
             }
         }
         Part::Split(halves) => halves.iter().flatten().for_each(|part| write_part(part, out)),
@@ -89,7 +89,7 @@ fn write_part(part: &Part, out: &mut String) {
         }
         Part::Code(_, lines) => {
             for text in lines {
-                let text = joined(text).replace(|char: char| char.is_control() && char != '\t', " ");
+                let text = plain_text(text).replace(|char: char| char.is_control() && char != '\t', " ");
                 let _ = writeln!(out, "{text}");
             }
         }
@@ -98,13 +98,12 @@ fn write_part(part: &Part, out: &mut String) {
 }
 
 fn write_problem(problem: &ProblemView, out: &mut String) {
-    let ProblemView { state, title: what, subject: on, error: why, since, impact: meanwhile, advice, .. } =
-        problem;
-    let what = sanitize(what);
-    let since = since.map(|index| format!(" since {}", timestamp(index))).unwrap_or_default();
-    let _ = writeln!(out, "\n{}: {what}{since}\n  {}\n  {}", state.name(), line(on), sanitize(why));
-    for more in [meanwhile, advice].into_iter().filter(|more| !more.is_empty()) {
-        let _ = writeln!(out, "  {}", sanitize(more));
+    let ProblemView { state, title, subject, error, since, impact, advice, .. } = problem;
+    let title = sanitize(title);
+    let since = since.map(|time| format!(" since {}", timestamp(time))).unwrap_or_default();
+    let _ = writeln!(out, "\n{}: {title}{since}\n  {}\n  {}", state.name(), line(subject), sanitize(error));
+    for paragraph in [impact, advice].into_iter().filter(|paragraph| !paragraph.is_empty()) {
+        let _ = writeln!(out, "  {}", sanitize(paragraph));
     }
 }
 
@@ -117,7 +116,7 @@ fn write_table(table: &Table, out: &mut String) {
         return;
     }
     let mut columns = table.visible_columns();
-    columns.retain(|column| !column.heading.is_empty() || !column.is_extra); // charts
+    columns.retain(|column| !column.heading.is_empty() || !column.is_optional); // charts
     let headings: Vec<String> = columns.iter().map(|column| column.heading.to_owned()).collect();
     let cells =
         |row: &Vec<Line>| columns.iter().filter_map(|column| row.get(column.index)).map(line).collect();
@@ -129,7 +128,7 @@ fn write_table(table: &Table, out: &mut String) {
     let widths: Vec<usize> = (0..columns.len()).map(width).collect();
     for row in &rows {
         let mut text = String::new();
-        for ((cell, width), Column { is_number, .. }) in row.iter().zip(&widths).zip(&columns) {
+        for ((cell, width), Column { is_numeric: is_number, .. }) in row.iter().zip(&widths).zip(&columns) {
             let _ = match is_number {
                 true => write!(text, "{cell:>width$}  "),
                 false => write!(text, "{cell:<width$}  "),

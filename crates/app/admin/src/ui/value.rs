@@ -45,26 +45,26 @@ async fn find(
 ) -> Option<(usize, Vec<(usize, String)>)> {
     let component = api.controller.component(id).await?;
     let body = if kind == "arguments" { component.arguments } else { component.exports };
-    let (_, elements) = body.iter().filter_map(list).find(|(known, _)| *known == name)?;
+    let (_, elements) = body.iter().filter_map(list).find(|(attribute_name, _)| *attribute_name == name)?;
     let search = q.to_lowercase();
-    let found: Vec<(usize, String)> = elements
+    let matches: Vec<(usize, String)> = elements
         .iter()
         .map(Value::to_string)
         .enumerate()
         .filter(|(_, element)| search.is_empty() || element.to_lowercase().contains(&search))
         .collect();
-    Some((elements.len(), found))
+    Some((elements.len(), matches))
 }
 
 /// Handles `/api/v1/value/{id}/arguments/{name}` and `…/exports/{name}`.
 pub(crate) async fn as_json(
     State(api): State<Api>,
     Path(path): Path<String>,
-    Query(request): Query<DroppedQuery>,
+    Query(query): Query<DroppedQuery>,
 ) -> Response {
-    let data = api.data.clone();
+    let data = api.data_runtime.clone();
     let response = async move {
-        let Some((_, found)) = find(&api, parse_path(&path).unwrap_or_default(), &request.q).await else {
+        let Some((_, matches)) = find(&api, parse_path(&path).unwrap_or_default(), &query.q).await else {
             return error_response(
                 StatusCode::NOT_FOUND,
                 "not_found",
@@ -72,8 +72,8 @@ pub(crate) async fn as_json(
             );
         };
         let elements: Vec<_> =
-            found.iter().skip(request.after).take(request.limit).map(|(_, text)| text).collect();
-        Json(success(json!({ "count": found.len(), "elements": elements }), Vec::new())).into_response()
+            matches.iter().skip(query.after).take(query.limit).map(|(_, text)| text).collect();
+        Json(success(json!({ "count": matches.len(), "elements": elements }), Vec::new())).into_response()
     };
     respond_on_data_runtime(&data, response).await
 }
@@ -83,16 +83,16 @@ pub(super) async fn page(
     (id, kind, name): (&str, &str, &str),
     request: &PageRequest,
 ) -> Option<Page> {
-    let (all, found) = find(api, (id, kind, name), request.get("q")).await?;
-    let last = found.len().div_ceil(PAGE_SIZE).max(1);
-    let page_number = request.get("page").parse().unwrap_or(1).clamp(1, last);
+    let (total, matches) = find(api, (id, kind, name), request.get("q")).await?;
+    let last_page = matches.len().div_ceil(PAGE_SIZE).max(1);
+    let page_number = request.get("page").parse().unwrap_or(1).clamp(1, last_page);
     let row = |(number, element): &(usize, String)| {
         vec![text(page::number(*number as u64 + 1)), vec![Inline::Code(element.clone())]]
     };
     let table = Table {
         id: "value",
         columns: &["No.#", "Element"],
-        rows: found.iter().skip((page_number - 1) * PAGE_SIZE).take(PAGE_SIZE).map(row).collect(),
+        rows: matches.iter().skip((page_number - 1) * PAGE_SIZE).take(PAGE_SIZE).map(row).collect(),
         empty: text("No elements match."),
     };
     let field = Field {
@@ -102,9 +102,9 @@ pub(super) async fn page(
         control: Control::Search(""),
     };
     let form = Form { action: None, button: "Filter", fields: vec![field] };
-    let title = format!("{name}: {}", count(all, "element"));
+    let title = format!("{name}: {}", count(total, "element"));
     let summary = Part::Summary { title, details: vec![vec![page::component(id)]] };
-    let pages = Part::Pages(pages(page_number, found.len(), PAGE_SIZE, request));
+    let pages = Part::Pages(pages(page_number, matches.len(), PAGE_SIZE, request));
     Some(Page { title: id.to_owned(), parts: vec![summary, Part::Form(form), Part::Table(table), pages] })
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use syntax::{FieldKind, Schema, format_duration};
 
 use super::super::block::{self, Body};
-use super::super::prometheus::DIALECT;
+use super::super::prometheus::KEY_MAPPING;
 use super::super::yaml::{self, Node, Section, Value};
 use super::Report;
 
@@ -70,7 +70,7 @@ pub fn write(
         body.fill(
             schema,
             nest_prefixed_keys(config, schema),
-            &DIALECT,
+            &KEY_MAPPING,
             &format!("integrations {exporter}"),
             report,
         );
@@ -95,7 +95,12 @@ fn blackbox(config: &mut Section, id: &str, report: &mut Report) {
     let text = config.take_text(OFFSET).unwrap_or("0".to_owned());
     let Ok(seconds) = text.parse::<f64>() else { return report.unsupported(OFFSET, line) };
     if seconds > 0.5 {
-        report.advise(line, "probes have a longer timeout", id, &format!("{OFFSET} = \"{seconds}s\""));
+        report.suggest_addition(
+            line,
+            "probes have a longer timeout",
+            id,
+            &format!("{OFFSET} = \"{seconds}s\""),
+        );
     }
     config.put(OFFSET, Value::text(format_duration(Duration::from_nanos(seconds as u64))));
 }
@@ -105,7 +110,7 @@ fn snmp(config: &mut Section) {
     embed_config_as_text(config, "snmp_config");
     let targets = config.take_list("targets").into_iter().map(|node| {
         let mut target = node.section();
-        target.lift("labels");
+        target.flatten_into_parent("labels");
         Value::Map(target).node()
     });
     let targets = targets.collect();
@@ -153,11 +158,11 @@ fn nest_prefixed_keys(config: Section, schema: &Schema) -> Section {
     let mut nested = Section::default();
     for (key, node) in config.0 {
         let mut blocks = schema.fields.iter().filter(|field| field.kind == FieldKind::Block);
-        let found = blocks.find_map(|block| {
+        let block_and_argument = blocks.find_map(|block| {
             let argument = key.strip_prefix(&block.name.replace('.', "_"))?.strip_prefix('_')?;
             block.nested?().field(argument).map(|field| (&block.name, &field.name))
         });
-        match found.filter(|_| schema.field(&key).is_none()) {
+        match block_and_argument.filter(|_| schema.field(&key).is_none()) {
             Some((block, argument)) => {
                 let mut inner = nested.take_section(block);
                 inner.0.push((argument.clone(), node));

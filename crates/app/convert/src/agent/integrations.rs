@@ -1,13 +1,13 @@
 //! Converts both versions of the Agent's integrations. Each becomes an exporter and a job that scrapes it.
 
-use super::super::expression::label_of;
-use super::super::extra::ExtraArgs;
+use super::super::expression::to_label;
+use super::super::extra_args::ExtraArgs;
 use super::super::prometheus::{self, TARGETS};
 use super::super::yaml::{Node, Section, Value};
 use super::{MetricsDefaults, Report, exporters, receivers};
 
 /// Each integration's name, its name in `integrations-next`, and its exporter, in output order.
-const KINDS: [[&str; 3]; 26] = [
+const INTEGRATIONS: [[&str; 3]; 26] = [
     ["agent", "agent", "self"],
     ["apache_http", "apache_http", "apache"],
     ["blackbox", "blackbox", "blackbox"],
@@ -37,7 +37,8 @@ const KINDS: [[&str; 3]; 26] = [
 ];
 
 /// The keys of an integration that configure its scrape.
-const SCRAPE: [&str; 4] = ["scrape_interval", "scrape_timeout", "relabel_configs", "metric_relabel_configs"];
+const SCRAPE_KEYS: [&str; 4] =
+    ["scrape_interval", "scrape_timeout", "relabel_configs", "metric_relabel_configs"];
 
 /// The prefix of component labels.
 const PREFIX: &str = "integrations";
@@ -62,30 +63,33 @@ pub fn convert(
 }
 
 fn convert_v1(integrations: &mut Section, metrics: &MetricsDefaults, report: &mut Report) -> Vec<String> {
-    let mut writes = integrations.take("prometheus_remote_write").or_else(|| metrics.writes.clone());
-    let receiver = if writes.is_some() { "[prometheus.remote_write.integrations.receiver]" } else { "[]" };
-    let (tls, scrapes) = (integrations.take("http_tls_config"), integrations.take("scrape_integrations"));
+    let mut remote_writes =
+        integrations.take("prometheus_remote_write").or_else(|| metrics.remote_writes.clone());
+    let receiver =
+        if remote_writes.is_some() { "[prometheus.remote_write.integrations.receiver]" } else { "[]" };
+    let (tls, scrape_by_default) =
+        (integrations.take("http_tls_config"), integrations.take("scrape_integrations"));
     let unused = ["integration_restart_backoff", "replace_instance_label", "use_hostname_label"];
     report.ignore_keys(PREFIX, integrations, &unused);
     let mut blocks = Vec::new();
-    for [name, _, exporter] in KINDS {
+    for [name, _, exporter] in INTEGRATIONS {
         let mut config = integrations.take_section(name);
         if config.take("enabled").and_then(|node| node.as_bool()) != Some(true) {
             continue;
         }
-        let scraped = config.take("scrape_integration").or_else(|| scrapes.clone());
+        let scraped = config.take("scrape_integration").or_else(|| scrape_by_default.clone());
         if let Some(node) = scraped.filter(|node| node.as_bool() == Some(false)) {
             report.unsupported(&format!("integrations {name}, which is scraped externally,"), node.line);
             continue;
         }
-        let mut job = config.take_all(&SCRAPE);
+        let mut job = config.take_all(&SCRAPE_KEYS);
         job.insert("tls_config", tls.clone());
         add_rules(&mut job, name, Vec::new(), config.get("instance").cloned());
         let is_first = blocks.is_empty();
         let targets = exporters::write(exporter, &format!("{PREFIX}_{name}"), config, &mut blocks, report);
         let mut instance = single_job_instance(job, name, targets, metrics.global.clone());
         if is_first {
-            instance.insert("remote_write", writes.take());
+            instance.insert("remote_write", remote_writes.take());
             blocks.extend(prometheus::instance(instance, PREFIX, report));
         } else {
             blocks.extend(prometheus::jobs(without_labels(instance), PREFIX, receiver, report));
@@ -99,7 +103,8 @@ fn convert_next(integrations: &mut Section, metrics: &MetricsDefaults, report: &
     let defaults = shared.take_section("autoscrape");
     report.unsupported_keys("integrations metrics", shared);
     let mut blocks = receivers::convert(integrations, report);
-    for [old, name, exporter] in [&KINDS[4..22], &KINDS[..4], &KINDS[22..]].concat() {
+    for [v1_name, name, exporter] in [&INTEGRATIONS[4..22], &INTEGRATIONS[..4], &INTEGRATIONS[22..]].concat()
+    {
         for node in integrations.take_each(&[name, &format!("{name}_configs")]) {
             let (line, mut config) = (node.line, report.section(name, node));
             let mut job = config.take_section("autoscrape");
@@ -115,7 +120,7 @@ fn convert_next(integrations: &mut Section, metrics: &MetricsDefaults, report: &
             let instance = config.get("instance").cloned();
             let instance_name = instance.clone().and_then(Node::text);
             add_rules(&mut job, name, label_rules(config.take_section("extra_labels")), instance);
-            let label = label_of(&format!("{PREFIX}_{}", instance_name.as_deref().unwrap_or(old)));
+            let label = to_label(&format!("{PREFIX}_{}", instance_name.as_deref().unwrap_or(v1_name)));
             let targets = exporters::write(exporter, &label, config, &mut blocks, report);
             let instance = single_job_instance(
                 job,
@@ -124,7 +129,7 @@ fn convert_next(integrations: &mut Section, metrics: &MetricsDefaults, report: &
                 metrics.global.clone(),
             );
             let receiver =
-                format!("[prometheus.remote_write.{}.receiver]", label_of(&format!("metrics_{writer}")));
+                format!("[prometheus.remote_write.{}.receiver]", to_label(&format!("metrics_{writer}")));
             blocks.extend(prometheus::jobs(without_labels(instance), PREFIX, &receiver, report));
         }
     }
@@ -164,7 +169,7 @@ fn add_rules(job: &mut Section, name: &str, labels: Vec<Node>, instance: Option<
 
 /// Rules that add these labels.
 pub fn label_rules(mut labels: Section) -> Vec<Node> {
-    labels.0.sort_by(|one, other| one.0.cmp(&other.0));
+    labels.0.sort_by(|left, right| left.0.cmp(&right.0));
     let rule = |(name, node): (String, Node)| {
         let source = ("source_labels", Value::text("__address__"));
         Value::map([source, ("target_label", Value::text(name)), ("replacement", node.value)]).node()

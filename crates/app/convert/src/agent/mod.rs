@@ -10,12 +10,12 @@ mod traces;
 use super::Report;
 use super::block::{self, Body};
 use super::expression::expression;
-use super::extra::ExtraArgs;
+use super::extra_args::ExtraArgs;
 use super::yaml::{Node, Section, Value};
 use super::{prometheus, promtail};
 
 /// The Agent's server TLS settings that the `http` block supports, in output order.
-const TLS: [&str; 8] = [
+const TLS_KEYS: [&str; 8] = [
     "cert_file",
     "key_file",
     "client_ca_file",
@@ -32,7 +32,7 @@ const WINDOWS_FILTER: &str = "windows_certificate_filter";
 /// The settings that integrations inherit from the `metrics` section.
 struct MetricsDefaults {
     global: Section,
-    writes: Option<Node>,
+    remote_writes: Option<Node>,
     /// The instances that have a `remote_write`.
     instances: Vec<String>,
 }
@@ -51,7 +51,7 @@ pub fn convert(mut config: Section, extra: ExtraArgs, report: &mut Report) -> Ve
 
 fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> MetricsDefaults {
     let mut global = metrics.take_section("global");
-    let mut writes = global.take("remote_write");
+    let mut remote_writes = global.take("remote_write");
     let mut instances = Vec::new();
     for instance in metrics.take_list("configs") {
         let mut instance = report.section("metrics configs", instance);
@@ -59,8 +59,8 @@ fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> 
         // Host filtering is unsupported, so only `false` can be ignored.
         instance.0.retain(|(key, node)| key != "host_filter" || node.as_bool() != Some(false));
         // Global endpoints keep the names generated for the first instance that uses them.
-        let mut own_endpoints = instance.take("remote_write");
-        let endpoints = own_endpoints.as_mut().or(writes.as_mut()).map(|endpoints| {
+        let mut instance_endpoints = instance.take("remote_write");
+        let endpoints = instance_endpoints.as_mut().or(remote_writes.as_mut()).map(|endpoints| {
             names::assign_names(endpoints, &name);
             endpoints.clone()
         });
@@ -73,12 +73,12 @@ fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> 
     }
     for (key, node) in metrics.0 {
         if key.starts_with("wal_") {
-            report.warning(&format!("metrics {key}"), node.line, "see the flag --storage.path");
+            report.warn_omitted(&format!("metrics {key}"), node.line, "see the flag --storage.path");
         } else {
             report.unsupported(&format!("metrics {key}"), node.line);
         }
     }
-    MetricsDefaults { global, writes, instances }
+    MetricsDefaults { global, remote_writes, instances }
 }
 
 fn logs(mut logs: Section, report: &mut Report) -> Vec<String> {
@@ -106,7 +106,7 @@ fn logs(mut logs: Section, report: &mut Report) -> Vec<String> {
 fn server(mut server: Section, report: &mut Report) -> Vec<String> {
     let mut blocks = Vec::from_iter(block::logging(server.take("log_level"), server.take("log_format")));
     let (mut source, mut tls) = (server.take_section("http_tls_config"), Body::default());
-    let supported = source.take_all(&TLS).0;
+    let supported = source.take_all(&TLS_KEYS).0;
     for (key, node) in &supported {
         tls.set(key, expression(node, "any"));
     }
@@ -115,11 +115,11 @@ fn server(mut server: Section, report: &mut Report) -> Vec<String> {
         tls.add(WINDOWS_FILTER, filter.clone());
     }
     if !supported.is_empty() || filter.is_some() {
-        blocks.push(block::setting("http", Body::default().add("tls", tls)));
+        blocks.push(block::unlabeled_block("http", Body::default().add("tls", tls)));
     }
     report.unsupported_keys("server http_tls_config", source);
     for (key, node) in server.0 {
-        report.warning(&format!("server {key}"), node.line, "see the flags --server.http.*");
+        report.warn_omitted(&format!("server {key}"), node.line, "see the flags --server.http.*");
     }
     blocks
 }

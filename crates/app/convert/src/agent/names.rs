@@ -77,7 +77,7 @@ const STRUCTS: &[(&str, &str)] = &[
 ];
 
 /// Keys whose values are redacted before hashing.
-const SECRETS: [&str; 8] = [
+const SECRET_KEYS: [&str; 8] = [
     "client_certificate_key",
     "client_secret",
     "credentials",
@@ -95,14 +95,14 @@ pub fn assign_names(endpoints: &mut Node, instance: &str) {
         let Value::Map(endpoint) = &mut item.value else { continue };
         if endpoint.get("name").is_none_or(|name| name.clone().text().as_deref() == Some("")) {
             drop(endpoint.take("name"));
-            let sum = Md5::digest(encode_struct("remote_write", &with_authorization(endpoint.clone())));
-            let sum: String = sum.iter().take(3).map(|byte| format!("{byte:02x}")).collect();
-            endpoint.put("name", Value::text(format!("{instance}-{sum}")));
+            let digest = Md5::digest(encode_struct("remote_write", &with_authorization(endpoint.clone())));
+            let digest: String = digest.iter().take(3).map(|byte| format!("{byte:02x}")).collect();
+            endpoint.put("name", Value::text(format!("{instance}-{digest}")));
         }
     }
 }
 
-fn fields_of(key: &str) -> Option<&'static str> {
+fn struct_fields(key: &str) -> Option<&'static str> {
     STRUCTS.iter().find(|(name, _)| *name == key).map(|(_, fields)| *fields)
 }
 
@@ -121,7 +121,7 @@ fn encode_struct(key: &str, section: &Section) -> String {
         (!is_omitted).then(|| format!("\"{name}\":{json}"))
     };
     let fields: Vec<String> =
-        fields_of(key).unwrap_or_default().split_whitespace().filter_map(field).collect();
+        struct_fields(key).unwrap_or_default().split_whitespace().filter_map(field).collect();
     format!("{{{}}}", fields.join(","))
 }
 
@@ -132,7 +132,7 @@ fn encode_value(key: &str, node: &Node, default_json: &str) -> String {
             let items: Vec<String> = items.iter().map(|item| encode_value(key, item, "")).collect();
             format!("[{}]", items.join(","))
         }
-        Value::Map(section) if fields_of(key).is_some() => encode_struct(key, section),
+        Value::Map(section) if struct_fields(key).is_some() => encode_struct(key, section),
         Value::Map(section) => {
             let inner = if key == "http_headers" { "http_header" } else { key };
             let mut pairs: Vec<&(String, Node)> = section.0.iter().collect();
@@ -144,7 +144,7 @@ fn encode_value(key: &str, node: &Node, default_json: &str) -> String {
         Value::Scalar(text, _) | Value::Expression(text) => {
             let is_number = |text: &str| text.starts_with(|first: char| first.is_ascii_digit());
             match key {
-                _ if SECRETS.contains(&key) && !text.is_empty() => quoted("<secret>"),
+                _ if SECRET_KEYS.contains(&key) && !text.is_empty() => quoted("<secret>"),
                 _ if key == "proxy_from_environment" || ["true", "false"].contains(&default_json) => {
                     node.as_bool().unwrap_or_default().to_string()
                 }

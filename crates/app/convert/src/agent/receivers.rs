@@ -1,14 +1,14 @@
 //! Converts the two integrations that produce logs: the Faro receiver and Kubernetes events.
 
 use super::super::block::{self, Body, KeyMapping};
-use super::super::expression::{label_of, size, unique_label};
+use super::super::expression::{size, to_label, unique_label};
 use super::super::prometheus::relabel_body;
 use super::super::yaml::{Section, Value};
 use super::Report;
 use super::integrations::label_rules;
 
-const DIALECT: KeyMapping = KeyMapping {
-    names: &[
+const KEY_MAPPING: KeyMapping = KeyMapping {
+    renames: &[
         ("logs_labels", "extra_log_labels"),
         ("host", "listen_address"),
         ("port", "listen_port"),
@@ -18,7 +18,7 @@ const DIALECT: KeyMapping = KeyMapping {
         ("namespace", "namespaces"),
         ("kubeconfig_path", "kubeconfig_file"),
     ],
-    inner: &["client"],
+    flattened_blocks: &["client"],
 };
 
 /// Converts these integrations if the section has them.
@@ -35,7 +35,7 @@ pub fn convert(integrations: &mut Section, report: &mut Report) -> Vec<String> {
 }
 
 fn writer(instance: &str) -> String {
-    format!("[loki.write.{}.receiver]", label_of(&format!("logs_{instance}")))
+    format!("[loki.write.{}.receiver]", to_label(&format!("logs_{instance}")))
 }
 
 fn faro_receiver(mut config: Section, label: &str, report: &mut Report) -> Option<String> {
@@ -52,7 +52,7 @@ fn faro_receiver(mut config: Section, label: &str, report: &mut Report) -> Optio
     output.set("logs", config.take_text("logs_instance").map_or("[]".to_owned(), |name| writer(&name)));
     output.set("traces", "[]");
     body.add("output", output);
-    block::fill_component("faro.receiver", label, body, config, &DIALECT, "app_agent_receiver", report)
+    block::fill_component("faro.receiver", label, body, config, &KEY_MAPPING, "app_agent_receiver", report)
 }
 
 fn kubernetes_events(mut config: Section, report: &mut Report) -> Vec<String> {
@@ -74,7 +74,7 @@ fn kubernetes_events(mut config: Section, report: &mut Report) -> Vec<String> {
         LABEL,
         body,
         config,
-        &DIALECT,
+        &KEY_MAPPING,
         "eventhandler",
         report,
     ));

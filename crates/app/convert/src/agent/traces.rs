@@ -30,16 +30,16 @@ fn to_collector_config(instance: &mut Section, report: &mut Report) -> Section {
     let mut receivers = instance.take_section("receivers");
     for (_, node) in receivers.0.iter_mut().filter(|(id, _)| id.starts_with("otlp")) {
         node.edit(|otlp| {
-            otlp.edit("protocols", |all| {
-                for (_, protocol) in &mut all.0 {
-                    protocol.edit(|one| {
-                        one.inherit(Section::from_pairs([("include_metadata", Value::plain("true"))]))
+            otlp.edit("protocols", |section| {
+                for (_, protocol) in &mut section.0 {
+                    protocol.edit(|settings| {
+                        settings.inherit(Section::from_pairs([("include_metadata", Value::plain("true"))]))
                     });
                 }
             })
         });
     }
-    instance.edit("tail_sampling", sampling);
+    instance.edit("tail_sampling", apply_sampling_defaults);
     let processors = instance.take_all(&PROCESSORS);
     let (mut exporters, mut extensions) = (Section::default(), Section::default());
     for (index, node) in instance.take_list("remote_write").into_iter().enumerate() {
@@ -48,7 +48,8 @@ fn to_collector_config(instance: &mut Section, report: &mut Report) -> Section {
         convert_auth(&mut write, &format!("{kind}{index}"), &mut extensions);
         exporters.put(&format!("{kind}/{index}"), Value::Map(exporter(write)));
     }
-    let ids = |all: &Section| Value::List(all.0.iter().map(|(id, _)| Value::text(id).node()).collect());
+    let ids =
+        |section: &Section| Value::List(section.0.iter().map(|(id, _)| Value::text(id).node()).collect());
     let pipeline =
         [("receivers", ids(&receivers)), ("processors", ids(&processors)), ("exporters", ids(&exporters))];
     let pipelines = Value::map([("traces", Value::map(pipeline))]);
@@ -62,7 +63,7 @@ fn to_collector_config(instance: &mut Section, report: &mut Report) -> Section {
 }
 
 /// Applies the Agent's shorter `decision_wait` default and its policy names.
-fn sampling(config: &mut Section) {
+fn apply_sampling_defaults(config: &mut Section) {
     config.inherit(Section::from_pairs([("decision_wait", Value::text("5s"))]));
     let mut policies = config.take_list("policies");
     for (index, node) in policies.iter_mut().enumerate() {

@@ -13,19 +13,19 @@ use super::prometheus;
 use super::variables::convert_variables;
 use super::yaml::{Node, Section, Value};
 
-const DIALECT: KeyMapping = KeyMapping {
-    names: &[("policies", "policy"), ("pass_through", "passthrough"), ("libraries", "library")],
-    inner: &["client"],
+const KEY_MAPPING: KeyMapping = KeyMapping {
+    renames: &[("policies", "policy"), ("pass_through", "passthrough"), ("libraries", "library")],
+    flattened_blocks: &["client"],
 };
 
 /// The kinds of components: their section in the source, and their family here.
-const RECEIVER: Kind = Kind { section: "receivers", family: "otelcol.receiver" };
-const PROCESSOR: Kind = Kind { section: "processors", family: "otelcol.processor" };
-const EXPORTER: Kind = Kind { section: "exporters", family: "otelcol.exporter" };
-const CONNECTOR: Kind = Kind { section: "connectors", family: "otelcol.connector" };
+const RECEIVER: ComponentKind = ComponentKind { section: "receivers", family: "otelcol.receiver" };
+const PROCESSOR: ComponentKind = ComponentKind { section: "processors", family: "otelcol.processor" };
+const EXPORTER: ComponentKind = ComponentKind { section: "exporters", family: "otelcol.exporter" };
+const CONNECTOR: ComponentKind = ComponentKind { section: "connectors", family: "otelcol.connector" };
 
 #[derive(Clone, Copy)]
-struct Kind {
+struct ComponentKind {
     section: &'static str,
     family: &'static str,
 }
@@ -68,7 +68,7 @@ pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<S
     report.unsupported_keys("service", service);
     converter.extensions(report);
     converter.pipelines(report);
-    converter.unused(report);
+    converter.warn_about_unused(report);
     report.unsupported_keys("", converter.config);
     converter.blocks
 }
@@ -78,7 +78,7 @@ fn logging(mut telemetry: Section, report: &mut Report) -> Option<String> {
     let block = block::logging(logs.take("level"), logs.take("encoding"));
     for (location, rest) in [("service telemetry logs", logs), ("service telemetry", telemetry)] {
         for (key, node) in rest.0 {
-            report.warning(
+            report.warn_omitted(
                 &format!("{location} {key}"),
                 node.line,
                 "see the logging and tracing blocks, and /metrics",
@@ -89,7 +89,7 @@ fn logging(mut telemetry: Section, report: &mut Report) -> Option<String> {
 }
 
 /// The pipelines of one name, by signal.
-type Group = BTreeMap<&'static str, Pipeline>;
+type PipelineGroup = BTreeMap<&'static str, Pipeline>;
 
 #[derive(Default)]
 struct Pipeline {
@@ -98,11 +98,11 @@ struct Pipeline {
     exporters: Vec<String>,
 }
 
-fn groups(pipelines: Section, report: &mut Report) -> BTreeMap<String, Group> {
-    let mut groups = BTreeMap::<String, Group>::new();
+fn groups(pipelines: Section, report: &mut Report) -> BTreeMap<String, PipelineGroup> {
+    let mut groups = BTreeMap::<String, PipelineGroup>::new();
     for (key, node) in pipelines.0 {
         let (signal, name) = key.split_once('/').unwrap_or((&key, ""));
-        let Some(signal) = SIGNALS.into_iter().find(|known| *known == signal) else {
+        let Some(signal) = SIGNALS.into_iter().find(|candidate| *candidate == signal) else {
             report.unsupported(&format!("pipeline {key}"), node.line);
             continue;
         };
@@ -123,7 +123,7 @@ struct Converter {
     catalog: Catalog,
     prefix: String,
     config: Section,
-    groups: BTreeMap<String, Group>,
+    groups: BTreeMap<String, PipelineGroup>,
     connectors: BTreeMap<String, Node>,
     extensions: Vec<String>,
     blocks: Vec<String>,
@@ -131,18 +131,18 @@ struct Converter {
 
 impl Converter {
     fn extensions(&mut self, report: &mut Report) {
-        let mut all = self.config.take_section("extensions");
+        let mut section_entries = self.config.take_section("extensions");
         for id in self.extensions.clone() {
-            let line = all.0.iter().find(|(key, _)| *key == id).map_or(0, |(_, node)| node.line);
-            let mut config = all.take_section(&id);
+            let line = section_entries.0.iter().find(|(key, _)| *key == id).map_or(0, |(_, node)| node.line);
+            let mut config = section_entries.take_section(&id);
             match extension(&id) {
                 Some(component) => {
                     let label = self.label("", &id);
                     self.token_file(&label, &mut config, report);
                     self.write(component, &label, config, Body::default(), report);
                 }
-                None if PROCESS_EXTENSIONS.contains(&type_of(&id)) => {
-                    report.warning(
+                None if PROCESS_EXTENSIONS.contains(&component_type(&id)) => {
+                    report.warn_omitted(
                         &format!("extension {id}"),
                         line,
                         "the collector serves its own endpoints under /-/",
@@ -151,8 +151,8 @@ impl Converter {
                 None => report.unsupported(&format!("extension {id}"), line),
             }
         }
-        for (id, node) in all.0 {
-            report.warning(&format!("extension {id}"), node.line, "the service does not use it");
+        for (id, node) in section_entries.0 {
+            report.warn_omitted(&format!("extension {id}"), node.line, "the service does not use it");
         }
     }
 
@@ -167,19 +167,19 @@ impl Converter {
     }
 
     /// Warns about components that no pipeline uses.
-    fn unused(&mut self, report: &mut Report) {
-        let pipelines = || self.groups.values().flat_map(Group::values);
+    fn warn_about_unused(&mut self, report: &mut Report) {
+        let pipelines = || self.groups.values().flat_map(PipelineGroup::values);
         let mut sections = self.config.take_all(&[RECEIVER.section, PROCESSOR.section, EXPORTER.section]);
         sections.put(CONNECTOR.section, Value::Map(Section(self.connectors.clone().into_iter().collect())));
-        for (section, all) in sections.0 {
-            for (id, node) in all.section().0 {
+        for (section, section_entries) in sections.0 {
+            for (id, node) in section_entries.section().0 {
                 let uses = |pipeline: &Pipeline| match &*section {
                     "receivers" => pipeline.receivers.contains(&id),
                     "processors" => pipeline.processors.contains(&id),
                     _ => pipeline.exporters.contains(&id),
                 };
                 if !pipelines().any(uses) {
-                    report.warning(&format!("{section} {id}"), node.line, "no pipeline uses it");
+                    report.warn_omitted(&format!("{section} {id}"), node.line, "no pipeline uses it");
                 }
             }
         }
@@ -194,19 +194,19 @@ impl Converter {
     /// The label of a component in the pipelines of a group.
     fn label(&self, group: &str, id: &str) -> String {
         let name = id.split_once('/').map_or("", |(_, name)| name);
-        let own = match [group, name].map(|part| if part.is_empty() { "default" } else { part }) {
+        let base_label = match [group, name].map(|part| if part.is_empty() { "default" } else { part }) {
             _ if group.is_empty() && name.is_empty() => "default".to_owned(),
             [group, name] => format!("{group}_{name}"),
         };
-        prometheus::label_in(&self.prefix, &own)
+        prometheus::prefixed_label(&self.prefix, &base_label)
     }
 
     fn pipelines(&mut self, report: &mut Report) {
-        let mut known_receivers = HashSet::new();
+        let mut written_receivers = HashSet::new();
         let names: Vec<String> = self.groups.keys().cloned().collect();
         for name in names {
             let receivers = self.used_ids(&name, |pipeline| &pipeline.receivers);
-            for id in receivers.into_iter().filter(|id| known_receivers.insert(id.clone())) {
+            for id in receivers.into_iter().filter(|id| written_receivers.insert(id.clone())) {
                 self.component(RECEIVER, &name, &id, report);
             }
             for id in self.used_ids(&name, |pipeline| &pipeline.processors) {
@@ -237,27 +237,28 @@ impl Converter {
         ids
     }
 
-    fn component(&mut self, kind: Kind, group: &str, id: &str, report: &mut Report) {
+    fn component(&mut self, kind: ComponentKind, group: &str, id: &str, report: &mut Report) {
         let node = match kind.section {
             "connectors" => self.connectors.get(id).cloned(),
             section => {
-                let all = self.config.0.iter().find(|(key, _)| key == section);
-                let all = all.map(|(_, node)| node.clone().section()).unwrap_or_default();
-                all.0.into_iter().find(|(key, _)| key == id).map(|(_, node)| node)
+                let section_entries = self.config.0.iter().find(|(key, _)| key == section);
+                let section_entries =
+                    section_entries.map(|(_, node)| node.clone().section()).unwrap_or_default();
+                section_entries.0.into_iter().find(|(key, _)| key == id).map(|(_, node)| node)
             }
         };
         let Some(node) = node else {
             return report.error(format!("{} {id} is used in a pipeline but is not defined", kind.section));
         };
         let label = self.label(group, id);
-        let Some(name) = component_of(self.catalog, kind, id) else {
+        let Some(name) = component_name(self.catalog, kind, id) else {
             return report.unsupported(&format!("{} {id}", kind.section), node.line);
         };
         let mut body = Body::default();
         if kind.section != "exporters" {
             body.add("output", self.output(kind, group, id));
         }
-        match type_of(id) {
+        match component_type(id) {
             "prometheus" if kind.section == "receivers" => {
                 let receiver = format!("[{name}.{label}.receiver]");
                 self.write(&name, &label, Section::default(), body, report);
@@ -272,11 +273,11 @@ impl Converter {
 
     /// Where a component sends each signal: to the next processor of the pipeline, or to all exporters. A
     /// receiver or a connector may be in the pipelines of several groups.
-    fn output(&self, kind: Kind, group: &str, id: &str) -> Body {
+    fn output(&self, kind: ComponentKind, group: &str, id: &str) -> Body {
         let mut body = Body::default();
         // `tail_sampling` supports only traces.
         for signal in
-            SIGNALS.into_iter().filter(|signal| type_of(id) != "tail_sampling" || *signal == "traces")
+            SIGNALS.into_iter().filter(|signal| component_type(id) != "tail_sampling" || *signal == "traces")
         {
             let mut next = Vec::new();
             for (name, pipelines) in &self.groups {
@@ -284,7 +285,8 @@ impl Converter {
                 let applies = name == group || kind.section != "processors";
                 let part =
                     if kind.section == "processors" { &pipeline.processors } else { &pipeline.receivers };
-                let Some(index) = part.iter().position(|known| known == id).filter(|_| applies) else {
+                let Some(index) = part.iter().position(|candidate| candidate == id).filter(|_| applies)
+                else {
                     continue;
                 };
                 let after = if kind.section == "processors" { index + 1 } else { 0 };
@@ -302,21 +304,21 @@ impl Converter {
     }
 
     /// Returns the expression for a component's input, or `None` if the component is not implemented.
-    fn input(&self, kind: Kind, group: &str, id: &str) -> Option<String> {
+    fn input(&self, kind: ComponentKind, group: &str, id: &str) -> Option<String> {
         let is_connector = kind.section == "exporters" && self.connectors.contains_key(id);
         let (kind, group) = if is_connector { (CONNECTOR, self.defining_group(id)?) } else { (kind, group) };
-        Some(format!("{}.{}.input", component_of(self.catalog, kind, id)?, self.label(group, id)))
+        Some(format!("{}.{}.input", component_name(self.catalog, kind, id)?, self.label(group, id)))
     }
 
     fn write(&mut self, name: &str, label: &str, mut config: Section, mut body: Body, report: &mut Report) {
         let Some(schema) = report.catalog.schema(name) else { return };
         // Some components have their protocol blocks at the top level.
         if schema.field("protocols").is_none() {
-            config.lift("protocols");
+            config.flatten_into_parent("protocols");
         }
         settings::adapt(name, &mut config);
         self.refer_to_extensions(&mut config);
-        body.fill(schema, config, &DIALECT, name, report);
+        body.fill(schema, config, &KEY_MAPPING, name, report);
         self.blocks.extend(block::component(name, label, &body, report));
     }
 
@@ -344,12 +346,14 @@ impl Converter {
     fn remote_write(&mut self, name: &str, label: &str, mut config: Section, report: &mut Report) {
         let mut body = Body::default();
         body.set("forward_to", format!("[prometheus.remote_write.{label}.receiver]"));
-        let mut own = Section::default();
+        let mut exporter_config = Section::default();
         let mut conversion = config.take_section("resource_to_telemetry_conversion");
-        own.insert("resource_to_telemetry_conversion", conversion.take("enabled"));
+        exporter_config.insert("resource_to_telemetry_conversion", conversion.take("enabled"));
         report.unsupported_keys("prometheusremotewrite resource_to_telemetry_conversion", conversion);
-        own.0.extend(config.take("add_metric_suffixes").map(|node| ("add_metric_suffixes".to_owned(), node)));
-        self.write(name, label, own, body, report);
+        exporter_config
+            .0
+            .extend(config.take("add_metric_suffixes").map(|node| ("add_metric_suffixes".to_owned(), node)));
+        self.write(name, label, exporter_config, body, report);
         let mut body = Body::default();
         let labels = config.take("external_labels");
         if let Some(labels) = labels {
@@ -371,17 +375,17 @@ impl Converter {
     }
 }
 
-fn type_of(id: &str) -> &str {
+fn component_type(id: &str) -> &str {
     id.split('/').next().unwrap_or(id)
 }
 
 fn extension(id: &str) -> Option<&'static str> {
-    EXTENSIONS.iter().find(|(kind, _)| *kind == type_of(id)).map(|(_, component)| *component)
+    EXTENSIONS.iter().find(|(kind, _)| *kind == component_type(id)).map(|(_, component)| *component)
 }
 
 /// The component of an ID, if there is one.
-fn component_of(catalog: Catalog, kind: Kind, id: &str) -> Option<String> {
-    let name = match type_of(id) {
+fn component_name(catalog: Catalog, kind: ComponentKind, id: &str) -> Option<String> {
+    let name = match component_type(id) {
         "prometheusremotewrite" => "prometheus",
         // The source exporter is not equivalent to the forwarding component of the same name.
         "prometheus" | "loki" if kind.section == "exporters" => return None,

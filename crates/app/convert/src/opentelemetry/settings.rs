@@ -4,7 +4,7 @@ use super::super::yaml::{Node, Section, Value};
 
 /// The defaults of the `count` connector: the kind, the metric, and the noun in its description (its README,
 /// "Default Configuration").
-const COUNTS: [[&str; 3]; 5] = [
+const DEFAULT_COUNT_METRICS: [[&str; 3]; 5] = [
     ["spans", "trace.span.count", "spans"],
     ["spanevents", "trace.span.event.count", "span events"],
     ["metrics", "metric.count", "metrics"],
@@ -23,17 +23,17 @@ pub fn adapt(component: &str, config: &mut Section) {
             let size = match node.value {
                 Value::Scalar(number, _) => Value::text(format!("{number}MiB")),
                 Value::Expression(number) => Value::Expression(format!("{number} + \"MiB\"")),
-                other => other,
+                other_value => other_value,
             };
             config.put(key.trim_end_matches("_mib"), size);
         }
     }
     for key in ["include", "exclude"] {
-        config.edit(key, name_severity);
+        config.edit(key, convert_severity_number);
     }
     match component {
         "otelcol.auth.basic" => lift_credentials(config),
-        "otelcol.connector.count" => complete_counts(config),
+        "otelcol.connector.count" => add_default_counts(config),
         "otelcol.connector.spanmetrics" => {
             choose_histogram(config);
             repeat_dimensions(config);
@@ -50,12 +50,12 @@ fn lift_credentials(config: &mut Section) {
     let credentials = config.get("client_auth").cloned().map(Node::section).unwrap_or_default();
     if !config.has("htpasswd") && credentials.0.iter().all(|(key, _)| key == "username" || key == "password")
     {
-        config.lift("client_auth");
+        config.flatten_into_parent("client_auth");
     }
 }
 
-fn complete_counts(config: &mut Section) {
-    for [kind, metric, noun] in COUNTS {
+fn add_default_counts(config: &mut Section) {
+    for [kind, metric, noun] in DEFAULT_COUNT_METRICS {
         let mut metrics = config.take_section(kind);
         if metrics.0.is_empty() {
             metrics.put(
@@ -63,7 +63,7 @@ fn complete_counts(config: &mut Section) {
                 Value::map([("description", Value::text(format!("The number of {noun} observed.")))]),
             );
         }
-        metrics.0.sort_by(|one, other| one.0.cmp(&other.0));
+        metrics.0.sort_by(|left, right| left.0.cmp(&right.0));
         config.put(kind, Value::Map(metrics));
     }
 }
@@ -84,7 +84,7 @@ fn capitalize_verbosity(config: &mut Section) {
     }
 }
 
-fn name_severity(properties: &mut Section) {
+fn convert_severity_number(properties: &mut Section) {
     properties.rename("log_severity_number", "log_severity");
     properties.edit("log_severity", |severity| {
         let number =
@@ -112,7 +112,7 @@ fn gather_statements(config: &mut Section) {
     for (key, signal) in
         [("trace_statements", "trace"), ("metric_statements", "metric"), ("log_statements", "log")]
     {
-        let line = config.0.iter().find(|(known, _)| known == key).map_or(0, |(_, node)| node.line);
+        let line = config.0.iter().find(|(candidate, _)| candidate == key).map_or(0, |(_, node)| node.line);
         let (mut without_context, mut with_context) = (Vec::new(), Vec::new());
         for item in config.take_list(key) {
             match &item.value {

@@ -9,11 +9,12 @@ use std::time::Duration;
 use clap::Parser;
 use loadtest::clock::parse_duration;
 use loadtest::load::{Load, LoadDefaults};
-use loadtest::measure::{Agent, CASES, Case, CompareError, CompareOptions, Outcome, cases_table, compare};
+use loadtest::measure::{Agent, CASES, Case, CaseResult, CompareError, CompareOptions, cases_table, compare};
 use loadtest::process::interrupted;
 
 /// The default load.
-const BASIS: LoadDefaults = LoadDefaults { targets: 200, series: 1000, interval: Duration::from_secs(2) };
+const LOAD_DEFAULTS: LoadDefaults =
+    LoadDefaults { targets: 200, series: 1000, interval: Duration::from_secs(2) };
 
 /// Runs the collector on each case in turn.
 /// Without options: 200 targets of 1000 series every 2 s.
@@ -38,9 +39,9 @@ struct Options {
 #[tokio::main]
 async fn main() -> ExitCode {
     let options = Options::parse();
-    if let Some(unknown) = options.only.iter().find(|name| Case::named(name).is_none()) {
-        let known: Vec<&str> = CASES.iter().map(|case| case.name).collect();
-        eprintln!("cases: unknown case {unknown:?}; valid cases: {}", known.join(", "));
+    if let Some(unknown) = options.only.iter().find(|name| Case::by_name(name).is_none()) {
+        let case_names: Vec<&str> = CASES.iter().map(|case| case.name).collect();
+        eprintln!("cases: unknown case {unknown:?}; valid cases: {}", case_names.join(", "));
         return ExitCode::FAILURE;
     }
     let outcome = tokio::select! {
@@ -48,7 +49,7 @@ async fn main() -> ExitCode {
         () = interrupted() => return ExitCode::FAILURE,
     };
     match outcome {
-        Ok(within) if within => ExitCode::SUCCESS,
+        Ok(within_bounds) if within_bounds => ExitCode::SUCCESS,
         Ok(_) => ExitCode::FAILURE,
         Err(error) => {
             eprintln!("cases: {error}");
@@ -64,20 +65,20 @@ async fn run(options: &Options) -> Result<bool, CompareError> {
     };
     let mut outcomes = Vec::new();
     for case in CASES.iter().filter(is_selected) {
-        eprintln!("{}: {}", case.name, case.about);
+        eprintln!("{}: {}", case.name, case.description);
         let plain = CompareOptions::new(
-            options.load.targets(BASIS),
-            options.load.interval(BASIS),
+            options.load.targets(LOAD_DEFAULTS),
+            options.load.interval(LOAD_DEFAULTS),
             options.warmup,
             options.measure,
         );
         let load = case.load(plain);
         let agent = Agent::collector(&options.collector);
         for measured in compare(&[agent], &load, |line| eprintln!("  {line}")).await? {
-            outcomes.push(Outcome { case, measured, endpoints: load.endpoints });
+            outcomes.push(CaseResult { case, measurement: measured, endpoints: load.endpoints });
         }
     }
     print!("{}", cases_table(&outcomes));
-    let plain = outcomes.first().map_or(f64::NAN, Outcome::cpu_us);
+    let plain = outcomes.first().map_or(f64::NAN, CaseResult::cpu_us);
     Ok(outcomes.iter().all(|outcome| outcome.cpu_us() <= plain * outcome.case.bound))
 }

@@ -12,7 +12,8 @@ use loadtest::measure::{Agent, CompareOptions, measure_outage};
 use loadtest::process::until_interrupted;
 
 /// The default load.
-const BASIS: LoadDefaults = LoadDefaults { targets: 500, series: 1000, interval: Duration::from_secs(10) };
+const LOAD_DEFAULTS: LoadDefaults =
+    LoadDefaults { targets: 500, series: 1000, interval: Duration::from_secs(10) };
 
 /// Runs the collector through an outage of its receiver.
 /// Without options: 500 targets of 1000 series every 10 s.
@@ -39,8 +40,8 @@ async fn main() -> ExitCode {
 async fn run(options: &Options) -> Result<(), String> {
     let Options { warmup, outage, .. } = *options;
     let load = CompareOptions::new(
-        options.load.targets(BASIS),
-        options.load.interval(BASIS),
+        options.load.targets(LOAD_DEFAULTS),
+        options.load.interval(LOAD_DEFAULTS),
         warmup,
         Duration::ZERO,
     );

@@ -3,7 +3,7 @@
 //!
 //! Every rule starts from an observed event, and every time limit is extended by the observed CPU wait.
 
-use super::history::{History, Kill, Span, Stall};
+use super::history::{History, Kill, Stall, TimeRange};
 use crate::targets::Scrape;
 
 /// A node writes undelivered samples to disk within about a second. The rest is a margin for disk latency.
@@ -47,20 +47,21 @@ pub(super) struct MissedSlot<'a> {
 pub(super) fn missed_slot(history: &History, slot: &MissedSlot<'_>) -> Option<Allowance> {
     let interval = history.interval_ms;
     let caused_by = |kill: &Kill| {
-        let owner = slot.before == Some(kill.node.as_str()) || kill.targets.contains(&slot.target);
+        let was_owner = slot.before == Some(kill.node.as_str()) || kill.targets.contains(&slot.target);
         // A target that was moving to the killed node appears in neither the scrape log nor the node's list.
-        let moving = slot.before.is_none()
+        let was_moving = slot.before.is_none()
             || slot.before != slot.after
             || kill.span.from_ms - kill.ready_ms < RAMP_UP_MS;
-        let waited = history.waited_ms(Span::new(kill.span.from_ms, slot.at_ms), |n| Some(n) == slot.after);
-        let window = Span::new(kill.span.from_ms - interval, kill.span.to_ms + TAKEOVER_MS + waited);
-        (owner || moving) && window.contains(slot.at_ms)
+        let waited =
+            history.waited_ms(TimeRange::new(kill.span.from_ms, slot.at_ms), |n| Some(n) == slot.after);
+        let window = TimeRange::new(kill.span.from_ms - interval, kill.span.to_ms + TAKEOVER_MS + waited);
+        (was_owner || was_moving) && window.contains(slot.at_ms)
     };
     if history.kills.iter().any(caused_by) {
         return Some(Allowance::Takeover);
     }
     // A slot is skipped only if the delays add up to the idle part of an interval.
-    let around = Span::new(slot.at_ms - interval, slot.at_ms + interval);
+    let around = TimeRange::new(slot.at_ms - interval, slot.at_ms + interval);
     let waited = history.waited_ms(around, |node| [slot.before, slot.after].contains(&Some(node)));
     let starved = waited >= interval - history.latency_near(slot.at_ms);
     starved.then_some(Allowance::Overload).or_else(|| freeze(history, slot.at_ms))
@@ -80,8 +81,9 @@ pub(super) fn lost_scrape(
         {
             return None;
         }
-        let acquired_ms = acquired(history, scrape, kill)?;
-        let waited = history.waited_ms(Span::new(acquired_ms, kill.span.to_ms), |node| node == kill.node);
+        let acquired_ms = latest_acquisition_ms(history, scrape, kill)?;
+        let waited =
+            history.waited_ms(TimeRange::new(acquired_ms, kill.span.to_ms), |node| node == kill.node);
         if kill.span.from_ms <= acquired_ms + UNSYNCED_MS + waited {
             return Some(Allowance::Unsynced);
         }
@@ -91,13 +93,14 @@ pub(super) fn lost_scrape(
 }
 
 /// The latest time at which the killed node can have received a scrape's samples, if it can have held them.
-fn acquired(history: &History, scrape: &Scrape, kill: &Kill) -> Option<i64> {
+fn latest_acquisition_ms(history: &History, scrape: &Scrape, kill: &Kill) -> Option<i64> {
     // The target can log a request shortly after its sender was killed, but not after the node has returned.
-    let own = scrape.client == kill.node && kill.returned_ms.is_none_or(|returned| scrape.at_ms < returned);
-    let scraped = own.then(|| scrape.at_ms + history.latency_near(scrape.at_ms));
+    let scraped_by_killed_node =
+        scrape.client == kill.node && kill.returned_ms.is_none_or(|returned| scrape.at_ms < returned);
+    let scraped = scraped_by_killed_node.then(|| scrape.at_ms + history.latency_near(scrape.at_ms));
     // A node that stops transfers its backlog to its peers, which transfer it again when they stop.
     let stops = || {
-        let between = Span::new(scrape.at_ms, kill.span.to_ms);
+        let between = TimeRange::new(scrape.at_ms, kill.span.to_ms);
         history.stops.iter().filter(move |stop| stop.span.overlaps(between))
     };
     let transferred = stops().any(|stop| stop.node == scrape.client);
@@ -107,7 +110,7 @@ fn acquired(history: &History, scrape: &Scrape, kill: &Kill) -> Option<i64> {
 /// A scrape with `up == 0`. The targets never fail, so only a timeout on an overloaded machine explains it.
 pub(super) fn failed_scrape(history: &History, timestamp_ms: i64, node: &str) -> Option<Allowance> {
     let waited =
-        history.waited_ms(Span::new(timestamp_ms, timestamp_ms + history.interval_ms), |n| n == node);
+        history.waited_ms(TimeRange::new(timestamp_ms, timestamp_ms + history.interval_ms), |n| n == node);
     let starved = 2 * waited >= history.interval_ms - history.latency_near(timestamp_ms);
     starved.then_some(Allowance::Overload).or_else(|| freeze(history, timestamp_ms))
 }
@@ -124,9 +127,9 @@ pub(super) fn out_of_order(history: &History, timestamp_ms: i64, arrival_ms: i64
 }
 
 /// An exact copy of a sample. `between` spans the two arrivals.
-pub(super) fn resent(history: &History, between: Span) -> Option<Allowance> {
+pub(super) fn resent(history: &History, between: TimeRange) -> Option<Allowance> {
     // The receiver can process a request after its sender has aborted it.
-    let between = Span::new(between.from_ms - UNSYNCED_MS, between.to_ms);
+    let between = TimeRange::new(between.from_ms - UNSYNCED_MS, between.to_ms);
     let exits = history.kills.iter().map(|kill| kill.span).chain(history.stops.iter().map(|stop| stop.span));
     let aborted = exits.chain(history.aborts.iter().copied()).any(|event| event.overlaps(between));
     aborted.then_some(Allowance::Resent).or_else(|| freeze(history, between.to_ms))
@@ -135,7 +138,8 @@ pub(super) fn resent(history: &History, between: Span) -> Option<Allowance> {
 /// A freeze acts like a network partition, in which the cluster guarantees neither order nor one owner.
 pub(super) fn freeze(history: &History, at_ms: i64) -> Option<Allowance> {
     let covers = |stall: &Stall| {
-        let affected = Span::new(stall.span.from_ms - history.interval_ms, stall.span.to_ms + RECOVERY_MS);
+        let affected =
+            TimeRange::new(stall.span.from_ms - history.interval_ms, stall.span.to_ms + RECOVERY_MS);
         stall.waited_ms >= FREEZE_MS && affected.contains(at_ms)
     };
     history.stalls.iter().any(covers).then_some(Allowance::Overload)

@@ -13,9 +13,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::history::{BadRequest, Metric, Outcome, Write};
-use crate::receiver::wire::{self, Counts, Series};
-use crate::receiver::{Accept, Accepted, WriteRejection};
+use super::history::{BadRequest, Metric, Outcome, WrittenSample};
+use crate::receiver::wire::{self, RequestCounts, Series};
+use crate::receiver::{Accepted, WriteHandler, WriteRejection};
 use crate::targets::PROBE_SEQ;
 
 /// Mimir's default `-distributor.ha-tracker.failover-timeout`.
@@ -37,12 +37,12 @@ struct State {
     head: HashMap<u64, (i64, u64)>,
     /// The newest timestamp that each replica has delivered for each series, stored or deduplicated.
     progress: HashMap<(u64, usize), i64>,
-    writes: Vec<Write>,
+    writes: Vec<WrittenSample>,
     bad_requests: Vec<BadRequest>,
 }
 
 /// The labels of a series that the backend and the verifier use.
-struct Identity<'a> {
+struct SeriesIdentity<'a> {
     series: u64,
     target: usize,
     metric: Metric,
@@ -57,14 +57,14 @@ impl Backend {
     }
 
     /// Everything that has been recorded.
-    pub(super) fn recorded(&self) -> (Vec<Write>, Vec<BadRequest>) {
+    pub(super) fn recorded(&self) -> (Vec<WrittenSample>, Vec<BadRequest>) {
         let state = self.0.lock();
         (state.writes.clone(), state.bad_requests.clone())
     }
 }
 
-impl Accept for Backend {
-    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, WriteRejection> {
+impl WriteHandler for Backend {
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<RequestCounts, WriteRejection> {
         self.accept_from("", request, arrival_ms).map(|accepted| accepted.counts)
     }
 
@@ -120,7 +120,7 @@ impl State {
 
     /// Prometheus checks each sample against the committed data, and rolls the request back if one fails. It
     /// detects disorder within the request only during the commit, and drops those samples without an error.
-    fn append(&mut self, writes: &mut [Write]) -> Result<(), &'static str> {
+    fn append(&mut self, writes: &mut [WrittenSample]) -> Result<(), &'static str> {
         let checked = writes.iter().try_for_each(|write| self.check(write));
         for write in writes {
             write.outcome = match (self.check(write), checked) {
@@ -135,7 +135,7 @@ impl State {
         checked
     }
 
-    fn check(&self, write: &Write) -> Result<(), &'static str> {
+    fn check(&self, write: &WrittenSample) -> Result<(), &'static str> {
         match self.head.get(&write.series) {
             Some((newest, _)) if write.timestamp_ms < *newest => Err("out of order sample"),
             Some((newest, bits)) if write.timestamp_ms == *newest && write.bits != *bits => {
@@ -153,7 +153,7 @@ fn decode<'a>(
     request: &'a [u8],
     sender: &Arc<str>,
     arrival_ms: i64,
-) -> Result<(Vec<Write>, HaLabels<'a>), WriteRejection> {
+) -> Result<(Vec<WrittenSample>, HaLabels<'a>), WriteRejection> {
     let (mut writes, mut first) = (Vec::new(), None);
     for series in wire::series(request) {
         let series = series?;
@@ -161,7 +161,7 @@ fn decode<'a>(
         first.get_or_insert(identity.cluster.zip(identity.replica));
         for sample in series.samples() {
             let sample = sample?;
-            writes.push(Write {
+            writes.push(WrittenSample {
                 target: identity.target,
                 replica: identity.replica.unwrap_or(0),
                 series: identity.series,
@@ -177,7 +177,7 @@ fn decode<'a>(
     Ok((writes, first.flatten()))
 }
 
-fn identify<'a>(series: &Series<'a>) -> Result<Identity<'a>, WriteRejection> {
+fn identify<'a>(series: &Series<'a>) -> Result<SeriesIdentity<'a>, WriteRejection> {
     let number = |name: &str, value: &str, prefix: &str| {
         let number = value.strip_prefix(prefix).and_then(|digits| digits.parse::<usize>().ok());
         number.ok_or_else(|| {
@@ -207,5 +207,5 @@ fn identify<'a>(series: &Series<'a>) -> Result<Identity<'a>, WriteRejection> {
     }
     let target =
         target.ok_or_else(|| WriteRejection::Samples("a series has no instance label".to_owned()))?;
-    Ok(Identity { series: hash.digest(), target, metric, cluster, replica })
+    Ok(SeriesIdentity { series: hash.digest(), target, metric, cluster, replica })
 }

@@ -10,15 +10,15 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::backend::Backend;
-use super::history::{History, Kill, Span, Stop};
-use super::report::{self, Observed, SeedReport};
+use super::history::{GracefulStop, History, Kill, TimeRange};
+use super::report::{self, ObservedAction, SeedReport};
 use super::schedule::{Change, Event, Schedule, Step};
-use super::verify::{Kind, Verification, Violation, verify};
+use super::verify::{Verification, Violation, ViolationKind, verify};
 use super::{Options, config, seed_dir, stalls};
 use crate::clock::{millis, now_ms};
 use crate::http::Client;
 use crate::local_cluster::{ClusterOptions, LocalCluster, Node, State};
-use crate::receiver::{Failure, FaultDuration, Receiver};
+use crate::receiver::{FaultDuration, InjectedFailure, Receiver};
 use crate::targets::{TargetOptions, Targets};
 
 /// Released versions do not have this flag.
@@ -35,7 +35,7 @@ const MIN_READY: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The run continues for this long after the last step, to cover the moves that the step triggers.
 const COOLDOWN: Duration = Duration::from_secs(3);
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -62,11 +62,11 @@ struct Driver {
     status: Mutex<Vec<Status>>,
     history: Mutex<History>,
     /// Times are absolute until the report is built.
-    observed: Mutex<Vec<Observed>>,
+    observed: Mutex<Vec<ObservedAction>>,
     /// Keeps two outages from overlapping when the first one runs late.
     outage: tokio::sync::Mutex<()>,
     /// The ports of exited nodes. Peers keep dialing them, so no other process may get them.
-    reserved: Mutex<Vec<TcpSocket>>,
+    reserved_ports: Mutex<Vec<TcpSocket>>,
 }
 
 /// Runs one seed. A problem with the setup is reported as a violation of that seed.
@@ -83,7 +83,7 @@ pub(super) async fn run(options: Arc<Options>, schedule: Schedule, has_backlog_w
     };
     if let Err(error) = run_seed(&options, has_backlog_wait, &mut report).await {
         let (at_ms, message) = (now_ms() - report.start_ms, error.to_string());
-        report.verdict.violations.insert(0, Violation { kind: Kind::Process, at_ms, message });
+        report.verdict.violations.insert(0, Violation { kind: ViolationKind::Process, at_ms, message });
     }
     report.passed = report.verdict.violations.is_empty();
     report.seconds = started.elapsed().as_secs();
@@ -118,7 +118,7 @@ async fn run_seed(options: &Options, has_backlog_wait: bool, report: &mut SeedRe
     report.verdict = verify(&history);
     if result.is_err() {
         // An aborted run lacks the events that were in progress, so only the requests can be verified.
-        report.verdict.violations.retain(|violation| violation.kind == Kind::BadRequest);
+        report.verdict.violations.retain(|violation| violation.kind == ViolationKind::BadRequest);
     }
     if temporary.is_none() || result.is_err() || !report.verdict.violations.is_empty() {
         let dir = report.dir.insert(temporary.map_or(dir, tempfile::TempDir::keep));
@@ -128,13 +128,18 @@ async fn run_seed(options: &Options, has_backlog_wait: bool, report: &mut SeedRe
 }
 
 impl Driver {
-    async fn new(options: &Options, schedule: Schedule, dir: &Path, has_wait: bool) -> Result<Self, Error> {
+    async fn new(
+        options: &Options,
+        schedule: Schedule,
+        dir: &Path,
+        has_backlog_wait: bool,
+    ) -> Result<Self, Error> {
         let targets = TargetOptions { targets: TARGETS, series: SERIES, ..TargetOptions::default() };
         let targets = Targets::start(targets).await?;
         let backend = Arc::new(Backend::default());
         let receiver = Receiver::start(backend.clone()).await?;
         let config = config::render(&schedule, &targets.sd_url(), &receiver.url(), None);
-        let wait = has_wait.then(|| format!("{BACKLOG_WAIT_FLAG}={}s", BACKLOG_WAIT.as_secs()));
+        let wait = has_backlog_wait.then(|| format!("{BACKLOG_WAIT_FLAG}={}s", BACKLOG_WAIT.as_secs()));
         let cluster = LocalCluster::start(ClusterOptions {
             nodes: 0,
             runner: options.runner.clone(),
@@ -155,7 +160,7 @@ impl Driver {
             latency_ms: schedule.latency_ms as i64,
             replicas: schedule.replicas,
             samples_per_scrape: SAMPLES_PER_SCRAPE,
-            backlog_wait_ms: has_wait.then(|| millis(BACKLOG_WAIT)),
+            backlog_wait_ms: has_backlog_wait.then(|| millis(BACKLOG_WAIT)),
             start_ms: now_ms(),
             ..History::default()
         };
@@ -169,7 +174,7 @@ impl Driver {
             history: Mutex::new(history),
             observed: Mutex::default(),
             outage: tokio::sync::Mutex::default(),
-            reserved: Mutex::default(),
+            reserved_ports: Mutex::default(),
         })
     }
 
@@ -212,7 +217,7 @@ impl Driver {
         let expected = TARGETS * SAMPLES_PER_SCRAPE * self.schedule.replicas;
         let delivered = async {
             while self.backend.series_since(timestamp_ms) < expected {
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(TIMEOUT, delivered).await.is_ok()
@@ -229,7 +234,7 @@ impl Driver {
     fn observe(&self, text: String) -> i64 {
         let mut observed = self.observed.lock();
         let at_ms = now_ms();
-        observed.push(Observed { at_ms, text });
+        observed.push(ObservedAction { at_ms, text });
         at_ms
     }
 
@@ -266,7 +271,7 @@ impl Driver {
                 sleep(Duration::from_millis(for_ms)).await;
                 set(Duration::ZERO);
                 let to_ms = self.observe("targets are fast".to_owned());
-                self.history.lock().slow_targets.push(Span::new(from_ms, to_ms));
+                self.history.lock().slow_targets.push(TimeRange::new(from_ms, to_ms));
                 Ok(())
             }
             Event::SlowDiscovery { delay_ms, for_ms } => {
@@ -304,7 +309,7 @@ impl Driver {
                     _ => {}
                 }
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -327,7 +332,7 @@ impl Driver {
         let node = self.cluster.node(number - 1)?;
         let from_ms = self.observe(format!("SIGTERM to {}", node.name()));
         let status = node.stop().await?.status;
-        let to_ms = self.exited(&node);
+        let to_ms = self.record_exit(&node);
         if !status.success() {
             return Err(
                 format!("{} ended with {status} after SIGTERM:\n{}", node.name(), node.log_tail()).into()
@@ -336,7 +341,7 @@ impl Driver {
         self.history
             .lock()
             .stops
-            .push(Stop { node: node.name().to_owned(), span: Span::new(from_ms, to_ms) });
+            .push(GracefulStop { node: node.name().to_owned(), span: TimeRange::new(from_ms, to_ms) });
         if let Some(keep_storage) = keep_storage {
             self.restart(number, keep_storage).await?;
         }
@@ -360,7 +365,7 @@ impl Driver {
         let from_ms = self.observe(format!("SIGKILL to {}", node.name()));
         node.kill();
         process.exited().await;
-        let span = Span::new(from_ms, self.exited(&node));
+        let span = TimeRange::new(from_ms, self.record_exit(&node));
         let mut returned_ms = None;
         if let Some((downtime, keep_storage)) = restart {
             sleep(downtime).await;
@@ -374,7 +379,7 @@ impl Driver {
 
     /// Records a node's exit and reserves its port. A bound socket that does not listen refuses connections,
     /// and `SO_REUSEADDR` lets the restarted node listen on the same port.
-    fn exited(&self, node: &Node) -> i64 {
+    fn record_exit(&self, node: &Node) -> i64 {
         let reserve = || -> Result<TcpSocket, Error> {
             let socket = TcpSocket::new_v4()?;
             socket.set_reuseaddr(true)?;
@@ -382,7 +387,7 @@ impl Driver {
             Ok(socket)
         };
         // If the port is already taken, the node restarts on another one.
-        self.reserved.lock().extend(reserve().ok());
+        self.reserved_ports.lock().extend(reserve().ok());
         self.observe(format!("{} exited", node.name()))
     }
 
@@ -406,7 +411,7 @@ impl Driver {
             let from_ms = self.observe(format!("{} reloads", node.name()));
             node.write_config(&text)?;
             client.get_ok(&node.url("/-/reload")).await?;
-            self.history.lock().aborts.push(Span::new(from_ms, now_ms()));
+            self.history.lock().aborts.push(TimeRange::new(from_ms, now_ms()));
             self.status.lock()[number - 1] = Status::Ready { since_ms };
             sleep(apart).await;
         }
@@ -418,11 +423,11 @@ impl Driver {
         let from_ms = self.observe("receiver is down".to_owned());
         if reject_connections {
             self.receiver.suspend().await?;
-            self.history.lock().aborts.push(Span::new(from_ms, now_ms()));
+            self.history.lock().aborts.push(TimeRange::new(from_ms, now_ms()));
         } else {
             self.receiver
                 .faults()
-                .fail(Failure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
+                .fail(InjectedFailure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
         }
         sleep(length).await;
         self.receiver.faults().heal();

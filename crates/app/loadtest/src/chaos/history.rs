@@ -6,12 +6,12 @@ use crate::targets::Scrape;
 
 /// A closed time range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Span {
+pub(super) struct TimeRange {
     pub(super) from_ms: i64,
     pub(super) to_ms: i64,
 }
 
-impl Span {
+impl TimeRange {
     pub(super) fn new(from_ms: i64, to_ms: i64) -> Self {
         Self { from_ms, to_ms }
     }
@@ -27,10 +27,10 @@ impl Span {
 
 /// A graceful shutdown.
 #[derive(Clone, Debug)]
-pub(super) struct Stop {
+pub(super) struct GracefulStop {
     pub(super) node: String,
     /// From SIGTERM until the process exited.
-    pub(super) span: Span,
+    pub(super) span: TimeRange,
 }
 
 /// A SIGKILL.
@@ -38,7 +38,7 @@ pub(super) struct Stop {
 pub(super) struct Kill {
     pub(super) node: String,
     /// From the signal until the process exited.
-    pub(super) span: Span,
+    pub(super) span: TimeRange,
     /// When the killed process had become ready.
     pub(super) ready_ms: i64,
     /// The targets that the node listed just before the signal.
@@ -55,7 +55,7 @@ pub(super) struct Stall {
     /// `None` is the load test itself, which serves the targets and the receiver.
     pub(super) node: Option<String>,
     /// The sampling period.
-    pub(super) span: Span,
+    pub(super) span: TimeRange,
     pub(super) waited_ms: i64,
 }
 
@@ -82,7 +82,7 @@ pub(super) enum Outcome {
 
 /// One sample of one request.
 #[derive(Clone, Debug)]
-pub(super) struct Write {
+pub(super) struct WrittenSample {
     pub(super) target: usize,
     pub(super) replica: usize,
     /// A hash of the labels without the replica label.
@@ -117,22 +117,22 @@ pub(super) struct History {
     pub(super) start_ms: i64,
     /// Scrapes up to this time must have been delivered.
     pub(super) end_ms: i64,
-    pub(super) stops: Vec<Stop>,
+    pub(super) stops: Vec<GracefulStop>,
     pub(super) kills: Vec<Kill>,
     /// Reloads and connection resets, which can abort a request that the receiver has already stored.
-    pub(super) aborts: Vec<Span>,
-    pub(super) slow_targets: Vec<Span>,
+    pub(super) aborts: Vec<TimeRange>,
+    pub(super) slow_targets: Vec<TimeRange>,
     pub(super) stalls: Vec<Stall>,
     /// The scrapes that each target served.
     pub(super) scrapes: Vec<Vec<Scrape>>,
     /// In order of arrival.
-    pub(super) writes: Vec<Write>,
+    pub(super) writes: Vec<WrittenSample>,
     pub(super) bad_requests: Vec<BadRequest>,
 }
 
 impl History {
     /// How long the load test and the selected nodes waited for a CPU, in total.
-    pub(super) fn waited_ms(&self, span: Span, selected: impl Fn(&str) -> bool) -> i64 {
+    pub(super) fn waited_ms(&self, span: TimeRange, selected: impl Fn(&str) -> bool) -> i64 {
         let counts =
             |stall: &&Stall| stall.span.overlaps(span) && stall.node.as_deref().is_none_or(&selected);
         self.stalls.iter().filter(counts).map(|stall| stall.waited_ms).sum()
@@ -140,12 +140,12 @@ impl History {
 
     /// The longest response time of a scrape that started within one interval of `at_ms`.
     pub(super) fn latency_near(&self, at_ms: i64) -> i64 {
-        let near = Span::new(at_ms - self.interval_ms, at_ms + self.interval_ms);
+        let near = TimeRange::new(at_ms - self.interval_ms, at_ms + self.interval_ms);
         if self.slow_targets.iter().any(|slow| slow.overlaps(near)) { self.latency_ms } else { 0 }
     }
 
     /// Formats a time relative to the start of the schedule.
-    pub(super) fn time(&self, at_ms: i64) -> String {
+    pub(super) fn format_time(&self, at_ms: i64) -> String {
         format!("{:.2}s", at_ms.saturating_sub(self.start_ms) as f64 / 1e3)
     }
 }

@@ -11,13 +11,13 @@ use super::verify::Verification;
 use crate::targets::Targets;
 
 /// The text report shows this many violations of each kind. JSON has all of them.
-const SHOWN_PER_KIND: usize = 5;
+const MAX_VIOLATIONS_PER_KIND: usize = 5;
 /// The trace omits shorter stalls.
 const TRACED_STALL_MS: i64 = 100;
 
 /// An action of the driver, at the time at which it actually happened.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Observed {
+pub(super) struct ObservedAction {
     /// Relative to the start of the schedule.
     pub(super) at_ms: i64,
     pub(super) text: String,
@@ -32,7 +32,7 @@ pub struct SeedReport {
     pub(super) seconds: u64,
     /// Time zero in Unix milliseconds, to correlate the report with the nodes' logs.
     pub(super) start_ms: i64,
-    pub(super) observed: Vec<Observed>,
+    pub(super) observed: Vec<ObservedAction>,
     #[serde(flatten)]
     pub(super) verdict: Verification,
     /// The directory with the logs, unless it was removed.
@@ -57,7 +57,7 @@ impl Summary {
 }
 
 /// The JSON name of an enum variant, with spaces.
-fn name(variant: impl Serialize) -> String {
+fn variant_name(variant: impl Serialize) -> String {
     serde_json::json!(variant).as_str().unwrap_or_default().replace('_', " ")
 }
 
@@ -67,7 +67,7 @@ impl fmt::Display for SeedReport {
         let (seed, result) = (self.schedule.seed, if self.passed { "passed" } else { "FAILED" });
         write!(f, "seed {seed} {result} in {}s: {delivered} scrapes delivered", self.seconds)?;
         let allowed: Vec<_> =
-            allowed.iter().map(|(cause, count)| format!("{} {count}", name(cause))).collect();
+            allowed.iter().map(|(cause, count)| format!("{} {count}", variant_name(cause))).collect();
         if !allowed.is_empty() {
             write!(f, "; allowed: {}", allowed.join(", "))?;
         }
@@ -76,12 +76,12 @@ impl fmt::Display for SeedReport {
         }
         let time = |at_ms: i64| format!("{:>6.2}s", at_ms as f64 / 1e3);
         writeln!(f, "\nSchedule of {}\nObserved:", self.schedule)?;
-        for Observed { at_ms, text } in &self.observed {
+        for ObservedAction { at_ms, text } in &self.observed {
             writeln!(f, " {}  {text}", time(*at_ms))?;
         }
         for group in violations.chunk_by(|a, b| a.kind == b.kind) {
-            writeln!(f, "Violation: {} ({})", name(group[0].kind), group.len())?;
-            for violation in group.iter().take(SHOWN_PER_KIND) {
+            writeln!(f, "Violation: {} ({})", variant_name(group[0].kind), group.len())?;
+            for violation in group.iter().take(MAX_VIOLATIONS_PER_KIND) {
                 writeln!(f, " {}  {}", time(violation.at_ms), violation.message)?;
             }
         }
@@ -105,7 +105,7 @@ impl fmt::Display for Summary {
 }
 
 /// All events, scrapes, deliveries and stalls in chronological order, one per line.
-pub(super) fn trace(history: &History, observed: &[Observed]) -> String {
+pub(super) fn trace(history: &History, observed: &[ObservedAction]) -> String {
     let mut lines: Vec<_> = observed.iter().map(|o| (history.start_ms + o.at_ms, o.text.clone())).collect();
     for (target, scrapes) in history.scrapes.iter().enumerate() {
         let target = Targets::instance(target);
@@ -113,7 +113,7 @@ pub(super) fn trace(history: &History, observed: &[Observed]) -> String {
     }
     for write in history.writes.iter().filter(|write| write.metric == Metric::Sequence) {
         let (target, seq) = (Targets::instance(write.target), f64::from_bits(write.bits));
-        let (replica, timestamp) = (write.replica, history.time(write.timestamp_ms));
+        let (replica, timestamp) = (write.replica, history.format_time(write.timestamp_ms));
         let text = format!("{target} r{replica} scrape {seq} of {timestamp} sent by {}", write.sender);
         lines.push((write.arrival_ms, format!("{text}: {:?}", write.outcome)));
     }
@@ -126,7 +126,7 @@ pub(super) fn trace(history: &History, observed: &[Observed]) -> String {
         // The time of day in UTC, as in the nodes' logs.
         let (second, milli) = (at_ms / 1_000 % 86_400, at_ms % 1_000);
         let clock = format!("{:02}:{:02}:{:02}.{milli:03}", second / 3_600, second / 60 % 60, second % 60);
-        format!("{clock} {:>7} {text}\n", history.time(at_ms))
+        format!("{clock} {:>7} {text}\n", history.format_time(at_ms))
     };
     lines.into_iter().map(line).collect()
 }

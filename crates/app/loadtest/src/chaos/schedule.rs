@@ -59,15 +59,15 @@ pub(super) enum Change {
 }
 
 /// A counter-based generator, so that a seed's schedule does not depend on a library version.
-struct Random {
+struct SeededRng {
     seed: u64,
-    drawn: u64,
+    counter: u64,
 }
 
-impl Random {
+impl SeededRng {
     fn below(&mut self, bound: u64) -> u64 {
-        self.drawn += 1;
-        mix(mix(self.seed, 0), self.drawn) % bound
+        self.counter += 1;
+        mix(mix(self.seed, 0), self.counter) % bound
     }
 
     /// A multiple of 100 ms in the inclusive range.
@@ -88,7 +88,7 @@ impl Schedule {
     /// The schedule of a seed. It is the same on every machine.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        let mut random = Random { seed, drawn: 0 };
+        let mut random = SeededRng { seed, counter: 0 };
         let nodes = random.pick(&[3, 4]);
         let replicas = random.pick(&[1, 1, 2]);
         let (interval_ms, latency_ms) = random.pick(&[(1_000, 400), (2_000, 1_200), (4_000, 3_000)]);
@@ -105,7 +105,7 @@ impl Schedule {
 }
 
 /// Long-lasting events, drawn independently so that they overlap each other and the node events.
-fn conditions(random: &mut Random) -> Vec<Step> {
+fn conditions(random: &mut SeededRng) -> Vec<Step> {
     let mut steps = Vec::new();
     let mut at_ms = random.millis(500, 8_000);
     for _ in 0..random.pick(&[0, 1, 1, 1, 2]) {
@@ -133,9 +133,9 @@ fn conditions(random: &mut Random) -> Vec<Step> {
     steps
 }
 
-fn node_events(random: &mut Random, nodes: usize) -> Vec<Step> {
+fn node_events(random: &mut SeededRng, nodes: usize) -> Vec<Step> {
     let mut members: Vec<usize> = (1..=nodes).collect();
-    let (mut newest, mut rolled) = (nodes, false);
+    let (mut newest, mut has_rolling_restart) = (nodes, false);
     let mut steps = Vec::new();
     let mut at_ms = random.millis(1_000, 4_000);
     while at_ms < LENGTH_MS {
@@ -152,8 +152,8 @@ fn node_events(random: &mut Random, nodes: usize) -> Vec<Step> {
             }
             6..=8 => Event::KillAndRestart { node, down_ms: random.millis(0, 5_000), keep_storage },
             9..=10 => Event::Restart { node, keep_storage },
-            11 if !rolled && at_ms < LENGTH_MS / 2 => {
-                rolled = true;
+            11 if !has_rolling_restart && at_ms < LENGTH_MS / 2 => {
+                has_rolling_restart = true;
                 Event::RollingRestart { keep_storage }
             }
             _ => continue,

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use super::history::{Span, Stall};
+use super::history::{Stall, TimeRange};
 use crate::clock::{millis, now_ms};
 use crate::local_cluster::LocalCluster;
 use crate::stats::thread_waits;
@@ -17,7 +17,7 @@ pub(super) async fn monitor(cluster: &LocalCluster, mut record: impl FnMut(Stall
     let mut from_ms = now_ms();
     loop {
         tokio::time::sleep(PERIOD).await;
-        let span = Span::new(from_ms, now_ms());
+        let span = TimeRange::new(from_ms, now_ms());
         from_ms = span.to_ms;
         // A late timer also reveals a suspended machine, which the scheduler statistics do not show.
         record(Stall { node: None, span, waited_ms: (span.to_ms - span.from_ms - millis(PERIOD)).max(0) });

@@ -10,13 +10,13 @@ use model::stale::STALE_NAN_BITS;
 use serde::Serialize;
 
 use super::allowance::{self, Allowance, MissedSlot};
-use super::history::{History, Metric, Outcome, Span, Write};
+use super::history::{History, Metric, Outcome, TimeRange, WrittenSample};
 use crate::targets::{Scrape, Targets};
 
 /// The guarantee that a violation breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Kind {
+pub(super) enum ViolationKind {
     /// A node crashed, or did not start, reload or stop properly.
     Process,
     BadRequest,
@@ -30,7 +30,7 @@ pub(super) enum Kind {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct Violation {
-    pub(super) kind: Kind,
+    pub(super) kind: ViolationKind,
     /// Relative to the start of the schedule.
     pub(super) at_ms: i64,
     pub(super) message: String,
@@ -50,7 +50,7 @@ type Stream = (usize, usize);
 
 /// The samples of one stream with one timestamp.
 struct Delivery<'a> {
-    first: &'a Write,
+    first: &'a WrittenSample,
     samples: usize,
     markers: usize,
     failed: bool,
@@ -60,7 +60,7 @@ struct Delivery<'a> {
 type Deliveries<'a> = BTreeMap<i64, Delivery<'a>>;
 
 struct Deviation {
-    kind: Kind,
+    kind: ViolationKind,
     stream: (usize, Option<usize>),
     at_ms: i64,
     detail: String,
@@ -85,7 +85,7 @@ pub(super) fn verify(history: &History) -> Verification {
     }
     for delivery in streams.values().filter_map(|deliveries| deliveries.values().next()) {
         let detail = "this target or replica is not configured".to_owned();
-        deviations.push(Deviation::from_write(delivery.first, Kind::BadRequest, detail, None));
+        deviations.push(Deviation::from_write(delivery.first, ViolationKind::BadRequest, detail, None));
     }
     // The samples of one scrape deviate together and are reported once.
     let mut reported = BTreeSet::new();
@@ -107,7 +107,7 @@ pub(super) fn verify(history: &History) -> Verification {
         });
     }
     verification.violations.extend(history.bad_requests.iter().map(|request| Violation {
-        kind: Kind::BadRequest,
+        kind: ViolationKind::BadRequest,
         at_ms: request.arrival_ms - history.start_ms,
         message: format!("request from {}: {}", request.sender, request.reason),
     }));
@@ -116,7 +116,12 @@ pub(super) fn verify(history: &History) -> Verification {
 }
 
 impl Deviation {
-    fn from_write(write: &Write, kind: Kind, detail: String, allowance: Option<Allowance>) -> Self {
+    fn from_write(
+        write: &WrittenSample,
+        kind: ViolationKind,
+        detail: String,
+        allowance: Option<Allowance>,
+    ) -> Self {
         Self {
             kind,
             stream: (write.target, Some(write.replica)),
@@ -140,12 +145,13 @@ impl<'a> Delivery<'a> {
 /// Groups the samples by scrape and checks the order of each series. The order is checked per replica,
 /// because the receiver can fail over to a replica whose samples it has dropped so far.
 fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTreeMap<Stream, Deliveries<'a>> {
-    let mut series: HashMap<(u64, usize), BTreeMap<i64, &Write>> = HashMap::new();
+    let mut series: HashMap<(u64, usize), BTreeMap<i64, &WrittenSample>> = HashMap::new();
     let mut streams: BTreeMap<Stream, Deliveries<'a>> = BTreeMap::new();
     for write in history.writes.iter().filter(|write| write.outcome != Outcome::RolledBack) {
-        let seen = series.entry((write.series, write.replica)).or_default();
-        let sent = |write: &Write| format!("{} at {}", write.sender, history.time(write.arrival_ms));
-        match seen.range(write.timestamp_ms..).next().map(|(_, earlier)| *earlier) {
+        let samples_by_timestamp = series.entry((write.series, write.replica)).or_default();
+        let describe_arrival =
+            |write: &WrittenSample| format!("{} at {}", write.sender, history.format_time(write.arrival_ms));
+        match samples_by_timestamp.range(write.timestamp_ms..).next().map(|(_, earlier)| *earlier) {
             Some(earlier) if earlier.timestamp_ms == write.timestamp_ms => {
                 let (description, allowance) = if earlier.bits != write.bits {
                     ("different values", allowance::freeze(history, write.timestamp_ms))
@@ -155,26 +161,30 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
                 } else {
                     (
                         "the same sample",
-                        allowance::resent(history, Span::new(earlier.arrival_ms, write.arrival_ms)),
+                        allowance::resent(history, TimeRange::new(earlier.arrival_ms, write.arrival_ms)),
                     )
                 };
-                let detail = format!("{description} from {} and {}", sent(earlier), sent(write));
-                deviations.push(Deviation::from_write(write, Kind::Duplicate, detail, allowance));
+                let detail = format!(
+                    "{description} from {} and {}",
+                    describe_arrival(earlier),
+                    describe_arrival(write)
+                );
+                deviations.push(Deviation::from_write(write, ViolationKind::Duplicate, detail, allowance));
                 continue;
             }
             Some(newer) => {
                 let detail = format!(
                     "sent by {}, after the sample of {} from {}",
-                    sent(write),
-                    history.time(newer.timestamp_ms),
-                    sent(newer)
+                    describe_arrival(write),
+                    history.format_time(newer.timestamp_ms),
+                    describe_arrival(newer)
                 );
                 let allowance = allowance::out_of_order(history, write.timestamp_ms, write.arrival_ms);
-                deviations.push(Deviation::from_write(write, Kind::OutOfOrder, detail, allowance));
+                deviations.push(Deviation::from_write(write, ViolationKind::OutOfOrder, detail, allowance));
             }
             None => {}
         }
-        seen.insert(write.timestamp_ms, write);
+        samples_by_timestamp.insert(write.timestamp_ms, write);
         let empty = Delivery { first: write, samples: 0, markers: 0, failed: false, scrape: None };
         let stream = streams.entry((write.target, write.replica)).or_default();
         let delivery = stream.entry(write.timestamp_ms).or_insert(empty);
@@ -202,11 +212,11 @@ fn check_values(history: &History, deliveries: &Deliveries<'_>, deviations: &mut
         if *failed {
             let allowance = allowance::failed_scrape(history, timestamp_ms, &first.sender);
             let detail = format!("up is 0, sent by {}", first.sender);
-            deviations.push(Deviation::from_write(first, Kind::FailedScrape, detail, allowance));
+            deviations.push(Deviation::from_write(first, ViolationKind::FailedScrape, detail, allowance));
         } else if *markers > 0 {
             let detail = format!("{markers} series marked stale, sent by {}", first.sender);
             let allowance = allowance::freeze(history, timestamp_ms);
-            deviations.push(Deviation::from_write(first, Kind::StalenessMarker, detail, allowance));
+            deviations.push(Deviation::from_write(first, ViolationKind::StalenessMarker, detail, allowance));
         }
     }
 }
@@ -226,7 +236,7 @@ fn check_losses<'a>(
         let timed_out = |delivery: &Delivery<'_>| {
             let started_ms = delivery.first.timestamp_ms;
             delivery.failed
-                && Span::new(started_ms, started_ms + 2 * history.interval_ms).contains(scrape.at_ms)
+                && TimeRange::new(started_ms, started_ms + 2 * history.interval_ms).contains(scrape.at_ms)
         };
         if delivery.is_some_and(|delivery| delivery.is_complete(history)) || deliveries().any(timed_out) {
             continue;
@@ -243,7 +253,7 @@ fn check_losses<'a>(
         let overtaken_ms = deliveries().filter(overtakes).map(|delivery| delivery.first.arrival_ms).min();
         let arrived = if delivery.is_some() { "arrived incomplete" } else { "never arrived" };
         deviations.push(Deviation {
-            kind: Kind::LostScrape,
+            kind: ViolationKind::LostScrape,
             stream: (target, None),
             at_ms: scrape.at_ms,
             detail: format!("scrape {} by {} {arrived}", scrape.seq, scrape.client),
@@ -269,14 +279,14 @@ fn check_slots(
     let mut deviations = phases
         .into_iter()
         .map(|phase| slot_deviations(history, &scrapes, lost, phase))
-        .min_by_key(|found| {
-            (found.iter().filter(|deviation| deviation.allowance.is_none()).count(), found.len())
+        .min_by_key(|candidate| {
+            (candidate.iter().filter(|deviation| deviation.allowance.is_none()).count(), candidate.len())
         })
         .unwrap_or_default();
     let last_ms = scrapes.last().map(|delivery| delivery.first.timestamp_ms);
     if last_ms.is_none_or(|last_ms| last_ms < history.end_ms) {
         deviations.push(Deviation {
-            kind: Kind::MissedScrape,
+            kind: ViolationKind::MissedScrape,
             stream: (stream.0, Some(stream.1)),
             at_ms: last_ms.unwrap_or(history.start_ms),
             detail: "no later scrape arrived before the timeout".to_owned(),
@@ -300,13 +310,17 @@ fn slot_deviations(
         let (before, after) = (previous.scraper(), next.scraper());
         let neighbors = || {
             let [before, after] = [before, after].map(|node| node.unwrap_or("an unknown node"));
-            format!("{before} at {} and {after} at {}", history.time(from_ms), history.time(to_ms))
+            format!(
+                "{before} at {} and {after} at {}",
+                history.format_time(from_ms),
+                history.format_time(to_ms)
+            )
         };
         if slot(from_ms) == slot(to_ms) {
             let detail = format!("scraped twice in one interval, by {}", neighbors());
             deviations.push(Deviation::from_write(
                 next.first,
-                Kind::Duplicate,
+                ViolationKind::Duplicate,
                 detail,
                 allowance::freeze(history, to_ms),
             ));
@@ -315,14 +329,14 @@ fn slot_deviations(
         // The bounds keep a wildly wrong timestamp from producing millions of slots.
         let first = slot(from_ms.max(history.start_ms - 60_000)) + 1;
         for at_ms in (first..slot(to_ms).min(slot(history.end_ms) + 1)).map(|slot| slot * interval + phase) {
-            let served = Span::new(at_ms - interval / 2, at_ms + interval - 1);
+            let served = TimeRange::new(at_ms - interval / 2, at_ms + interval - 1);
             if lost.iter().any(|scrape| served.contains(scrape.at_ms)) {
                 continue;
             }
             let last_lost = lost.iter().rfind(|scrape| (from_ms..at_ms).contains(&scrape.at_ms));
             let before = last_lost.map(|scrape| scrape.client.as_str()).or(before);
             deviations.push(Deviation {
-                kind: Kind::MissedScrape,
+                kind: ViolationKind::MissedScrape,
                 stream: (target, Some(replica)),
                 at_ms,
                 detail: format!("not scraped between {}", neighbors()),

@@ -14,8 +14,8 @@ use super::environment::TestEnvironment;
 use super::timeline::{CheckpointKind, StepResult};
 use crate::clock::{millis, now_ms};
 use crate::local_cluster::{Node, PartitionMode, State};
-use crate::receiver::{Failure, FaultDuration};
-use crate::scenario::{Action, Change, NodeSelection, ReceiverFault, TargetChange};
+use crate::receiver::{FaultDuration, InjectedFailure};
+use crate::scenario::{Action, ConfigChange, NodeSelection, ReceiverFault, TargetChange};
 use crate::targets::Targets;
 
 /// The indices of the nodes that a step affects.
@@ -23,22 +23,23 @@ pub(super) type NodeIndices = Vec<usize>;
 
 impl TestEnvironment {
     /// Selects the nodes for a step and records the state immediately before it.
-    pub(super) async fn begin(&self, number: usize) -> Result<NodeIndices, EngineError> {
+    pub(super) async fn begin_step(&self, number: usize) -> Result<NodeIndices, EngineError> {
         let action = &self.scenario.steps[number].action;
         let indices = self.select_nodes(number, action)?;
         let share = if action.is_fault() { Some(self.targets_of(&indices).await) } else { None };
         let nodes = indices.iter().map(|index| format!("node-{}", index + 1)).collect();
         self.mark(CheckpointKind::Step(number));
-        self.timeline.begin(number, StepResult { at_ms: now_ms(), nodes, share, took: None });
+        self.timeline
+            .begin(number, StepResult { at_ms: now_ms(), nodes, affected_targets: share, took: None });
         Ok(indices)
     }
 
     fn select_nodes(&self, number: usize, action: &Action) -> Result<NodeIndices, EngineError> {
-        let picked = match action {
-            Action::Leave(picked)
-            | Action::Kill(picked)
-            | Action::Pause(picked, _)
-            | Action::Cut(picked, ..) => *picked,
+        let selection = match action {
+            Action::Leave(selection)
+            | Action::Kill(selection)
+            | Action::Pause(selection, _)
+            | Action::Partition(selection, ..) => *selection,
             Action::Restart(Some(node), _) => NodeSelection::one(*node),
             Action::Restart(None, _) | Action::Configure(..) => return Ok(self.running()),
             Action::Start(number) => return Ok(vec![number - 1]),
@@ -46,14 +47,14 @@ impl TestEnvironment {
         };
         let mut running: Vec<usize> = self.running().iter().map(|index| index + 1).collect();
         let seed = self.scenario.load.seed.unwrap_or(1);
-        let mut select_nodes = Vec::new();
-        for turn in 0..picked.count {
-            let chosen = picked.node.select(&running, seed, (number as u64) << 16 | turn as u64);
+        let mut indices = Vec::new();
+        for position in 0..selection.count {
+            let chosen = selection.node.select(&running, seed, (number as u64) << 16 | position as u64);
             let not_running =
-                || EngineError::NodeNotRunning { action: action.keyword(), choice: picked.node };
-            select_nodes.push(running.remove(chosen.ok_or_else(not_running)?) - 1);
+                || EngineError::NodeNotRunning { action: action.keyword(), selector: selection.node };
+            indices.push(running.remove(chosen.ok_or_else(not_running)?) - 1);
         }
-        Ok(select_nodes)
+        Ok(indices)
     }
 
     /// Returns the indices of the running nodes, in join order.
@@ -68,45 +69,49 @@ impl TestEnvironment {
     }
 
     /// Queries the nodes for their targets. Uses the last known targets of a node that does not respond.
-    async fn targets_of(&self, select_nodes: &NodeIndices) -> HashSet<String> {
-        let mut targets_of = HashSet::new();
-        for node in self.nodes(select_nodes) {
+    async fn targets_of(&self, indices: &NodeIndices) -> HashSet<String> {
+        let mut instances = HashSet::new();
+        for node in self.nodes(indices) {
             match node.targets().await {
                 Ok(targets) => {
-                    targets_of.extend(targets.into_iter().filter_map(|t| t.labels.get("instance").cloned()))
+                    instances.extend(targets.into_iter().filter_map(|t| t.labels.get("instance").cloned()))
                 }
-                Err(_) => targets_of.extend(self.monitor.lock().held_by(node.name())),
+                Err(_) => instances.extend(self.monitor.lock().targets_owned_by(node.name())),
             }
         }
-        targets_of
+        instances
     }
 
-    fn nodes(&self, select_nodes: &NodeIndices) -> Vec<Arc<Node>> {
-        select_nodes.iter().filter_map(|index| self.cluster.node(*index).ok()).collect()
+    fn nodes(&self, indices: &NodeIndices) -> Vec<Arc<Node>> {
+        indices.iter().filter_map(|index| self.cluster.node(*index).ok()).collect()
     }
 
     /// Executes a step and records its duration.
-    pub(super) async fn perform(
+    pub(super) async fn execute_step(
         self: Arc<Self>,
         number: usize,
-        select_nodes: NodeIndices,
+        indices: NodeIndices,
     ) -> Result<(), EngineError> {
         let started = Instant::now();
         let mut joined = Vec::new();
         match &self.scenario.steps[number].action {
             Action::Join(count) => joined = self.join(*count).await?,
-            Action::Leave(picked) => self.leave(&select_nodes, picked.apart).await?,
-            Action::Kill(picked) => self.kill(&select_nodes, picked.apart).await,
+            Action::Leave(selection) => self.leave(&indices, selection.apart).await?,
+            Action::Kill(selection) => self.kill(&indices, selection.apart).await,
             Action::Start(number) => {
                 self.cluster.restart(number - 1).await?;
                 self.timeline.record_event(format!("node-{number} is running again"));
             }
-            Action::Pause(_, duration) => self.pause(&select_nodes, *duration).await,
-            Action::Cut(_, duration, mode) => self.cut(&select_nodes, *duration, *mode).await,
-            Action::Restart(_, apart) => self.restart(&select_nodes, *apart).await?,
-            Action::Receiver(fault, duration) => self.fault(*fault, *duration).await?,
-            Action::Targets(change) => self.change(*change),
-            Action::Configure(change, apart) => self.configure(number, change, &select_nodes, *apart).await?,
+            Action::Pause(_, duration) => self.pause(&indices, *duration).await,
+            Action::Partition(_, duration, mode) => self.partition(&indices, *duration, *mode).await,
+            Action::Restart(_, apart) => self.restart(&indices, *apart).await?,
+            Action::Receiver(inject_receiver_fault, duration) => {
+                self.inject_receiver_fault(*inject_receiver_fault, *duration).await?
+            }
+            Action::Targets(change_targets) => self.change_targets(*change_targets),
+            Action::Configure(change_targets, apart) => {
+                self.configure(number, change_targets, &indices, *apart).await?
+            }
         }
         self.timeline.finish(number, joined, started.elapsed());
         Ok(())
@@ -128,15 +133,15 @@ impl TestEnvironment {
         Ok(joined)
     }
 
-    async fn leave(self: &Arc<Self>, select_nodes: &NodeIndices, apart: Duration) -> Result<(), EngineError> {
+    async fn leave(self: &Arc<Self>, indices: &NodeIndices, apart: Duration) -> Result<(), EngineError> {
         let mut leaves: JoinSet<Result<(), EngineError>> = JoinSet::new();
-        for (turn, index) in select_nodes.iter().copied().enumerate() {
-            wait(turn, apart).await;
+        for (position, index) in indices.iter().copied().enumerate() {
+            wait_between_nodes(position, apart).await;
             let env = Arc::clone(self);
             leaves.spawn(async move { env.leave_one(index).await });
         }
-        while let Some(left) = leaves.join_next().await {
-            left??;
+        while let Some(result) = leaves.join_next().await {
+            result??;
         }
         Ok(())
     }
@@ -147,23 +152,23 @@ impl TestEnvironment {
         let stopped = self.cluster.stop(index).await?;
         self.timeline.record_event(format!(
             "{name} left: exited after {} with {}",
-            seconds(stopped.took),
+            seconds(stopped.duration),
             stopped.status
         ));
         Ok(())
     }
 
-    async fn kill(&self, select_nodes: &NodeIndices, apart: Duration) {
-        for (turn, node) in self.nodes(select_nodes).iter().enumerate() {
-            wait(turn, apart).await;
+    async fn kill(&self, indices: &NodeIndices, apart: Duration) {
+        for (position, node) in self.nodes(indices).iter().enumerate() {
+            wait_between_nodes(position, apart).await;
             self.logs.iter().for_each(|logs| logs.before_kill());
             node.kill();
             self.timeline.record_event(format!("{} killed (SIGKILL)", node.name()));
         }
     }
 
-    async fn pause(&self, select_nodes: &NodeIndices, duration: Duration) {
-        let nodes = self.nodes(select_nodes);
+    async fn pause(&self, indices: &NodeIndices, duration: Duration) {
+        let nodes = self.nodes(indices);
         nodes.iter().for_each(|node| node.pause());
         self.timeline.record_event(format!("{} paused (SIGSTOP) for {duration:?}", names(&nodes)));
         sleep(duration).await;
@@ -171,10 +176,10 @@ impl TestEnvironment {
         self.timeline.record_event(format!("{} resumed (SIGCONT)", names(&nodes)));
     }
 
-    async fn cut(&self, select_nodes: &NodeIndices, duration: Duration, mode: PartitionMode) {
-        let nodes = self.nodes(select_nodes);
+    async fn partition(&self, indices: &NodeIndices, duration: Duration, mode: PartitionMode) {
+        let nodes = self.nodes(indices);
         let effect = if mode == PartitionMode::Stall { "connections stall" } else { "connections are reset" };
-        let partition = self.cluster.cut(&nodes, mode);
+        let partition = self.cluster.partition(&nodes, mode);
         self.timeline.record_event(format!(
             "{} partitioned from the others for {duration:?}: {effect}",
             names(&nodes)
@@ -184,9 +189,9 @@ impl TestEnvironment {
         self.timeline.record_event(format!("{} reconnected to the others", names(&nodes)));
     }
 
-    async fn restart(&self, select_nodes: &NodeIndices, apart: Duration) -> Result<(), EngineError> {
-        for (turn, index) in select_nodes.iter().copied().enumerate() {
-            wait(turn, apart).await;
+    async fn restart(&self, indices: &NodeIndices, apart: Duration) -> Result<(), EngineError> {
+        for (position, index) in indices.iter().copied().enumerate() {
+            wait_between_nodes(position, apart).await;
             let started = Instant::now();
             self.cluster.stop(index).await?;
             self.cluster.restart(index).await?;
@@ -199,17 +204,21 @@ impl TestEnvironment {
         Ok(())
     }
 
-    async fn fault(&self, fault: ReceiverFault, duration: Duration) -> Result<(), EngineError> {
+    async fn inject_receiver_fault(
+        &self,
+        inject_receiver_fault: ReceiverFault,
+        duration: Duration,
+    ) -> Result<(), EngineError> {
         for receiver in self.receivers() {
-            match fault {
+            match inject_receiver_fault {
                 ReceiverFault::Down => receiver.suspend().await.map_err(EngineError::Receiver)?,
                 ReceiverFault::Fails(status) => receiver
                     .faults()
-                    .fail(Failure { status, retry_after: None }, FaultDuration::For(duration)),
+                    .fail(InjectedFailure { status, retry_after: None }, FaultDuration::For(duration)),
                 ReceiverFault::Slow(delay) => receiver.faults().delay(delay),
             }
         }
-        let message = match fault {
+        let message = match inject_receiver_fault {
             ReceiverFault::Down => "is down".to_owned(),
             ReceiverFault::Fails(status) => format!("responds with {status}"),
             ReceiverFault::Slow(delay) => format!("delays responses by {delay:?}"),
@@ -217,7 +226,7 @@ impl TestEnvironment {
         self.timeline.record_event(format!("the receiver {message} for {duration:?}"));
         sleep(duration).await;
         for receiver in self.receivers() {
-            match fault {
+            match inject_receiver_fault {
                 ReceiverFault::Down => receiver.open().await.map_err(EngineError::Receiver)?,
                 ReceiverFault::Fails(_) => {}
                 ReceiverFault::Slow(_) => receiver.faults().delay(Duration::ZERO),
@@ -227,9 +236,9 @@ impl TestEnvironment {
         Ok(())
     }
 
-    fn change(&self, change: TargetChange) {
+    fn change_targets(&self, change_targets: TargetChange) {
         let Range { start, end } = self.targets.listed();
-        let (listed, message) = match change {
+        let (listed, message) = match change_targets {
             TargetChange::Add(added) => (start..end + added, format!("{added} targets added")),
             TargetChange::Remove(removed) => {
                 (start..end.saturating_sub(removed), format!("{removed} targets removed"))
@@ -256,18 +265,18 @@ impl TestEnvironment {
     async fn configure(
         &self,
         number: usize,
-        change: &Change,
-        select_nodes: &NodeIndices,
+        change_targets: &ConfigChange,
+        indices: &NodeIndices,
         apart: Duration,
     ) -> Result<(), EngineError> {
-        let text = match (change, &self.templates[number]) {
-            (Change::Append(blocks), _) => format!("{}\n{blocks}\n", self.config.lock()),
-            (Change::Template(_), template) => template.clone().unwrap_or_default(),
+        let text = match (change_targets, &self.templates[number]) {
+            (ConfigChange::Append(blocks), _) => format!("{}\n{blocks}\n", self.config.lock()),
+            (ConfigChange::Template(_), template) => template.clone().unwrap_or_default(),
         };
         self.config.lock().clone_from(&text);
         self.cluster.set_config(&text);
-        for (turn, node) in self.nodes(select_nodes).iter().enumerate() {
-            wait(turn, apart).await;
+        for (position, node) in self.nodes(indices).iter().enumerate() {
+            wait_between_nodes(position, apart).await;
             node.reconfigure(&text).await?;
             self.timeline.record_event(format!("{} reconfigured", node.name()));
         }
@@ -276,8 +285,8 @@ impl TestEnvironment {
 }
 
 /// Sleeps for `apart`, except on the first turn.
-async fn wait(turn: usize, apart: Duration) {
-    if turn > 0 {
+async fn wait_between_nodes(position: usize, apart: Duration) {
+    if position > 0 {
         sleep(apart).await;
     }
 }

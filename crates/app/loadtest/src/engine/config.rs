@@ -7,14 +7,14 @@ use std::time::Duration;
 use super::EngineError;
 use crate::alloy::Pipeline;
 use crate::receiver::Receiver;
-use crate::scenario::{Action, Change, Scenario, read_text};
+use crate::scenario::{Action, ConfigChange, Scenario, read_text};
 use crate::targets::Targets;
 
 /// The `batch_send_deadline` of a generated configuration.
 pub(super) const BATCH_DEADLINE: Duration = Duration::from_secs(1);
 /// The minimum discovery refresh interval of a generated configuration. A longer scrape interval overrides
 /// it.
-const REFRESH: Duration = Duration::from_secs(1);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The HTTP service discovery URL.
 const SD_URL: &str = "{{SD_URL}}";
@@ -25,7 +25,7 @@ const INTERVAL: &str = "{{INTERVAL}}";
 
 /// The discovery refresh interval.
 pub(super) fn refresh(scenario: &Scenario) -> Duration {
-    REFRESH.max(scenario.interval())
+    MIN_REFRESH_INTERVAL.max(scenario.interval())
 }
 
 /// Generates the configuration for a scenario.
@@ -54,11 +54,11 @@ pub(super) fn template(file: &Path) -> Result<String, EngineError> {
 
 /// Reads the templates of all steps that have one. Called before anything starts.
 pub(super) fn templates(scenario: &Scenario) -> Result<Vec<Option<String>>, EngineError> {
-    let template_of = |action: &Action| match action {
-        Action::Configure(Change::Template(file), _) => template(file).map(Some),
+    let read_step_template = |action: &Action| match action {
+        Action::Configure(ConfigChange::Template(file), _) => template(file).map(Some),
         _ => Ok(None),
     };
-    scenario.steps.iter().map(|step| template_of(&step.action)).collect()
+    scenario.steps.iter().map(|step| read_step_template(&step.action)).collect()
 }
 
 /// Replaces the placeholders of a template.

@@ -24,7 +24,7 @@ use crate::verifier::{Verifier, VerifierOptions};
 
 /// The minimum refresh interval of the table. It grows by a second per 1,000 targets, because each refresh
 /// lists the targets of every node.
-const REDRAW: Duration = Duration::from_secs(1);
+const MIN_REDRAW_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for the first samples after all nodes are ready, in addition to two intervals.
 const FIRST_SAMPLES_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for the last samples, in addition to two intervals. They may be queued behind a backlog.
@@ -54,7 +54,7 @@ pub(crate) struct TestEnvironment {
     pub(crate) templates: Vec<Option<String>>,
     pub(crate) monitor: Mutex<ClusterMonitor>,
     /// The maximum age of a sample that a node has not sent yet.
-    pub(crate) unsent: Duration,
+    pub(crate) max_unsent_age: Duration,
 }
 
 impl TestEnvironment {
@@ -70,11 +70,11 @@ impl TestEnvironment {
         let listed = scenario.load.targets(DEFAULT_LOAD);
         let targets =
             Targets::start(TargetOptions { targets: scenario.max_targets(), ..listed.clone() }).await?;
-        targets.announce(listed.targets);
+        targets.list_first(listed.targets);
         screen.line(&start_message(&scenario));
         let verifier = Verifier::new(verifier_options(&scenario, &targets));
         let receiver = Receiver::start(verifier.clone()).await.map_err(EngineError::Receiver)?;
-        let unsent = IN_FLIGHT_MARGIN
+        let max_unsent_age = IN_FLIGHT_MARGIN
             + if template.is_some() {
                 DEFAULT_BATCH_DEADLINE
             } else {
@@ -92,11 +92,17 @@ impl TestEnvironment {
         let cluster = Arc::new(LocalCluster::start(cluster(options, &scenario, config.clone())).await?);
         screen.line(&format!(
             "all nodes are ready; waiting for the first samples of {} targets",
-            targets.announced()
+            targets.listed_count()
         ));
-        first_samples(&targets, &verifier, &cluster, FIRST_SAMPLES_TIMEOUT + 2 * scenario.interval()).await?;
+        wait_for_first_samples(
+            &targets,
+            &verifier,
+            &cluster,
+            FIRST_SAMPLES_TIMEOUT + 2 * scenario.interval(),
+        )
+        .await?;
         let timeline = Timeline::new(now_ms(), scenario.steps.len());
-        verifier.expect((0..targets.announced()).map(Targets::instance), timeline.start_time().started_ms);
+        verifier.expect((0..targets.listed_count()).map(Targets::instance), timeline.start_time().started_ms);
         let (config, monitor, baseline) = (Mutex::new(config), Mutex::default(), Mutex::default());
         Ok(Self {
             scenario,
@@ -110,7 +116,7 @@ impl TestEnvironment {
             config,
             templates,
             monitor,
-            unsent,
+            max_unsent_age,
         })
     }
 
@@ -140,9 +146,9 @@ impl TestEnvironment {
             }
             match mark {
                 CheckpointKind::Step(number) => {
-                    let indices = self.begin(number).await?;
+                    let indices = self.begin_step(number).await?;
                     let env = Arc::clone(self);
-                    running_steps.spawn(async move { env.perform(number, indices).await });
+                    running_steps.spawn(async move { env.execute_step(number, indices).await });
                 }
                 CheckpointKind::AllowanceEnd(_) | CheckpointKind::Start => self.mark(mark),
                 CheckpointKind::Last | CheckpointKind::End => {}
@@ -161,10 +167,10 @@ impl TestEnvironment {
         // fault.
         let fault =
             matches!(mark, CheckpointKind::Step(number) if self.scenario.steps[number].action.is_fault());
-        self.timeline.mark(Checkpoint {
-            mark,
+        self.timeline.record_checkpoint(Checkpoint {
+            kind: mark,
             at_ms,
-            slots_ms: if fault { at_ms - millis(self.unsent) } else { at_ms },
+            slots_ms: if fault { at_ms - millis(self.max_unsent_age) } else { at_ms },
             totals: self.verifier.totals(),
             missing_stale: self.verifier.missing_stale(at_ms),
             moves: self.monitor.lock().moves(),
@@ -179,8 +185,8 @@ impl TestEnvironment {
 
     /// Refreshes the display periodically. Never returns.
     pub(crate) async fn display_progress(&self, screen: &Screen) -> std::convert::Infallible {
-        let every = REDRAW.max(Duration::from_millis(self.targets.len() as u64));
-        let mut ticks = tokio::time::interval(every);
+        let redraw_interval = MIN_REDRAW_INTERVAL.max(Duration::from_millis(self.targets.len() as u64));
+        let mut ticks = tokio::time::interval(redraw_interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
@@ -188,7 +194,7 @@ impl TestEnvironment {
             let mut view = self.monitor.lock().view(&self.cluster, &self.verifier, self.scenario.interval());
             view.total_duration = self.scenario.length();
             view.elapsed = self.timeline.elapsed();
-            view.load = load(&self.scenario, self.targets.announced());
+            view.load = load(&self.scenario, self.targets.listed_count());
             screen.update(&view, &self.timeline.events());
         }
     }
@@ -198,10 +204,10 @@ impl TestEnvironment {
         let end_ms = now_ms();
         self.poll_nodes().await;
         let growth = self.baseline.lock().growth(&self.cluster);
-        self.heal().await;
+        self.clear_faults().await;
         screen.line("");
         screen.line("waiting for the last samples");
-        self.last_samples(end_ms).await;
+        self.wait_for_last_samples(end_ms).await;
         self.mark(CheckpointKind::End);
         let mut checkpoints = self.timeline.checkpoints();
         if let Some(last) = checkpoints.last_mut() {
@@ -222,7 +228,7 @@ impl TestEnvironment {
             events: self.timeline.events(),
             nodes,
             growth,
-            stood_still_ms: u64::try_from(longest_stall.as_millis()).unwrap_or(u64::MAX),
+            longest_stall_ms: u64::try_from(longest_stall.as_millis()).unwrap_or(u64::MAX),
         })
     }
 
@@ -232,7 +238,7 @@ impl TestEnvironment {
     }
 
     /// Clears the faults that interrupted steps left active.
-    async fn heal(&self) {
+    async fn clear_faults(&self) {
         for receiver in self.receivers() {
             receiver.faults().heal();
             // If the port was lost, the missing samples are reported as gaps.
@@ -248,7 +254,7 @@ impl TestEnvironment {
 
     /// Waits until every listed target has a sample from after the end. The wait has a timeout, because some
     /// targets may never get one.
-    async fn last_samples(&self, end_ms: i64) {
+    async fn wait_for_last_samples(&self, end_ms: i64) {
         let listed: Vec<String> = self.targets.listed().map(Targets::instance).collect();
         let deadline = Instant::now() + LAST_SAMPLES_TIMEOUT + 2 * self.scenario.interval();
         while Instant::now() < deadline {
@@ -282,21 +288,26 @@ fn schedule(scenario: &Scenario) -> Vec<(Duration, CheckpointKind)> {
     schedule
 }
 
-async fn first_samples(
+async fn wait_for_first_samples(
     targets: &Targets,
     verifier: &Verifier,
     cluster: &LocalCluster,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<(), EngineError> {
-    let deadline = Instant::now() + within;
+    let deadline = Instant::now() + timeout;
     loop {
-        let seen = verifier.targets_seen();
-        if seen >= targets.announced() {
+        let received_targets = verifier.targets_seen();
+        if received_targets >= targets.listed_count() {
             return Ok(());
         }
         if Instant::now() >= deadline {
             let log = cluster.node(0).map(|n| n.log_tail()).unwrap_or_default();
-            return Err(EngineError::NoSamples { seen, targets: targets.announced(), timeout: within, log });
+            return Err(EngineError::NoSamples {
+                received: received_targets,
+                targets: targets.listed_count(),
+                timeout,
+                log,
+            });
         }
         sleep(Duration::from_millis(50)).await;
     }

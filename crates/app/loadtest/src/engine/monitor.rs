@@ -15,7 +15,7 @@ use crate::stats::ProcessStats;
 use crate::verifier::{LiveCounters, Verifier};
 
 /// The counter of sent samples, which has the same name in Alloy and the collector.
-const SENT: &str = "prometheus_remote_storage_samples_total";
+const SENT_SAMPLES_METRIC: &str = "prometheus_remote_storage_samples_total";
 /// The poll timeout. A node that does not respond in time keeps its last values.
 const POLL_TIMEOUT: Duration = Duration::from_millis(900);
 
@@ -24,7 +24,7 @@ const MAX_POLL_GAP: Duration = Duration::from_millis(2_200);
 
 /// One row.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Row {
+pub(crate) struct NodeRow {
     pub(crate) name: String,
     pub(crate) state: String,
     pub(crate) targets: Option<usize>,
@@ -40,7 +40,7 @@ pub(crate) struct ClusterView {
     pub(crate) load: String,
     pub(crate) elapsed: Duration,
     pub(crate) total_duration: Duration,
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<NodeRow>,
     pub(crate) gaps: u64,
     pub(crate) duplicates: u64,
     /// The number of targets whose latest sample arrived more than 2.5 intervals ago.
@@ -84,9 +84,9 @@ struct NodeHistory {
 struct ResourceUsage {
     pid: u32,
     /// CPU seconds and samples of earlier processes.
-    before: (f64, f64),
+    earlier_processes: (f64, f64),
     /// CPU seconds and samples of the current process when the scenario started.
-    base: (f64, f64),
+    baseline: (f64, f64),
     /// The latest CPU seconds and samples of the current process.
     last: (f64, f64),
     rss_bytes: u64,
@@ -106,7 +106,7 @@ pub(crate) struct PollResult {
 
 impl PollResult {
     /// Fills in missing fields from the previous poll of the same process.
-    fn complete(&mut self, last: &mut Self) {
+    fn fill_missing_from(&mut self, last: &mut Self) {
         let pid = |result: &Self| result.process.map(|(pid, _)| pid);
         if pid(self) == pid(last) {
             self.targets = self.targets.take().or_else(|| last.targets.take());
@@ -122,7 +122,7 @@ impl ClusterMonitor {
         self.stalls.record(results.iter().filter_map(|(_, result)| result.process));
         for (name, mut result) in results {
             let history = self.nodes.entry(name).or_default();
-            result.complete(&mut history.result);
+            result.fill_missing_from(&mut history.result);
             if let Some(sent) = result.sent {
                 let now = Instant::now();
                 history.rate = history
@@ -159,7 +159,7 @@ impl ClusterMonitor {
     /// Resets the baselines when the scenario starts, so that startup costs are excluded.
     pub(crate) fn begin(&mut self) {
         for history in self.nodes.values_mut() {
-            history.usage.base = history.usage.last;
+            history.usage.baseline = history.usage.last;
             history.usage.observed = history.usage.observed.map(|(_, last)| (last, last));
         }
         self.moves = 0;
@@ -177,7 +177,7 @@ impl ClusterMonitor {
     }
 
     /// Returns the last known targets of a node.
-    pub(crate) fn held_by(&self, name: &str) -> Vec<String> {
+    pub(crate) fn targets_owned_by(&self, name: &str) -> Vec<String> {
         self.owners.iter().filter(|(_, owner)| *owner == name).map(|(target, _)| target.clone()).collect()
     }
 
@@ -218,7 +218,7 @@ impl ClusterMonitor {
             history.duplicates += now.duplicates - before.duplicates;
         }
         self.live = live;
-        let sum = |of: fn(&LiveCounters) -> u64| self.live.values().map(of).sum();
+        let sum = |counter: fn(&LiveCounters) -> u64| self.live.values().map(counter).sum();
         (sum(|l| l.gaps), sum(|l| l.duplicates))
     }
 
@@ -230,11 +230,11 @@ impl ClusterMonitor {
         })
     }
 
-    fn row(&self, node: &Node) -> Row {
+    fn row(&self, node: &Node) -> NodeRow {
         let history = self.nodes.get(node.name());
         let alive = node.is_alive();
         let result = history.map(|s| &s.result).filter(|_| alive);
-        Row {
+        NodeRow {
             name: node.name().to_owned(),
             state: state(node.state(), result.and_then(|a| a.state.clone())),
             targets: result.and_then(|a| a.targets.as_ref()).map(Vec::len),
@@ -249,12 +249,12 @@ impl ClusterMonitor {
 impl CpuStalls {
     /// Records the CPU wait times of the nodes and of this process.
     fn record(&mut self, nodes: impl Iterator<Item = (u32, ProcessStats)>) {
-        let own = std::process::id();
-        let own = ProcessStats::read(own).ok().map(|stats| (own, stats));
+        let own_process = std::process::id();
+        let own_process = ProcessStats::read(own_process).ok().map(|stats| (own_process, stats));
         let now: HashMap<u32, f64> =
-            nodes.chain(own).map(|(pid, stats)| (pid, stats.cpu_wait_seconds)).collect();
-        let since_then = |(pid, waited): (&u32, &f64)| Some(waited - self.waited.get(pid)?);
-        let waited = now.iter().filter_map(since_then).fold(0.0, f64::max);
+            nodes.chain(own_process).map(|(pid, stats)| (pid, stats.cpu_wait_seconds)).collect();
+        let wait_since_last_poll = |(pid, waited): (&u32, &f64)| Some(waited - self.waited.get(pid)?);
+        let waited = now.iter().filter_map(wait_since_last_poll).fold(0.0, f64::max);
         // A suspended machine accumulates no CPU wait time, but it delays the next poll.
         let late = self
             .last_poll
@@ -267,9 +267,9 @@ impl CpuStalls {
 impl ResourceUsage {
     fn add(&mut self, pid: u32, stats: ProcessStats, sent: Option<f64>) {
         if pid != self.pid {
-            let (cpu, samples) = self.own();
-            self.before = (self.before.0 + cpu, self.before.1 + samples);
-            (self.pid, self.base, self.last) = (pid, (0.0, 0.0), (0.0, 0.0));
+            let (cpu, samples) = self.current_process_usage();
+            self.earlier_processes = (self.earlier_processes.0 + cpu, self.earlier_processes.1 + samples);
+            (self.pid, self.baseline, self.last) = (pid, (0.0, 0.0), (0.0, 0.0));
         }
         self.last = (stats.cpu_seconds, sent.unwrap_or(self.last.1));
         self.rss_bytes = stats.rss_bytes;
@@ -279,24 +279,24 @@ impl ResourceUsage {
     }
 
     /// Returns the CPU seconds and samples of the current process since the scenario started.
-    fn own(&self) -> (f64, f64) {
-        (self.last.0 - self.base.0, (self.last.1 - self.base.1).max(0.0))
+    fn current_process_usage(&self) -> (f64, f64) {
+        (self.last.0 - self.baseline.0, (self.last.1 - self.baseline.1).max(0.0))
     }
 
     fn cost(&self, name: &str, state: &str, targets: Option<usize>) -> NodeCost {
-        let (cpu, samples) = self.own();
-        let (cpu_seconds, samples) = (self.before.0 + cpu, self.before.1 + samples);
+        let (cpu, samples) = self.current_process_usage();
+        let (cpu_seconds, samples) = (self.earlier_processes.0 + cpu, self.earlier_processes.1 + samples);
         let seconds = self.observed.map_or(0.0, |(first, last)| (last - first).as_secs_f64());
-        let per = |value: f64, of: f64| if of > 0.0 { Some(value / of) } else { None };
+        let ratio = |value: f64, divisor: f64| if divisor > 0.0 { Some(value / divisor) } else { None };
         NodeCost {
             name: name.to_owned(),
             state: state.to_owned(),
             targets,
             seconds,
             samples: samples as u64,
-            samples_per_second: per(samples, seconds),
+            samples_per_second: ratio(samples, seconds),
             cpu_seconds,
-            cpu_us_per_sample: per(cpu_seconds * 1e6, samples),
+            cpu_us_per_sample: ratio(cpu_seconds * 1e6, samples),
             rss_bytes: self.rss_bytes,
             peak_rss_bytes: self.peak_rss_bytes,
         }
@@ -322,15 +322,15 @@ async fn poll_node(node: Arc<Node>) -> PollResult {
     let instance = |t: crate::local_cluster::ActiveTarget| t.labels.get("instance").cloned();
     PollResult {
         targets: targets.map(|all| all.into_iter().filter_map(instance).collect()),
-        sent: metrics.and_then(|text| metric_sum(&text, SENT)),
+        sent: metrics.and_then(|text| metric_sum(&text, SENT_SAMPLES_METRIC)),
         state: peers.and_then(|all| all.into_iter().find(|p| p.is_self)).map(|p| p.state),
         process: None,
     }
 }
 
 /// Applies the timeout to one request, so that a slow endpoint does not affect the others.
-async fn with_timeout<T>(page: impl Future<Output = Result<T, FetchError>>) -> Option<T> {
-    tokio::time::timeout(POLL_TIMEOUT, page).await.ok()?.ok()
+async fn with_timeout<T>(request: impl Future<Output = Result<T, FetchError>>) -> Option<T> {
+    tokio::time::timeout(POLL_TIMEOUT, request).await.ok()?.ok()
 }
 
 /// Returns the process state or, for a running process, its cluster state.
@@ -424,7 +424,7 @@ mod tests {
             ],
             [0, 0, 1, 1]
         );
-        assert_eq!(monitor.held_by("node-2"), ["b"], "an unresponsive node keeps its targets");
+        assert_eq!(monitor.targets_owned_by("node-2"), ["b"], "an unresponsive node keeps its targets");
     }
 
     #[test]
@@ -438,7 +438,7 @@ mod tests {
         };
         let mut usage = ResourceUsage::default();
         usage.add(7, stats(1.0), Some(1000.0));
-        usage.base = usage.last;
+        usage.baseline = usage.last;
         usage.add(7, stats(1.5), Some(3000.0));
         usage.add(8, stats(0.25), Some(500.0));
         let cost = usage.cost("node-1", "running", Some(3));

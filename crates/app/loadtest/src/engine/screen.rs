@@ -5,18 +5,18 @@ use std::io::IsTerminal as _;
 
 use parking_lot::Mutex;
 
-use super::monitor::{ClusterView, Row};
+use super::monitor::{ClusterView, NodeRow};
 use super::timeline::Event;
 use crate::report::{mm_ss, short_rate};
 
 /// The maximum line width. Wrapped lines would break redrawing.
-const COLUMNS: usize = 79;
+const MAX_COLUMNS: usize = 79;
 /// The number of events below the table, which must fit on one screen to be redrawn.
-const EVENTS: usize = 12;
+const MAX_EVENTS: usize = 12;
 /// The number of nodes listed, limited for the same reason. The report lists all nodes.
-const ROWS: usize = 20;
+const MAX_ROWS: usize = 20;
 /// In plain mode, a status line is printed once per this many updates.
-const PLAIN_EVERY: u64 = 5;
+const UPDATES_PER_STATUS_LINE: u64 = 5;
 
 /// The display of a run.
 pub(crate) struct Screen {
@@ -58,7 +58,7 @@ impl Screen {
             let mut text: String =
                 events[state.events.min(events.len())..].iter().map(|e| event(e) + "\n").collect();
             state.events = events.len();
-            if state.updates.is_multiple_of(PLAIN_EVERY) {
+            if state.updates.is_multiple_of(UPDATES_PER_STATUS_LINE) {
                 text += &plain(view);
             }
             state.updates += 1;
@@ -104,9 +104,9 @@ fn table(view: &ClusterView, events: &[Event]) -> String {
         String::new(),
         cells(["node", "state", "targets", "samples/s", "gaps", "duplicates", "RSS"].map(str::to_owned)),
     ];
-    lines.extend(view.rows.iter().take(ROWS).map(row));
-    if let Some(more) = view.rows.len().checked_sub(ROWS).filter(|more| *more > 0) {
-        lines.push(format!("{more} more nodes"));
+    lines.extend(view.rows.iter().take(MAX_ROWS).map(row));
+    if let Some(omitted) = view.rows.len().checked_sub(MAX_ROWS).filter(|omitted| *omitted > 0) {
+        lines.push(format!("{omitted} more nodes"));
     }
     let total = ClusterView::targets(view);
     lines.push(cells([
@@ -122,11 +122,11 @@ fn table(view: &ClusterView, events: &[Event]) -> String {
         0 => String::new(),
         late => format!("{late} targets without a sample for more than two intervals"),
     });
-    lines.extend(events.iter().skip(events.len().saturating_sub(EVENTS)).map(event));
-    lines.iter().map(|l| l.chars().take(COLUMNS).collect::<String>() + "\n").collect()
+    lines.extend(events.iter().skip(events.len().saturating_sub(MAX_EVENTS)).map(event));
+    lines.iter().map(|l| l.chars().take(MAX_COLUMNS).collect::<String>() + "\n").collect()
 }
 
-fn row(row: &Row) -> String {
+fn row(row: &NodeRow) -> String {
     let dash = || "-".to_owned();
     cells([
         row.name.clone(),
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     fn view() -> ClusterView {
-        let one = Row {
+        let running = NodeRow {
             name: "node-1".to_owned(),
             state: "participant".to_owned(),
             targets: Some(31),
@@ -187,12 +187,13 @@ mod tests {
             duplicates: 0,
             rss_bytes: Some(21 << 20),
         };
-        let two = Row { name: "node-2".to_owned(), state: "killed".to_owned(), gaps: 3, ..Row::default() };
+        let killed =
+            NodeRow { name: "node-2".to_owned(), state: "killed".to_owned(), gaps: 3, ..NodeRow::default() };
         ClusterView {
             load: "60 targets × 500 series every 2s".to_owned(),
             elapsed: Duration::from_secs(65),
             total_duration: Duration::from_secs(90),
-            rows: vec![one, two],
+            rows: vec![running, killed],
             gaps: 3,
             duplicates: 0,
             late: 29,
@@ -221,7 +222,7 @@ total                         31      15.1k      3           0
     #[test]
     fn lines_fit_the_terminal_width() {
         let long = vec![Event { at_ms: 0, text: "x".repeat(500) }];
-        assert!(table(&view(), &long).lines().all(|l| l.chars().count() <= COLUMNS));
+        assert!(table(&view(), &long).lines().all(|l| l.chars().count() <= MAX_COLUMNS));
     }
 
     #[test]

@@ -51,7 +51,7 @@ pub(crate) enum CheckpointKind {
 /// The counters at a checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Checkpoint {
-    pub(crate) mark: CheckpointKind,
+    pub(crate) kind: CheckpointKind,
     /// The time in Unix milliseconds.
     pub(crate) at_ms: i64,
     /// Slots from this time onwards count towards the following period. This attributes the unsent samples of
@@ -71,7 +71,7 @@ pub(crate) struct StepResult {
     /// The affected nodes.
     pub(crate) nodes: Vec<String>,
     /// The targets of those nodes, if the step is a fault.
-    pub(crate) share: Option<HashSet<String>>,
+    pub(crate) affected_targets: Option<HashSet<String>>,
     /// The duration of the step, once it has finished.
     pub(crate) took: Option<Duration>,
 }
@@ -119,7 +119,7 @@ impl Timeline {
         self.inner.lock().events.clone()
     }
 
-    pub(crate) fn mark(&self, checkpoint: Checkpoint) {
+    pub(crate) fn record_checkpoint(&self, checkpoint: Checkpoint) {
         self.inner.lock().checkpoints.push(checkpoint);
     }
 

@@ -10,12 +10,12 @@ use parking_lot::Mutex;
 use tokio::process::Command;
 
 use super::status::NodeClient;
-use super::{ClusterError, Launch, NODE_VARIABLE, SharedState, system};
-use crate::process::{Port, Process, ProcessError, Signal, Stopped};
+use super::{ClusterError, Launch, NODE_VARIABLE, SharedState, system_error};
+use crate::process::{PortReservation, Process, ProcessError, Signal, Stopped};
 use crate::relay::Relay;
 
 /// The number of ports to try. Another process can bind a port before the node does.
-const PORT_TRIES: usize = 5;
+const MAX_PORT_ATTEMPTS: usize = 5;
 
 /// The lifecycle state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub struct Node {
 struct Inner {
     port: u16,
     /// Reserves the port until the process starts.
-    reserved_port: Option<Port>,
+    reserved_port: Option<PortReservation>,
     state: State,
     process: Option<Arc<Process>>,
     /// The binary that replaces the cluster's binary until the node has been ready once.
@@ -63,11 +63,12 @@ impl Node {
         let name = &format!("node-{number}");
         let dir = shared.dir.join(name);
         std::fs::create_dir_all(&dir)
-            .map_err(|source| system(format!("failed to create {}", dir.display()), source))?;
-        let reserved_port = Port::reserve()
-            .map_err(|source| system(format!("failed to reserve a port for {name}"), source))?;
-        let relay = shared.options.relays.then(|| Relay::start(name, &shared.cuts)).transpose();
-        let relay = relay.map_err(|source| system(format!("failed to start a relay for {name}"), source))?;
+            .map_err(|source| system_error(format!("failed to create {}", dir.display()), source))?;
+        let reserved_port = PortReservation::reserve()
+            .map_err(|source| system_error(format!("failed to reserve a port for {name}"), source))?;
+        let relay = shared.options.relays.then(|| Relay::start(name, &shared.partitions)).transpose();
+        let relay =
+            relay.map_err(|source| system_error(format!("failed to start a relay for {name}"), source))?;
         let first_binary = shared.options.upgrade_from.clone().filter(|_| number <= shared.options.nodes);
         let inner = Inner {
             port: reserved_port.number(),
@@ -131,9 +132,9 @@ impl Node {
     #[must_use]
     pub fn state(&self) -> State {
         let inner = self.inner.lock();
-        let ended = inner.process.as_ref().is_some_and(|p| p.exit_status().is_some());
+        let has_exited = inner.process.as_ref().is_some_and(|p| p.exit_status().is_some());
         match inner.state {
-            State::Starting | State::Running | State::Paused if ended => State::Failed,
+            State::Starting | State::Running | State::Paused if has_exited => State::Failed,
             state => state,
         }
     }
@@ -181,11 +182,12 @@ impl Node {
 
     /// Starts it and waits until it is ready.
     pub(crate) async fn start(self: Arc<Self>, peers: Vec<String>) -> Result<(), ClusterError> {
-        let mut tries = PORT_TRIES;
+        let mut attempts_left = MAX_PORT_ATTEMPTS;
         loop {
             let process = self.spawn(&peers)?;
-            let ready = process.ready(&self.url("/-/ready"), self.shared.options.ready_timeout).await;
-            tries -= 1;
+            let ready =
+                process.wait_until_ready(&self.url("/-/ready"), self.shared.options.ready_timeout).await;
+            attempts_left -= 1;
             match ready {
                 Ok(()) => {
                     let mut inner = self.inner.lock();
@@ -193,7 +195,7 @@ impl Node {
                     return Ok(());
                 }
                 Err(ProcessError::Exited { log, .. })
-                    if tries > 0 && log.contains("ddress already in use") =>
+                    if attempts_left > 0 && log.contains("ddress already in use") =>
                 {
                     self.reserve_new_port()?
                 }
@@ -239,12 +241,12 @@ impl Node {
     pub(crate) fn write_config(&self, text: &str) -> Result<(), ClusterError> {
         let config = self.config();
         std::fs::write(&config, text)
-            .map_err(|source| system(format!("failed to write {}", config.display()), source))
+            .map_err(|source| system_error(format!("failed to write {}", config.display()), source))
     }
 
     fn reserve_new_port(&self) -> Result<(), ClusterError> {
-        let reserved_port = Port::reserve()
-            .map_err(|source| system(format!("failed to reserve a port for {}", self.name), source))?;
+        let reserved_port = PortReservation::reserve()
+            .map_err(|source| system_error(format!("failed to reserve a port for {}", self.name), source))?;
         let mut inner = self.inner.lock();
         inner.port = reserved_port.number();
         inner.reserved_port = Some(reserved_port);
@@ -253,9 +255,9 @@ impl Node {
 
     fn command(&self, binary: &Path, port: u16, peers: &[String]) -> Command {
         let options = &self.shared.options;
-        let mut words = options.runner.iter().map(OsString::from).chain([binary.into()]);
-        let mut command = Command::new(words.next().unwrap_or_default());
-        command.args(words);
+        let mut command_line = options.runner.iter().map(OsString::from).chain([binary.into()]);
+        let mut command = Command::new(command_line.next().unwrap_or_default());
+        command.args(command_line);
         for (name, _) in
             std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("COLLECTOR_"))
         {
@@ -309,7 +311,7 @@ impl Node {
         }
         self.inner.lock().state = State::Stopping;
         let stopped = process.stop(self.shared.options.stop_timeout).await;
-        self.inner.lock().state = stopped.as_ref().map_or(State::Killed, |s| State::Stopped(s.took));
+        self.inner.lock().state = stopped.as_ref().map_or(State::Killed, |s| State::Stopped(s.duration));
         Ok(stopped?)
     }
 }

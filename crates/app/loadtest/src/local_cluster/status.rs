@@ -43,7 +43,7 @@ pub struct Peer {
 }
 
 #[derive(Deserialize)]
-struct Targets {
+struct TargetsResponse {
     data: TargetsData,
 }
 
@@ -71,8 +71,9 @@ impl Node {
     ///
     /// Fails on an unexpected response, or if there is none within two seconds.
     pub async fn targets(&self) -> Result<Vec<ActiveTarget>, FetchError> {
-        let all: Targets = self.client().0.get_json(&self.url("/api/v1/targets?state=active")).await?;
-        Ok(all.data.active_targets)
+        let response: TargetsResponse =
+            self.client().0.get_json(&self.url("/api/v1/targets?state=active")).await?;
+        Ok(response.data.active_targets)
     }
 
     /// Returns the targets of the whole cluster with their owners.
@@ -81,9 +82,9 @@ impl Node {
     ///
     /// Fails on an unexpected response, or if there is none within two seconds.
     pub async fn cluster_targets(&self) -> Result<Vec<ActiveTarget>, FetchError> {
-        let all: Targets =
+        let response: TargetsResponse =
             self.client().0.get_json(&self.url("/api/v1/targets?state=active&scope=cluster")).await?;
-        Ok(all.data.active_targets)
+        Ok(response.data.active_targets)
     }
 
     /// Returns the members known to this node, including itself.
@@ -149,7 +150,7 @@ mod tests {
 
     #[test]
     fn parses_targets_and_peers() {
-        let targets: Targets = serde_json::from_str(
+        let targets: TargetsResponse = serde_json::from_str(
             r#"{"status":"success","data":{"activeTargets":[{"discoveredLabels":{"__address__":"h:1"},"labels":{"instance":"a","job":"j"},
                 "scrapePool":"p","scrapeUrl":"http://h:1/metrics","health":"up","lastError":"","owner":"node-2","lastScrape":"2026-01-01T00:00:00Z"}],
                 "droppedTargets":[]}}"#,

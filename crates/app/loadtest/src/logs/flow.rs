@@ -14,7 +14,7 @@ use super::report::LogReport;
 use super::verifier::LogVerifier;
 use super::writer::{self, Progress, WritePlan};
 use crate::engine::EngineError;
-use crate::local_cluster::{Node, system};
+use crate::local_cluster::{Node, system_error};
 use crate::receiver::Receiver;
 
 /// The maximum number of lines in a run. The verifier keeps 16 bytes per line.
@@ -37,8 +37,8 @@ pub struct LogLoad {
     pub rotate: Duration,
 }
 
-fn duration<'de, D: Deserializer<'de>>(reader: D) -> Result<Duration, D::Error> {
-    crate::load::duration(reader).map(Option::unwrap_or_default)
+fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    crate::load::duration(deserializer).map(Option::unwrap_or_default)
 }
 
 impl Default for LogLoad {
@@ -49,7 +49,7 @@ impl Default for LogLoad {
 
 impl LogLoad {
     /// Validates the load for a run of this length. `prefix` is prepended to field names in the message.
-    pub(crate) fn problem(self, length: Duration, prefix: &str) -> Option<String> {
+    pub(crate) fn validation_error(self, length: Duration, prefix: &str) -> Option<String> {
         if self.rate == 0 || self.files == 0 {
             return Some(format!("{prefix}rate and {prefix}files must be at least 1"));
         }
@@ -71,7 +71,7 @@ pub(crate) struct LogFlow {
     verifier: Arc<LogVerifier>,
     receiver: Receiver,
     progress: Arc<Progress>,
-    writing: Mutex<Option<JoinHandle<io::Result<()>>>>,
+    writer_task: Mutex<Option<JoinHandle<io::Result<()>>>>,
     duplicates_before_kill: OnceLock<usize>,
 }
 
@@ -92,7 +92,7 @@ impl LogFlow {
             verifier,
             receiver,
             progress: Arc::default(),
-            writing: Mutex::default(),
+            writer_task: Mutex::default(),
             duplicates_before_kill: OnceLock::new(),
         })
     }
@@ -111,7 +111,7 @@ impl LogFlow {
     pub(crate) fn begin(&self, nodes: &[Arc<Node>]) {
         let dirs: Vec<_> = nodes.iter().map(|node| node.dir().join("logs")).collect();
         let (plan, progress) = (self.plan, self.progress.clone());
-        *self.writing.lock() = Some(tokio::task::spawn_blocking(move || {
+        *self.writer_task.lock() = Some(tokio::task::spawn_blocking(move || {
             let written = writer::write(&dirs, plan, &progress);
             progress.stop.fetch_or(written.is_err(), Ordering::Relaxed);
             written.map_err(|error| io::Error::other(format!("{}: {error}", dirs[0].display())))
@@ -141,15 +141,15 @@ impl LogFlow {
     /// Stops writing and waits for the lines in flight.
     pub(crate) async fn drain(&self) -> Result<(), EngineError> {
         self.progress.stop.store(true, Ordering::Relaxed);
-        let Some(writing) = self.writing.lock().take() else { return Ok(()) };
-        writing.await?.map_err(|source| system("failed to write log lines".to_owned(), source))?;
+        let Some(writer_task) = self.writer_task.lock().take() else { return Ok(()) };
+        writer_task.await?.map_err(|source| system_error("failed to write log lines".to_owned(), source))?;
         self.receiver.faults().heal();
-        let (mut last, mut since) = (0, Instant::now());
-        while last < self.written() && since.elapsed() < DRAIN_IDLE_TIMEOUT {
+        let (mut last, mut last_progress) = (0, Instant::now());
+        while last < self.written() && last_progress.elapsed() < DRAIN_IDLE_TIMEOUT {
             sleep(POLL_INTERVAL).await;
             let received = self.verifier.tally().received;
             if received != last {
-                (last, since) = (received, Instant::now());
+                (last, last_progress) = (received, Instant::now());
             }
         }
         Ok(())

@@ -16,14 +16,14 @@ use crate::clock::parse_duration;
 use crate::engine::{EngineError, EngineOptions};
 use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, Node};
 use crate::process::interrupted;
-use crate::receiver::{Failure, FaultDuration};
+use crate::receiver::{FaultDuration, InjectedFailure};
 use crate::stats::ProcessStats;
 use flow::{LogFlow, LogLoad};
 pub use report::LogReport;
 
 /// Options for the log load test.
 #[derive(Args, Clone, Debug)]
-pub struct LogLines {
+pub struct LogTestOptions {
     /// Lines written per second
     #[arg(long, value_name = "COUNT", default_value_t = 10_000)]
     pub rate: usize,
@@ -44,20 +44,20 @@ pub struct LogLines {
 /// Invalid options.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub struct BadLogLines(String);
+pub struct InvalidLogOptions(String);
 
-impl LogLines {
+impl LogTestOptions {
     /// Validates the options.
     ///
     /// # Errors
     ///
     /// Returns the first problem found.
-    pub fn check(&self) -> Result<(), BadLogLines> {
-        let bad = |text: String| Err(BadLogLines(text));
+    pub fn check(&self) -> Result<(), InvalidLogOptions> {
+        let invalid = |text: String| Err(InvalidLogOptions(text));
         if self.length < Duration::from_secs(10) || self.outage > self.length / 2 {
-            return bad("--for must be at least 10s and at least twice --outage".to_owned());
+            return invalid("--for must be at least 10s and at least twice --outage".to_owned());
         }
-        self.load().problem(self.length, "--").map_or(Ok(()), bad)
+        self.load().validation_error(self.length, "--").map_or(Ok(()), invalid)
     }
 
     fn load(&self) -> LogLoad {
@@ -90,7 +90,7 @@ enum Step {
 }
 
 /// The running test environment.
-struct Run<'a> {
+struct LogTest<'a> {
     cluster: LocalCluster,
     flow: &'a LogFlow,
     /// The CPU time of the collector processes that have exited.
@@ -103,7 +103,7 @@ struct Run<'a> {
 /// # Errors
 ///
 /// Fails if the test environment cannot be started, or the collector does not stop or become ready.
-pub async fn run(options: &EngineOptions, lines: &LogLines) -> Result<LogReport, EngineError> {
+pub async fn run(options: &EngineOptions, lines: &LogTestOptions) -> Result<LogReport, EngineError> {
     let flow = &LogFlow::new(lines.load(), lines.length).await?;
     let cluster = ClusterOptions {
         nodes: 1,
@@ -116,7 +116,7 @@ pub async fn run(options: &EngineOptions, lines: &LogLines) -> Result<LogReport,
     let cluster = LocalCluster::start(cluster).await?;
     eprintln!("writing {} lines per second to {} files for {:?}", lines.rate, lines.files, lines.length);
     flow.begin(&cluster.nodes());
-    let mut run = Run { cluster, flow, cpu_seconds: 0.0, peak_rss_bytes: 0 };
+    let mut run = LogTest { cluster, flow, cpu_seconds: 0.0, peak_rss_bytes: 0 };
     let interrupted = tokio::select! {
         result = run.run_steps(lines, Instant::now()) => result.map(|()| false)?,
         () = interrupted() => true,
@@ -133,8 +133,8 @@ pub async fn run(options: &EngineOptions, lines: &LogLines) -> Result<LogReport,
     })
 }
 
-impl Run<'_> {
-    async fn run_steps(&mut self, lines: &LogLines, started: Instant) -> Result<(), ClusterError> {
+impl LogTest<'_> {
+    async fn run_steps(&mut self, lines: &LogTestOptions, started: Instant) -> Result<(), ClusterError> {
         for (at, step) in lines.schedule() {
             sleep_until(started + at).await;
             self.perform(step).await?;
@@ -165,7 +165,7 @@ impl Run<'_> {
                 self.flow
                     .receiver()
                     .faults()
-                    .fail(Failure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
+                    .fail(InjectedFailure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
             }
             Step::OutageEnd => {
                 log_step("the receiver has recovered");

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::verifier::{LogVerifier, Missing};
+use super::verifier::{LogVerifier, MissingLines};
 use crate::report::columns;
 
 /// The maximum number of files listed with missing lines.
@@ -30,7 +30,7 @@ pub struct LogReport {
     /// Lines that were not received.
     pub lost: usize,
     /// The missing lines, by file.
-    pub missing: Vec<Missing>,
+    pub missing: Vec<MissingLines>,
     /// Duplicates with the same timestamp.
     pub doubled: usize,
     /// The number of those duplicates that arrived before the collector was killed.
@@ -61,7 +61,7 @@ impl LogReport {
         self.missing = verifier.missing(written);
         (self.doubled, self.doubled_otherwise) = (tally.duplicates, tally.retimed_duplicates);
         self.doubled_before_kill = before_kill.unwrap_or(tally.duplicates);
-        (self.out_of_order, self.foreign) = (tally.out_of_order, tally.foreign);
+        (self.out_of_order, self.foreign) = (tally.out_of_order, tally.unrecognized);
         let violations = [self.lost, self.doubled_before_kill, self.doubled_otherwise, self.foreign];
         self.passed = written > 0 && violations == [0; 4];
     }
@@ -77,7 +77,7 @@ impl LogReport {
             self.out_of_order,
         ];
         let mut rows = columns(&[names, counts.map(|count| count.to_string())]);
-        for Missing { file, lines, first, last } in self.missing.iter().take(MAX_LISTED_FILES) {
+        for MissingLines { file, lines, first, last } in self.missing.iter().take(MAX_LISTED_FILES) {
             rows.push(format!("{file}.log: {lines} missing, from line {first} to {last}"));
         }
         if self.missing.len() > MAX_LISTED_FILES {
@@ -97,7 +97,7 @@ impl LogReport {
         let failures: Vec<_> = failures
             .iter()
             .filter(|(lines, _)| *lines > 0)
-            .map(|(lines, what)| format!("{lines} lines {what}"))
+            .map(|(lines, description)| format!("{lines} lines {description}"))
             .collect();
         match (self.written, failures.is_empty()) {
             (0, _) => format!("FAILED: nothing was written{suffix}"),

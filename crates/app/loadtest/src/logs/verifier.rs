@@ -7,15 +7,15 @@ use proto::wire::{Malformed, Reader, Value};
 use serde::Serialize;
 
 use super::line;
-use crate::receiver::wire::Counts;
-use crate::receiver::{Accept, WriteRejection};
+use crate::receiver::wire::RequestCounts;
+use crate::receiver::{WriteHandler, WriteRejection};
 
 /// Nanoseconds in a second.
-const SECOND: i64 = 1_000_000_000;
+const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 /// Counts of the lines received so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Tally {
+pub(super) struct LineCounts {
     /// Distinct lines received.
     pub received: usize,
     /// Duplicates with the same timestamp.
@@ -25,12 +25,12 @@ pub(super) struct Tally {
     /// Lines that arrived after a later line of the same file.
     pub out_of_order: usize,
     /// Lines that do not match any written line.
-    pub foreign: usize,
+    pub unrecognized: usize,
 }
 
 /// The missing lines of a file. Lines are numbered from 1, across all rotations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Missing {
+pub struct MissingLines {
     /// The number in the file's name.
     pub file: usize,
     /// The number of missing lines.
@@ -51,7 +51,7 @@ struct State {
     times: Vec<Option<i64>>,
     /// The newest line of each file. Line `n` is in file `n % files`.
     newest: Vec<usize>,
-    tally: Tally,
+    tally: LineCounts,
     scratch: String,
 }
 
@@ -60,24 +60,25 @@ impl LogVerifier {
         let state = State {
             times: vec![None; lines],
             newest: vec![0; files],
-            tally: Tally::default(),
+            tally: LineCounts::default(),
             scratch: String::new(),
         };
         Self { state: Mutex::new(state) }
     }
 
-    pub fn tally(&self) -> Tally {
+    pub fn tally(&self) -> LineCounts {
         self.state.lock().tally
     }
 
     /// Returns the missing lines among the first `written`, by file.
-    pub fn missing(&self, written: usize) -> Vec<Missing> {
+    pub fn missing(&self, written: usize) -> Vec<MissingLines> {
         let state = self.state.lock();
         let files = state.newest.len();
-        let mut missing: BTreeMap<usize, Missing> = BTreeMap::new();
+        let mut missing: BTreeMap<usize, MissingLines> = BTreeMap::new();
         for (number, _) in state.times.iter().take(written).enumerate().filter(|(_, time)| time.is_none()) {
             let (file, line) = (number % files, number / files + 1);
-            let missing = missing.entry(file).or_insert(Missing { file, lines: 0, first: line, last: line });
+            let missing =
+                missing.entry(file).or_insert(MissingLines { file, lines: 0, first: line, last: line });
             (missing.lines, missing.last) = (missing.lines + 1, line);
         }
         missing.into_values().collect()
@@ -89,7 +90,7 @@ impl State {
         let number = line::number(line, &mut self.scratch);
         let Some((number, timestamp)) = number.and_then(|number| Some((number, self.times.get_mut(number)?)))
         else {
-            self.tally.foreign += 1;
+            self.tally.unrecognized += 1;
             return;
         };
         match timestamp {
@@ -124,9 +125,9 @@ impl State {
         while let Some((number, value)) = entry.field()? {
             match (number, value) {
                 (1, value) => {
-                    let mut stamp = value.bytes()?;
-                    while let Some((number, value)) = stream_field(&mut stamp)? {
-                        time += value * if number == 1 { SECOND } else { 1 };
+                    let mut timestamp_reader = value.bytes()?;
+                    while let Some((number, value)) = timestamp_field(&mut timestamp_reader)? {
+                        time += value * if number == 1 { NANOS_PER_SECOND } else { 1 };
                     }
                 }
                 (2, value) => {
@@ -142,20 +143,20 @@ impl State {
 }
 
 /// Seconds are field 1 of a `Timestamp`, nanoseconds field 2.
-fn stream_field(stamp: &mut Reader<'_>) -> Result<Option<(u32, i64)>, Malformed> {
-    stamp.field()?.map(|(number, value)| Ok((number, value.varint()?.cast_signed()))).transpose()
+fn timestamp_field(timestamp_reader: &mut Reader<'_>) -> Result<Option<(u32, i64)>, Malformed> {
+    timestamp_reader.field()?.map(|(number, value)| Ok((number, value.varint()?.cast_signed()))).transpose()
 }
 
-impl Accept for LogVerifier {
+impl WriteHandler for LogVerifier {
     fn path(&self) -> &'static str {
         "/loki/api/v1/push"
     }
 
-    fn accept(&self, request: &[u8], _: i64) -> Result<Counts, WriteRejection> {
+    fn accept(&self, request: &[u8], _: i64) -> Result<RequestCounts, WriteRejection> {
         let malformed = |Malformed(reason): Malformed| WriteRejection::Lines(reason);
         let mut state = self.state.lock();
         let mut request = Reader::new(request);
-        let mut counts = Counts::default();
+        let mut counts = RequestCounts::default();
         while let Some((number, value)) = request.field().map_err(malformed)? {
             if let (1, Value::Bytes(stream)) = (number, value) {
                 counts.series += 1;
@@ -183,9 +184,14 @@ mod tests {
         }
         verifier.state.lock().record(&(text(5) + "x"), 1);
         verifier.state.lock().record(&text(6), 1);
-        let expected =
-            Tally { received: 5, duplicates: 1, retimed_duplicates: 1, out_of_order: 2, foreign: 2 };
+        let expected = LineCounts {
+            received: 5,
+            duplicates: 1,
+            retimed_duplicates: 1,
+            out_of_order: 2,
+            unrecognized: 2,
+        };
         assert_eq!(verifier.tally(), expected);
-        assert_eq!(verifier.missing(6), [Missing { file: 1, lines: 1, first: 3, last: 3 }]);
+        assert_eq!(verifier.missing(6), [MissingLines { file: 1, lines: 1, first: 3, last: 3 }]);
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct Progress {
     pub stop: AtomicBool,
 }
 
-struct Log {
+struct LogFile {
     path: PathBuf,
     file: BufWriter<File>,
     /// When it is rotated next.
@@ -62,7 +62,7 @@ pub(super) fn write(dirs: &[PathBuf], plan: WritePlan, progress: &Arc<Progress>)
     // Each directory gets files with all three kinds of rotation.
     let dir = |file: usize| &dirs[file / 3 % dirs.len()];
     let mut logs = (0..plan.files)
-        .map(|file| Log::new(dir(file), file, plan, started))
+        .map(|file| LogFile::new(dir(file), file, plan, started))
         .collect::<Result<Vec<_>, _>>()?;
     let mut text = String::new();
     let mut written = 0;
@@ -81,10 +81,10 @@ pub(super) fn write(dirs: &[PathBuf], plan: WritePlan, progress: &Arc<Progress>)
         std::thread::sleep(TICK);
     }
     // An idle writer still reopens its file after a rename.
-    logs.iter_mut().filter(|log| log.reopen_at.is_some()).try_for_each(Log::reopen)
+    logs.iter_mut().filter(|log| log.reopen_at.is_some()).try_for_each(LogFile::reopen)
 }
 
-impl Log {
+impl LogFile {
     fn new(dir: &Path, file: usize, plan: WritePlan, started: Instant) -> io::Result<Self> {
         let path = dir.join(format!("{file}.log"));
         // Stagger the rotations.
@@ -94,7 +94,7 @@ impl Log {
     }
 
     /// Performs any rotation or reopening that is due.
-    fn rotate_if_due(&mut self, every: Duration, progress: &Progress) -> io::Result<()> {
+    fn rotate_if_due(&mut self, period: Duration, progress: &Progress) -> io::Result<()> {
         let now = Instant::now();
         if self.reopen_at.is_some_and(|reopen_at| reopen_at <= now) {
             self.reopen()?;
@@ -102,24 +102,24 @@ impl Log {
         if self.rotate_at > now {
             return Ok(());
         }
-        self.rotate_at += every;
+        self.rotate_at += period;
         for number in (1..=MAX_ROTATED_FILES).rev() {
-            for end in ["", ".gz"] {
-                match fs::rename(self.rotated_path(number, end), self.rotated_path(number + 1, end)) {
+            for suffix in ["", ".gz"] {
+                match fs::rename(self.rotated_path(number, suffix), self.rotated_path(number + 1, suffix)) {
                     Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                     _ => {}
                 }
             }
         }
-        for end in ["", ".gz"] {
-            let _ = fs::remove_file(self.rotated_path(MAX_ROTATED_FILES + 1, end));
+        for suffix in ["", ".gz"] {
+            let _ = fs::remove_file(self.rotated_path(MAX_ROTATED_FILES + 1, suffix));
         }
         if self.kind == RotationKind::Copied {
             fs::copy(&self.path, self.rotated_path(1, ""))?;
             self.file.get_ref().set_len(0)?;
         } else {
             fs::rename(&self.path, self.rotated_path(1, ""))?;
-            self.reopen_at = Some(now + REOPEN_DELAY.min(every / 2));
+            self.reopen_at = Some(now + REOPEN_DELAY.min(period / 2));
         }
         progress.rotated.fetch_add(1, Ordering::Relaxed);
         Ok(())
@@ -134,8 +134,8 @@ impl Log {
         Ok(())
     }
 
-    fn rotated_path(&self, number: usize, end: &str) -> PathBuf {
-        PathBuf::from(format!("{}.{number}{end}", self.path.display()))
+    fn rotated_path(&self, number: usize, suffix: &str) -> PathBuf {
+        PathBuf::from(format!("{}.{number}{suffix}", self.path.display()))
     }
 }
 

@@ -41,9 +41,9 @@ pub struct Agent {
     /// Writes the arguments.
     pub arguments: fn(&Job) -> Vec<String>,
     /// Further arguments.
-    pub extra: Vec<String>,
+    pub extra_arguments: Vec<String>,
     /// The path that returns 200 when the agent is ready.
-    pub ready: &'static str,
+    pub ready_path: &'static str,
 }
 
 impl Agent {
@@ -73,8 +73,8 @@ impl Agent {
                     job.config.display().to_string(),
                 ]
             },
-            extra: Vec::new(),
-            ready: "/-/ready",
+            extra_arguments: Vec::new(),
+            ready_path: "/-/ready",
         }
     }
 
@@ -82,8 +82,8 @@ impl Agent {
     #[must_use]
     pub fn alloy(binary: &Path) -> Self {
         // Alloy sends usage reports unless this flag is set.
-        let extra = vec!["--disable-reporting".to_owned()];
-        Self { name: "alloy".to_owned(), extra, ..Self::collector(binary) }
+        let extra_arguments = vec!["--disable-reporting".to_owned()];
+        Self { name: "alloy".to_owned(), extra_arguments, ..Self::collector(binary) }
     }
 
     /// VictoriaMetrics' vmagent.
@@ -102,8 +102,8 @@ impl Agent {
                     format!("-httpListenAddr=127.0.0.1:{}", job.port),
                 ]
             },
-            extra: Vec::new(),
-            ready: "/health",
+            extra_arguments: Vec::new(),
+            ready_path: "/health",
         }
     }
 
@@ -123,8 +123,8 @@ impl Agent {
                     format!("--web.listen-address=127.0.0.1:{}", job.port),
                 ]
             },
-            extra: Vec::new(),
-            ready: "/-/ready",
+            extra_arguments: Vec::new(),
+            ready_path: "/-/ready",
         }
     }
 }

@@ -9,7 +9,7 @@ pub struct Case {
     /// The name on the command line and in the table.
     pub name: &'static str,
     /// A description of the difference.
-    pub about: &'static str,
+    pub description: &'static str,
     /// The maximum CPU time per scraped sample, as a multiple of the plain case.
     pub bound: f64,
     /// Applies the case to the plain load.
@@ -18,10 +18,15 @@ pub struct Case {
 
 /// All cases. The plain case is first.
 pub static CASES: &[Case] = &[
-    Case { name: "plain", about: "8 groups of targets with the same values", bound: 1.0, change: |_| {} },
+    Case {
+        name: "plain",
+        description: "8 groups of targets with the same values",
+        bound: 1.0,
+        change: |_| {},
+    },
     Case {
         name: "changing",
-        about: "1% of the targets change their layout every scrape",
+        description: "1% of the targets change their layout every scrape",
         bound: 1.5,
         change: |options| {
             options.targets.groups = 100;
@@ -30,31 +35,31 @@ pub static CASES: &[Case] = &[
     },
     Case {
         name: "labels",
-        about: "pod-style label sets of 200 bytes",
+        description: "pod-style label sets of 200 bytes",
         bound: 1.5,
         change: |options| options.targets.extra_label_bytes = 150,
     },
     Case {
         name: "relabel",
-        about: "8 relabel rules",
+        description: "8 relabel rules",
         bound: 1.5,
         change: |options| options.relabel_rules = 8,
     },
     Case {
         name: "distinct",
-        about: "every target has distinct values",
+        description: "every target has distinct values",
         bound: 1.5,
         change: |options| options.targets.groups = options.targets.targets.min(1024),
     },
     Case {
         name: "shuffled",
-        about: "lines are reordered every scrape",
+        description: "lines are reordered every scrape",
         bound: 2.0,
         change: |options| options.targets.shuffle = true,
     },
     Case {
         name: "turnover",
-        about: "every target gains and loses one series every scrape",
+        description: "every target gains and loses one series every scrape",
         bound: 2.0,
         change: |options| {
             // The fraction is slightly more than one series, so that it rounds down to one.
@@ -64,7 +69,7 @@ pub static CASES: &[Case] = &[
     },
     Case {
         name: "endpoints",
-        about: "three endpoints instead of one",
+        description: "three endpoints instead of one",
         bound: 2.0,
         change: |options| options.endpoints = 3,
     },
@@ -77,7 +82,7 @@ fn churn(options: &mut CompareOptions, fraction: f64, targets: f64) {
 impl Case {
     /// The case of this name.
     #[must_use]
-    pub fn named(name: &str) -> Option<&'static Self> {
+    pub fn by_name(name: &str) -> Option<&'static Self> {
         CASES.iter().find(|case| case.name == name)
     }
 
@@ -91,34 +96,34 @@ impl Case {
 }
 
 /// The result of a case.
-pub struct Outcome {
+pub struct CaseResult {
     /// The case.
     pub case: &'static Case,
     /// The measurements, per received sample.
-    pub measured: Measurement,
+    pub measurement: Measurement,
     /// How many endpoints received each sample.
     pub endpoints: usize,
 }
 
-impl Outcome {
+impl CaseResult {
     /// CPU time in microseconds per sample that was scraped.
     #[must_use]
     pub fn cpu_us(&self) -> f64 {
-        self.measured.cpu_us_per_sample * self.endpoints as f64
+        self.measurement.cpu_us_per_sample * self.endpoints as f64
     }
 }
 
 /// Renders a row per case: CPU time per scraped sample, its ratio to the first row, and the bound.
 #[must_use]
-pub fn cases_table(outcomes: &[Outcome]) -> String {
-    let plain = outcomes.first().map_or(f64::NAN, Outcome::cpu_us);
+pub fn cases_table(outcomes: &[CaseResult]) -> String {
+    let plain = outcomes.first().map_or(f64::NAN, CaseResult::cpu_us);
     let mut text = String::from(
         "case       CPU µs/sample  × plain  bound  RSS B/series  wire B/sample  samples/scrape\n",
     );
     for outcome in outcomes {
         let Measurement {
             rss_bytes_per_series: rss, wire_bytes_per_sample: wire, samples_per_scrape, ..
-        } = outcome.measured;
+        } = outcome.measurement;
         let cpu = outcome.cpu_us();
         let per_scrape = samples_per_scrape / outcome.endpoints as f64;
         text.push_str(&format!(
@@ -146,16 +151,16 @@ mod tests {
             second,
         );
         let describe = |case: &Case| format!("{:?}", case.load(plain.clone()));
-        for (at, case) in CASES.iter().enumerate().skip(1) {
+        for (index, case) in CASES.iter().enumerate().skip(1) {
             assert_ne!(describe(case), describe(&CASES[0]), "{}", case.name);
-            assert!(CASES[..at].iter().all(|other| other.name != case.name));
-            assert!(std::ptr::eq(Case::named(case.name).unwrap(), case));
+            assert!(CASES[..index].iter().all(|other| other.name != case.name));
+            assert!(std::ptr::eq(Case::by_name(case.name).unwrap(), case));
         }
     }
 
     #[test]
     fn cost_is_per_scraped_sample() {
-        let measured = Measurement {
+        let measurement = Measurement {
             agent: "collector".to_owned(),
             seconds: 10.0,
             scrapes: 100,
@@ -170,12 +175,12 @@ mod tests {
             wire_bytes_per_sample: 16.0,
             samples_per_request: 2000.0,
         };
-        let one = |name, endpoints, cpu| Outcome {
-            case: Case::named(name).unwrap(),
-            measured: Measurement { cpu_us_per_sample: cpu, ..measured.clone() },
+        let case_result = |name, endpoints, cpu| CaseResult {
+            case: Case::by_name(name).unwrap(),
+            measurement: Measurement { cpu_us_per_sample: cpu, ..measurement.clone() },
             endpoints,
         };
-        let text = cases_table(&[one("plain", 1, 0.2), one("endpoints", 3, 0.1)]);
+        let text = cases_table(&[case_result("plain", 1, 0.2), case_result("endpoints", 3, 0.1)]);
         let last = text.lines().last().unwrap();
         assert!(last.contains("0.300") && last.contains("1.50") && last.ends_with("1000.0"), "{text}");
     }

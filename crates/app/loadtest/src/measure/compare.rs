@@ -10,8 +10,8 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use super::agent::{Agent, Job};
-use crate::process::{Port, Process, ProcessError};
-use crate::receiver::{Received, Receiver, Sink};
+use crate::process::{PortReservation, Process, ProcessError};
+use crate::receiver::{Receiver, ReceiverTotals, Sink};
 use crate::stats::ProcessStats;
 use crate::targets::{TargetOptions, Targets, TargetsError};
 
@@ -117,23 +117,24 @@ pub async fn compare(
         return Err(CompareError::NoAgent);
     }
     let targets = Arc::new(Targets::start(options.targets.clone()).await?);
-    let mut all = JoinSet::new();
+    let mut tasks = JoinSet::new();
     let mut measured = Vec::new();
     for (index, agent) in agents.iter().enumerate() {
-        let share = if options.parallel { agents.len() as u64 } else { 1 };
-        let one = measure(agent.clone(), options.clone(), Arc::clone(&targets), share, progress);
-        all.spawn(async move { (index, one.await) });
+        let concurrent_agents = if options.parallel { agents.len() as u64 } else { 1 };
+        let measurement =
+            measure(agent.clone(), options.clone(), Arc::clone(&targets), concurrent_agents, progress);
+        tasks.spawn(async move { (index, measurement.await) });
         if !options.parallel {
-            while let Some(done) = all.join_next().await {
+            while let Some(done) = tasks.join_next().await {
                 measured.push(done?);
             }
         }
     }
-    while let Some(done) = all.join_next().await {
+    while let Some(done) = tasks.join_next().await {
         measured.push(done?);
     }
     measured.sort_by_key(|(index, _)| *index);
-    measured.into_iter().map(|(_, one)| one).collect()
+    measured.into_iter().map(|(_, measurement)| measurement).collect()
 }
 
 /// Starts, measures and stops one agent.
@@ -141,13 +142,14 @@ async fn measure(
     agent: Agent,
     options: CompareOptions,
     targets: Arc<Targets>,
-    share: u64,
+    concurrent_agents: u64,
     progress: fn(&str),
 ) -> Result<Measurement, CompareError> {
-    let dir =
-        tempfile::tempdir().map_err(|source| system("failed to create a temporary directory", source))?;
-    let receiver =
-        Receiver::start(Arc::new(Sink)).await.map_err(|source| system("failed to start the sink", source))?;
+    let dir = tempfile::tempdir()
+        .map_err(|source| system_error("failed to create a temporary directory", source))?;
+    let receiver = Receiver::start(Arc::new(Sink))
+        .await
+        .map_err(|source| system_error("failed to start the sink", source))?;
     let process = start(&agent, dir.path().to_owned(), &targets, &receiver, &options).await?;
     progress(&format!("{}: ready, warming up for {:?}", agent.name, options.warmup));
     tokio::time::sleep(options.warmup).await;
@@ -155,13 +157,13 @@ async fn measure(
     let before = Counters::take(&process, &receiver, &targets)?;
     let rss_bytes = mean_rss(&process, options.measure).await?;
     let after = Counters::take(&process, &receiver, &targets)?;
-    let results = after.since(&before, &agent.name, &options, share, rss_bytes);
+    let results = after.since(&before, &agent.name, &options, concurrent_agents, rss_bytes);
     let stopped = process.stop(STOP_TIMEOUT).await?;
-    progress(&format!("{}: exited after {:?} with {}", agent.name, stopped.took, stopped.status));
+    progress(&format!("{}: exited after {:?} with {}", agent.name, stopped.duration, stopped.status));
     Ok(results)
 }
 
-pub(super) fn system(operation: &str, source: std::io::Error) -> CompareError {
+pub(super) fn system_error(operation: &str, source: std::io::Error) -> CompareError {
     CompareError::System { operation: operation.to_owned(), source }
 }
 
@@ -172,7 +174,8 @@ pub(super) async fn start(
     receiver: &Receiver,
     options: &CompareOptions,
 ) -> Result<Process, CompareError> {
-    let port = Port::reserve().map_err(|source| system("failed to reserve a port for the agent", source))?;
+    let port = PortReservation::reserve()
+        .map_err(|source| system_error("failed to reserve a port for the agent", source))?;
     let config = dir.join(agent.config_file);
     let log = dir.join("log");
     let job = Job {
@@ -186,19 +189,21 @@ pub(super) async fn start(
         relabel_rules: options.relabel_rules,
     };
     std::fs::write(&job.config, (agent.config)(&job))
-        .map_err(|source| system("failed to write the agent's configuration", source))?;
+        .map_err(|source| system_error("failed to write the agent's configuration", source))?;
     let mut command = Command::new(&agent.binary);
-    command.args((agent.arguments)(&job)).args(&agent.extra);
+    command.args((agent.arguments)(&job)).args(&agent.extra_arguments);
     let number = port.number();
     drop(port);
     let process = Process::spawn(&agent.name, command, &log)?;
-    process.ready(&format!("http://127.0.0.1:{number}{}", agent.ready), READY_TIMEOUT).await?;
+    process
+        .wait_until_ready(&format!("http://127.0.0.1:{number}{}", agent.ready_path), READY_TIMEOUT)
+        .await?;
     Ok(process)
 }
 
 /// Returns the mean resident memory, sampled every second.
-async fn mean_rss(process: &Process, during: Duration) -> Result<u64, CompareError> {
-    let end = Instant::now() + during;
+async fn mean_rss(process: &Process, duration: Duration) -> Result<u64, CompareError> {
+    let end = Instant::now() + duration;
     let (mut sum, mut readings) = (0, 0);
     while Instant::now() < end {
         tokio::time::sleep(Duration::from_secs(1).min(end.saturating_duration_since(Instant::now()))).await;
@@ -217,7 +222,7 @@ pub(super) fn stats(process: &Process) -> Result<ProcessStats, CompareError> {
             log: process.log_tail(),
         }
         .into(),
-        None => system(&format!("failed to read the resource usage of {}", process.name()), source),
+        None => system_error(&format!("failed to read the resource usage of {}", process.name()), source),
     })
 }
 
@@ -225,7 +230,7 @@ pub(super) fn stats(process: &Process) -> Result<ProcessStats, CompareError> {
 struct Counters {
     at: Instant,
     stats: ProcessStats,
-    received: Received,
+    received: ReceiverTotals,
     served: u64,
     /// The total number of series of all targets.
     series: u64,
@@ -248,14 +253,14 @@ impl Counters {
         before: &Self,
         agent: &str,
         options: &CompareOptions,
-        share: u64,
+        concurrent_agents: u64,
         rss_bytes: u64,
     ) -> Measurement {
         let seconds = (self.at - before.at).as_secs_f64();
         let samples = self.received.samples - before.received.samples;
-        let scrapes = (self.served - before.served) / share;
+        let scrapes = (self.served - before.served) / concurrent_agents;
         let cpu_seconds = self.stats.cpu_seconds - before.stats.cpu_seconds;
-        let per = |value: f64, count: u64| if count == 0 { f64::NAN } else { value / count as f64 };
+        let ratio = |value: f64, count: u64| if count == 0 { f64::NAN } else { value / count as f64 };
         Measurement {
             agent: agent.to_owned(),
             seconds,
@@ -263,17 +268,17 @@ impl Counters {
             expected_scrapes: (options.targets.targets as f64 * seconds / options.interval.as_secs_f64())
                 .round() as u64,
             samples,
-            samples_per_scrape: per(samples as f64, scrapes),
+            samples_per_scrape: ratio(samples as f64, scrapes),
             cpu_seconds,
-            cpu_us_per_sample: per(cpu_seconds * 1e6, samples),
+            cpu_us_per_sample: ratio(cpu_seconds * 1e6, samples),
             rss_bytes,
-            rss_bytes_per_series: per(rss_bytes as f64, self.series),
+            rss_bytes_per_series: ratio(rss_bytes as f64, self.series),
             peak_rss_bytes: self.stats.peak_rss_bytes,
-            wire_bytes_per_sample: per(
+            wire_bytes_per_sample: ratio(
                 (self.received.wire_bytes - before.received.wire_bytes) as f64,
                 samples,
             ),
-            samples_per_request: per(samples as f64, self.received.accepted - before.received.accepted),
+            samples_per_request: ratio(samples as f64, self.received.accepted - before.received.accepted),
         }
     }
 }

@@ -15,9 +15,9 @@ use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use crate::http::{Client, Handler, LOOPBACK, Reply, Server, text};
+use crate::http::{Client, Handler, HttpResponse, LOOPBACK, Server, text};
 use crate::local_cluster::metric_sum;
-use crate::process::{Port, Process};
+use crate::process::{PortReservation, Process};
 use crate::stats::ProcessStats;
 
 /// The timeout for an agent to read the existing lines.
@@ -59,20 +59,20 @@ pub struct LogMeasurement {
 }
 
 /// Files with lines of 200 bytes on average.
-struct Files {
+struct LogFiles {
     dir: PathBuf,
-    open: Vec<BufWriter<File>>,
+    writers: Vec<BufWriter<File>>,
     written: usize,
 }
 
-impl Files {
+impl LogFiles {
     fn write(&mut self, lines: usize) -> std::io::Result<()> {
-        let files = self.open.len();
+        let files = self.writers.len();
         for number in self.written..self.written + lines {
             let (minute, second, nanos) =
                 (number / 6_000_000 % 60, number / 100_000 % 60, number % 100_000 * 10_000);
             writeln!(
-                self.open[number % files],
+                self.writers[number % files],
                 "2026-01-02T03:{minute:02}:{second:02}.{nanos:09}Z stdout F {{\"level\":\"info\",\"path\":\"/api/v1/items/{}\",\
                  \"status\":200,\"bytes\":{},\"agent\":\"Mozilla/5.0 (X11; Linux x86_64; rv:144.0)\",\"request\":\"{:016x}\"}}",
                 number * 7919 % 100_000,
@@ -81,7 +81,7 @@ impl Files {
             )?;
         }
         self.written += lines;
-        self.open.iter_mut().try_for_each(BufWriter::flush)
+        self.writers.iter_mut().try_for_each(BufWriter::flush)
     }
 }
 
@@ -90,9 +90,9 @@ impl Files {
 pub struct LogAgent {
     name: &'static str,
     binary: PathBuf,
-    ready: &'static str,
+    ready_path: &'static str,
     /// Its counter of the lines that it has sent.
-    sent: &'static str,
+    sent_metric: &'static str,
     arguments: fn(&LogJob) -> std::io::Result<Vec<String>>,
 }
 
@@ -116,8 +116,8 @@ impl LogAgent {
         Self {
             name: "collector",
             binary: binary.to_owned(),
-            ready: "/-/ready",
-            sent: "loki_write_sent_entries_total",
+            ready_path: "/-/ready",
+            sent_metric: "loki_write_sent_entries_total",
             arguments: run_arguments,
         }
     }
@@ -137,8 +137,8 @@ impl LogAgent {
         Self {
             name: "vlagent",
             binary: binary.to_owned(),
-            ready: "/health",
-            sent: "vlagent_remotewrite_block_size_rows_sum",
+            ready_path: "/health",
+            sent_metric: "vlagent_remotewrite_block_size_rows_sum",
             arguments: |job| {
                 Ok(vec![
                     format!("-fileCollector.glob={}", job.glob),
@@ -178,7 +178,7 @@ fn alloy_configuration(job: &LogJob) -> String {
 struct Sink(Mutex<Option<Instant>>);
 
 impl Handler for Sink {
-    async fn handle(&self, request: Request<Incoming>) -> Reply {
+    async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
         let mut body = request.into_body();
         while let Some(Ok(_)) = body.frame().await {}
         *self.0.lock() = Some(Instant::now());
@@ -187,23 +187,23 @@ impl Handler for Sink {
 }
 
 /// A running agent.
-struct Reader {
+struct RunningAgent {
     process: Process,
     port: u16,
-    sent: &'static str,
+    sent_metric: &'static str,
 }
 
-impl Reader {
+impl RunningAgent {
     async fn start(agent: &LogAgent, dir: &Path, glob: String, sink: String) -> Result<Self, String> {
-        let port = Port::reserve().map_err(|error| error.to_string())?.number();
+        let port = PortReservation::reserve().map_err(|error| error.to_string())?.number();
         let job = LogJob { dir: dir.to_owned(), glob, port, sink };
         let mut command = Command::new(&agent.binary);
         command.args((agent.arguments)(&job).map_err(|error| error.to_string())?);
         let process = Process::spawn(agent.name, command, &dir.join("output"));
         let process = process.map_err(|error| error.to_string())?;
-        let ready = format!("http://127.0.0.1:{port}{}", agent.ready);
-        process.ready(&ready, Duration::from_secs(30)).await.map_err(|error| error.to_string())?;
-        Ok(Self { process, port, sent: agent.sent })
+        let ready = format!("http://127.0.0.1:{port}{}", agent.ready_path);
+        process.wait_until_ready(&ready, Duration::from_secs(30)).await.map_err(|error| error.to_string())?;
+        Ok(Self { process, port, sent_metric: agent.sent_metric })
     }
 
     fn stats(&self) -> Result<ProcessStats, String> {
@@ -235,11 +235,12 @@ impl Reader {
         let client = Client::new(Duration::from_secs(10));
         let metrics = client.get(&format!("http://127.0.0.1:{}/metrics", self.port)).await;
         let (_, metrics) = metrics.map_err(|error| error.to_string())?;
-        let sent = metric_sum(&String::from_utf8_lossy(&metrics), self.sent).unwrap_or_default();
-        if sent >= lines as f64 {
+        let sent_metric =
+            metric_sum(&String::from_utf8_lossy(&metrics), self.sent_metric).unwrap_or_default();
+        if sent_metric >= lines as f64 {
             return Ok(());
         }
-        Err(format!("only {sent} of {lines} lines were sent: {}", self.process.log_tail()))
+        Err(format!("only {sent_metric} of {lines} lines were sent: {}", self.process.log_tail()))
     }
 }
 
@@ -249,45 +250,46 @@ impl Reader {
 ///
 /// Fails if the agent does not run or does not send all lines.
 pub async fn measure_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogMeasurement, String> {
-    let io = |error: std::io::Error| error.to_string();
-    let dir = tempfile::tempdir().map_err(io)?;
+    let io_error = |error: std::io::Error| error.to_string();
+    let dir = tempfile::tempdir().map_err(io_error)?;
     let logs = dir.path().join("logs");
-    std::fs::create_dir(&logs).map_err(io)?;
+    std::fs::create_dir(&logs).map_err(io_error)?;
     let glob = logs.join("*.log").display().to_string();
     let open = |file| File::create(logs.join(format!("{file}.log"))).map(BufWriter::new);
-    let open = (0..options.files).map(open).collect::<Result<_, _>>().map_err(io)?;
-    let mut files = Files { dir: logs, open, written: 0 };
+    let open = (0..options.files).map(open).collect::<Result<_, _>>().map_err(io_error)?;
+    let mut files = LogFiles { dir: logs, writers: open, written: 0 };
     eprintln!("{}: writing {} lines", agent.name, options.lines);
-    files.write(options.lines).map_err(io)?;
+    files.write(options.lines).map_err(io_error)?;
 
     let sink = Arc::new(Sink::default());
-    let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io)?;
-    let reader = Reader::start(agent, dir.path(), glob, format!("http://{}", server.address())).await?;
-    let read = reader.wait_until_idle(&sink).await?;
+    let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io_error)?;
+    let running_agent =
+        RunningAgent::start(agent, dir.path(), glob, format!("http://{}", server.address())).await?;
+    let after_backlog = running_agent.wait_until_idle(&sink).await?;
 
     eprintln!("{}: {} lines per second for {} s", agent.name, options.rate, options.seconds);
-    let before = reader.stats()?;
+    let before = running_agent.stats()?;
     // An interval keeps the rate steady regardless of how long writing takes.
     let mut ticks = tokio::time::interval(Duration::from_millis(100));
     ticks.tick().await;
     for _ in 0..options.seconds * 10 {
-        files.write(options.rate / 10).map_err(io)?;
+        files.write(options.rate / 10).map_err(io_error)?;
         ticks.tick().await;
     }
-    let after = reader.stats()?;
+    let after = running_agent.stats()?;
 
     eprintln!("{}: {} more files", agent.name, options.quiet);
     for file in 0..options.quiet {
         std::fs::write(files.dir.join(format!("quiet-{file}.log")), "2026-01-02T03:04:05Z stdout F one\n")
-            .map_err(io)?;
+            .map_err(io_error)?;
     }
-    reader.wait_until_idle(&sink).await?;
-    let quiet = reader.stats()?;
-    reader.ensure_sent(files.written + options.quiet).await?;
+    running_agent.wait_until_idle(&sink).await?;
+    let quiet = running_agent.stats()?;
+    running_agent.ensure_sent(files.written + options.quiet).await?;
     Ok(LogMeasurement {
         agent: agent.name,
-        lines_per_second_and_core: (options.lines as f64 / read.cpu_seconds).round(),
-        peak_rss_mib: read.peak_rss_bytes >> 20,
+        lines_per_second_and_core: (options.lines as f64 / after_backlog.cpu_seconds).round(),
+        peak_rss_mib: after_backlog.peak_rss_bytes >> 20,
         cores_at_rate: (after.cpu_seconds - before.cpu_seconds) / options.seconds as f64,
         rss_mib_at_rate: after.rss_bytes >> 20,
         anonymous_mib_at_rate: after.anonymous_bytes >> 20,

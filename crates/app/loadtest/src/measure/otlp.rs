@@ -18,8 +18,8 @@ use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use crate::http::{Handler, LOOPBACK, Reply, Server, text};
-use crate::process::{Port, Process};
+use crate::http::{Handler, HttpResponse, LOOPBACK, Server, text};
+use crate::process::{PortReservation, Process};
 use crate::stats::ProcessStats;
 
 /// Items per request: the default batch size of the SDKs.
@@ -84,7 +84,7 @@ impl OtlpCase {
 
     /// A request with items of 300 bytes.
     fn request(self) -> Bytes {
-        let pair = |field: u32, name: &str, value: &str, out: &mut Vec<u8>| {
+        let write_attribute = |field: u32, name: &str, value: &str, out: &mut Vec<u8>| {
             write::message(field, out, |out| {
                 write::bytes(1, name.as_bytes(), out);
                 write::message(2, out, |out| write::bytes(1, value.as_bytes(), out));
@@ -107,11 +107,11 @@ impl OtlpCase {
                 write::message(5, out, |out| write::bytes(1, b"request handled within its time", out));
             }
             let field = if is_span { 9 } else { 6 };
-            pair(field, "http.request.method", "GET", out);
-            pair(field, "url.path", &format!("/api/v1/items/{}", number * 7919 % 100_000), out);
-            pair(field, "http.response.status_code", "200", out);
-            pair(field, "user_agent.original", "Mozilla/5.0 (X11; Linux x86_64)", out);
-            pair(field, "client.address", "192.0.2.17", out);
+            write_attribute(field, "http.request.method", "GET", out);
+            write_attribute(field, "url.path", &format!("/api/v1/items/{}", number * 7919 % 100_000), out);
+            write_attribute(field, "http.response.status_code", "200", out);
+            write_attribute(field, "user_agent.original", "Mozilla/5.0 (X11; Linux x86_64)", out);
+            write_attribute(field, "client.address", "192.0.2.17", out);
         };
         let mut out = Vec::new();
         write::message(1, &mut out, |out| {
@@ -119,7 +119,7 @@ impl OtlpCase {
                 for (name, value) in
                     [("service.name", "shop"), ("host.name", "node-1"), ("service.version", "1.2")]
                 {
-                    pair(1, name, value, out);
+                    write_attribute(1, name, value, out);
                 }
             });
             write::message(2, out, |out| {
@@ -148,7 +148,7 @@ impl OtlpAgent {
         Self {
             name: "collector",
             binary: binary.to_owned(),
-            configuration: alloy,
+            configuration: alloy_configuration,
             arguments: |dir, file| {
                 let storage = format!("--storage.path={}", dir.join("data").display());
                 ["run", "--server.http.listen-addr=127.0.0.1:0", &storage, file].map(str::to_owned).to_vec()
@@ -163,27 +163,28 @@ impl OtlpAgent {
         Self {
             name: "otelcol",
             binary: binary.to_owned(),
-            configuration: yaml,
+            configuration: otelcol_configuration,
             arguments: |_, file| vec!["--config".to_owned(), file.to_owned()],
         }
     }
 }
 
-fn alloy(case: OtlpCase, port: u16, sink: &str) -> String {
+fn alloy_configuration(case: OtlpCase, port: u16, sink: &str) -> String {
     let (signal, is_edited) = (case.signal(), case == OtlpCase::EditedLogs);
-    let first = if is_edited { "otelcol.processor.attributes.a" } else { "otelcol.exporter.otlphttp.out" };
-    let edit = format!(
+    let first_component =
+        if is_edited { "otelcol.processor.attributes.a" } else { "otelcol.exporter.otlphttp.out" };
+    let processor_block = format!(
         "otelcol.processor.attributes \"a\" {{\naction {{\nkey = \"env\"\nvalue = \"prod\"\naction = \"upsert\"\n}}\n\
          output {{\n{signal} = [otelcol.exporter.otlphttp.out.input]\n}}\n}}\n"
     );
     format!(
-        "otelcol.receiver.otlp \"in\" {{\nhttp {{\nendpoint = \"127.0.0.1:{port}\"\n}}\noutput {{\n{signal} = [{first}.input]\n}}\n}}\n\
+        "otelcol.receiver.otlp \"in\" {{\nhttp {{\nendpoint = \"127.0.0.1:{port}\"\n}}\noutput {{\n{signal} = [{first_component}.input]\n}}\n}}\n\
          {}otelcol.exporter.otlphttp \"out\" {{\nclient {{\nendpoint = \"{sink}\"\ncompression = \"none\"\n}}\n}}\n",
-        if is_edited { edit } else { String::new() }
+        if is_edited { processor_block } else { String::new() }
     )
 }
 
-fn yaml(case: OtlpCase, port: u16, sink: &str) -> String {
+fn otelcol_configuration(case: OtlpCase, port: u16, sink: &str) -> String {
     let processors = if case == OtlpCase::EditedLogs { "[attributes]" } else { "[]" };
     format!(
         "receivers: {{otlp: {{protocols: {{http: {{endpoint: \"127.0.0.1:{port}\"}}}}}}}}\n\
@@ -200,20 +201,20 @@ fn yaml(case: OtlpCase, port: u16, sink: &str) -> String {
 struct Sink(AtomicU64);
 
 impl Handler for Sink {
-    async fn handle(&self, request: Request<Incoming>) -> Reply {
+    async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
         let body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
-        self.0.fetch_add(count(&body, 0), Ordering::Relaxed);
+        self.0.fetch_add(count_items(&body, 0), Ordering::Relaxed);
         text(StatusCode::OK, "")
     }
 }
 
 /// Counts items by descending through request, resource and scope. Items are field 2 of a scope.
-fn count(content: &[u8], depth: usize) -> u64 {
+fn count_items(content: &[u8], depth: usize) -> u64 {
     let (mut rest, mut items) = (Reader::new(content), 0);
     let expected = if depth == 0 { 1 } else { 2 };
     while let Ok(Some((number, value))) = rest.field() {
         if let (true, Value::Bytes(inner)) = (number == expected, value) {
-            items += if depth == 2 { 1 } else { count(inner.rest(), depth + 1) };
+            items += if depth == 2 { 1 } else { count_items(inner.rest(), depth + 1) };
         }
     }
     items
@@ -274,14 +275,14 @@ pub async fn measure_otlp(
     case: OtlpCase,
     load: &OtlpLoad,
 ) -> Result<OtlpMeasurement, String> {
-    let io = |error: std::io::Error| error.to_string();
-    let dir = tempfile::tempdir().map_err(io)?;
+    let io_error = |error: std::io::Error| error.to_string();
+    let dir = tempfile::tempdir().map_err(io_error)?;
     let sink = Arc::new(Sink::default());
-    let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io)?;
-    let port = Port::reserve().map_err(|error| error.to_string())?.number();
+    let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io_error)?;
+    let port = PortReservation::reserve().map_err(|error| error.to_string())?.number();
     let file = dir.path().join("configuration");
     let configuration = (agent.configuration)(case, port, &format!("http://{}", server.address()));
-    std::fs::write(&file, configuration).map_err(io)?;
+    std::fs::write(&file, configuration).map_err(io_error)?;
     let mut command = Command::new(&agent.binary);
     command.args((agent.arguments)(dir.path(), &file.display().to_string()));
     let process = Process::spawn(agent.name, command, &dir.path().join("output"));

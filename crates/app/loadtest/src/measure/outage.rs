@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::agent::Agent;
-use super::compare::{CompareError, CompareOptions, READY_TIMEOUT, STOP_TIMEOUT, start, stats, system};
-use crate::receiver::{Failure, FaultDuration, Receiver, Sink};
+use super::compare::{CompareError, CompareOptions, READY_TIMEOUT, STOP_TIMEOUT, start, stats, system_error};
+use crate::receiver::{FaultDuration, InjectedFailure, Receiver, Sink};
 use crate::stats::dir_size;
 use crate::targets::Targets;
 
@@ -52,10 +52,11 @@ pub async fn measure_outage(
     progress: fn(&str),
 ) -> Result<OutageMeasurement, CompareError> {
     let targets = Targets::start(options.targets.clone()).await?;
-    let dir =
-        tempfile::tempdir().map_err(|source| system("failed to create a temporary directory", source))?;
-    let receiver =
-        Receiver::start(Arc::new(Sink)).await.map_err(|source| system("failed to start the sink", source))?;
+    let dir = tempfile::tempdir()
+        .map_err(|source| system_error("failed to create a temporary directory", source))?;
+    let receiver = Receiver::start(Arc::new(Sink))
+        .await
+        .map_err(|source| system_error("failed to start the sink", source))?;
     let process = start(agent, dir.path().to_owned(), &targets, &receiver, options).await?;
     progress(&format!("ready, warming up for {:?}", options.warmup));
     tokio::time::sleep(options.warmup).await;
@@ -67,27 +68,27 @@ pub async fn measure_outage(
     let before = stats(&process)?;
     let scraped_before = scraped();
     progress(&format!("the receiver fails for {outage:?}"));
-    receiver.faults().fail(Failure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
+    receiver.faults().fail(InjectedFailure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
     tokio::time::sleep(outage).await;
     let after = stats(&process)?;
     let samples = scraped() - scraped_before;
     let disk_bytes = dir_size(dir.path());
     progress("the receiver has recovered");
     receiver.faults().heal();
-    let healed = Instant::now();
+    let recovery_start = Instant::now();
     // Allow one second of samples to be in flight.
     let in_flight = (per_scrape.iter().sum::<u64>() as f64 / options.interval.as_secs_f64()) as u64;
     while receiver.received().samples + in_flight < scraped() {
-        if healed.elapsed() > READY_TIMEOUT + 10 * outage {
-            let late = std::io::Error::other(format!(
+        if recovery_start.elapsed() > READY_TIMEOUT + 10 * outage {
+            let backlog_error = std::io::Error::other(format!(
                 "{} samples are missing",
                 scraped() - receiver.received().samples
             ));
-            return Err(system("the agent did not catch up", late));
+            return Err(system_error("the agent did not catch up", backlog_error));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let recovery_seconds = healed.elapsed().as_secs_f64();
+    let recovery_seconds = recovery_start.elapsed().as_secs_f64();
     process.stop(STOP_TIMEOUT).await?;
     Ok(OutageMeasurement {
         outage_seconds: outage.as_secs_f64(),

@@ -35,22 +35,22 @@ pub fn table(measured: &[Measurement]) -> String {
     text
 }
 
-fn row(m: &Measurement) -> [String; 10] {
+fn row(measurement: &Measurement) -> [String; 10] {
     let format_number = |value: f64, digits: usize| {
         if value.is_finite() { format!("{value:.digits$}") } else { "-".to_owned() }
     };
-    let rate = |value: f64| if m.seconds > 0.0 { value / m.seconds } else { f64::NAN };
+    let rate = |value: f64| if measurement.seconds > 0.0 { value / measurement.seconds } else { f64::NAN };
     [
-        m.agent.clone(),
-        format_number(m.cpu_us_per_sample, 3),
-        format_number(m.rss_bytes_per_series, 0),
-        format_number(m.wire_bytes_per_sample, 1),
-        format_number(rate(m.samples as f64), 0),
-        format_number(rate(m.cpu_seconds), 3),
-        format_number(m.rss_bytes as f64 / MIB, 0),
-        format_number(m.peak_rss_bytes as f64 / MIB, 0),
-        format!("{}/{}", m.scrapes, m.expected_scrapes),
-        format_number(m.samples_per_scrape, 1),
+        measurement.agent.clone(),
+        format_number(measurement.cpu_us_per_sample, 3),
+        format_number(measurement.rss_bytes_per_series, 0),
+        format_number(measurement.wire_bytes_per_sample, 1),
+        format_number(rate(measurement.samples as f64), 0),
+        format_number(rate(measurement.cpu_seconds), 3),
+        format_number(measurement.rss_bytes as f64 / MIB, 0),
+        format_number(measurement.peak_rss_bytes as f64 / MIB, 0),
+        format!("{}/{}", measurement.scrapes, measurement.expected_scrapes),
+        format_number(measurement.samples_per_scrape, 1),
     ]
 }
 
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn columns_are_aligned_and_missing_values_are_dashes() {
-        let some = Measurement {
+        let complete = Measurement {
             agent: "one".to_owned(),
             seconds: 10.0,
             scrapes: 500,
@@ -75,14 +75,14 @@ mod tests {
             wire_bytes_per_sample: 16.93,
             samples_per_request: 2000.0,
         };
-        let none = Measurement {
+        let without_samples = Measurement {
             agent: "another".to_owned(),
             samples: 0,
             cpu_us_per_sample: f64::NAN,
             samples_per_scrape: f64::NAN,
-            ..some.clone()
+            ..complete.clone()
         };
-        let text = table(&[some, none]);
+        let text = table(&[complete, without_samples]);
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines.len(), 3);
         assert!(lines.iter().all(|l| l.chars().count() == lines[0].chars().count()), "{text}");

@@ -17,7 +17,7 @@ pub enum FaultDuration {
 
 /// An injected error response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Failure {
+pub struct InjectedFailure {
     /// The HTTP status, such as 503, 429 or 400.
     pub status: u16,
     /// The value of the `Retry-After` header, in whole seconds. `None` omits the header.
@@ -32,7 +32,7 @@ pub struct Faults {
 
 #[derive(Debug, Default)]
 struct Inner {
-    failure: Option<(Failure, Remaining)>,
+    failure: Option<(InjectedFailure, Remaining)>,
     delay: Duration,
 }
 
@@ -45,7 +45,7 @@ enum Remaining {
 
 impl Faults {
     /// Responds with `failure` for the period `lifetime`. Replaces any earlier failure.
-    pub fn fail(&self, failure: Failure, lifetime: FaultDuration) {
+    pub fn fail(&self, failure: InjectedFailure, lifetime: FaultDuration) {
         let remaining = match lifetime {
             FaultDuration::UntilHealed => Remaining::Forever,
             FaultDuration::For(duration) => Remaining::Until(Instant::now() + duration),
@@ -65,12 +65,12 @@ impl Faults {
     }
 
     /// Returns the current delay.
-    pub(crate) fn delay_now(&self) -> Duration {
+    pub(crate) fn current_delay(&self) -> Duration {
         self.inner.lock().delay
     }
 
     /// Returns the failure for the next request, if one is active.
-    pub(crate) fn next(&self) -> Option<Failure> {
+    pub(crate) fn next_failure(&self) -> Option<InjectedFailure> {
         let mut inner = self.inner.lock();
         let (failure, remaining) = inner.failure.as_mut()?;
         let failure = *failure;
@@ -95,24 +95,27 @@ impl Faults {
 mod tests {
     use super::*;
 
-    const BUSY: Failure = Failure { status: 503, retry_after: None };
+    const UNAVAILABLE: InjectedFailure = InjectedFailure { status: 503, retry_after: None };
 
     #[test]
     fn failure_lasts_for_a_number_of_requests() {
         let faults = Faults::default();
-        faults.fail(BUSY, FaultDuration::Requests(2));
-        assert_eq!([faults.next(), faults.next(), faults.next()], [Some(BUSY), Some(BUSY), None]);
+        faults.fail(UNAVAILABLE, FaultDuration::Requests(2));
+        assert_eq!(
+            [faults.next_failure(), faults.next_failure(), faults.next_failure()],
+            [Some(UNAVAILABLE), Some(UNAVAILABLE), None]
+        );
     }
 
     #[test]
     fn failure_ends_at_its_deadline_or_when_healed() {
         let faults = Faults::default();
-        faults.fail(BUSY, FaultDuration::For(Duration::ZERO));
-        assert_eq!(faults.next(), None);
-        faults.fail(BUSY, FaultDuration::UntilHealed);
+        faults.fail(UNAVAILABLE, FaultDuration::For(Duration::ZERO));
+        assert_eq!(faults.next_failure(), None);
+        faults.fail(UNAVAILABLE, FaultDuration::UntilHealed);
         faults.delay(Duration::from_secs(1));
-        assert_eq!((faults.next(), faults.next()), (Some(BUSY), Some(BUSY)));
+        assert_eq!((faults.next_failure(), faults.next_failure()), (Some(UNAVAILABLE), Some(UNAVAILABLE)));
         faults.heal();
-        assert_eq!((faults.next(), faults.delay_now()), (None, Duration::ZERO));
+        assert_eq!((faults.next_failure(), faults.current_delay()), (None, Duration::ZERO));
     }
 }

@@ -11,7 +11,7 @@ pub struct Malformed(&'static str);
 
 /// How much a request holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct RequestCounts {
     /// Time series, each once per request.
     pub series: u64,
     /// Float samples.
@@ -49,11 +49,11 @@ pub fn series(request: &[u8]) -> impl Iterator<Item = Result<Series<'_>, Malform
 /// # Errors
 ///
 /// Fails if the bytes are not a write request.
-pub fn count(request: &[u8]) -> Result<Counts, Malformed> {
-    let mut counts = Counts::default();
-    for one in series(request) {
+pub fn count(request: &[u8]) -> Result<RequestCounts, Malformed> {
+    let mut counts = RequestCounts::default();
+    for time_series in series(request) {
         counts.series += 1;
-        for field in (Fields { rest: one?.message }) {
+        for field in (Fields { rest: time_series?.message }) {
             match field? {
                 (2, Value::Bytes(_)) => counts.samples += 1,
                 (4, Value::Bytes(_)) => counts.histograms += 1,
@@ -149,10 +149,10 @@ mod tests {
 
     #[test]
     fn decodes_labels_and_samples() {
-        let all: Vec<Series<'_>> = series(REQUEST).collect::<Result<_, _>>().unwrap();
-        assert_eq!(all.len(), 1);
-        assert_eq!(all[0].labels().collect::<Result<Vec<_>, _>>().unwrap(), [("a", "b")]);
-        let samples: Vec<Sample> = all[0].samples().collect::<Result<_, _>>().unwrap();
+        let decoded: Vec<Series<'_>> = series(REQUEST).collect::<Result<_, _>>().unwrap();
+        assert_eq!(decoded.len(), 1);
+        assert_eq!(decoded[0].labels().collect::<Result<Vec<_>, _>>().unwrap(), [("a", "b")]);
+        let samples: Vec<Sample> = decoded[0].samples().collect::<Result<_, _>>().unwrap();
         assert_eq!(
             samples,
             [
@@ -160,8 +160,8 @@ mod tests {
                 Sample { ts_ms: 0, bits: model::stale::STALE_NAN_BITS }
             ]
         );
-        assert_eq!(count(REQUEST), Ok(Counts { series: 1, samples: 2, histograms: 0 }));
-        assert_eq!(count(&[]), Ok(Counts::default()));
+        assert_eq!(count(REQUEST), Ok(RequestCounts { series: 1, samples: 2, histograms: 0 }));
+        assert_eq!(count(&[]), Ok(RequestCounts::default()));
     }
 
     #[test]
@@ -169,8 +169,8 @@ mod tests {
         let inner = 43;
         for end in 1..REQUEST.len() {
             let result = count(&REQUEST[..end]);
-            let whole = [inner, inner + 2].contains(&end);
-            assert_eq!(result.is_ok(), whole, "cut at {end}: {result:?}");
+            let is_valid_prefix = [inner, inner + 2].contains(&end);
+            assert_eq!(result.is_ok(), is_valid_prefix, "cut at {end}: {result:?}");
         }
     }
 

@@ -19,7 +19,9 @@ pub(super) fn is_owned_by(pids: &HashSet<u32>, from: SocketAddr, to: SocketAddr)
 /// Whether one of a process' descriptors is this socket.
 fn has_socket(pid: u32, socket: &PathBuf) -> bool {
     let Ok(descriptors) = std::fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    descriptors.flatten().any(|one| std::fs::read_link(one.path()).is_ok_and(|link| link == *socket))
+    descriptors
+        .flatten()
+        .any(|descriptor| std::fs::read_link(descriptor.path()).is_ok_and(|link| link == *socket))
 }
 
 /// Returns the socket's inode: the tenth field of the line with both addresses.
@@ -49,9 +51,9 @@ mod tests {
         let to = listener.local_addr().unwrap();
         let stream = TcpStream::connect(to).unwrap();
         let from = stream.local_addr().unwrap();
-        let (this, another) = (HashSet::from([std::process::id()]), HashSet::from([u32::MAX]));
-        assert!(is_owned_by(&this, from, to));
-        assert!(!is_owned_by(&another, from, to));
-        assert!(!is_owned_by(&this, "127.0.0.1:1".parse().unwrap(), to));
+        let (own_pid, other_pid) = (HashSet::from([std::process::id()]), HashSet::from([u32::MAX]));
+        assert!(is_owned_by(&own_pid, from, to));
+        assert!(!is_owned_by(&other_pid, from, to));
+        assert!(!is_owned_by(&own_pid, "127.0.0.1:1".parse().unwrap(), to));
     }
 }

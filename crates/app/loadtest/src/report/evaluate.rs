@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use super::{Growth, GuaranteeCheck, NodeCost, PeriodCounts, Report, StepReport};
 use crate::clock::millis;
 use crate::engine::{Checkpoint, CheckpointKind, Event, StepResult};
-use crate::receiver::Received;
+use crate::receiver::ReceiverTotals;
 use crate::scenario::{Action, Allowance, Limit, Scenario};
 use crate::targets::Targets;
 use crate::verifier::{TargetScore, Verifier, Window};
@@ -19,7 +19,7 @@ pub(crate) struct RunData<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) verifier: &'a Verifier,
     pub(crate) targets: &'a Targets,
-    pub(crate) received: Received,
+    pub(crate) received: ReceiverTotals,
     pub(crate) started_ms: i64,
     /// The checkpoints in time order. The last one is the end of the run.
     pub(crate) checkpoints: Vec<Checkpoint>,
@@ -27,7 +27,7 @@ pub(crate) struct RunData<'a> {
     pub(crate) events: Vec<Event>,
     pub(crate) nodes: Vec<NodeCost>,
     pub(crate) growth: Vec<Growth>,
-    pub(crate) stood_still_ms: u64,
+    pub(crate) longest_stall_ms: u64,
 }
 
 impl Report {
@@ -36,12 +36,12 @@ impl Report {
         let mut steps: Vec<StepReport> = Vec::new();
         let mut active: Vec<usize> = Vec::new();
         for pair in run.checkpoints.windows(2) {
-            match pair[0].mark {
+            match pair[0].kind {
                 CheckpointKind::AllowanceEnd(number) => active.retain(|other| *other != number),
                 CheckpointKind::Step(number) => active.push(number),
                 _ => {}
             }
-            if !matches!(pair[0].mark, CheckpointKind::AllowanceEnd(_)) {
+            if !matches!(pair[0].kind, CheckpointKind::AllowanceEnd(_)) {
                 steps.push(run.new_step_report(&pair[0]));
             }
             if let Some(step) = steps.last_mut() {
@@ -62,15 +62,15 @@ impl Report {
             error: None,
             seconds: (end_ms - run.started_ms) as f64 / 1000.0,
             interval_ms: millis(run.scenario.interval()),
-            targets: run.targets.announced(),
+            targets: run.targets.listed_count(),
             series: totals.series,
             unjudged_samples: totals.unjudged_series_samples,
             total,
             steps,
             nodes: run.nodes.clone(),
-            stood_still_ms: run.stood_still_ms,
+            stood_still_ms: run.longest_stall_ms,
             receiver: run.received,
-            worst: worst(run.scores(run.started_ms, end_ms)),
+            worst: worst_targets(run.scores(run.started_ms, end_ms)),
             events: run.events.clone(),
             logs: None,
             growth: run.growth.clone(),
@@ -82,23 +82,25 @@ impl Report {
 impl RunData<'_> {
     /// Creates the report of a step, without its counts.
     fn new_step_report(&self, checkpoint: &Checkpoint) -> StepReport {
-        let CheckpointKind::Step(number) = checkpoint.mark else {
+        let CheckpointKind::Step(number) = checkpoint.kind else {
             let start = || "start".to_owned();
             return StepReport { step: start(), what: start(), ..StepReport::default() };
         };
         let (step, result) = (&self.scenario.steps[number], &self.results[number]);
-        let first = |target: &String| self.verifier.first_after(target, result.at_ms);
+        let first_scrape_after = |target: &String| self.verifier.first_after(target, result.at_ms);
         // During a partition, the previous owners keep scraping.
-        let share = result.share.as_ref().filter(|_| !matches!(step.action, Action::Cut(..)));
-        let after: Vec<i64> = share.into_iter().flatten().filter_map(first).collect();
+        let affected_targets =
+            result.affected_targets.as_ref().filter(|_| !matches!(step.action, Action::Partition(..)));
+        let scrape_times: Vec<i64> =
+            affected_targets.into_iter().flatten().filter_map(first_scrape_after).collect();
         StepReport {
             step: step.action.keyword().to_owned(),
             what: step.action.description(),
             at_ms: checkpoint.at_ms - self.started_ms,
             nodes: result.nodes.clone(),
             took_ms: result.took.map(|took| u64::try_from(took.as_millis()).unwrap_or(u64::MAX)),
-            first_scrape_ms: after.iter().min().map(|ts| ts - result.at_ms),
-            all_scraped_ms: after.iter().max().map(|ts| ts - result.at_ms),
+            first_scrape_ms: scrape_times.iter().min().map(|ts| ts - result.at_ms),
+            all_scraped_ms: scrape_times.iter().max().map(|ts| ts - result.at_ms),
             ..StepReport::default()
         }
     }
@@ -110,31 +112,31 @@ impl RunData<'_> {
         counts.add_scores(&scores, millis(self.scenario.interval()));
         counts.add_totals(&from.totals, &to.totals);
         counts.missing_markers = to.missing_stale.saturating_sub(from.missing_stale);
-        let allow = active.iter().fold(Allowance::NO_LOSS, |allow, number| {
-            allow.or(self.scenario.allowance(&self.scenario.steps[*number]))
+        let allowance = active.iter().fold(Allowance::NO_LOSS, |allowance, number| {
+            allowance.or(self.scenario.allowance(&self.scenario.steps[*number]))
         });
-        let (limit, share, others) = self.gaps(&scores, active);
+        let (limit, affected_targets, other_gaps) = self.gaps(&scores, active);
         let markers = counts.missing_markers + counts.false_markers;
         // A second sample within half an interval is a duplicate in any series.
         let duplicates = counts.duplicates.max(counts.duplicate_samples);
         // If no target may have gaps, there is no distinction between affected and other targets.
         let mut observed = match limit {
-            Limit::AtMost(0) => vec![("gaps", limit, others)],
+            Limit::AtMost(0) => vec![("gaps", limit, other_gaps)],
             limit => vec![
-                ("gaps of a target that is hit", limit, share),
-                ("gaps of all other targets", Limit::AtMost(0), others),
+                ("gaps of a target that is hit", limit, affected_targets),
+                ("gaps of all other targets", Limit::AtMost(0), other_gaps),
             ],
         };
         observed.extend([
-            ("duplicates", allow.duplicates, duplicates),
-            ("refused", allow.refused, counts.refused_samples),
-            ("markers", allow.markers, markers),
-            ("moved", allow.moved, counts.moved),
+            ("duplicates", allowance.duplicates, duplicates),
+            ("refused", allowance.refused, counts.refused_samples),
+            ("markers", allowance.markers, markers),
+            ("moved", allowance.moved, counts.moved),
         ]);
         let from_ms = from.at_ms - self.started_ms;
         let to_ms = to.at_ms - self.started_ms;
-        let check = |(of, limit, observed): (&'static str, Limit, u64)| GuaranteeCheck {
-            of,
+        let check = |(quantity, limit, observed): (&'static str, Limit, u64)| GuaranteeCheck {
+            of: quantity,
             from_ms,
             to_ms,
             limit,
@@ -148,33 +150,35 @@ impl RunData<'_> {
     /// Returns the gap limit for affected targets, the most gaps of any affected target, and the total gaps
     /// of all other targets. The last includes partial scrapes.
     fn gaps(&self, scores: &[TargetScore], active: &[usize]) -> (Limit, u64, u64) {
-        let none = Limit::AtMost(0);
-        let (mut affected, mut global_limit): (HashMap<&str, Limit>, Limit) = (HashMap::new(), none);
+        let no_gaps = Limit::AtMost(0);
+        let (mut affected, mut global_limit): (HashMap<&str, Limit>, Limit) = (HashMap::new(), no_gaps);
         for number in active {
             let step = &self.scenario.steps[*number];
             let gaps = self.scenario.allowance(step).gaps;
-            match &self.results[*number].share {
+            match &self.results[*number].affected_targets {
                 // In a partition, both sides scrape all targets and conflict with each other.
-                Some(share) if !matches!(step.action, Action::Cut(..)) => share.iter().for_each(|target| {
-                    let limit = affected.entry(target).or_insert(none);
-                    *limit = limit.or(gaps);
-                }),
+                Some(affected_targets) if !matches!(step.action, Action::Partition(..)) => {
+                    affected_targets.iter().for_each(|target| {
+                        let limit = affected.entry(target).or_insert(no_gaps);
+                        *limit = limit.or(gaps);
+                    })
+                }
                 _ => global_limit = global_limit.or(gaps),
             }
         }
         let mut max_limit = global_limit;
         let mut max_gaps = 0;
-        let mut others = 0;
+        let mut other_gaps = 0;
         for score in scores {
-            let limit = affected.get(score.target.as_str()).copied().unwrap_or(none).or(global_limit);
+            let limit = affected.get(score.target.as_str()).copied().unwrap_or(no_gaps).or(global_limit);
             max_limit = max_limit.or(limit);
-            if limit == none {
-                others += score.gaps + score.partial;
+            if limit == no_gaps {
+                other_gaps += score.gaps + score.partial;
             } else {
                 max_gaps = max_gaps.max(score.gaps);
             }
         }
-        (max_limit, max_gaps, others)
+        (max_limit, max_gaps, other_gaps)
     }
 
     fn scores(&self, from_ms: i64, to_ms: i64) -> Vec<TargetScore> {
@@ -184,7 +188,7 @@ impl RunData<'_> {
 }
 
 /// The worst targets, by gaps and duplicates.
-fn worst(mut scores: Vec<TargetScore>) -> Vec<TargetScore> {
+fn worst_targets(mut scores: Vec<TargetScore>) -> Vec<TargetScore> {
     let violations = |s: &TargetScore| s.gaps + s.duplicates + s.partial;
     scores.retain(|s| violations(s) > 0);
     scores.sort_by(|a, b| violations(b).cmp(&violations(a)).then(a.target.cmp(&b.target)));

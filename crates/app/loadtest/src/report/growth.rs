@@ -7,11 +7,12 @@ use crate::stats::{ProcessStats, dir_size};
 
 /// The growth allowed in addition to 25%. A node's share of the targets varies by an eighth, and in-flight
 /// requests and rotated files also use resources.
-const SLACK: Footprint = Footprint { rss_bytes: 8 << 20, descriptors: 32, disk_bytes: 8 << 20 };
+const SLACK: ResourceFootprint =
+    ResourceFootprint { rss_bytes: 8 << 20, descriptors: 32, disk_bytes: 8 << 20 };
 
 /// The resource usage of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Footprint {
+pub struct ResourceFootprint {
     /// Resident memory.
     pub rss_bytes: u64,
     /// Open files and sockets.
@@ -26,33 +27,33 @@ pub struct Growth {
     /// Its name.
     pub node: String,
     /// After the warm-up.
-    pub before: Footprint,
+    pub before: ResourceFootprint,
     /// At the end.
-    pub after: Footprint,
+    pub after: ResourceFootprint,
     /// Whether the growth is within the allowance.
     pub steady: bool,
 }
 
 /// The resource usage of each node, or `None` for a node that was not running.
 #[derive(Default)]
-pub(crate) struct Footprints(Vec<Option<Footprint>>);
+pub(crate) struct Footprints(Vec<Option<ResourceFootprint>>);
 
 impl Footprints {
     pub(crate) fn measure(cluster: &LocalCluster) -> Self {
-        Self(cluster.nodes().iter().map(|node| Footprint::measure(node)).collect())
+        Self(cluster.nodes().iter().map(|node| ResourceFootprint::measure(node)).collect())
     }
 
     /// Compares this baseline with the current usage.
     pub(crate) fn growth(&self, cluster: &LocalCluster) -> Vec<Growth> {
-        let growth = |before: Footprint, node: &Node| {
-            let after = Footprint::measure(node)?;
+        let growth = |before: ResourceFootprint, node: &Node| {
+            let after = ResourceFootprint::measure(node)?;
             Some(Growth { node: node.name().to_owned(), before, after, steady: before.allows(after) })
         };
         self.0.iter().zip(cluster.nodes()).filter_map(|(before, node)| growth((*before)?, &node)).collect()
     }
 }
 
-impl Footprint {
+impl ResourceFootprint {
     fn measure(node: &Node) -> Option<Self> {
         let pid = node.process().filter(|_| node.is_alive())?.pid();
         Some(Self {
@@ -63,9 +64,14 @@ impl Footprint {
     }
 
     fn allows(self, later: Self) -> bool {
-        let parts: [fn(Self) -> u64; 3] =
-            [|measure| measure.rss_bytes, |measure| measure.descriptors, |measure| measure.disk_bytes];
-        parts.iter().all(|part| part(later) <= part(self) + part(self) / 4 + part(SLACK))
+        let dimensions: [fn(Self) -> u64; 3] = [
+            |footprint| footprint.rss_bytes,
+            |footprint| footprint.descriptors,
+            |footprint| footprint.disk_bytes,
+        ];
+        dimensions
+            .iter()
+            .all(|dimension| dimension(later) <= dimension(self) + dimension(self) / 4 + dimension(SLACK))
     }
 }
 
@@ -75,10 +81,14 @@ mod tests {
 
     #[test]
     fn allows_small_growth_but_not_doubling() {
-        let warm = Footprint { rss_bytes: 80 << 20, descriptors: 700, disk_bytes: 0 };
-        assert!(warm.allows(Footprint { rss_bytes: 90 << 20, descriptors: 780, disk_bytes: 4096 }));
-        assert!(!warm.allows(Footprint { rss_bytes: 160 << 20, ..warm }));
-        assert!(!warm.allows(Footprint { descriptors: 1400, ..warm }));
-        assert!(!warm.allows(Footprint { disk_bytes: 64 << 20, ..warm }));
+        let baseline = ResourceFootprint { rss_bytes: 80 << 20, descriptors: 700, disk_bytes: 0 };
+        assert!(baseline.allows(ResourceFootprint {
+            rss_bytes: 90 << 20,
+            descriptors: 780,
+            disk_bytes: 4096
+        }));
+        assert!(!baseline.allows(ResourceFootprint { rss_bytes: 160 << 20, ..baseline }));
+        assert!(!baseline.allows(ResourceFootprint { descriptors: 1400, ..baseline }));
+        assert!(!baseline.allows(ResourceFootprint { disk_bytes: 64 << 20, ..baseline }));
     }
 }

@@ -12,7 +12,7 @@ const MAX_WORST_TARGETS: usize = 5;
 /// The whole report as text, without a newline at its end.
 #[must_use]
 pub fn table(report: &Report) -> String {
-    let mut lines = vec![head(report)];
+    let mut lines = vec![summary_line(report)];
     lines.extend(steps(report));
     lines.push(String::new());
     lines.extend(nodes(&report.nodes));
@@ -32,7 +32,7 @@ pub fn table(report: &Report) -> String {
     if !violations.is_empty() {
         lines.push(String::new());
         lines.extend(violations);
-        lines.extend(report.worst.iter().take(MAX_WORST_TARGETS).map(worst));
+        lines.extend(report.worst.iter().take(MAX_WORST_TARGETS).map(worst_target_line));
         lines.extend(cpu_stall_warning(report));
     }
     lines.extend(report.logs.iter().filter(|logs| !logs.passed).map(|logs| logs.result_line()));
@@ -49,7 +49,7 @@ fn cpu_stall_warning(report: &Report) -> Option<String> {
     })
 }
 
-fn head(report: &Report) -> String {
+fn summary_line(report: &Report) -> String {
     let received = &report.receiver;
     let per_sample = received.wire_bytes as f64 / received.samples.max(1) as f64;
     format!(
@@ -59,11 +59,11 @@ fn head(report: &Report) -> String {
 }
 
 fn steps(report: &Report) -> Vec<String> {
-    let head = [
+    let headings = [
         "step", "at", "took", "takeover", "slots", "gaps", "max gap", "dupes", "rejected", "markers",
         "moved", "",
     ];
-    let mut rows = vec![head.map(str::to_owned)];
+    let mut rows = vec![headings.map(str::to_owned)];
     rows.extend(report.steps.iter().map(step));
     let total =
         StepReport { what: "total".to_owned(), figures: report.total.clone(), ..StepReport::default() };
@@ -79,9 +79,9 @@ fn step(step: &StepReport) -> [String; 12] {
     let counts = &step.figures;
     let dash = || "-".to_owned();
     let affected = match &step.nodes[..] {
-        [one] => format!(" {one}"),
+        [node_name] => format!(" {node_name}"),
         [] => String::new(),
-        more => format!(" {} nodes", more.len()),
+        node_names => format!(" {} nodes", node_names.len()),
     };
     [
         step.what.clone() + &affected,
@@ -118,8 +118,8 @@ fn growth(nodes: &[Growth]) -> Vec<String> {
 }
 
 fn nodes(nodes: &[NodeCost]) -> Vec<String> {
-    let head = ["node", "state", "targets", "samples/s", "CPU s", "µs/sample", "cores", "RSS", "peak"];
-    let mut rows = vec![head.map(str::to_owned)];
+    let headings = ["node", "state", "targets", "samples/s", "CPU s", "µs/sample", "cores", "RSS", "peak"];
+    let mut rows = vec![headings.map(str::to_owned)];
     rows.extend(nodes.iter().map(node));
     columns(&rows)
 }
@@ -147,7 +147,9 @@ pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     let line = |row: &[String; N]| {
         let cells = row.iter().zip(&widths).enumerate();
         let cells = cells.map(
-            |(at, (cell, width))| if at == 0 { format!("{cell:<width$}") } else { format!("{cell:>width$}") },
+            |(index, (cell, width))| {
+                if index == 0 { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
+            },
         );
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
@@ -167,7 +169,7 @@ fn violation_line(step: &StepReport, check: &GuaranteeCheck) -> String {
     )
 }
 
-fn worst(score: &TargetScore) -> String {
+fn worst_target_line(score: &TargetScore) -> String {
     format!(
         "  {}: {} gaps ({} never scraped, {} lost), {} duplicates, {} partial; missed at {:?}",
         score.target,
@@ -185,15 +187,15 @@ fn result_line(report: &Report) -> String {
     let others =
         report.growth.iter().map(|node| node.steady).chain(report.logs.iter().map(|logs| logs.passed));
     let checks = checks.map(|check| check.kept).chain(others);
-    let (all, held) = (checks.clone().count(), checks.filter(|held| *held).count());
+    let (total, held) = (checks.clone().count(), checks.filter(|held| *held).count());
     let suffix = if report.interrupted { " (interrupted)" } else { "" };
     if let Some(error) = &report.error {
-        return format!("FAILED: {held} of {all} guarantees held until the run was aborted: {error}");
+        return format!("FAILED: {held} of {total} guarantees held until the run was aborted: {error}");
     }
     match (report.passed, report.total.slots) {
         (_, 0) => format!("FAILED: nothing was scraped{suffix}"),
-        (true, _) => format!("PASSED: {held} of {all} guarantees held{suffix}"),
-        (false, _) => format!("FAILED: {held} of {all} guarantees held{suffix}"),
+        (true, _) => format!("PASSED: {held} of {total} guarantees held{suffix}"),
+        (false, _) => format!("FAILED: {held} of {total} guarantees held{suffix}"),
     }
 }
 
@@ -222,9 +224,9 @@ mod tests {
     use crate::report::PeriodCounts;
     use crate::scenario::Limit;
 
-    fn check(of: &'static str, found: u64) -> GuaranteeCheck {
+    fn check(quantity: &'static str, found: u64) -> GuaranteeCheck {
         GuaranteeCheck {
-            of,
+            of: quantity,
             from_ms: 45_000,
             to_ms: 52_000,
             limit: Limit::AtMost(3),
@@ -271,7 +273,7 @@ mod tests {
             peak_rss_bytes: 22 << 20,
             ..NodeCost::default()
         };
-        let worst = TargetScore {
+        let worst_target = TargetScore {
             target: "target-00007".to_owned(),
             gaps: 4,
             never_scraped: 4,
@@ -286,7 +288,7 @@ mod tests {
             total: counts(4),
             steps: vec![start, kill],
             nodes: vec![node],
-            worst: vec![worst],
+            worst: vec![worst_target],
             ..Report::default()
         }
     }
@@ -308,8 +310,8 @@ kill at 00:45: 4 gaps of a target that is hit, 3 allowed, from 45.0 s to 52.0 s
   target-00007: 4 gaps (4 never scraped, 0 lost), 0 duplicates, 0 partial; missed at [5, 6]
 FAILED: 2 of 3 guarantees held";
         assert_eq!(table(&report()), expected);
-        let busy = Report { interval_ms: 1_000, stood_still_ms: 1_234, ..report() };
-        let text = table(&busy);
+        let overloaded = Report { interval_ms: 1_000, stood_still_ms: 1_234, ..report() };
+        let text = table(&overloaded);
         let [.., warning, _] = &text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
         assert_eq!(
             *warning,

@@ -48,16 +48,16 @@ impl fmt::Display for ScenarioError {
 pub(crate) fn check(scenario: &Scenario) -> Vec<Problem> {
     let mut problems = check_settings(scenario);
     let mut cluster = PredictedCluster::new(scenario);
-    let mut before = Duration::ZERO;
+    let mut previous_at = Duration::ZERO;
     for step in &scenario.steps {
         let results = [
-            check_order(step, before),
+            check_order(step, previous_at),
             check_action(step, scenario),
             cluster.apply(&step.action),
             check_length(step, scenario),
         ];
         problems.extend(results.into_iter().flatten().map(|text| Problem { line: step.line, text }));
-        before = before.max(step.at);
+        previous_at = previous_at.max(step.at);
     }
     problems
 }
@@ -71,7 +71,7 @@ fn check_settings(scenario: &Scenario) -> Vec<Problem> {
     if scenario.interval() < MIN_INTERVAL {
         problems.push(format!("interval: {:?}: must be at least {MIN_INTERVAL:?}", scenario.interval()));
     }
-    problems.extend(scenario.logs.and_then(|logs| logs.problem(scenario.length(), "logs: ")));
+    problems.extend(scenario.logs.and_then(|logs| logs.validation_error(scenario.length(), "logs: ")));
     if scenario.steady_after.is_some_and(|at| at >= scenario.length()) {
         problems.push(format!("steady_after: must be before the end, which is at {:?}", scenario.length()));
     }
@@ -79,9 +79,12 @@ fn check_settings(scenario: &Scenario) -> Vec<Problem> {
     problems.into_iter().map(|text| Problem { line: 0, text }).collect()
 }
 
-fn check_order(step: &Step, before: Duration) -> Option<String> {
-    (step.at < before).then(|| {
-        format!("at: {:?}: the previous step is at {before:?}; list steps in chronological order", step.at)
+fn check_order(step: &Step, previous_at: Duration) -> Option<String> {
+    (step.at < previous_at).then(|| {
+        format!(
+            "at: {:?}: the previous step is at {previous_at:?}; list steps in chronological order",
+            step.at
+        )
     })
 }
 
@@ -90,7 +93,7 @@ fn check_action(step: &Step, scenario: &Scenario) -> Option<String> {
     let keyword = step.action.keyword();
     match &step.action {
         Action::Join(0) => Some("join: 0: the number of nodes must be at least 1".to_owned()),
-        Action::Pause(_, duration) | Action::Cut(_, duration, _) | Action::Receiver(_, duration)
+        Action::Pause(_, duration) | Action::Partition(_, duration, _) | Action::Receiver(_, duration)
             if duration.is_zero() =>
         {
             Some(format!("{keyword}: `for` must be longer than 0s: it sets the duration of the fault"))
@@ -170,13 +173,15 @@ impl PredictedCluster {
                     )
                 })
             }
-            Action::Leave(picked) | Action::Kill(picked) => self.remove_nodes(action.keyword(), *picked),
-            Action::Pause(picked, _) => self
-                .check_exists(action.keyword(), picked.node)
-                .or_else(|| self.check_count(action.keyword(), picked.count, 0)),
-            Action::Cut(picked, ..) => self
-                .check_exists(action.keyword(), picked.node)
-                .or_else(|| self.check_count(action.keyword(), picked.count, 1)),
+            Action::Leave(selection) | Action::Kill(selection) => {
+                self.remove_nodes(action.keyword(), *selection)
+            }
+            Action::Pause(selection, _) => self
+                .check_exists(action.keyword(), selection.node)
+                .or_else(|| self.check_count(action.keyword(), selection.count, 0)),
+            Action::Partition(selection, ..) => self
+                .check_exists(action.keyword(), selection.node)
+                .or_else(|| self.check_count(action.keyword(), selection.count, 1)),
             Action::Start(number) => self.start_again(*number),
             Action::Targets(TargetChange::Replace(replaced)) if *replaced > self.targets => {
                 Some(format!("targets: replace: {replaced}: there are only {}", self.targets))
@@ -187,11 +192,11 @@ impl PredictedCluster {
                 None
             }
             Action::Targets(TargetChange::Remove(removed)) => {
-                let short = *removed >= self.targets;
+                let removes_all = *removed >= self.targets;
                 let text =
                     format!("targets: remove: {removed}: there are {}, and one must remain", self.targets);
                 self.targets = self.targets.saturating_sub(*removed);
-                short.then_some(text)
+                removes_all.then_some(text)
             }
             Action::Restart(None, _) | Action::Receiver(..) | Action::Targets(_) | Action::Configure(..) => {
                 None
@@ -199,11 +204,12 @@ impl PredictedCluster {
         }
     }
 
-    fn remove_nodes(&mut self, keyword: &str, picked: NodeSelection) -> Option<String> {
-        let problem =
-            self.check_exists(keyword, picked.node).or_else(|| self.check_count(keyword, picked.count, 1));
-        self.running = self.running.saturating_sub(picked.count);
-        if let NodeSelector::Node(number) = picked.node {
+    fn remove_nodes(&mut self, keyword: &str, selection: NodeSelection) -> Option<String> {
+        let problem = self
+            .check_exists(keyword, selection.node)
+            .or_else(|| self.check_count(keyword, selection.count, 1));
+        self.running = self.running.saturating_sub(selection.count);
+        if let NodeSelector::Node(number) = selection.node {
             self.stopped.push(number);
         }
         problem
@@ -234,9 +240,9 @@ impl PredictedCluster {
         }
     }
 
-    fn check_count(&self, keyword: &str, count: usize, must_stay: usize) -> Option<String> {
-        let check_count = count + must_stay <= self.running;
-        (!check_count).then(|| match must_stay {
+    fn check_count(&self, keyword: &str, count: usize, min_remaining: usize) -> Option<String> {
+        let has_enough = count + min_remaining <= self.running;
+        (!has_enough).then(|| match min_remaining {
             0 => format!("{keyword}: {count} nodes: only {} are running at that time", self.running),
             _ => format!("{keyword}: {count} of {} nodes: one must remain to take over", self.running),
         })

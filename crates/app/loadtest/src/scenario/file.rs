@@ -13,7 +13,7 @@ use syntax::nearest;
 use super::check::{Problem, ScenarioError, check};
 use super::guarantee::AllowanceOverride;
 use super::selector::{NodeSelection, NodeSelector};
-use super::{Action, Change, ClusterSpec, ReceiverFault, Scenario, Step, TargetChange, read_text};
+use super::{Action, ClusterSpec, ConfigChange, ReceiverFault, Scenario, Step, TargetChange, read_text};
 use crate::load::{self, Load};
 use crate::logs::flow::LogLoad;
 use crate::relay::PartitionMode;
@@ -40,16 +40,16 @@ pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
     }
     let text = read_text(path).map_err(file_error)?;
     let mut scenario = parse(&file, &text)?;
-    let from = path.parent().unwrap_or(Path::new(""));
+    let base_dir = path.parent().unwrap_or(Path::new(""));
     if scenario.name.is_empty() {
         scenario.name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     }
     if let Some(config) = &mut scenario.cluster.config {
-        *config = from.join(&config);
+        *config = base_dir.join(&config);
     }
     for step in &mut scenario.steps {
-        if let Action::Configure(Change::Template(template), _) = &mut step.action {
-            *template = from.join(&template);
+        if let Action::Configure(ConfigChange::Template(template), _) = &mut step.action {
+            *template = base_dir.join(&template);
         }
     }
     Ok(scenario)
@@ -62,12 +62,12 @@ pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
 /// Returns all problems found.
 pub fn parse(file: &str, text: &str) -> Result<Scenario, ScenarioError> {
     let options = serde_saphyr::options! { with_snippet: false };
-    let failed = |problems| ScenarioError { file: file.to_owned(), problems };
-    let parsed: ScenarioFile =
-        serde_saphyr::from_str_with_options(text, options).map_err(|error| failed(vec![problem(&error)]))?;
-    let scenario = parsed.scenario().map_err(failed)?;
+    let scenario_error = |problems| ScenarioError { file: file.to_owned(), problems };
+    let parsed: ScenarioFile = serde_saphyr::from_str_with_options(text, options)
+        .map_err(|error| scenario_error(vec![problem(&error)]))?;
+    let scenario = parsed.scenario().map_err(scenario_error)?;
     let problems = check(&scenario);
-    if problems.is_empty() { Ok(scenario) } else { Err(failed(problems)) }
+    if problems.is_empty() { Ok(scenario) } else { Err(scenario_error(problems)) }
 }
 
 /// Converts a parser error to a user-facing problem.
@@ -92,11 +92,11 @@ fn problem(error: &Error) -> Problem {
     Problem { line, text }
 }
 
-fn unknown(kind: &str, found: &str, expected: &[&str]) -> String {
-    let near = nearest(expected.iter().map(|known| (found, *known)));
-    near.map_or_else(
-        || format!("unknown {kind} `{found}`; expected one of: {}", expected.join(", ")),
-        |near| format!("unknown {kind} `{found}`; {near}"),
+fn unknown(kind: &str, actual: &str, expected: &[&str]) -> String {
+    let suggestion = nearest(expected.iter().map(|candidate| (actual, *candidate)));
+    suggestion.map_or_else(
+        || format!("unknown {kind} `{actual}`; expected one of: {}", expected.join(", ")),
+        |suggestion| format!("unknown {kind} `{actual}`; {suggestion}"),
     )
 }
 
@@ -108,7 +108,7 @@ struct ScenarioFile {
     name: String,
     /// The alias keeps scenario files from earlier releases working.
     #[serde(default, alias = "fleet")]
-    cluster: Nodes,
+    cluster: ClusterSection,
     #[serde(default)]
     targets: Load,
     #[serde(default)]
@@ -119,12 +119,12 @@ struct ScenarioFile {
     detection: Option<Duration>,
     #[serde(default, rename = "for", deserialize_with = "load::duration")]
     length: Option<Duration>,
-    steps: Vec<Spanned<Entry>>,
+    steps: Vec<Spanned<StepEntry>>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Nodes {
+struct ClusterSection {
     nodes: Option<usize>,
     arguments: Vec<String>,
     environment: BTreeMap<String, String>,
@@ -134,7 +134,7 @@ struct Nodes {
 /// One step, with one of the actions.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Entry {
+struct StepEntry {
     #[serde(default, deserialize_with = "load::duration")]
     at: Option<Duration>,
     #[serde(default)]
@@ -150,13 +150,13 @@ struct Entry {
     #[serde(default)]
     cut: Option<NodeFault>,
     #[serde(default)]
-    restart: Option<Rolling>,
+    restart: Option<RestartEntry>,
     #[serde(default)]
-    receiver: Option<Fault>,
+    receiver: Option<ReceiverFaultEntry>,
     #[serde(default)]
-    targets: Option<Targets>,
+    targets: Option<TargetsEntry>,
     #[serde(default)]
-    configure: Option<Configure>,
+    configure: Option<ConfigureEntry>,
     #[serde(default)]
     allow: AllowanceOverride,
     #[serde(default, deserialize_with = "load::duration")]
@@ -185,7 +185,7 @@ enum Mode {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Rolling {
+struct RestartEntry {
     #[serde(default)]
     node: Option<NodeSelector>,
     #[serde(default, deserialize_with = "load::duration")]
@@ -194,7 +194,7 @@ struct Rolling {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Fault {
+struct ReceiverFaultEntry {
     fault: FaultKind,
     #[serde(rename = "for", deserialize_with = "load::duration")]
     length: Option<Duration>,
@@ -214,7 +214,7 @@ enum FaultKind {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Targets {
+struct TargetsEntry {
     #[serde(default)]
     add: Option<usize>,
     #[serde(default)]
@@ -227,7 +227,7 @@ struct Targets {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Configure {
+struct ConfigureEntry {
     #[serde(default)]
     template: Option<PathBuf>,
     #[serde(default)]
@@ -253,7 +253,7 @@ impl ScenarioFile {
                 Err(text) => problems.push(Problem { line, text }),
             }
         }
-        let Nodes { nodes, arguments, environment, config } = self.cluster;
+        let ClusterSection { nodes, arguments, environment, config } = self.cluster;
         let cluster =
             ClusterSpec { nodes, arguments, environment: environment.into_iter().collect(), config };
         let Self { name, targets: load, logs, steady_after, detection, length, .. } = self;
@@ -265,7 +265,7 @@ impl ScenarioFile {
     }
 }
 
-impl Entry {
+impl StepEntry {
     fn step(self, line: u64) -> Result<Step, String> {
         let at =
             self.at.ok_or("the step has no `at`: set its time since the first samples, such as at: 15s")?;
@@ -279,11 +279,11 @@ impl Entry {
                     .to_owned())
             }
             (Some(last), _) => {
-                let words: Vec<&str> = actions.iter().chain([&last]).map(Action::keyword).collect();
+                let keywords: Vec<&str> = actions.iter().chain([&last]).map(Action::keyword).collect();
                 Err(format!(
                     "the step has several actions, {}: use one step per action; steps may share the same \
                      `at`",
-                    words.join(" and ")
+                    keywords.join(" and ")
                 ))
             }
         }
@@ -291,18 +291,19 @@ impl Entry {
 
     fn actions(self) -> Result<Vec<Action>, String> {
         let node_fault = |node_fault: NodeFault| {
-            let picked =
+            let selection =
                 NodeSelection { count: node_fault.count.unwrap_or(1), ..NodeSelection::one(node_fault.node) };
-            (picked, node_fault.length.unwrap_or_default(), node_fault.mode)
+            (selection, node_fault.length.unwrap_or_default(), node_fault.mode)
         };
-        let pause = self.pause.map(node_fault).map(|(picked, duration, _)| Action::Pause(picked, duration));
+        let pause =
+            self.pause.map(node_fault).map(|(selection, duration, _)| Action::Pause(selection, duration));
         let cut = self
             .cut
             .map(node_fault)
-            .map(|(picked, duration, mode)| Action::Cut(picked, duration, mode.into()));
+            .map(|(selection, duration, mode)| Action::Partition(selection, duration, mode.into()));
         let restart =
             self.restart.map(|rolling| Action::Restart(rolling.node, rolling.apart.unwrap_or_default()));
-        let all = [
+        let candidates = [
             self.join.map(Action::Join),
             self.leave.map(Action::Leave),
             self.kill.map(Action::Kill),
@@ -310,11 +311,11 @@ impl Entry {
             pause,
             cut,
             restart,
-            self.receiver.map(Fault::action).transpose()?,
-            self.targets.map(Targets::action).transpose()?,
-            self.configure.map(Configure::action).transpose()?,
+            self.receiver.map(ReceiverFaultEntry::action).transpose()?,
+            self.targets.map(TargetsEntry::action).transpose()?,
+            self.configure.map(ConfigureEntry::action).transpose()?,
         ];
-        Ok(all.into_iter().flatten().collect())
+        Ok(candidates.into_iter().flatten().collect())
     }
 }
 
@@ -327,7 +328,7 @@ impl From<Mode> for PartitionMode {
     }
 }
 
-impl Fault {
+impl ReceiverFaultEntry {
     fn action(self) -> Result<Action, String> {
         let fault = match (self.fault, self.status, self.delay) {
             (FaultKind::Down, None, None) => ReceiverFault::Down,
@@ -348,7 +349,7 @@ impl Fault {
     }
 }
 
-impl Targets {
+impl TargetsEntry {
     fn action(self) -> Result<Action, String> {
         match (self.add, self.remove, self.replace, self.churn) {
             (Some(added), None, None, None) => Ok(Action::Targets(TargetChange::Add(added))),
@@ -361,11 +362,11 @@ impl Targets {
     }
 }
 
-impl Configure {
+impl ConfigureEntry {
     fn action(self) -> Result<Action, String> {
         let change = match (self.template, self.append) {
-            (Some(template), None) => Change::Template(template),
-            (None, Some(blocks)) => Change::Append(blocks),
+            (Some(template), None) => ConfigChange::Template(template),
+            (None, Some(blocks)) => ConfigChange::Append(blocks),
             _ => return Err("configure: set exactly one of `template: FILE` and `append: BLOCKS`".to_owned()),
         };
         Ok(Action::Configure(change, self.apart.unwrap_or_default()))

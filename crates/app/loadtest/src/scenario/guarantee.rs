@@ -55,7 +55,7 @@ impl fmt::Display for Limit {
 }
 
 impl serde::Serialize for Limit {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+    fn serialize<SECS: serde::Serializer>(&self, serializer: SECS) -> Result<SECS::Ok, SECS::Error> {
         match self {
             Self::AtMost(max) => serializer.serialize_u64(*max),
             Self::Any => serializer.serialize_str("any"),
@@ -146,7 +146,7 @@ impl Allowance {
         }
     }
 
-    fn with(self, overrides: AllowanceOverride) -> Self {
+    fn with_overrides(self, overrides: AllowanceOverride) -> Self {
         Self {
             gaps: overrides.gaps.unwrap_or(self.gaps),
             duplicates: overrides.duplicates.unwrap_or(self.duplicates),
@@ -163,15 +163,15 @@ impl Action {
     #[must_use]
     pub fn detection(&self) -> Duration {
         match self {
-            Self::Kill(_) | Self::Cut(_, _, PartitionMode::Reset) => CRASH_DETECTION,
-            Self::Pause(..) | Self::Cut(..) => SILENCE_DETECTION,
+            Self::Kill(_) | Self::Partition(_, _, PartitionMode::Reset) => CRASH_DETECTION,
+            Self::Pause(..) | Self::Partition(..) => SILENCE_DETECTION,
             _ => Duration::ZERO,
         }
     }
 
     /// Returns whether the fault ends before other nodes need to react.
     fn is_short(&self) -> bool {
-        matches!(self, Self::Pause(_, duration) | Self::Cut(_, duration, PartitionMode::Stall) if *duration < UNRESPONSIVE_GRACE)
+        matches!(self, Self::Pause(_, duration) | Self::Partition(_, duration, PartitionMode::Stall) if *duration < UNRESPONSIVE_GRACE)
     }
 }
 
@@ -188,52 +188,54 @@ impl Scenario {
     #[must_use]
     pub fn allowance(&self, step: &Step) -> Allowance {
         let slots = |time| slots(time, self.interval());
-        let none = Allowance::NO_LOSS;
+        let no_loss = Allowance::NO_LOSS;
         let guaranteed = match &step.action {
             // The node misses the slots during the pause and possibly the one in which it resumes. It keeps
             // its targets.
             Action::Pause(_, duration) if step.action.is_short() => {
-                Allowance { gaps: Limit::AtMost(slots(*duration) + 1), moved: Limit::AtMost(0), ..none }
+                Allowance { gaps: Limit::AtMost(slots(*duration) + 1), moved: Limit::AtMost(0), ..no_loss }
             }
-            Action::Cut(..) if step.action.is_short() => Allowance { moved: Limit::AtMost(0), ..none },
-            Action::Kill(_) => Allowance { gaps: Limit::AtMost(slots(self.detection(step))), ..none },
+            Action::Partition(..) if step.action.is_short() => {
+                Allowance { moved: Limit::AtMost(0), ..no_loss }
+            }
+            Action::Kill(_) => Allowance { gaps: Limit::AtMost(slots(self.detection(step))), ..no_loss },
             // Samples on the killed node's disk arrive after those of the new owner.
-            Action::Start(_) if self.follows_a_kill(step) => Allowance { refused: Limit::Any, ..none },
+            Action::Start(_) if self.follows_a_kill(step) => Allowance { refused: Limit::Any, ..no_loss },
             // The paused node's unsent samples arrive after those of the new owner.
             Action::Pause(..) => Allowance {
                 gaps: Limit::AtMost(slots(self.detection(step))),
                 refused: Limit::Any,
                 markers: Limit::Any,
-                ..none
+                ..no_loss
             },
             // Both sides can reach all targets, so gaps and duplicates cannot both be avoided.
-            Action::Cut(..) => Allowance {
+            Action::Partition(..) => Allowance {
                 gaps: Limit::Any,
                 duplicates: Limit::Any,
                 refused: Limit::Any,
                 markers: Limit::Any,
-                ..none
+                ..no_loss
             },
-            _ => none,
+            _ => no_loss,
         };
-        guaranteed.with(step.allow)
+        guaranteed.with_overrides(step.allow)
     }
 
     fn follows_a_kill(&self, step: &Step) -> bool {
-        self.steps.iter().any(|before| before.at < step.at && matches!(before.action, Action::Kill(_)))
+        self.steps.iter().any(|earlier| earlier.at < step.at && matches!(earlier.action, Action::Kill(_)))
     }
 
     /// Returns the time, from the start of the scenario, at which the allowance of a step expires.
     #[must_use]
     pub fn allowance_end(&self, step: &Step) -> Duration {
-        let healed = match step.action {
+        let recovery_time = match step.action {
             Action::Kill(_) => self.detection(step),
             Action::Start(_) if self.follows_a_kill(step) => CRASH_DETECTION,
-            Action::Pause(..) | Action::Cut(..) if step.action.is_short() => CRASH_DETECTION,
-            Action::Pause(..) | Action::Cut(..) => SILENCE_DETECTION,
+            Action::Pause(..) | Action::Partition(..) if step.action.is_short() => CRASH_DETECTION,
+            Action::Pause(..) | Action::Partition(..) => SILENCE_DETECTION,
             _ => Duration::ZERO,
         };
-        step.at + step.action.duration() + healed + self.interval()
+        step.at + step.action.duration() + recovery_time + self.interval()
     }
 }
 
@@ -248,24 +250,29 @@ mod tests {
     use crate::load::Load;
     use crate::scenario::{NodeSelection, NodeSelector};
 
-    const S: fn(u64) -> Duration = Duration::from_secs;
+    const SECS: fn(u64) -> Duration = Duration::from_secs;
 
     fn step(action: Action) -> Step {
-        Step { at: S(10), action, allow: AllowanceOverride::default(), detection: None, line: 1 }
+        Step { at: SECS(10), action, allow: AllowanceOverride::default(), detection: None, line: 1 }
     }
 
     fn scenario(interval: u64) -> Scenario {
-        Scenario { load: Load { interval: Some(S(interval)), ..Load::default() }, ..Scenario::default() }
+        Scenario { load: Load { interval: Some(SECS(interval)), ..Load::default() }, ..Scenario::default() }
     }
 
-    fn one() -> NodeSelection {
+    fn any_node() -> NodeSelection {
         NodeSelection::one(NodeSelector::Any)
     }
 
     #[test]
     fn slot_count_is_rounded_up() {
         assert_eq!(
-            [slots(S(8), S(2)), slots(S(8), S(3)), slots(S(8), S(15)), slots(S(0), S(2))],
+            [
+                slots(SECS(8), SECS(2)),
+                slots(SECS(8), SECS(3)),
+                slots(SECS(8), SECS(15)),
+                slots(SECS(0), SECS(2))
+            ],
             [4, 3, 1, 0]
         );
     }
@@ -274,9 +281,9 @@ mod tests {
     fn planned_changes_allow_no_loss() {
         for action in [
             Action::Join(6),
-            Action::Leave(one()),
-            Action::Restart(None, S(0)),
-            Action::Receiver(super::super::ReceiverFault::Fails(503), S(60)),
+            Action::Leave(any_node()),
+            Action::Restart(None, SECS(0)),
+            Action::Receiver(super::super::ReceiverFault::Fails(503), SECS(60)),
         ] {
             assert_eq!(scenario(2).allowance(&step(action)), Allowance::NO_LOSS);
         }
@@ -284,30 +291,31 @@ mod tests {
 
     #[test]
     fn crash_allows_gaps_during_detection_but_no_duplicates() {
-        let kill = step(Action::Kill(one()));
+        let kill = step(Action::Kill(any_node()));
         let limit =
             |scenario: &Scenario| (scenario.allowance(&kill).gaps, scenario.allowance(&kill).duplicates);
         assert_eq!(limit(&scenario(2)), (Limit::AtMost(3), Limit::AtMost(0)));
         assert_eq!(limit(&scenario(15)), (Limit::AtMost(1), Limit::AtMost(0)));
         assert_eq!(
-            limit(&Scenario { detection: Some(S(2)), ..scenario(1) }),
+            limit(&Scenario { detection: Some(SECS(2)), ..scenario(1) }),
             (Limit::AtMost(2), Limit::AtMost(0))
         );
-        let overrides = Step { detection: Some(S(8)), ..kill.clone() };
+        let overrides = Step { detection: Some(SECS(8)), ..kill.clone() };
         assert_eq!(scenario(1).allowance(&overrides).gaps, Limit::AtMost(8));
-        assert_eq!(scenario(1).allowance_end(&kill), S(16));
+        assert_eq!(scenario(1).allowance_end(&kill), SECS(16));
     }
 
     #[test]
     fn short_faults_move_nothing_and_long_ones_expire() {
-        let (short, long) = (step(Action::Pause(one(), S(4))), step(Action::Pause(one(), S(20))));
+        let (short, long) =
+            (step(Action::Pause(any_node(), SECS(4))), step(Action::Pause(any_node(), SECS(20))));
         assert_eq!(scenario(1).allowance(&short).moved, Limit::AtMost(0));
         assert_eq!(
             (scenario(1).allowance(&long).gaps, scenario(1).allowance(&long).moved),
             (Limit::AtMost(10), Limit::Any)
         );
-        assert_eq!(scenario(1).allowance_end(&long), S(10 + 20 + 10 + 1));
-        let reset = step(Action::Cut(one(), S(2), PartitionMode::Reset));
+        assert_eq!(scenario(1).allowance_end(&long), SECS(10 + 20 + 10 + 1));
+        let reset = step(Action::Partition(any_node(), SECS(2), PartitionMode::Reset));
         assert_eq!(
             scenario(1).allowance(&reset).duplicates,
             Limit::Any,
@@ -323,7 +331,7 @@ mod tests {
                 markers: Some(Limit::Any),
                 ..AllowanceOverride::default()
             },
-            ..step(Action::Kill(one()))
+            ..step(Action::Kill(any_node()))
         };
         let allow = scenario(1).allowance(&kill);
         assert_eq!(

@@ -45,13 +45,13 @@ impl NodeSelection {
 impl NodeSelector {
     /// Returns the index of the selected node in `running`, which lists node numbers in join order. Returns
     /// `None` if the node is not running.
-    pub(crate) fn select(self, running: &[usize], seed: u64, turn: u64) -> Option<usize> {
+    pub(crate) fn select(self, running: &[usize], seed: u64, draw: u64) -> Option<usize> {
         let last = running.len().checked_sub(1)?;
         match self {
             Self::Node(number) => running.iter().position(|n| *n == number),
             Self::Oldest => Some(0),
             Self::Newest => Some(last),
-            Self::Any => Some((mix(seed, turn) % running.len() as u64) as usize),
+            Self::Any => Some((mix(seed, draw) % running.len() as u64) as usize),
         }
     }
 }
@@ -115,7 +115,7 @@ fn parse_selector<E: serde::de::Error>(text: &str) -> Result<NodeSelector, E> {
 /// The long form.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct LongForm {
+struct SelectionMap {
     node: NodeSelector,
     #[serde(default)]
     count: Option<usize>,
@@ -151,7 +151,7 @@ impl<'de> Visitor<'de> for SelectionVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<NodeSelection, A::Error> {
-        let LongForm { node, count, apart } = LongForm::deserialize(MapAccessDeserializer::new(map))?;
+        let SelectionMap { node, count, apart } = SelectionMap::deserialize(MapAccessDeserializer::new(map))?;
         let count = count.unwrap_or(1);
         if count == 0 || (count > 1 && matches!(node, NodeSelector::Node(_))) {
             return Err(A::Error::custom(
@@ -178,7 +178,7 @@ mod tests {
         );
         assert_eq!(NodeSelector::Oldest.select(&[], 1, 0), None);
         let any =
-            |seed| (0..20).map(|turn| NodeSelector::Any.select(&running, seed, turn)).collect::<Vec<_>>();
+            |seed| (0..20).map(|draw| NodeSelector::Any.select(&running, seed, draw)).collect::<Vec<_>>();
         assert_eq!(any(1), any(1));
         assert_ne!(any(1), any(2));
         assert!((0..3).all(|index| any(1).contains(&Some(index))), "every node is selected eventually");

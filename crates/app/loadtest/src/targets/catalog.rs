@@ -2,13 +2,13 @@
 //! exporter, so that size, compression ratio and the share of constant series match the reference corpus (82
 //! B of text and 11 B of gzip per sample).
 
-use super::shape::{Dimension, Kind, ValuePattern};
+use super::shape::{Dimension, MetricKind, ValuePattern};
 use Dimension::{Collector, Cpu, CpuMode, Disk, Filesystem, Host, Network, Unit};
-use Kind::{Counter as C, Gauge as G};
+use MetricKind::{Counter as C, Gauge as G};
 use ValuePattern::{Bytes, Constant, Counter, Level, Seconds, Small};
 
 /// One family before its dimension is expanded.
-pub(crate) type Template = (&'static str, Kind, Dimension, ValuePattern, &'static str);
+pub(crate) type Template = (&'static str, MetricKind, Dimension, ValuePattern, &'static str);
 
 /// All families, in name order, as exporters print them.
 pub(crate) const FAMILIES: &[Template] = &[

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::body::SharedBody;
-use super::options::{Size, TargetOptions};
+use super::options::{TargetOptions, TargetSize};
 use super::render::{TextVersion, mix, render};
 use super::shape::Shape;
 
 /// The size classes and their assignment to targets.
 #[derive(Debug)]
-pub(crate) struct Classes {
-    classes: Vec<Class>,
+pub(crate) struct SizeClasses {
+    classes: Vec<SizeClass>,
     /// The class of each target, and its index within the class.
-    of_target: Vec<(u8, u32)>,
+    assignments: Vec<(u8, u32)>,
 }
 
 #[derive(Debug)]
-struct Class {
+struct SizeClass {
     series: usize,
     shape: Shape,
     /// The newest text of each group.
@@ -29,15 +29,15 @@ struct Class {
 #[derive(Debug)]
 struct CachedText {
     version: TextVersion,
-    rest: Arc<SharedBody>,
+    body: Arc<SharedBody>,
 }
 
-impl Classes {
+impl SizeClasses {
     pub(crate) fn new(options: &TargetOptions) -> Self {
-        let one = [Size { share: 1.0, series: options.series }];
-        let sizes = if options.mix.is_empty() { &one[..] } else { &options.mix };
+        let single_size = [TargetSize { share: 1.0, series: options.series }];
+        let sizes = if options.mix.is_empty() { &single_size[..] } else { &options.mix };
         let counts = apportion(sizes, options.targets);
-        let class = |(size, count): (&Size, &usize)| Class {
+        let class = |(size, count): (&TargetSize, &usize)| SizeClass {
             series: size.series,
             shape: Shape::new(size.series - 1, options.churn.map_or(0.0, |c| c.fraction))
                 .with_pod_labels(options.extra_label_bytes),
@@ -45,43 +45,43 @@ impl Classes {
         };
         Self {
             classes: sizes.iter().zip(&counts).map(class).collect(),
-            of_target: assign(&counts, options.seed),
+            assignments: assign(&counts, options.seed),
         }
     }
 
     /// Returns the number of series of a target, including `probe_seq`, or 0 for an unknown target.
     pub(crate) fn series(&self, target: usize) -> usize {
-        self.of_target.get(target).map_or(0, |(class, _)| self.classes[usize::from(*class)].series)
+        self.assignments.get(target).map_or(0, |(class, _)| self.classes[usize::from(*class)].series)
     }
 
     /// Returns the text of a target. `version` receives the target's group number. The first call in a tick
     /// renders the text.
     pub(crate) fn text(&self, target: usize, version: impl FnOnce(usize) -> TextVersion) -> Arc<SharedBody> {
-        let (class, index) = self.of_target.get(target).copied().unwrap_or_default();
+        let (class, index) = self.assignments.get(target).copied().unwrap_or_default();
         let class = &self.classes[usize::from(class)];
         let group = index as usize % class.groups.len();
         let version = version(group);
         let mut cached = class.groups[group].lock();
         match &*cached {
-            Some(text) if text.version == version => Arc::clone(&text.rest),
+            Some(text) if text.version == version => Arc::clone(&text.body),
             _ => {
-                let rest = Arc::new(SharedBody::new(render(&class.shape, version)));
-                *cached = Some(CachedText { version, rest: Arc::clone(&rest) });
-                rest
+                let body = Arc::new(SharedBody::new(render(&class.shape, version)));
+                *cached = Some(CachedText { version, body: Arc::clone(&body) });
+                body
             }
         }
     }
 }
 
 /// Distributes the targets among the sizes by the largest remainder method.
-fn apportion(sizes: &[Size], targets: usize) -> Vec<usize> {
+fn apportion(sizes: &[TargetSize], targets: usize) -> Vec<usize> {
     let exact: Vec<f64> = sizes.iter().map(|s| s.share * targets as f64).collect();
     let mut counts: Vec<usize> = exact.iter().map(|w| w.floor() as usize).collect();
     let mut order: Vec<usize> = (0..sizes.len()).collect();
     order.sort_by(|a, b| exact[*b].fract().total_cmp(&exact[*a].fract()).then(a.cmp(b)));
     let remainder = targets.saturating_sub(counts.iter().sum());
-    for at in order.iter().cycle().take(remainder) {
-        counts[*at] += 1;
+    for index in order.iter().cycle().take(remainder) {
+        counts[*index] += 1;
     }
     counts
 }
@@ -107,8 +107,8 @@ fn assign(counts: &[usize], seed: u64) -> Vec<(u8, u32)> {
 mod tests {
     use super::*;
 
-    fn sizes(all: &[(f64, usize)]) -> Vec<Size> {
-        all.iter().map(|(share, series)| Size { share: *share, series: *series }).collect()
+    fn sizes(pairs: &[(f64, usize)]) -> Vec<TargetSize> {
+        pairs.iter().map(|(share, series)| TargetSize { share: *share, series: *series }).collect()
     }
 
     #[test]
@@ -124,7 +124,7 @@ mod tests {
         let options =
             TargetOptions { targets: 100, mix: sizes(&[(0.9, 5), (0.1, 50)]), ..TargetOptions::default() };
         let large = |seed| {
-            let classes = Classes::new(&TargetOptions { seed, ..options.clone() });
+            let classes = SizeClasses::new(&TargetOptions { seed, ..options.clone() });
             (0..100).filter(|t| classes.series(*t) == 50).collect::<Vec<_>>()
         };
         assert_eq!((large(1).len(), large(1)), (10, large(1)));

@@ -33,22 +33,22 @@ struct Inner {
 }
 
 impl ScrapeLog {
-    /// Records a served scrape, retains at most `keep` entries and returns the sequence number.
-    pub(crate) fn record_served(&self, at_ms: i64, client: u16, keep: usize) -> u64 {
+    /// Records a served scrape, retains at most `max_entries` entries and returns the sequence number.
+    pub(crate) fn record_served(&self, at_ms: i64, client: u16, max_entries: usize) -> u64 {
         let mut inner = self.inner.lock();
         inner.seq += 1;
         let seq = inner.seq;
-        while inner.newest.len() >= keep.max(1) {
+        while inner.newest.len() >= max_entries.max(1) {
             inner.newest.pop_front();
         }
-        if keep > 0 {
+        if max_entries > 0 {
             inner.newest.push_back((seq, at_ms, client));
         }
         seq
     }
 
     /// Records an injected failure and returns the number of failures.
-    pub(crate) fn failed(&self) -> u64 {
+    pub(crate) fn record_failure(&self) -> u64 {
         let mut inner = self.inner.lock();
         inner.failed += 1;
         inner.failed
@@ -61,7 +61,7 @@ impl ScrapeLog {
     }
 
     /// The newest scrapes, oldest first.
-    pub(crate) fn newest(&self, clients: &Clients) -> Vec<Scrape> {
+    pub(crate) fn newest(&self, clients: &ClientNames) -> Vec<Scrape> {
         let newest = self.inner.lock().newest.clone();
         newest
             .into_iter()
@@ -72,28 +72,28 @@ impl ScrapeLog {
 
 /// Interned client names.
 #[derive(Debug, Default)]
-pub(crate) struct Clients {
+pub(crate) struct ClientNames {
     inner: Mutex<(HashMap<String, u16>, Vec<String>)>,
 }
 
-impl Clients {
+impl ClientNames {
     /// Returns the ID of a name.
-    pub(crate) fn number(&self, name: &str) -> u16 {
+    pub(crate) fn intern(&self, name: &str) -> u16 {
         let (numbers, names) = &mut *self.inner.lock();
-        if let Some(number) = numbers.get(name) {
-            return *number;
+        if let Some(intern) = numbers.get(name) {
+            return *intern;
         }
         if names.len() >= MAX_CLIENTS {
             return (MAX_CLIENTS - 1) as u16;
         }
-        let number = names.len() as u16;
-        numbers.insert(name.to_owned(), number);
+        let intern = names.len() as u16;
+        numbers.insert(name.to_owned(), intern);
         names.push(name.to_owned());
-        number
+        intern
     }
 
-    fn name(&self, number: u16) -> String {
-        self.inner.lock().1.get(usize::from(number)).cloned().unwrap_or_default()
+    fn name(&self, intern: u16) -> String {
+        self.inner.lock().1.get(usize::from(intern)).cloned().unwrap_or_default()
     }
 }
 
@@ -104,12 +104,12 @@ mod tests {
     #[test]
     fn counts_all_scrapes_and_keeps_the_newest() {
         let log = ScrapeLog::default();
-        let clients = Clients::default();
-        let (a, b) = (clients.number("a"), clients.number("b"));
+        let clients = ClientNames::default();
+        let (a, b) = (clients.intern("a"), clients.intern("b"));
         for (at, client) in [(10, a), (20, b), (30, a)] {
             log.record_served(at, client, 2);
         }
-        log.failed();
+        log.record_failure();
         assert_eq!(log.counts(), (3, 1));
         let scrape = |seq, at_ms, client: &str| Scrape { seq, at_ms, client: client.to_owned() };
         assert_eq!(log.newest(&clients), [scrape(2, 20, "b"), scrape(3, 30, "a")]);
@@ -118,16 +118,16 @@ mod tests {
     #[test]
     fn counts_scrapes_without_retention() {
         let log = ScrapeLog::default();
-        let clients = Clients::default();
+        let clients = ClientNames::default();
         assert_eq!((log.record_served(1, 0, 0), log.record_served(2, 0, 0)), (1, 2));
         assert!(log.newest(&clients).is_empty());
     }
 
     #[test]
     fn clients_beyond_the_limit_share_the_last_id() {
-        let clients = Clients::default();
-        let numbers: Vec<u16> = (0..MAX_CLIENTS + 10).map(|i| clients.number(&i.to_string())).collect();
+        let clients = ClientNames::default();
+        let numbers: Vec<u16> = (0..MAX_CLIENTS + 10).map(|i| clients.intern(&i.to_string())).collect();
         assert_eq!(numbers[MAX_CLIENTS + 9], (MAX_CLIENTS - 1) as u16);
-        assert_eq!(clients.number("5"), 5);
+        assert_eq!(clients.intern("5"), 5);
     }
 }

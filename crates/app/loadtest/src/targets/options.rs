@@ -23,7 +23,7 @@ pub struct Churn {
 
 /// A share of the targets and how many series each of them has.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Size {
+pub struct TargetSize {
     /// The fraction of targets, from 0 to 1. The shares of a mix add up to 1.
     pub share: f64,
     /// Series of each, `probe_seq` included.
@@ -38,7 +38,7 @@ pub struct TargetOptions {
     /// The number of series per target, including `probe_seq`. Used if `mix` is empty.
     pub series: usize,
     /// The distribution of target sizes. If empty, all targets have the same size.
-    pub mix: Vec<Size>,
+    pub mix: Vec<TargetSize>,
     /// How often values change, ideally the scrape interval. Scrapes within one tick return the same values.
     pub tick: Duration,
     /// The number of distinct value sets per size. Each is rendered once per tick.
@@ -108,37 +108,54 @@ pub enum TargetsError {
 
 /// Checks that all options are within their ranges.
 pub(crate) fn check(options: &TargetOptions) -> Result<(), TargetsError> {
-    let share = |f: f64| (0.0..=1.0).contains(&f);
+    let is_fraction = |f: f64| (0.0..=1.0).contains(&f);
     let out_of_range = |option, value: String, range| Err(TargetsError::Option { option, value, range });
     let mix =
         || options.mix.iter().map(|s| format!("{}:{}", s.share, s.series)).collect::<Vec<_>>().join(",");
     match options {
-        o if !(1..=MAX_TARGETS).contains(&o.targets) => {
-            out_of_range("targets", o.targets.to_string(), "1 to 1000000")
+        candidate if !(1..=MAX_TARGETS).contains(&candidate.targets) => {
+            out_of_range("targets", candidate.targets.to_string(), "1 to 1000000")
         }
-        o if !(1..=MAX_SERIES).contains(&o.series) => {
-            out_of_range("series", o.series.to_string(), "1 to 2000000")
+        candidate if !(1..=MAX_SERIES).contains(&candidate.series) => {
+            out_of_range("series", candidate.series.to_string(), "1 to 2000000")
         }
-        o if o.mix.iter().any(|s| !(1..=MAX_SERIES).contains(&s.series)) => {
+        candidate if candidate.mix.iter().any(|s| !(1..=MAX_SERIES).contains(&s.series)) => {
             out_of_range("series in the mix", mix(), "1 to 2000000")
         }
-        o if o.mix.iter().any(|s| !share(s.share)) || o.mix.len() > MAX_SIZES => {
+        candidate
+            if candidate.mix.iter().any(|s| !is_fraction(s.share)) || candidate.mix.len() > MAX_SIZES =>
+        {
             out_of_range("mix", mix(), "at most 64 shares of 0 to 1")
         }
-        o if !o.mix.is_empty() && (o.mix.iter().map(|s| s.share).sum::<f64>() - 1.0).abs() > 0.001 => {
+        candidate
+            if !candidate.mix.is_empty()
+                && (candidate.mix.iter().map(|s| s.share).sum::<f64>() - 1.0).abs() > 0.001 =>
+        {
             out_of_range("the sum of the mix's shares", mix(), "1, or 100 %")
         }
-        o if o.tick.is_zero() => out_of_range("tick", "0".to_owned(), "above 0"),
-        o if !(1..=1024).contains(&o.groups) => out_of_range("groups", o.groups.to_string(), "1 to 1024"),
-        o if !(1..=256).contains(&o.listeners) => {
-            out_of_range("listeners", o.listeners.to_string(), "1 to 256")
+        candidate if candidate.tick.is_zero() => out_of_range("tick", "0".to_owned(), "above 0"),
+        candidate if !(1..=1024).contains(&candidate.groups) => {
+            out_of_range("groups", candidate.groups.to_string(), "1 to 1024")
         }
-        o if !share(o.failure_rate) => out_of_range("failure rate", o.failure_rate.to_string(), "0 to 1"),
-        o if o.churn.is_some_and(|c| !share(c.fraction) || !share(c.targets) || c.every.is_zero()) => {
-            out_of_range("churn", format!("{:?}", o.churn), "fractions of 0 to 1 and a period above 0")
+        candidate if !(1..=256).contains(&candidate.listeners) => {
+            out_of_range("listeners", candidate.listeners.to_string(), "1 to 256")
         }
-        o if o.extra_label_bytes > 4096 => {
-            out_of_range("extra label bytes", o.extra_label_bytes.to_string(), "0 to 4096")
+        candidate if !is_fraction(candidate.failure_rate) => {
+            out_of_range("failure rate", candidate.failure_rate.to_string(), "0 to 1")
+        }
+        candidate
+            if candidate.churn.is_some_and(|c| {
+                !is_fraction(c.fraction) || !is_fraction(c.targets) || c.every.is_zero()
+            }) =>
+        {
+            out_of_range(
+                "churn",
+                format!("{:?}", candidate.churn),
+                "fractions of 0 to 1 and a period above 0",
+            )
+        }
+        candidate if candidate.extra_label_bytes > 4096 => {
+            out_of_range("extra label bytes", candidate.extra_label_bytes.to_string(), "0 to 4096")
         }
         _ => Ok(()),
     }

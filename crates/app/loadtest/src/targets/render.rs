@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use super::catalog::UNIT_STATES;
-use super::shape::{Family, Kind, Series, Shape, ValuePattern};
+use super::shape::{Family, MetricKind, Series, Shape, ValuePattern};
 
 /// Identifies one rendering of a shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,36 +24,38 @@ pub(crate) struct TextVersion {
 /// The text of all families.
 pub(crate) fn render(shape: &Shape, version: TextVersion) -> String {
     let mut text = String::with_capacity(shape.series() * 100);
-    let mut first = 0;
+    let mut family_offset = 0;
     for family in &shape.families {
-        render_family(&mut text, family, first, version);
-        first += family.series.len() as u64;
+        render_family(&mut text, family, family_offset, version);
+        family_offset += family.series.len() as u64;
     }
     text
 }
 
-fn render_family(text: &mut String, family: &Family, first: u64, version: TextVersion) {
-    let kind = if family.kind == Kind::Counter { "counter" } else { "gauge" };
+fn render_family(text: &mut String, family: &Family, family_offset: u64, version: TextVersion) {
+    let kind = if family.kind == MetricKind::Counter { "counter" } else { "gauge" };
     for part in ["# HELP ", family.name, " ", family.help, "\n# TYPE ", family.name, " ", kind, "\n"] {
         text.push_str(part);
     }
-    for index in order(family.series.len(), first, version) {
+    for index in order(family.series.len(), family_offset, version) {
         let series = &family.series[index];
         text.push_str(family.name);
         push_labels(text, series, version.generation);
         text.push(' ');
-        push_float(text, value(series.pattern, index as u64, first, version));
+        push_float(text, value(series.pattern, index as u64, family_offset, version));
         text.push('\n');
     }
 }
 
 /// Returns the order of a family's series: as declared, or shuffled on each tick (Fisher–Yates).
-fn order(len: usize, first: u64, version: TextVersion) -> Vec<usize> {
+fn order(len: usize, family_offset: u64, version: TextVersion) -> Vec<usize> {
     let mut indices: Vec<usize> = (0..len).collect();
     if version.shuffle {
         for last in (1..len).rev() {
-            let random =
-                mix(version.seed ^ version.tick ^ (version.group << 32), first ^ ((last as u64) << 20));
+            let random = mix(
+                version.seed ^ version.tick ^ (version.group << 32),
+                family_offset ^ ((last as u64) << 20),
+            );
             indices.swap(last, (random % (last as u64 + 1)) as usize);
         }
     }
@@ -74,11 +76,11 @@ fn push_labels(text: &mut String, series: &Series, generation: Option<u64>) {
     text.push('}');
 }
 
-/// Returns the value of a family's `index`-th series. `first` is the family's offset in the shape. Counters
+/// Returns the value of a family's `index`-th series. `family_offset` is the family's offset in the shape. Counters
 /// never decrease between ticks.
-fn value(pattern: ValuePattern, index: u64, first: u64, version: TextVersion) -> f64 {
+fn value(pattern: ValuePattern, index: u64, family_offset: u64, version: TextVersion) -> f64 {
     let TextVersion { seed, group, tick, .. } = version;
-    let series_hash = mix(seed ^ (group << 32), first + index);
+    let series_hash = mix(seed ^ (group << 32), family_offset + index);
     let tick_hash = mix(series_hash, tick);
     let unit = (tick_hash >> 11) as f64 / (1_u64 << 53) as f64;
     match pattern {
@@ -120,8 +122,8 @@ fn push_float(text: &mut String, value: f64) {
     push(text, format_args!("{digits}e{sign}{power:0>2}"));
 }
 
-fn push(text: &mut String, what: std::fmt::Arguments<'_>) {
-    let written = text.write_fmt(what);
+fn push(text: &mut String, arguments: std::fmt::Arguments<'_>) {
+    let written = text.write_fmt(arguments);
     debug_assert!(written.is_ok(), "writing to a String cannot fail");
 }
 
@@ -144,7 +146,7 @@ mod tests {
 
     #[test]
     fn floats_are_formatted_as_in_go() {
-        let go = [
+        let cases = [
             (0.0, "0"),
             (804.0, "804"),
             (576_927.0, "576927"),
@@ -155,7 +157,7 @@ mod tests {
             (0.000_090_055, "9.0055e-05"),
             (9.223_372_036_854_776e18, "9.223372036854776e+18"),
         ];
-        for (value, text) in go {
+        for (value, text) in cases {
             let mut out = String::new();
             push_float(&mut out, value);
             assert_eq!(out, text);
@@ -194,8 +196,9 @@ mod tests {
     #[test]
     fn churning_series_change_their_identity_with_the_generation() {
         let shape = Shape::new(1000, 0.1);
-        let with = |generation| render(&shape, TextVersion { generation: Some(generation), ..FIRST });
-        let (a, b) = (with(0), with(1));
+        let render_generation =
+            |generation| render(&shape, TextVersion { generation: Some(generation), ..FIRST });
+        let (a, b) = (render_generation(0), render_generation(1));
         let differing = samples(&a).iter().zip(&samples(&b)).filter(|(a, b)| a.0 != b.0).count();
         assert!((99..=100).contains(&differing), "{differing} of 1000 churned");
         assert!(b.contains("rev=\"1\""));
@@ -206,14 +209,14 @@ mod tests {
         let shape = Shape::new(1000, 0.0);
         let (plain, shuffled) =
             (render(&shape, FIRST), render(&shape, TextVersion { shuffle: true, ..FIRST }));
-        let again = render(&shape, TextVersion { shuffle: true, tick: 1, ..FIRST });
-        let (plain, mut shuffled, again) = (samples(&plain), samples(&shuffled), samples(&again));
+        let next_tick = render(&shape, TextVersion { shuffle: true, tick: 1, ..FIRST });
+        let (plain, mut shuffled, next_tick) = (samples(&plain), samples(&shuffled), samples(&next_tick));
         let families = |s: &[(&str, f64)]| {
             s.iter().map(|(n, _)| n.split('{').next().map(str::to_owned)).collect::<Vec<_>>()
         };
         assert_eq!(families(&plain), families(&shuffled));
         assert_ne!(plain, shuffled);
-        assert!(shuffled.iter().zip(&again).any(|(a, b)| a.0 != b.0), "the order changes each tick");
+        assert!(shuffled.iter().zip(&next_tick).any(|(a, b)| a.0 != b.0), "the order changes each tick");
         let mut plain = plain;
         plain.sort_by(|a, b| a.0.cmp(b.0));
         shuffled.sort_by(|a, b| a.0.cmp(b.0));

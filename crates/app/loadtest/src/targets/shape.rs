@@ -8,7 +8,7 @@ use super::render::mix;
 
 /// The type that `# TYPE` names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum MetricKind {
     Counter,
     Gauge,
 }
@@ -68,7 +68,7 @@ const SERIES_PER_POD: usize = 25;
 pub(crate) struct Family {
     pub(crate) name: &'static str,
     pub(crate) help: &'static str,
-    pub(crate) kind: Kind,
+    pub(crate) kind: MetricKind,
     pub(crate) series: Vec<Series>,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Shape {
 /// The numbers of CPUs, disks, networks, file systems and units, increased in turn until there are enough
 /// series.
 #[derive(Clone, Copy, Debug, Default)]
-struct Sizes {
+struct HostSizes {
     cpus: usize,
     disks: usize,
     networks: usize,
@@ -89,7 +89,7 @@ struct Sizes {
     units: usize,
 }
 
-impl Sizes {
+impl HostSizes {
     fn count(self, dimension: Dimension) -> usize {
         match dimension {
             Dimension::Host => 1,
@@ -131,15 +131,15 @@ impl Shape {
     /// A shape of exactly `series` series, of which the fraction `churn` (0 to 1) changes identity, spread
     /// evenly.
     pub(crate) fn new(series: usize, churn: f64) -> Self {
-        let sizes = Sizes::for_series(series);
+        let sizes = HostSizes::for_series(series);
         let mut remaining = series;
-        let mut spread = 0.0;
+        let mut churn_carry = 0.0;
         let mut families = Vec::new();
         for template in FAMILIES {
             let count = sizes.count(template.2).min(remaining);
             remaining -= count;
             if count > 0 {
-                families.push(family(template, count, churn, &mut spread));
+                families.push(family(template, count, churn, &mut churn_carry));
             }
         }
         Self { families }
@@ -148,14 +148,14 @@ impl Shape {
     /// Adds about `bytes` of kubelet-style labels to each series. All series of a pod have the same labels
     /// and span many families.
     pub(crate) fn with_pod_labels(mut self, bytes: usize) -> Self {
-        const FRAME: usize = "namespace=\"\",pod=\"\",uid=\"\",".len();
+        const LABEL_OVERHEAD: usize = "namespace=\"\",pod=\"\",uid=\"\",".len();
         if bytes == 0 {
             return self;
         }
-        let value = bytes.saturating_sub(FRAME);
-        let random = |of: usize, len: usize| -> String {
+        let value_bytes = bytes.saturating_sub(LABEL_OVERHEAD);
+        let random = |seed: usize, len: usize| -> String {
             (0..)
-                .flat_map(|part| format!("{:016x}", mix(of as u64, part)).into_bytes())
+                .flat_map(|part| format!("{:016x}", mix(seed as u64, part)).into_bytes())
                 .map(char::from)
                 .take(len)
                 .collect()
@@ -164,13 +164,15 @@ impl Shape {
         for (number, series) in self.families.iter_mut().flat_map(|family| &mut family.series).enumerate() {
             let pod = number % pods;
             // A pod name is a deployment name plus a distinguishing suffix.
-            let namespace = "n".repeat(value / 4);
-            let name = "p".repeat(value / 4 - value / 8);
-            let uid = random(pod, value / 2 + value / 8);
-            let (end, uid) = uid.split_at(value / 8);
+            let namespace = "n".repeat(value_bytes / 4);
+            let name = "p".repeat(value_bytes / 4 - value_bytes / 8);
+            let uid = random(pod, value_bytes / 2 + value_bytes / 8);
+            let (suffix, uid) = uid.split_at(value_bytes / 8);
             let comma = if series.labels.is_empty() { "" } else { "," };
-            let written =
-                write!(series.labels, "{comma}namespace=\"{namespace}\",pod=\"{name}{end}\",uid=\"{uid}\"");
+            let written = write!(
+                series.labels,
+                "{comma}namespace=\"{namespace}\",pod=\"{name}{suffix}\",uid=\"{uid}\""
+            );
             debug_assert!(written.is_ok(), "writing to a String cannot fail");
         }
         self
@@ -182,15 +184,15 @@ impl Shape {
     }
 }
 
-/// Expands a template into its first `count` series; `spread` carries the share of churning series from
+/// Expands a template into its first `count` series; `churn_carry` carries the share of churning series from
 /// family to family.
-fn family(template: &Template, count: usize, churn: f64, spread: &mut f64) -> Family {
+fn family(template: &Template, count: usize, churn: f64, churn_carry: &mut f64) -> Family {
     let (name, kind, dimension, pattern, help) = *template;
     let series = (0..count).map(|index| {
-        *spread += churn;
-        let churns = *spread >= 1.0;
+        *churn_carry += churn;
+        let churns = *churn_carry >= 1.0;
         if churns {
-            *spread -= 1.0;
+            *churn_carry -= 1.0;
         }
         Series { labels: labels(dimension, index), pattern, churns }
     });
@@ -268,8 +270,8 @@ mod tests {
         let lengths = |shape: &Shape| {
             shape.families.iter().flat_map(|f| &f.series).map(|s| s.labels.len()).sum::<usize>()
         };
-        let more = (lengths(&long) - lengths(&plain)) / 100;
-        assert!((140..=150).contains(&more), "{more}");
+        let extra_bytes = (lengths(&long) - lengths(&plain)) / 100;
+        assert!((140..=150).contains(&extra_bytes), "{extra_bytes}");
         let uids: HashSet<&str> = long
             .families
             .iter()

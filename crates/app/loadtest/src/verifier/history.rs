@@ -37,49 +37,49 @@ pub(crate) enum SampleMatch {
 #[derive(Debug)]
 pub(crate) struct History {
     samples: VecDeque<Sample>,
-    max: usize,
+    capacity: usize,
 }
 
 impl History {
-    pub(crate) fn new(max: usize) -> Self {
-        Self { samples: VecDeque::new(), max: max.max(1) }
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self { samples: VecDeque::new(), capacity: capacity.max(1) }
     }
 
     /// Compares a sample with the stored sample of the same timestamp.
     pub(crate) fn lookup(&self, ts_ms: i64, bits: u64) -> SampleMatch {
         match self.samples.binary_search_by_key(&ts_ms, |s| s.ts_ms) {
             Err(_) => SampleMatch::New,
-            Ok(at) if self.samples[at].bits == bits => SampleMatch::Identical,
+            Ok(index) if self.samples[index].bits == bits => SampleMatch::Identical,
             Ok(_) => SampleMatch::Conflicting,
         }
     }
 
     /// Inserts a sample with a new timestamp, evicting the oldest if the history is full.
     pub(crate) fn insert(&mut self, sample: Sample) {
-        let Err(at) = self.samples.binary_search_by_key(&sample.ts_ms, |s| s.ts_ms) else { return };
-        self.samples.insert(at, sample);
-        if self.samples.len() > self.max {
+        let Err(index) = self.samples.binary_search_by_key(&sample.ts_ms, |s| s.ts_ms) else { return };
+        self.samples.insert(index, sample);
+        if self.samples.len() > self.capacity {
             self.samples.pop_front();
         }
     }
 
     /// Returns the sample with this timestamp.
-    pub(crate) fn at(&self, ts_ms: i64) -> Option<&Sample> {
-        self.samples.binary_search_by_key(&ts_ms, |s| s.ts_ms).ok().map(|at| &self.samples[at])
+    pub(crate) fn get(&self, ts_ms: i64) -> Option<&Sample> {
+        self.samples.binary_search_by_key(&ts_ms, |s| s.ts_ms).ok().map(|get| &self.samples[get])
     }
 
     /// Returns whether there is a sample with this timestamp that is not a staleness marker.
-    pub(crate) fn has_real(&self, ts_ms: i64) -> bool {
-        self.at(ts_ms).is_some_and(|s| !s.is_stale())
+    pub(crate) fn has_non_stale(&self, ts_ms: i64) -> bool {
+        self.get(ts_ms).is_some_and(|s| !s.is_stale())
     }
 
     /// Iterates over all samples in time order, including staleness markers.
-    pub(crate) fn all(&self) -> impl DoubleEndedIterator<Item = &Sample> {
+    pub(crate) fn iter_all(&self) -> impl DoubleEndedIterator<Item = &Sample> {
         self.samples.iter()
     }
 
     /// Iterates over the samples in time order, excluding staleness markers.
-    pub(crate) fn real(&self) -> impl DoubleEndedIterator<Item = &Sample> {
+    pub(crate) fn non_stale(&self) -> impl DoubleEndedIterator<Item = &Sample> {
         self.samples.iter().filter(|s| !s.is_stale())
     }
 }
@@ -99,7 +99,7 @@ mod tests {
             history.insert(sample(ts, 1.0));
         }
         assert_eq!(
-            history.all().map(|s| s.ts_ms).collect::<Vec<_>>(),
+            history.iter_all().map(|s| s.ts_ms).collect::<Vec<_>>(),
             [20, 30, 40],
             "the oldest sample is evicted"
         );
@@ -113,6 +113,6 @@ mod tests {
         let mut history = History::new(9);
         history.insert(sample(10, 1.0));
         history.insert(Sample { ts_ms: 20, bits: STALE_NAN_BITS, arrival_ms: 21 });
-        assert_eq!((history.all().count(), history.real().count()), (2, 1));
+        assert_eq!((history.iter_all().count(), history.non_stale().count()), (2, 1));
     }
 }

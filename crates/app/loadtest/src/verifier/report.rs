@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::ledger::Totals;
+use super::latest_samples::Totals;
 
 /// A time range in Unix milliseconds. It contains the slots whose middle lies in `from_ms..to_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -105,7 +105,7 @@ impl Report {
         totals: Totals,
         missing_stale: u64,
     ) -> Self {
-        let sum = |from_scores: fn(&TargetScore) -> u64| scores.iter().map(from_scores).sum::<u64>();
+        let sum = |field: fn(&TargetScore) -> u64| scores.iter().map(field).sum::<u64>();
         let (expected, duplicates) = (sum(|s| s.expected), sum(|s| s.duplicates));
         let filled = sum(|s| s.filled);
         let mut report = Self {

@@ -4,14 +4,14 @@
 
 /// The slots of one target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Grid {
+pub struct SlotGrid {
     /// Length of a slot in milliseconds, above 0.
     pub interval_ms: i64,
     /// Middle of slot 0, in 0..interval.
     pub phase_ms: i64,
 }
 
-impl Grid {
+impl SlotGrid {
     /// Fits a grid to timestamps. The phase is their circular median modulo the interval, which is robust
     /// against a few late scrapes. It is 0 if there are no timestamps.
     #[must_use]
@@ -30,7 +30,7 @@ impl Grid {
 
     /// The first slot whose middle is not before a time.
     #[must_use]
-    pub fn first_from(&self, ts_ms: i64) -> i64 {
+    pub fn first_slot_from(&self, ts_ms: i64) -> i64 {
         (ts_ms - self.phase_ms + self.interval_ms - 1).div_euclid(self.interval_ms)
     }
 
@@ -52,10 +52,10 @@ fn median_on_circle(sorted: &[i64], interval_ms: i64) -> Option<i64> {
     let (first, last) = (*sorted.first()?, *sorted.last()?);
     let mut start = 0;
     let mut widest = first + interval_ms - last;
-    for (at, pair) in sorted.windows(2).enumerate() {
+    for (index, pair) in sorted.windows(2).enumerate() {
         if pair[1] - pair[0] > widest {
             widest = pair[1] - pair[0];
-            start = at + 1;
+            start = index + 1;
         }
     }
     Some(sorted[(start + sorted.len() / 2) % sorted.len()])
@@ -68,18 +68,21 @@ mod tests {
     #[test]
     fn phase_fit_tolerates_jitter_and_wraparound() {
         let jittery = [9_990, 20_010, 30_005, 39_995, 50_000, 60_400];
-        let grid = Grid::fit(10_000, jittery.into_iter());
+        let grid = SlotGrid::fit(10_000, jittery.into_iter());
         assert!(grid.phase_ms <= 10 || grid.phase_ms >= 9_990, "{grid:?}");
         assert_eq!(jittery.map(|ts| grid.slot(ts) - grid.slot(9_990)), [0, 1, 2, 3, 4, 5]);
         assert!(grid.deviation(60_400) >= 390);
-        assert_eq!(Grid::fit(10_000, std::iter::empty()), Grid { interval_ms: 10_000, phase_ms: 0 });
+        assert_eq!(SlotGrid::fit(10_000, std::iter::empty()), SlotGrid { interval_ms: 10_000, phase_ms: 0 });
     }
 
     #[test]
     fn slots_extend_half_an_interval_each_way() {
-        let grid = Grid { interval_ms: 1000, phase_ms: 300 };
+        let grid = SlotGrid { interval_ms: 1000, phase_ms: 300 };
         assert_eq!([grid.slot(799), grid.slot(800), grid.slot(1300), grid.slot(1799)], [0, 1, 1, 1]);
-        assert_eq!([grid.first_from(300), grid.first_from(301), grid.first_from(1300)], [0, 1, 1]);
+        assert_eq!(
+            [grid.first_slot_from(300), grid.first_slot_from(301), grid.first_slot_from(1300)],
+            [0, 1, 1]
+        );
         assert_eq!((grid.middle(2), grid.deviation(1200)), (2300, 100));
         assert_eq!(grid.slot(-201), -1, "times before 1970 have slots too");
     }

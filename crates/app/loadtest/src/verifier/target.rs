@@ -4,13 +4,13 @@ use std::collections::{HashMap, VecDeque};
 
 use super::history::{History, Sample};
 use super::report::{TargetScore, Window};
-use super::slots::Grid;
+use super::slots::SlotGrid;
 use crate::targets::PROBE_SEQ;
 
 /// The series that indicates whether a scrape succeeded.
 pub(crate) const UP: &str = "up";
 /// The maximum number of gaps listed per target.
-const MAX_LISTED: usize = 20;
+const MAX_LISTED_GAPS: usize = 20;
 
 /// One target.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub(crate) struct Target {
     others: HashMap<u64, History>,
     /// Samples per timestamp, oldest first.
     counts: VecDeque<(i64, u32)>,
-    max: usize,
+    max_samples: usize,
 }
 
 /// The running counters of a target.
@@ -48,11 +48,11 @@ pub struct LiveCounters {
 }
 
 /// The maximum number of other tracked series per target.
-const MAX_OTHERS: usize = 16;
+const MAX_EXTRA_SERIES: usize = 16;
 
 /// Selects the history in which a series is tracked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum SeriesRole {
     Up,
     Probe,
     /// Tracked under its identity.
@@ -61,7 +61,7 @@ pub(crate) enum Role {
     Untracked,
 }
 
-impl Role {
+impl SeriesRole {
     /// Returns the name used in messages.
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -73,33 +73,33 @@ impl Role {
 }
 
 impl Target {
-    pub(crate) fn new(name: &str, max: usize) -> Self {
+    pub(crate) fn new(name: &str, max_samples: usize) -> Self {
         Self {
             name: name.to_owned(),
             expected_from: None,
             retired_at: None,
             newest_ms: i64::MIN,
             live: LiveCounters::default(),
-            up: History::new(max),
-            probe: History::new(max),
+            up: History::new(max_samples),
+            probe: History::new(max_samples),
             others: HashMap::new(),
             counts: VecDeque::new(),
-            max,
+            max_samples,
         }
     }
 
     /// The history of a role, if it has one.
-    pub(crate) fn history(&self, role: Role) -> Option<&History> {
+    pub(crate) fn history(&self, role: SeriesRole) -> Option<&History> {
         match role {
-            Role::Up => Some(&self.up),
-            Role::Probe => Some(&self.probe),
-            Role::Other(identity) => self.others.get(&identity),
-            Role::Untracked => None,
+            SeriesRole::Up => Some(&self.up),
+            SeriesRole::Probe => Some(&self.probe),
+            SeriesRole::Other(identity) => self.others.get(&identity),
+            SeriesRole::Untracked => None,
         }
     }
 
     /// Stores a sample.
-    pub(crate) fn insert(&mut self, role: Role, sample: Sample) {
+    pub(crate) fn insert(&mut self, role: SeriesRole, sample: Sample) {
         self.newest_ms = self.newest_ms.max(sample.ts_ms);
         self.live.samples += 1;
         self.live.last_arrival_ms = sample.arrival_ms;
@@ -108,39 +108,39 @@ impl Target {
             self.count(sample.ts_ms);
         }
         match role {
-            Role::Up => self.up.insert(sample),
-            Role::Probe => self.probe.insert(sample),
-            Role::Other(identity)
-                if self.others.contains_key(&identity) || self.others.len() < MAX_OTHERS =>
+            SeriesRole::Up => self.up.insert(sample),
+            SeriesRole::Probe => self.probe.insert(sample),
+            SeriesRole::Other(identity)
+                if self.others.contains_key(&identity) || self.others.len() < MAX_EXTRA_SERIES =>
             {
-                self.others.entry(identity).or_insert_with(|| History::new(self.max)).insert(sample);
+                self.others.entry(identity).or_insert_with(|| History::new(self.max_samples)).insert(sample);
             }
-            Role::Other(_) | Role::Untracked => {}
+            SeriesRole::Other(_) | SeriesRole::Untracked => {}
         }
     }
 
     /// Returns whether a successful scrape has been received.
-    pub(crate) fn seen(&self) -> bool {
-        self.probe.real().next().is_some() || self.up.real().any(|s| s.value() == 1.0)
+    pub(crate) fn has_successful_scrape(&self) -> bool {
+        self.probe.non_stale().next().is_some() || self.up.non_stale().any(|s| s.value() == 1.0)
     }
 
     /// Returns whether `up` is 0 at this timestamp.
     pub(crate) fn scrape_failed(&self, ts_ms: i64) -> bool {
-        self.up.at(ts_ms).is_some_and(|s| !s.is_stale() && s.value() == 0.0)
+        self.up.get(ts_ms).is_some_and(|s| !s.is_stale() && s.value() == 0.0)
     }
 
     /// Returns the timestamp of the first scrape after `after_ms`.
     pub(crate) fn first_after(&self, after_ms: i64) -> Option<i64> {
-        let history = if self.up.real().next().is_some() { &self.up } else { &self.probe };
-        history.real().map(|s| s.ts_ms).find(|ts| *ts > after_ms)
+        let history = if self.up.non_stale().next().is_some() { &self.up } else { &self.probe };
+        history.non_stale().map(|s| s.ts_ms).find(|ts| *ts > after_ms)
     }
 
     fn count(&mut self, ts_ms: i64) {
         match self.counts.binary_search_by_key(&ts_ms, |(ts, _)| *ts) {
-            Ok(at) => self.counts[at].1 += 1,
-            Err(at) => {
-                self.counts.insert(at, (ts_ms, 1));
-                if self.counts.len() > self.max {
+            Ok(index) => self.counts[index].1 += 1,
+            Err(index) => {
+                self.counts.insert(index, (ts_ms, 1));
+                if self.counts.len() > self.max_samples {
                     self.counts.pop_front();
                 }
             }
@@ -149,48 +149,51 @@ impl Target {
 
     /// Scores a window. `served` is the latest `probe_seq` that the target has served, if known.
     pub(crate) fn score(&self, interval_ms: i64, window: Window, served: Option<u64>) -> TargetScore {
-        let reference = if self.up.real().next().is_some() { &self.up } else { &self.probe };
-        let grid = Grid::fit(interval_ms, reference.real().map(|s| s.ts_ms));
+        let reference = if self.up.non_stale().next().is_some() { &self.up } else { &self.probe };
+        let grid = SlotGrid::fit(interval_ms, reference.non_stale().map(|s| s.ts_ms));
         let mut score = TargetScore { target: self.name.clone(), ..TargetScore::default() };
         let Some((first, end)) = self.slots(grid, window) else { return score };
         let slots = Slots::fill(self, grid, first, end);
         slots.count(&mut score, grid);
         score.lost = slots.lost(&self.probe, grid, served).min(score.gaps);
         score.never_scraped = score.gaps - score.lost;
-        let inside = |s: &&Sample| (first..end).contains(&grid.slot(s.ts_ms));
+        let in_window = |s: &&Sample| (first..end).contains(&grid.slot(s.ts_ms));
         score.deviation_ms =
-            self.up.real().filter(inside).map(|s| grid.deviation(s.ts_ms)).max().unwrap_or(0);
-        score.lag_ms = self.probe.real().filter(inside).map(|s| s.arrival_ms - s.ts_ms).max().unwrap_or(0);
+            self.up.non_stale().filter(in_window).map(|s| grid.deviation(s.ts_ms)).max().unwrap_or(0);
+        score.lag_ms =
+            self.probe.non_stale().filter(in_window).map(|s| s.arrival_ms - s.ts_ms).max().unwrap_or(0);
         self.count_samples(&mut score, grid, first, end);
         score
     }
 
     /// Returns the range of slots in a window in which samples are expected.
-    fn slots(&self, grid: Grid, window: Window) -> Option<(i64, i64)> {
+    fn slots(&self, grid: SlotGrid, window: Window) -> Option<(i64, i64)> {
         let first_expected = match self.expected_from {
-            Some(from) => grid.first_from(from),
-            None => grid.slot(self.up.real().chain(self.probe.real()).map(|s| s.ts_ms).min()?),
+            Some(from) => grid.first_slot_from(from),
+            None => grid.slot(self.up.non_stale().chain(self.probe.non_stale()).map(|s| s.ts_ms).min()?),
         };
-        let first = first_expected.max(grid.first_from(window.from_ms));
-        let end = grid.first_from(self.retired_at.map_or(window.to_ms, |at| at.min(window.to_ms)));
+        let first = first_expected.max(grid.first_slot_from(window.from_ms));
+        let end = grid
+            .first_slot_from(self.retired_at.map_or(window.to_ms, |retired_ms| retired_ms.min(window.to_ms)));
         (first < end).then_some((first, end))
     }
 
     /// Counts the samples in the window, and the successful scrapes that delivered fewer samples than usual.
-    fn count_samples(&self, score: &mut TargetScore, grid: Grid, first: i64, end: i64) {
-        let succeeded = |ts: i64| self.probe.has_real(ts);
+    fn count_samples(&self, score: &mut TargetScore, grid: SlotGrid, first: i64, end: i64) {
+        let succeeded = |ts: i64| self.probe.has_non_stale(ts);
         let mut frequency: HashMap<u32, u32> = HashMap::new();
         for (ts, count) in &self.counts {
             if succeeded(*ts) {
                 *frequency.entry(*count).or_default() += 1;
             }
         }
-        let Some((usual_count, _)) = frequency.into_iter().max_by_key(|(count, times)| (*times, *count))
+        let Some((usual_count, _)) =
+            frequency.into_iter().max_by_key(|(count, occurrences)| (*occurrences, *count))
         else {
             return;
         };
-        let inside = |(ts, _): &&(i64, u32)| succeeded(*ts) && (first..end).contains(&grid.slot(*ts));
-        for (_, count) in self.counts.iter().filter(inside) {
+        let in_window = |(ts, _): &&(i64, u32)| succeeded(*ts) && (first..end).contains(&grid.slot(*ts));
+        for (_, count) in self.counts.iter().filter(in_window) {
             score.samples += u64::from(*count);
             score.partial += u64::from(*count < usual_count);
         }
@@ -207,30 +210,31 @@ struct Slots {
     failed: Vec<bool>,
     /// Whether another tracked series has no sample in the slot.
     other_gap: Vec<bool>,
-    other_extra: u64,
+    other_duplicates: u64,
 }
 
 impl Slots {
-    fn fill(target: &Target, grid: Grid, first: i64, end: i64) -> Self {
+    fn fill(target: &Target, grid: SlotGrid, first: i64, end: i64) -> Self {
         // A year at 1 s would be 31 million slots, far more than the histories retain.
-        let len = usize::try_from(end - first).unwrap_or(0).min(16 * target.max);
-        let index_of = |s: &Sample| usize::try_from(grid.slot(s.ts_ms) - first).ok().filter(|at| *at < len);
+        let len = usize::try_from(end - first).unwrap_or(0).min(16 * target.max_samples);
+        let index_of =
+            |s: &Sample| usize::try_from(grid.slot(s.ts_ms) - first).ok().filter(|index| *index < len);
         let mut slots = Self {
             first,
             up: vec![0; len],
             probe: vec![0; len],
             failed: vec![false; len],
             other_gap: vec![false; len],
-            other_extra: 0,
+            other_duplicates: 0,
         };
-        for sample in target.up.real() {
-            if let Some(at) = index_of(sample) {
-                slots.failed[at] = sample.value() == 0.0;
-                slots.up[at] += 1;
+        for sample in target.up.non_stale() {
+            if let Some(index) = index_of(sample) {
+                slots.failed[index] = sample.value() == 0.0;
+                slots.up[index] += 1;
             }
         }
-        for at in target.probe.real().filter_map(index_of) {
-            slots.probe[at] += 1;
+        for index in target.probe.non_stale().filter_map(index_of) {
+            slots.probe[index] += 1;
         }
         for history in target.others.values() {
             slots.add_other(history, grid);
@@ -240,80 +244,82 @@ impl Slots {
 
     /// Adds another tracked series. It must have a sample in every slot between two of its samples, unless a
     /// staleness marker ended it.
-    fn add_other(&mut self, history: &History, grid: Grid) {
+    fn add_other(&mut self, history: &History, grid: SlotGrid) {
         let mut last: Option<(i64, bool)> = None;
-        for sample in history.all() {
+        for sample in history.iter_all() {
             let slot = grid.slot(sample.ts_ms);
             if let Some((before, false)) = last {
                 let from = before + 1 - self.first;
-                for at in from.max(0)..(slot - self.first).min(self.other_gap.len() as i64) {
-                    self.other_gap[at as usize] = true;
+                for index in from.max(0)..(slot - self.first).min(self.other_gap.len() as i64) {
+                    self.other_gap[index as usize] = true;
                 }
-                let inside = (0..self.other_gap.len() as i64).contains(&(slot - self.first));
-                self.other_extra += u64::from(slot == before && !sample.is_stale() && inside);
+                let in_window = (0..self.other_gap.len() as i64).contains(&(slot - self.first));
+                self.other_duplicates += u64::from(slot == before && !sample.is_stale() && in_window);
             }
             last = Some((slot, sample.is_stale()));
         }
     }
 
-    fn is_gap(&self, at: usize) -> bool {
-        self.up[at] == 0 || (!self.failed[at] && (self.probe[at] == 0 || self.other_gap[at]))
+    fn is_gap(&self, index: usize) -> bool {
+        self.up[index] == 0 || (!self.failed[index] && (self.probe[index] == 0 || self.other_gap[index]))
     }
 
-    fn count(&self, score: &mut TargetScore, grid: Grid) {
-        let mut run = 0;
-        for at in 0..self.up.len() {
+    fn count(&self, score: &mut TargetScore, grid: SlotGrid) {
+        let mut gap_run = 0;
+        for index in 0..self.up.len() {
             score.expected += 1;
-            score.duplicates += u64::from(self.up[at].max(self.probe[at]).saturating_sub(1));
-            if self.is_gap(at) {
-                run += 1;
+            score.duplicates += u64::from(self.up[index].max(self.probe[index]).saturating_sub(1));
+            if self.is_gap(index) {
+                gap_run += 1;
                 score.gaps += 1;
-                score.longest_gap = score.longest_gap.max(run);
-                if score.missing_at_ms.len() < MAX_LISTED {
-                    score.missing_at_ms.push(grid.middle(self.first + at as i64));
+                score.longest_gap = score.longest_gap.max(gap_run);
+                if score.missing_at_ms.len() < MAX_LISTED_GAPS {
+                    score.missing_at_ms.push(grid.middle(self.first + index as i64));
                 }
                 continue;
             }
-            run = 0;
+            gap_run = 0;
             score.filled += 1;
-            score.unanswered += u64::from(self.failed[at]);
+            score.unanswered += u64::from(self.failed[index]);
         }
-        score.duplicates = score.duplicates.max(self.other_extra);
+        score.duplicates = score.duplicates.max(self.other_duplicates);
     }
 
     /// Counts the gaps that were scraped but lost, from skipped `probe_seq` values and from slots in which
     /// only some series lack a sample.
-    fn lost(&self, probe: &History, grid: Grid, served: Option<u64>) -> u64 {
-        let in_part = (0..self.up.len()).filter(|at| self.is_gap(*at) && self.probe[*at] > 0).count() as u64;
-        let mut lost = in_part;
+    fn lost(&self, probe: &History, grid: SlotGrid, served: Option<u64>) -> u64 {
+        let partial_losses =
+            (0..self.up.len()).filter(|index| self.is_gap(*index) && self.probe[*index] > 0).count() as u64;
+        let mut lost = partial_losses;
         let mut last: Option<&Sample> = None;
-        for sample in probe.real() {
+        for sample in probe.non_stale() {
             if let Some(before) = last {
                 let served_count = (sample.value() - before.value() - 1.0).max(0.0) as u64;
-                lost += served_count.min(self.empty(grid.slot(before.ts_ms) + 1, grid.slot(sample.ts_ms)));
+                lost +=
+                    served_count.min(self.count_empty(grid.slot(before.ts_ms) + 1, grid.slot(sample.ts_ms)));
             }
             last = Some(sample);
         }
         let end = self.first + self.up.len() as i64;
         let (seq, from) = last.map_or((0.0, self.first), |s| (s.value(), grid.slot(s.ts_ms) + 1));
         let served_count = served.map_or(0, |served| served.saturating_sub(seq as u64));
-        lost + served_count.min(self.empty(from, end))
+        lost + served_count.min(self.count_empty(from, end))
     }
 
     /// Gaps without `probe_seq` in a range of slots.
-    fn empty(&self, from: i64, end: i64) -> u64 {
+    fn count_empty(&self, from: i64, end: i64) -> u64 {
         let len = self.up.len() as i64;
         let range = (from - self.first).clamp(0, len)..(end - self.first).clamp(0, len);
-        range.filter(|at| self.probe[*at as usize] == 0 && self.is_gap(*at as usize)).count() as u64
+        range.filter(|index| self.probe[*index as usize] == 0 && self.is_gap(*index as usize)).count() as u64
     }
 }
 
 /// Returns the role of a metric. `others` lists the additional tracked metrics.
-pub(crate) fn role(metric: &str, identity: u64, others: &[String]) -> Role {
+pub(crate) fn role(metric: &str, identity: u64, others: &[String]) -> SeriesRole {
     match metric {
-        UP => Role::Up,
-        PROBE_SEQ => Role::Probe,
-        _ if others.iter().any(|o| o == metric) => Role::Other(identity),
-        _ => Role::Untracked,
+        UP => SeriesRole::Up,
+        PROBE_SEQ => SeriesRole::Probe,
+        _ if others.iter().any(|o| o == metric) => SeriesRole::Other(identity),
+        _ => SeriesRole::Untracked,
     }
 }

@@ -133,14 +133,14 @@ async fn correct_cluster_passes_join_leave_and_kill() {
 #[tokio::test]
 async fn leave_that_loses_a_slot_violates_the_guarantee() {
     // A node that is slow to handle the signal loses a slot of the next step.
-    const LATER: [&str; 2] = ["leave", "kill"];
+    const AFFECTED_STEPS: [&str; 2] = ["leave", "kill"];
     let report = report(default_scenario(Duration::from_secs(8)), "scrape, lose on leave").await;
     let violations = violations(&report);
     assert!(
         !report.passed
             && violations
                 .iter()
-                .any(|(step, p)| LATER.contains(step) && p.of.starts_with("gaps") && p.found > 0),
+                .any(|(step, p)| AFFECTED_STEPS.contains(step) && p.of.starts_with("gaps") && p.found > 0),
         "{violations:?}"
     );
     let text = table(&report);
@@ -177,12 +177,12 @@ async fn target_and_receiver_steps_follow_the_file() {
     assert!(violations(&report).iter().all(|(_, p)| p.of == "markers"), "{}", table(&report));
     // Based on the actual step times, a target has as many slots as fit, or one more.
     let end_ms = (report.seconds * 1000.0) as i64;
-    for (at, targets, until) in [(1, 4, report.steps[2].at_ms), (3, 3, end_ms)] {
-        let slots = report.steps[at].figures.slots;
-        let fit = (until - report.steps[at].at_ms) as u64 / 400;
+    for (index, targets, end_of_step_ms) in [(1, 4, report.steps[2].at_ms), (3, 3, end_ms)] {
+        let slots = report.steps[index].figures.slots;
+        let expected_slots = (end_of_step_ms - report.steps[index].at_ms) as u64 / 400;
         assert!(
-            (targets * fit..=targets * (fit + 1)).contains(&slots),
-            "step {at}: {slots} slots, expected {fit} for each of {targets} targets"
+            (targets * expected_slots..=targets * (expected_slots + 1)).contains(&slots),
+            "step {index}: {slots} slots, expected {expected_slots} for each of {targets} targets"
         );
     }
 }

@@ -21,16 +21,17 @@ async fn nodes_start_with_cluster_flags_and_respond() {
     let cluster = LocalCluster::start(options(dir.path(), 2)).await.unwrap();
     let (first, second) = (cluster.node(0).unwrap(), cluster.node(1).unwrap());
     assert_eq!((first.state(), second.state()), (State::Running, State::Running));
-    let (one, two) = (log(&cluster, 0), log(&cluster, 1));
+    let (first_log, second_log) = (log(&cluster, 0), log(&cluster, 1));
     assert!(
-        one.contains("run\n--cluster.enabled=true\n--cluster.name=loadtest\n--cluster.node-name=node-1\n"),
-        "{one}"
+        first_log
+            .contains("run\n--cluster.enabled=true\n--cluster.name=loadtest\n--cluster.node-name=node-1\n"),
+        "{first_log}"
     );
-    assert!(two.contains(&format!("join\n--peers\n{}\n", first.address())), "{two}");
+    assert!(second_log.contains(&format!("join\n--peers\n{}\n", first.address())), "{second_log}");
     for flag in ["--cluster.advertise-address", "--server.http.listen-addr"] {
-        assert!(two.contains(&format!("{flag}={}\n", second.address())), "{two}");
+        assert!(second_log.contains(&format!("{flag}={}\n", second.address())), "{second_log}");
     }
-    assert!(two.contains(&format!("--storage.path={}\n", second.dir().join("data").display())));
+    assert!(second_log.contains(&format!("--storage.path={}\n", second.dir().join("data").display())));
     assert_eq!(std::fs::read_to_string(second.dir().join("config.alloy")).unwrap(), "logging {}\n");
     assert!(second.is_ready().await);
     assert_eq!(second.peers().await.unwrap()[0].name, "node-2");
@@ -68,7 +69,7 @@ async fn restart_keeps_name_and_address() {
     let node = cluster.node(1).unwrap();
     let (address, pid) = (node.address(), node.process().unwrap().pid());
     let stopped = cluster.stop(1).await.unwrap();
-    assert_eq!(node.state(), State::Stopped(stopped.took));
+    assert_eq!(node.state(), State::Stopped(stopped.duration));
     assert!(!node.is_alive());
     assert!(
         matches!(cluster.stop(1).await, Err(ClusterError::Process(ProcessError::Exited { .. }))),
@@ -77,9 +78,9 @@ async fn restart_keeps_name_and_address() {
     cluster.restart(1).await.unwrap();
     assert_eq!((node.state(), node.address()), (State::Running, address));
     assert_ne!(node.process().unwrap().pid(), pid);
-    let all = cluster.stop_all().await;
+    let results = cluster.stop_all().await;
     assert_eq!(
-        all.iter().map(|(n, s)| (n.as_str(), s.is_ok())).collect::<Vec<_>>(),
+        results.iter().map(|(n, s)| (n.as_str(), s.is_ok())).collect::<Vec<_>>(),
         [("node-1", true), ("node-2", true)]
     );
 }
@@ -120,9 +121,11 @@ async fn start_failure_includes_the_log() {
 #[tokio::test]
 async fn port_conflict_retries_on_a_new_port() {
     let dir = tempfile::tempdir().unwrap();
-    let taken = vec![(BEHAVIOR.to_owned(), "port taken once".to_owned())];
+    let port_conflict = vec![(BEHAVIOR.to_owned(), "port taken once".to_owned())];
     let cluster =
-        LocalCluster::start(ClusterOptions { environment: taken, ..options(dir.path(), 1) }).await.unwrap();
+        LocalCluster::start(ClusterOptions { environment: port_conflict, ..options(dir.path(), 1) })
+            .await
+            .unwrap();
     let node = cluster.node(0).unwrap();
     assert_ne!(std::fs::read_to_string(node.dir().join("tried")).unwrap(), node.address());
     assert!(node.is_ready().await);

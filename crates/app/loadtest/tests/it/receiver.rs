@@ -8,7 +8,9 @@ use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use loadtest::receiver::{Accept, Failure, FaultDuration, Received, Receiver, Sink, WriteRejection, wire};
+use loadtest::receiver::{
+    FaultDuration, InjectedFailure, Receiver, ReceiverTotals, Sink, WriteHandler, WriteRejection, wire,
+};
 use parking_lot::Mutex;
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
@@ -18,12 +20,12 @@ const HEADERS: [(&str, &str); 2] =
 
 fn request(series: usize, samples: usize) -> WriteRequest {
     let label = |name: &str, value: String| Label { name: name.into(), value };
-    let one = |s: usize| TimeSeries {
+    let time_series = |s: usize| TimeSeries {
         labels: vec![label("__name__", "up".into()), label("instance", format!("target-{s}"))],
         samples: (0..samples).map(|i| Sample { value: i as f64, timestamp: 1000 + i as i64 }).collect(),
         ..TimeSeries::default()
     };
-    WriteRequest { timeseries: (0..series).map(one).collect(), ..WriteRequest::default() }
+    WriteRequest { timeseries: (0..series).map(time_series).collect(), ..WriteRequest::default() }
 }
 
 fn compress(bytes: &[u8]) -> Vec<u8> {
@@ -49,8 +51,8 @@ async fn post(
 #[derive(Default)]
 struct Recorder(Mutex<Vec<(Vec<u8>, i64)>>);
 
-impl Accept for Recorder {
-    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<wire::Counts, WriteRejection> {
+impl WriteHandler for Recorder {
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<wire::RequestCounts, WriteRejection> {
         self.0.lock().push((request.to_vec(), arrival_ms));
         Ok(wire::count(request)?)
     }
@@ -63,7 +65,7 @@ async fn sink_counts_requests_samples_and_bytes() {
     let compressed = compress(&plain);
     let (status, _, body) = post(&receiver, compressed.clone(), &HEADERS).await;
     assert_eq!((status, body.as_str()), (StatusCode::NO_CONTENT, ""));
-    let expected = Received {
+    let expected = ReceiverTotals {
         requests: 1,
         accepted: 1,
         wire_bytes: compressed.len() as u64,
@@ -96,8 +98,8 @@ async fn handler_receives_the_exact_request_bytes() {
 async fn oversized_declared_length_is_rejected_before_allocation() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     // A snappy block that declares 4 GiB - 1 and holds one byte.
-    let bomb = vec![0xff, 0xff, 0xff, 0xff, 0x0f, 0x00, b'x'];
-    let (status, _, body) = post(&receiver, bomb, &HEADERS).await;
+    let oversized_block = vec![0xff, 0xff, 0xff, 0xff, 0x0f, 0x00, b'x'];
+    let (status, _, body) = post(&receiver, oversized_block, &HEADERS).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
     assert!(body.contains("declares 4294967295 bytes"), "{body}");
 }
@@ -137,9 +139,10 @@ async fn wrong_headers_and_paths_are_rejected() {
 #[tokio::test]
 async fn injected_failure_stores_nothing_and_expires() {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
-    receiver
-        .faults()
-        .fail(Failure { status: 429, retry_after: Some(Duration::from_secs(2)) }, FaultDuration::Requests(1));
+    receiver.faults().fail(
+        InjectedFailure { status: 429, retry_after: Some(Duration::from_secs(2)) },
+        FaultDuration::Requests(1),
+    );
     let body = || compress(&request(1, 1).encode_to_vec());
     let (status, headers, _) = post(&receiver, body(), &HEADERS).await;
     assert_eq!((status, headers["retry-after"].to_str().unwrap()), (StatusCode::TOO_MANY_REQUESTS, "2"));

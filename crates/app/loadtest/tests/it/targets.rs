@@ -9,7 +9,7 @@ use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt as _, Empty};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
-use loadtest::targets::{Churn, Size, TargetOptions, Targets, TargetsError};
+use loadtest::targets::{Churn, TargetOptions, TargetSize, Targets, TargetsError};
 
 async fn get(url: &str, headers: &[(&str, &str)]) -> (StatusCode, HeaderMap, Bytes) {
     let client = Client::builder(TokioExecutor::new()).build_http::<Empty<Bytes>>();
@@ -29,7 +29,7 @@ async fn scrape(
     get(&format!("http://{}{}", targets.address(target), Targets::path(target)), headers).await
 }
 
-fn small() -> TargetOptions {
+fn small_options() -> TargetOptions {
     // One tick spans the whole test, so consecutive scrapes return the same values.
     TargetOptions { targets: 3, series: 50, tick: Duration::from_secs(3600), ..TargetOptions::default() }
 }
@@ -40,7 +40,7 @@ fn samples(text: &str) -> usize {
 
 #[tokio::test]
 async fn service_discovery_lists_every_target_with_its_path_and_instance() {
-    let targets = Targets::start(TargetOptions { listeners: 2, ..small() }).await.unwrap();
+    let targets = Targets::start(TargetOptions { listeners: 2, ..small_options() }).await.unwrap();
     let (status, headers, body) = get(&targets.sd_url(), &[]).await;
     assert_eq!(status, StatusCode::OK);
     assert_eq!(headers["content-type"], "application/json");
@@ -60,8 +60,8 @@ async fn service_discovery_lists_every_target_with_its_path_and_instance() {
 
 #[tokio::test]
 async fn only_announced_targets_are_listed() {
-    let targets = Targets::start(small()).await.unwrap();
-    targets.announce(1);
+    let targets = Targets::start(small_options()).await.unwrap();
+    targets.list_first(1);
     let groups: Vec<serde_json::Value> =
         serde_json::from_slice(&get(&targets.sd_url(), &[]).await.2).unwrap();
     assert_eq!(groups.len(), 1);
@@ -69,7 +69,7 @@ async fn only_announced_targets_are_listed() {
 
 #[tokio::test]
 async fn scrape_has_the_requested_series_and_a_sequence_number() {
-    let targets = Targets::start(small()).await.unwrap();
+    let targets = Targets::start(small_options()).await.unwrap();
     for seq in 1..=3 {
         let (status, headers, body) = scrape(&targets, 1, &[]).await;
         let text = String::from_utf8(body.to_vec()).unwrap();
@@ -84,7 +84,7 @@ async fn scrape_has_the_requested_series_and_a_sequence_number() {
 
 #[tokio::test]
 async fn gzip_response_decompresses_to_the_plain_text() {
-    let targets = Targets::start(TargetOptions { series: 1000, ..small() }).await.unwrap();
+    let targets = Targets::start(TargetOptions { series: 1000, ..small_options() }).await.unwrap();
     let (_, headers, plain) = scrape(&targets, 0, &[]).await;
     assert!(!headers.contains_key("content-encoding"));
     let (_, headers, compressed) = scrape(&targets, 0, &[("accept-encoding", "zstd, gzip;q=0.5")]).await;
@@ -107,7 +107,7 @@ async fn gzip_response_decompresses_to_the_plain_text() {
 
 #[tokio::test]
 async fn log_records_the_client() {
-    let targets = Targets::start(small()).await.unwrap();
+    let targets = Targets::start(small_options()).await.unwrap();
     scrape(&targets, 2, &[("user-agent", "agent/1")]).await;
     scrape(&targets, 2, &[("user-agent", "agent/1"), ("X-Probe-Node", "node-7")]).await;
     let log = targets.log(2);
@@ -120,7 +120,7 @@ async fn log_records_the_client() {
 
 #[tokio::test]
 async fn down_target_responds_503_and_counts_no_scrape() {
-    let targets = Targets::start(small()).await.unwrap();
+    let targets = Targets::start(small_options()).await.unwrap();
     targets.set_down(0, true);
     assert_eq!(scrape(&targets, 0, &[]).await.0, StatusCode::SERVICE_UNAVAILABLE);
     targets.set_down(0, false);
@@ -130,7 +130,8 @@ async fn down_target_responds_503_and_counts_no_scrape() {
 
 #[tokio::test]
 async fn failure_rate_fails_some_scrapes() {
-    let targets = Targets::start(TargetOptions { failure_rate: 0.5, series: 2, ..small() }).await.unwrap();
+    let targets =
+        Targets::start(TargetOptions { failure_rate: 0.5, series: 2, ..small_options() }).await.unwrap();
     let mut failed = 0;
     for _ in 0..40 {
         failed += usize::from(scrape(&targets, 0, &[]).await.0 != StatusCode::OK);
@@ -142,7 +143,7 @@ async fn failure_rate_fails_some_scrapes() {
 #[tokio::test]
 async fn churning_series_carry_their_generation() {
     let churn = Some(Churn { fraction: 0.2, every: Duration::from_secs(3600), targets: 1.0 });
-    let targets = Targets::start(TargetOptions { churn, ..small() }).await.unwrap();
+    let targets = Targets::start(TargetOptions { churn, ..small_options() }).await.unwrap();
     let text = String::from_utf8(scrape(&targets, 0, &[]).await.2.to_vec()).unwrap();
     assert_eq!(samples(&text), 50);
     assert!((8..=10).contains(&text.matches("rev=\"0\"").count()));
@@ -151,7 +152,7 @@ async fn churning_series_carry_their_generation() {
 #[tokio::test]
 async fn manual_churn_changes_the_generation() {
     let churn = Some(Churn { fraction: 0.2, every: Duration::from_secs(3600), targets: 1.0 });
-    let targets = Targets::start(TargetOptions { churn, ..small() }).await.unwrap();
+    let targets = Targets::start(TargetOptions { churn, ..small_options() }).await.unwrap();
     scrape(&targets, 0, &[]).await;
     targets.churn();
     let text = String::from_utf8(scrape(&targets, 0, &[]).await.2.to_vec()).unwrap();
@@ -160,8 +161,8 @@ async fn manual_churn_changes_the_generation() {
 
 #[tokio::test]
 async fn targets_of_a_mix_have_their_sizes() {
-    let mix = vec![Size { share: 0.75, series: 10 }, Size { share: 0.25, series: 300 }];
-    let targets = Targets::start(TargetOptions { targets: 8, mix, ..small() }).await.unwrap();
+    let mix = vec![TargetSize { share: 0.75, series: 10 }, TargetSize { share: 0.25, series: 300 }];
+    let targets = Targets::start(TargetOptions { targets: 8, mix, ..small_options() }).await.unwrap();
     let mut sizes = Vec::new();
     for target in 0..8 {
         let text = String::from_utf8(scrape(&targets, target, &[]).await.2.to_vec()).unwrap();
@@ -179,21 +180,26 @@ async fn discovery_lists_the_request_host_or_advertised_address() {
         groups[0]["targets"][0].as_str().unwrap().to_owned()
     };
     let any = "127.0.0.1:0".parse().unwrap();
-    let by_host_header = Targets::listen(small(), any, None).await.unwrap();
-    let port = by_host_header.listening().port();
+    let by_host_header = Targets::listen(small_options(), any, None).await.unwrap();
+    let port = by_host_header.listen_address().port();
     assert_eq!(
         address(&get(&format!("http://localhost:{port}/sd"), &[]).await.2),
         format!("localhost:{port}")
     );
-    let advertised = Targets::listen(small(), any, Some("targets.example:80".to_owned())).await.unwrap();
+    let advertised =
+        Targets::listen(small_options(), any, Some("targets.example:80".to_owned())).await.unwrap();
     assert_eq!(address(&get(&advertised.sd_url(), &[]).await.2), "targets.example:80");
-    let error = Targets::listen(small(), advertised.listening(), None).await.unwrap_err().to_string();
-    assert!(error.contains(&advertised.listening().to_string()) && error.contains("a free port"), "{error}");
+    let error =
+        Targets::listen(small_options(), advertised.listen_address(), None).await.unwrap_err().to_string();
+    assert!(
+        error.contains(&advertised.listen_address().to_string()) && error.contains("a free port"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
 async fn unknown_paths_and_targets_return_404() {
-    let targets = Targets::start(small()).await.unwrap();
+    let targets = Targets::start(small_options()).await.unwrap();
     let (status, _, body) = get(&format!("http://{}/metrics", targets.address(0)), &[]).await;
     assert_eq!(
         (status, &body[..]),
@@ -204,14 +210,14 @@ async fn unknown_paths_and_targets_return_404() {
 
 #[tokio::test]
 async fn options_out_of_range_are_named() {
-    let error = Targets::start(TargetOptions { failure_rate: 2.0, ..small() }).await.unwrap_err();
+    let error = Targets::start(TargetOptions { failure_rate: 2.0, ..small_options() }).await.unwrap_err();
     assert!(matches!(error, TargetsError::Option { option: "failure rate", .. }), "{error}");
-    let mix = vec![Size { share: 0.5, series: 10 }];
-    let error = Targets::start(TargetOptions { mix, ..small() }).await.unwrap_err();
+    let mix = vec![TargetSize { share: 0.5, series: 10 }];
+    let error = Targets::start(TargetOptions { mix, ..small_options() }).await.unwrap_err();
     assert_eq!(
         error.to_string(),
         "synthetic targets: the sum of the mix's shares is 0.5:10, but must be 1, or 100 %"
     );
-    let error = Targets::start(TargetOptions { series: 0, ..small() }).await.unwrap_err();
+    let error = Targets::start(TargetOptions { series: 0, ..small_options() }).await.unwrap_err();
     assert_eq!(error.to_string(), "synthetic targets: series is 0, but must be 1 to 2000000");
 }

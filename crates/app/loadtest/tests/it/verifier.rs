@@ -4,14 +4,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use loadtest::receiver::{Accept as _, WriteRejection};
+use loadtest::receiver::{WriteHandler as _, WriteRejection};
 use loadtest::verifier::{Report, Verifier, VerifierOptions, Window};
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 
-const I: i64 = 10_000;
+const INTERVAL_MS: i64 = 10_000;
 /// An arbitrary time that is not aligned to the interval. Slot n of a script is n intervals later.
-const T: i64 = 1_760_000_003_210;
+const START_MS: i64 = 1_760_000_003_210;
 
 /// Simulates a cluster that sends `up`, `probe_seq` and one more series per target.
 struct Script {
@@ -28,7 +28,7 @@ fn script() -> Script {
 }
 
 fn options() -> VerifierOptions {
-    VerifierOptions::new(Duration::from_millis(I as u64))
+    VerifierOptions::new(Duration::from_millis(INTERVAL_MS as u64))
 }
 
 fn series(metric: &str, target: &str, ts: i64, value: f64) -> TimeSeries {
@@ -58,23 +58,26 @@ impl Script {
     /// Delivers a complete scrape with this timestamp.
     fn scrape_at(&mut self, target: &str, ts: i64) {
         let seq = self.serve(target);
-        let all = vec![
+        let all_series = vec![
             series("up", target, ts, 1.0),
             series("probe_seq", target, ts, seq),
             series("other", target, ts, 5.0),
         ];
-        self.send(all).expect("the request is accepted");
+        self.send(all_series).expect("the request is accepted");
     }
 
     /// Scrapes in the middle of slots.
     fn scrape(&mut self, target: &str, slots: impl IntoIterator<Item = i64>) {
         for slot in slots {
-            self.scrape_at(target, T + slot * I);
+            self.scrape_at(target, START_MS + slot * INTERVAL_MS);
         }
     }
 
     fn report(&self, slots: std::ops::Range<i64>) -> Report {
-        let window = Window { from_ms: T + slots.start * I - I / 2, to_ms: T + slots.end * I - I / 2 };
+        let window = Window {
+            from_ms: START_MS + slots.start * INTERVAL_MS - INTERVAL_MS / 2,
+            to_ms: START_MS + slots.end * INTERVAL_MS - INTERVAL_MS / 2,
+        };
         self.verifier.report(window, |target| self.served.get(target).copied())
     }
 }
@@ -84,7 +87,7 @@ fn one_sample_per_slot_has_no_violations() {
     let mut script = script();
     script.scrape("a", 0..10);
     for slot in 0..10 {
-        script.scrape_at("b", T + slot * I + 7777);
+        script.scrape_at("b", START_MS + slot * INTERVAL_MS + 7777);
     }
     let report = script.report(0..10);
     assert_eq!((report.targets, report.gaps, report.duplicates, report.partial), (2, 0, 0, 0));
@@ -102,7 +105,7 @@ fn one_sample_per_slot_has_no_violations() {
 fn jitter_within_half_an_interval_is_only_reported() {
     let mut script = script();
     for (slot, jitter) in [0, 30, -40, 4000, 0, -3000, 0, 0].into_iter().enumerate() {
-        script.scrape_at("a", T + slot as i64 * I + jitter);
+        script.scrape_at("a", START_MS + slot as i64 * INTERVAL_MS + jitter);
     }
     let report = script.report(0..8);
     assert_eq!((report.gaps, report.duplicates, report.expected), (0, 0, 8));
@@ -115,7 +118,7 @@ fn unscraped_slot_is_a_never_scraped_gap() {
     script.scrape("a", (0..10).filter(|s| ![4, 5].contains(s)));
     let report = script.report(0..10);
     assert_eq!((report.gaps, report.never_scraped, report.lost, report.longest_gap), (2, 2, 0, 2));
-    assert_eq!(report.worst[0].missing_at_ms, [T + 4 * I, T + 5 * I]);
+    assert_eq!(report.worst[0].missing_at_ms, [START_MS + 4 * INTERVAL_MS, START_MS + 5 * INTERVAL_MS]);
     assert_eq!(report.completeness, 0.8);
     assert_eq!(report.totals.gaps, 6, "two missed slots in each of three series");
 }
@@ -142,7 +145,7 @@ fn trailing_gaps_are_classified_by_served_scrapes() {
 #[test]
 fn expected_target_without_samples_is_all_gaps() {
     let mut script = script();
-    script.verifier.expect(["a".to_owned(), "b".to_owned()], T);
+    script.verifier.expect(["a".to_owned(), "b".to_owned()], START_MS);
     script.scrape("a", 0..5);
     let report = script.report(0..5);
     assert_eq!((report.targets, report.worst[0].target.as_str()), (2, "b"));
@@ -165,9 +168,9 @@ fn failed_scrape_is_not_a_gap() {
     script.scrape("a", 0..3);
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
     let failed = vec![
-        series("up", "a", T + 3 * I, 0.0),
-        series("probe_seq", "a", T + 3 * I, stale),
-        series("other", "a", T + 3 * I, stale),
+        series("up", "a", START_MS + 3 * INTERVAL_MS, 0.0),
+        series("probe_seq", "a", START_MS + 3 * INTERVAL_MS, stale),
+        series("other", "a", START_MS + 3 * INTERVAL_MS, stale),
     ];
     script.send(failed).unwrap();
     script.scrape("a", 4..8);
@@ -180,7 +183,7 @@ fn failed_scrape_is_not_a_gap() {
 fn second_timestamp_in_a_slot_is_a_duplicate() {
     let mut script = script();
     script.scrape("a", 0..3);
-    script.scrape_at("a", T + 2 * I + 900);
+    script.scrape_at("a", START_MS + 2 * INTERVAL_MS + 900);
     script.scrape("a", 3..6);
     let report = script.report(0..6);
     assert_eq!((report.duplicates, report.gaps), (1, 0));
@@ -192,7 +195,12 @@ fn second_timestamp_in_a_slot_is_a_duplicate() {
 fn identical_sample_is_a_harmless_resend() {
     let mut script = script();
     script.scrape("a", 0..3);
-    script.send(vec![series("up", "a", T + 2 * I, 1.0), series("other", "a", T + 2 * I, 5.0)]).unwrap();
+    script
+        .send(vec![
+            series("up", "a", START_MS + 2 * INTERVAL_MS, 1.0),
+            series("other", "a", START_MS + 2 * INTERVAL_MS, 5.0),
+        ])
+        .unwrap();
     let report = script.report(0..3);
     assert_eq!((report.totals.resends, report.duplicates, report.totals.refused_requests), (2, 0, 0));
 }
@@ -202,7 +210,10 @@ fn conflicting_value_rejects_the_whole_request() {
     let mut script = script();
     script.scrape("a", 0..3);
     let rejected = script
-        .send(vec![series("up", "b", T + 3 * I, 1.0), series("other", "a", T + 2 * I, 6.0)])
+        .send(vec![
+            series("up", "b", START_MS + 3 * INTERVAL_MS, 1.0),
+            series("other", "a", START_MS + 2 * INTERVAL_MS, 6.0),
+        ])
         .unwrap_err();
     assert!(rejected.to_string().contains("conflicting value for timestamp: a series of a at"), "{rejected}");
     let totals = script.verifier.totals();
@@ -214,7 +225,7 @@ fn conflicting_value_rejects_the_whole_request() {
 fn older_sample_is_rejected_as_out_of_order() {
     let mut script = script();
     script.scrape("a", 0..3);
-    let rejected = script.send(vec![series("up", "a", T + I + 5, 1.0)]).unwrap_err();
+    let rejected = script.send(vec![series("up", "a", START_MS + INTERVAL_MS + 5, 1.0)]).unwrap_err();
     assert!(rejected.to_string().contains("out of order: up of a at"), "{rejected}");
     assert_eq!((script.verifier.totals().disorders, script.verifier.totals().refused_requests), (1, 1));
 }
@@ -223,7 +234,7 @@ fn older_sample_is_rejected_as_out_of_order() {
 fn resend_of_an_older_sample_is_rejected() {
     let mut script = script();
     script.scrape("a", 0..3);
-    script.send(vec![series("up", "a", T + I, 1.0)]).unwrap_err();
+    script.send(vec![series("up", "a", START_MS + INTERVAL_MS, 1.0)]).unwrap_err();
     let totals = script.verifier.totals();
     assert_eq!((totals.resends, totals.disorders, totals.refused_requests), (1, 0, 1));
 }
@@ -233,7 +244,12 @@ fn lenient_mode_counts_disorder_and_fills_the_slot() {
     let mut script = script_with(VerifierOptions { strict: false, ..options() });
     script.scrape("a", [0, 1, 3, 4]);
     let seq = script.serve("a");
-    script.send(vec![series("up", "a", T + 2 * I, 1.0), series("probe_seq", "a", T + 2 * I, seq)]).unwrap();
+    script
+        .send(vec![
+            series("up", "a", START_MS + 2 * INTERVAL_MS, 1.0),
+            series("probe_seq", "a", START_MS + 2 * INTERVAL_MS, seq),
+        ])
+        .unwrap();
     let report = script.report(0..5);
     assert_eq!((report.gaps, report.totals.disorders, report.totals.refused_requests), (0, 2, 0));
 }
@@ -241,7 +257,9 @@ fn lenient_mode_counts_disorder_and_fills_the_slot() {
 #[test]
 fn disorder_within_one_request_is_counted() {
     let script = script();
-    script.send(vec![series("other", "a", T + I, 1.0), series("other", "a", T, 1.0)]).unwrap();
+    script
+        .send(vec![series("other", "a", START_MS + INTERVAL_MS, 1.0), series("other", "a", START_MS, 1.0)])
+        .unwrap();
     assert_eq!((script.verifier.totals().disorders, script.verifier.totals().samples), (1, 1));
 }
 
@@ -250,7 +268,7 @@ fn marker_in_a_continuing_series_is_false() {
     let mut script = script();
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
     script.scrape("a", 0..3);
-    script.send(vec![series("other", "a", T + 2 * I + 100, stale)]).unwrap();
+    script.send(vec![series("other", "a", START_MS + 2 * INTERVAL_MS + 100, stale)]).unwrap();
     script.scrape("a", 3..6);
     assert_eq!(script.report(0..6).totals.false_stale, 1);
 }
@@ -260,9 +278,14 @@ fn ended_series_without_a_marker_is_counted() {
     let mut script = script();
     script.scrape("a", 0..3);
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
-    script.send(vec![series("gone", "a", T + 2 * I, 1.0), series("ended", "a", T + 2 * I, 1.0)]).unwrap();
+    script
+        .send(vec![
+            series("gone", "a", START_MS + 2 * INTERVAL_MS, 1.0),
+            series("ended", "a", START_MS + 2 * INTERVAL_MS, 1.0),
+        ])
+        .unwrap();
     script.scrape("a", 3..4);
-    script.send(vec![series("ended", "a", T + 3 * I, stale)]).unwrap();
+    script.send(vec![series("ended", "a", START_MS + 3 * INTERVAL_MS, stale)]).unwrap();
     script.scrape("a", 4..8);
     assert_eq!(script.report(0..8).missing_stale, 1);
 }
@@ -272,11 +295,15 @@ fn retired_target_needs_markers_but_no_samples() {
     let mut script = script();
     script.scrape("a", 0..4);
     script.scrape("b", 0..8);
-    script.verifier.retire("a", T + 4 * I - 1);
+    script.verifier.retire("a", START_MS + 4 * INTERVAL_MS - 1);
     let report = script.report(0..8);
     assert_eq!((report.gaps, report.expected, report.missing_stale), (0, 12, 3));
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
-    script.send(["up", "probe_seq", "other"].map(|m| series(m, "a", T + 5 * I, stale)).to_vec()).unwrap();
+    script
+        .send(
+            ["up", "probe_seq", "other"].map(|m| series(m, "a", START_MS + 5 * INTERVAL_MS, stale)).to_vec(),
+        )
+        .unwrap();
     assert_eq!(script.report(0..8).missing_stale, 0);
 }
 
@@ -285,7 +312,12 @@ fn incomplete_scrape_is_partial() {
     let mut script = script();
     script.scrape("a", 0..4);
     let seq = script.serve("a");
-    script.send(vec![series("up", "a", T + 4 * I, 1.0), series("probe_seq", "a", T + 4 * I, seq)]).unwrap();
+    script
+        .send(vec![
+            series("up", "a", START_MS + 4 * INTERVAL_MS, 1.0),
+            series("probe_seq", "a", START_MS + 4 * INTERVAL_MS, seq),
+        ])
+        .unwrap();
     script.scrape("a", 5..8);
     let report = script.report(0..8);
     assert_eq!((report.partial, report.gaps, report.worst[0].partial), (1, 0, 1));
@@ -293,10 +325,15 @@ fn incomplete_scrape_is_partial() {
 
 #[test]
 fn tracked_series_has_its_own_gaps() {
-    let mut script = script_with(VerifierOptions { follow: vec!["other".to_owned()], ..options() });
+    let mut script = script_with(VerifierOptions { tracked_metrics: vec!["other".to_owned()], ..options() });
     script.scrape("a", 0..4);
     let seq = script.serve("a");
-    script.send(vec![series("up", "a", T + 4 * I, 1.0), series("probe_seq", "a", T + 4 * I, seq)]).unwrap();
+    script
+        .send(vec![
+            series("up", "a", START_MS + 4 * INTERVAL_MS, 1.0),
+            series("probe_seq", "a", START_MS + 4 * INTERVAL_MS, seq),
+        ])
+        .unwrap();
     script.scrape("a", 5..8);
     let report = script.report(0..8);
     assert_eq!((report.gaps, report.lost, report.never_scraped), (1, 1, 0));
@@ -313,7 +350,7 @@ fn only_series_of_the_job_are_verified() {
 #[test]
 fn unsorted_labels_are_the_same_series_but_counted() {
     let script = script();
-    let mut reordered = series("up", "a", T, 1.0);
+    let mut reordered = series("up", "a", START_MS, 1.0);
     script.send(vec![reordered.clone()]).unwrap();
     reordered.labels.reverse();
     script.send(vec![reordered]).unwrap();
@@ -347,10 +384,10 @@ fn markers_after_a_failed_scrape_are_not_false() {
     let mut script = script();
     script.scrape("a", 0..3);
     let stale = f64::from_bits(model::stale::STALE_NAN_BITS);
-    let fails = |ts| {
+    let failed_scrape = |ts| {
         vec![series("up", "a", ts, 0.0), series("probe_seq", "a", ts, stale), series("other", "a", ts, stale)]
     };
-    script.send(fails(T + 3 * I)).unwrap();
+    script.send(failed_scrape(START_MS + 3 * INTERVAL_MS)).unwrap();
     script.scrape("a", 4..6);
     let report = script.report(0..6);
     assert_eq!((report.gaps, report.unanswered, report.totals.false_stale), (0, 1, 0));
@@ -360,8 +397,14 @@ fn markers_after_a_failed_scrape_are_not_false() {
 fn expected_samples_use_the_usual_scrape_size() {
     let mut script = script();
     script.scrape("a", (0..8).filter(|s| *s != 4));
-    let scores = script.verifier.scores(Window { from_ms: T - I / 2, to_ms: T + 8 * I - I / 2 }, |_| None);
+    let scores = script.verifier.scores(
+        Window { from_ms: START_MS - INTERVAL_MS / 2, to_ms: START_MS + 8 * INTERVAL_MS - INTERVAL_MS / 2 },
+        |_| None,
+    );
     assert_eq!((scores[0].expected_samples, scores[0].samples, scores[0].gaps), (24, 21, 1));
-    assert_eq!(script.verifier.first_after("a", T + 3 * I), Some(T + 5 * I));
-    assert_eq!(script.verifier.first_after("unknown", T), None);
+    assert_eq!(
+        script.verifier.first_after("a", START_MS + 3 * INTERVAL_MS),
+        Some(START_MS + 5 * INTERVAL_MS)
+    );
+    assert_eq!(script.verifier.first_after("unknown", START_MS), None);
 }

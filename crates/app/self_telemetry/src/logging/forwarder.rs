@@ -16,7 +16,7 @@ use super::line::Record;
 const QUEUE_CAPACITY: usize = 10_000;
 const BATCH_DELAY: Duration = Duration::from_millis(200);
 /// Lines from `loki.echo` are not forwarded, which could create a loop.
-const ECHO: &str = "loki.echo.";
+const ECHO_PREFIX: &str = "loki.echo.";
 
 /// The queue of lines to forward.
 #[derive(Default)]
@@ -61,7 +61,7 @@ impl LogForwarder {
     /// Queues a line, or drops it if the queue is full. It is still written to stderr.
     pub fn add(&self, record: &Record, line: &str) {
         let mut state = self.state.lock();
-        let is_echo = record.component().is_some_and(|id| id.contains(ECHO));
+        let is_echo = record.component().is_some_and(|id| id.contains(ECHO_PREFIX));
         if state.receivers.is_empty() || is_echo {
             return;
         }

@@ -16,7 +16,7 @@ const COMPONENT_KEYS: [&str; 2] = ["component_id", "component"];
 pub struct Record {
     pub at: Timestamp,
     /// Where it comes from, and its level.
-    pub origin: &'static Metadata<'static>,
+    pub metadata: &'static Metadata<'static>,
     message: String,
     fields: Vec<(&'static str, Value)>,
 }
@@ -34,7 +34,7 @@ impl Record {
     pub fn from_event(event: &Event<'_>) -> Self {
         let mut record = Self {
             at: Timestamp::now(),
-            origin: event.metadata(),
+            metadata: event.metadata(),
             message: String::new(),
             fields: Vec::new(),
         };
@@ -49,14 +49,14 @@ impl Record {
 
     /// Formats the line as JSON, preserving field order and the types of numbers and booleans.
     fn json(&self) -> String {
-        let first = [
+        let standard_fields = [
             ("ts", self.at.to_string()),
-            ("level", level_name(*self.origin.level()).to_owned()),
+            ("level", level_name(*self.metadata.level()).to_owned()),
             ("msg", self.message.clone()),
         ];
-        let first = first.into_iter().map(|(name, text)| (name, Value::from(text)));
+        let standard_fields = standard_fields.into_iter().map(|(name, text)| (name, Value::from(text)));
         let mut line = String::from("{");
-        for (index, (name, value)) in first.chain(self.fields()).enumerate() {
+        for (index, (name, value)) in standard_fields.chain(self.fields()).enumerate() {
             let comma = if index == 0 { "" } else { "," };
             // Writing to a string never fails.
             let _ = write!(line, "{comma}{}:{value}", Value::from(name));
@@ -65,8 +65,8 @@ impl Record {
     }
 
     fn logfmt(&self) -> String {
-        let mut line = format!("ts={} level={}", self.at, level_name(*self.origin.level()));
-        pair(&mut line, "msg", &self.message);
+        let mut line = format!("ts={} level={}", self.at, level_name(*self.metadata.level()));
+        write_pair(&mut line, "msg", &self.message);
         self.fields().for_each(|(name, value)| field(&mut line, name, &value));
         line
     }
@@ -96,16 +96,16 @@ impl Record {
     /// Message and fields, without the component.
     pub fn text(&self) -> String {
         let mut text = self.message.clone();
-        let others = self.fields.iter().filter(|(name, _)| !COMPONENT_KEYS.contains(name));
-        others.for_each(|(name, value)| field(&mut text, name, value));
+        let other_fields = self.fields.iter().filter(|(name, _)| !COMPONENT_KEYS.contains(name));
+        other_fields.for_each(|(name, value)| field(&mut text, name, value));
         text
     }
 
-    fn put(&mut self, field: &Field, value: impl Into<Value>) {
+    fn add_field(&mut self, field: &Field, value: impl Into<Value>) {
         let mut value = value.into();
         // Errors of libraries and servers can quote a URL. `loki.echo` prints user data unchanged.
         if let Value::String(text) = &mut value
-            && self.origin.target() != super::recent::USER_DATA_TARGET
+            && self.metadata.target() != super::recent::USER_DATA_TARGET
             && let Cow::Owned(redacted) = syntax::redact_urls(text)
         {
             *text = redacted;
@@ -137,16 +137,16 @@ pub fn component(span: &Attributes<'_>) -> Option<String> {
 
 fn field(line: &mut String, name: &str, value: &Value) {
     match value {
-        Value::String(text) => pair(line, name, text),
-        number => pair(line, name, &number.to_string()),
+        Value::String(text) => write_pair(line, name, text),
+        number => write_pair(line, name, &number.to_string()),
     }
 }
 
-fn pair(line: &mut String, name: &str, value: &str) {
-    let bare =
+fn write_pair(line: &mut String, name: &str, value: &str) {
+    let is_unquoted =
         !value.is_empty() && value.bytes().all(|b| b > b' ' && b < 0x7f && !matches!(b, b'"' | b'=' | b'\\'));
     // Writing to a string never fails.
-    let _ = if bare { write!(line, " {name}={value}") } else { write!(line, " {name}={value:?}") };
+    let _ = if is_unquoted { write!(line, " {name}={value}") } else { write!(line, " {name}={value:?}") };
 }
 
 /// Returns Alloy's name for a level.
@@ -161,29 +161,29 @@ pub fn level_name(level: Level) -> &'static str {
 
 impl Visit for Record {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.put(field, format!("{value:?}"));
+        self.add_field(field, format!("{value:?}"));
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
-        self.put(field, value);
+        self.add_field(field, value);
     }
 
     fn record_bool(&mut self, field: &Field, value: bool) {
-        self.put(field, value);
+        self.add_field(field, value);
     }
 
     fn record_i64(&mut self, field: &Field, value: i64) {
-        self.put(field, value);
+        self.add_field(field, value);
     }
 
     fn record_u64(&mut self, field: &Field, value: u64) {
-        self.put(field, value);
+        self.add_field(field, value);
     }
 
     fn record_f64(&mut self, field: &Field, value: f64) {
         // JSON has neither infinity nor NaN.
         let number = serde_json::Number::from_f64(value).map(Value::Number);
-        self.put(field, number.unwrap_or_else(|| Value::from(value.to_string())));
+        self.add_field(field, number.unwrap_or_else(|| Value::from(value.to_string())));
     }
 }
 

@@ -38,32 +38,32 @@ impl RecentLogs {
     /// Records a line if it has a component. Debug lines are skipped, because they would displace the others.
     pub fn add(&self, record: &Record) {
         let Some(id) = record.component() else { return };
-        if *record.origin.level() > Level::INFO || record.origin.target() == USER_DATA_TARGET {
+        if *record.metadata.level() > Level::INFO || record.metadata.target() == USER_DATA_TARGET {
             return;
         }
         let entry = LogEntry {
             at: record.at.into(),
-            level: level_name(*record.origin.level()),
+            level: level_name(*record.metadata.level()),
             text: record.text().chars().take(MAX_LINE_CHARS).collect(),
         };
-        let mut all = self.0.lock();
-        if !all.contains_key(id) && all.len() >= MAX_COMPONENTS {
-            let oldest = all.iter().min_by_key(|(_, entry)| entry.front().map(|entry| entry.at));
+        let mut by_component = self.0.lock();
+        if !by_component.contains_key(id) && by_component.len() >= MAX_COMPONENTS {
+            let oldest = by_component.iter().min_by_key(|(_, entry)| entry.front().map(|entry| entry.at));
             if let Some(oldest_id) = oldest.map(|(id, _)| id.clone()) {
-                all.remove(&oldest_id);
+                by_component.remove(&oldest_id);
             }
         }
-        let lines = all.entry(id.to_owned()).or_default();
+        let lines = by_component.entry(id.to_owned()).or_default();
         lines.push_front(entry);
         lines.truncate(MAX_LINES);
     }
 
     /// Returns the lines of a component and its parts, newest first.
     pub fn for_component(&self, id: &str) -> Vec<LogEntry> {
-        let all = self.0.lock();
-        let mut entries: Vec<LogEntry> = all
+        let by_component = self.0.lock();
+        let mut entries: Vec<LogEntry> = by_component
             .iter()
-            .filter(|(known, _)| is_same_or_subcomponent(known, id))
+            .filter(|(component_id, _)| is_same_or_subcomponent(component_id, id))
             .flat_map(|(_, entries)| entries)
             .cloned()
             .collect();

@@ -13,9 +13,9 @@ pub struct Limits {
 
 impl Limits {
     /// Reads the limits of this process. Unreadable limits default to the machine's.
-    pub fn of_process() -> Self {
+    pub fn for_current_process() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as f64;
-        let machine = std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| total(&text));
+        let machine = std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| total_memory(&text));
         Self::from_cgroup(Path::new("/sys/fs/cgroup"), Self { memory: machine.unwrap_or(1 << 30), cores })
     }
 
@@ -43,13 +43,13 @@ impl Limits {
     }
 }
 
-fn total(meminfo: &str) -> Option<u64> {
+fn total_memory(meminfo: &str) -> Option<u64> {
     let line = meminfo.lines().find(|line| line.starts_with("MemTotal:"))?;
     line.split_whitespace().nth(1)?.parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
 /// Resident memory of this process in bytes.
-pub fn resident() -> u64 {
+pub fn resident_memory_bytes() -> u64 {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let pages: u64 = statm.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
     pages * rustix::param::page_size() as u64

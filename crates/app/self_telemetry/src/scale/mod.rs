@@ -12,7 +12,7 @@ use scrape::TargetRegistry;
 use serde::{Deserialize, Serialize};
 
 use limits::Limits;
-pub use limits::resident;
+pub use limits::resident_memory_bytes;
 
 /// The memory of a node without targets, and twice the memory of a series at scale (docs/performance.md).
 const BASE_BYTES: f64 = 100.0 * 1_048_576.0;
@@ -28,14 +28,14 @@ const MAX_LAG_SECONDS: u64 = 60;
 
 /// The capacity of a node.
 #[derive(Clone, Copy, Debug, PartialEq)]
-struct Budget {
+struct NodeCapacity {
     /// Series that it scrapes.
     series: f64,
     /// Samples per second.
     samples: f64,
 }
 
-impl Budget {
+impl NodeCapacity {
     /// Uses the flags, or else derives the capacity from the resource limits.
     fn new(series: Option<u64>, samples: Option<u64>, limits: Limits) -> Self {
         let by_memory = ((limits.memory as f64 - BASE_BYTES) / SERIES_BYTES).max(1000.0);
@@ -57,12 +57,12 @@ pub struct Load {
     pub strained: bool,
     /// The targets behind the load. Earlier releases do not report them.
     #[serde(default)]
-    pub targets: Option<Targets>,
+    pub targets: Option<TargetCounts>,
 }
 
 /// How many targets a node's load is made of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Targets {
+pub struct TargetCounts {
     /// The number of targets that count toward the node's load.
     pub counted: usize,
     /// The number of targets that the node has discovered, regardless of their owner.
@@ -72,39 +72,46 @@ pub struct Targets {
 /// Whether the responses count each target exactly once; `None` if a node does not report its targets. Nodes
 /// respond at different moments, so a moving target can be counted by no node or by two.
 pub fn counts_each_target_once(nodes: &[Option<Load>]) -> Option<bool> {
-    let targets: Vec<Targets> = nodes.iter().flatten().map(|node| node.targets).collect::<Option<_>>()?;
-    let known = targets.iter().map(|targets| targets.known).max()?;
-    Some(targets.iter().map(|targets| targets.counted).sum::<usize>() == known)
+    let targets: Vec<TargetCounts> =
+        nodes.iter().flatten().map(|node| node.targets).collect::<Option<_>>()?;
+    let discovered = targets.iter().map(|targets| targets.known).max()?;
+    Some(targets.iter().map(|targets| targets.counted).sum::<usize>() == discovered)
 }
 
 /// This node.
 #[derive(Clone)]
 pub struct Node {
-    board: TargetRegistry,
+    target_registry: TargetRegistry,
     is_clustered: bool,
-    budget: Budget,
+    capacity: NodeCapacity,
     limits: Limits,
 }
 
 impl Node {
     /// Creates a node. `series` and `samples` are the capacity flags.
-    pub fn new(board: TargetRegistry, is_clustered: bool, series: Option<u64>, samples: Option<u64>) -> Self {
-        let limits = Limits::of_process();
-        Self { board, is_clustered, budget: Budget::new(series, samples, limits), limits }
+    pub fn new(
+        target_registry: TargetRegistry,
+        is_clustered: bool,
+        series: Option<u64>,
+        samples: Option<u64>,
+    ) -> Self {
+        let limits = Limits::for_current_process();
+        Self { target_registry, is_clustered, capacity: NodeCapacity::new(series, samples, limits), limits }
     }
 
     /// Returns the current load, given the delivery lag.
     pub fn load(&self, lag_seconds: u64) -> Load {
-        let is_full = resident() as f64 > HIGH_MEMORY_FRACTION * self.limits.memory as f64;
+        let is_low_on_memory =
+            resident_memory_bytes() as f64 > HIGH_MEMORY_FRACTION * self.limits.memory as f64;
         let (load, targets) = self.measure();
-        Load { load, strained: is_full || lag_seconds > MAX_LAG_SECONDS, targets: Some(targets) }
+        Load { load, strained: is_low_on_memory || lag_seconds > MAX_LAG_SECONDS, targets: Some(targets) }
     }
 
-    fn measure(&self) -> (f64, Targets) {
+    fn measure(&self) -> (f64, TargetCounts) {
         // In a cluster, ignore unclustered targets: every node scrapes them, so more nodes do not help.
-        let pools = self.board.pools();
+        let pools = self.target_registry.pools();
         let counted = pools.iter().filter(|pool| pool.is_shared || !self.is_clustered);
-        let (mut series, mut samples, mut targets) = (0.0, 0.0, Targets::default());
+        let (mut series, mut samples, mut targets) = (0.0, 0.0, TargetCounts::default());
         for target in counted.flat_map(|pool| pool.targets.iter()) {
             let status = target.status();
             targets.known += 1;
@@ -113,7 +120,7 @@ impl Node {
             series += per_scrape;
             samples += per_scrape / target.interval.as_secs_f64();
         }
-        ((series / self.budget.series).max(samples / self.budget.samples), targets)
+        ((series / self.capacity.series).max(samples / self.capacity.samples), targets)
     }
 }
 
@@ -131,19 +138,19 @@ pub struct Recommendation {
 impl Recommendation {
     /// Computes a recommendation from the nodes' loads. `None` is a node that did not respond.
     pub fn from_loads(nodes: &[Option<Load>]) -> Self {
-        let present = nodes.len() as f64;
+        let node_count = nodes.len() as f64;
         let responses: Vec<&Load> = nodes.iter().flatten().collect();
         let reported: f64 = responses.iter().map(|node| node.load).sum();
         // A silent node is assumed to have the mean load, unless the others have all targets, as when it is
         // starting or has handed over.
         let sum = match counts_each_target_once(nodes) {
             Some(true) => reported,
-            _ => reported / responses.len().max(1) as f64 * present,
+            _ => reported / responses.len().max(1) as f64 * node_count,
         };
         let strained = responses.iter().filter(|node| node.strained).count();
         let unresponsive = nodes.len() - responses.len();
         // The lowest load that keeps the current number of nodes.
-        let min_load = if strained + unresponsive > 0 { TARGET_UTILIZATION * present } else { 0.0 };
+        let min_load = if strained + unresponsive > 0 { TARGET_UTILIZATION * node_count } else { 0.0 };
         let reason = match (strained, unresponsive) {
             _ if sum >= min_load => {
                 format!(
@@ -226,7 +233,7 @@ mod tests {
     #[test]
     fn detects_responses_sampled_during_a_move() {
         let with = |load, counted| {
-            Some(Load { load, strained: false, targets: Some(Targets { counted, known: 10 }) })
+            Some(Load { load, strained: false, targets: Some(TargetCounts { counted, known: 10 }) })
         };
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(1.0, 5)]), Some(true));
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(0.0, 0)]), Some(false));
@@ -243,11 +250,14 @@ mod tests {
     #[test]
     fn flags_override_resource_limits() {
         let limits = Limits { memory: 512 << 20, cores: 2.0 };
-        let budget = Budget::new(None, None, limits);
-        assert!((1_700_000.0..1_750_000.0).contains(&budget.series), "{budget:?}");
-        assert_eq!(budget.samples, 2_000_000.0);
-        assert_eq!(Budget::new(Some(100_000), Some(5), limits), Budget { series: 100_000.0, samples: 5.0 });
-        let tiny = Budget::new(None, None, Limits { memory: 1 << 20, cores: 0.1 });
+        let capacity = NodeCapacity::new(None, None, limits);
+        assert!((1_700_000.0..1_750_000.0).contains(&capacity.series), "{capacity:?}");
+        assert_eq!(capacity.samples, 2_000_000.0);
+        assert_eq!(
+            NodeCapacity::new(Some(100_000), Some(5), limits),
+            NodeCapacity { series: 100_000.0, samples: 5.0 }
+        );
+        let tiny = NodeCapacity::new(None, None, Limits { memory: 1 << 20, cores: 0.1 });
         assert!(tiny.series >= 1000.0);
     }
 }

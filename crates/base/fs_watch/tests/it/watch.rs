@@ -19,7 +19,7 @@ async fn drain_events(watcher: &Watcher) {
     while tokio::time::timeout(QUIET_PERIOD, watcher.changed()).await.is_ok() {}
 }
 
-fn watching(dir: &Path) -> Watcher {
+fn watcher_for(dir: &Path) -> Watcher {
     let mut watcher = Watcher::new();
     assert_eq!(watcher.watch([dir.to_owned()]), []);
     watcher
@@ -29,7 +29,7 @@ fn watching(dir: &Path) -> Watcher {
 async fn notifies_on_create_write_rename_and_remove() {
     let dir = tempfile::tempdir().unwrap();
     let (a, b) = (dir.path().join("a"), dir.path().join("b"));
-    let watcher = watching(dir.path());
+    let watcher = watcher_for(dir.path());
     for change in [
         &(|| fs::write(&a, "1")) as &dyn Fn() -> std::io::Result<()>,
         &|| fs::write(&a, "2"),
@@ -47,7 +47,7 @@ async fn ignores_reads_and_other_directories() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let file = dir.path().join("a");
     fs::write(&file, "1").unwrap();
-    let watcher = watching(dir.path());
+    let watcher = watcher_for(dir.path());
     drain_events(&watcher).await;
     fs::read(&file).unwrap();
     fs::read_dir(dir.path()).unwrap().count();
@@ -58,7 +58,7 @@ async fn ignores_reads_and_other_directories() {
 #[tokio::test]
 async fn all_watchers_of_a_directory_are_notified() {
     let dir = tempfile::tempdir().unwrap();
-    let (first, second) = (watching(dir.path()), watching(dir.path()));
+    let (first, second) = (watcher_for(dir.path()), watcher_for(dir.path()));
     fs::write(dir.path().join("a"), "1").unwrap();
     assert!(is_notified(&first).await && is_notified(&second).await);
     drop(first);
@@ -70,7 +70,7 @@ async fn all_watchers_of_a_directory_are_notified() {
 #[tokio::test]
 async fn directory_removed_from_the_set_is_unwatched() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let mut watcher = watching(dir.path());
+    let mut watcher = watcher_for(dir.path());
     assert_eq!(watcher.watch([other.path().to_owned()]), []);
     fs::write(dir.path().join("a"), "1").unwrap();
     assert!(tokio::time::timeout(QUIET_PERIOD, watcher.changed()).await.is_err());
@@ -105,7 +105,7 @@ async fn notifies_on_symlink_swap() {
     fs::create_dir(path_of("..1")).unwrap();
     fs::create_dir(path_of("..2")).unwrap();
     std::os::unix::fs::symlink("..1", path_of("..data")).unwrap();
-    let watcher = watching(dir.path());
+    let watcher = watcher_for(dir.path());
     drain_events(&watcher).await;
     std::os::unix::fs::symlink("..2", path_of("..next")).unwrap();
     fs::rename(path_of("..next"), path_of("..data")).unwrap();
@@ -123,7 +123,7 @@ async fn notifies_for_relative_directories() {
     // Tests share their working directory, so this test writes only into its own subdirectory.
     let dir = tempfile::tempdir_in(".").unwrap();
     let relative = Path::new(".").join(dir.path().file_name().unwrap());
-    let watcher = watching(&relative);
+    let watcher = watcher_for(&relative);
     drain_events(&watcher).await;
     fs::write(relative.join("a"), "1").unwrap();
     assert!(is_notified(&watcher).await);

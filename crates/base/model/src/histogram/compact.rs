@@ -78,14 +78,14 @@ mod tests {
     #[test]
     fn removes_empty_buckets_at_ends_and_middle() {
         // Counts 0 0 3 0 0 0 1 0, from index 5 on.
-        let got = positive(&[span(5, 8)], &[0, 0, 3, -3, 0, 0, 1, -1], 0);
-        assert_eq!(got, (vec![span(7, 1), span(3, 1)], vec![3, -2]));
+        let actual = positive(&[span(5, 8)], &[0, 0, 3, -3, 0, 0, 1, -1], 0);
+        assert_eq!(actual, (vec![span(7, 1), span(3, 1)], vec![3, -2]));
     }
 
     #[test]
     fn short_runs_of_empty_buckets_stay_if_allowed() {
-        let got = positive(&[span(5, 8)], &[0, 0, 3, -3, 0, 0, 1, -1], 3);
-        assert_eq!(got, (vec![span(7, 5)], vec![3, -3, 0, 0, 1]));
+        let actual = positive(&[span(5, 8)], &[0, 0, 3, -3, 0, 0, 1, -1], 3);
+        assert_eq!(actual, (vec![span(7, 5)], vec![3, -3, 0, 0, 1]));
         assert_eq!(
             positive(&[span(0, 1), span(2, 1)], &[1, 1], 2),
             (vec![span(0, 4)], vec![1, -1, 0, 2]),
@@ -99,12 +99,12 @@ mod tests {
 
     #[test]
     fn merges_empty_and_adjacent_spans() {
-        let got = positive(
+        let actual = positive(
             &[span(-3, 0), span(2, 1), span(0, 1), span(1, 0), span(1, 1), span(4, 0)],
             &[1, 0, 0],
             0,
         );
-        assert_eq!(got, (vec![span(-1, 2), span(2, 1)], vec![1, 0, 0]));
+        assert_eq!(actual, (vec![span(-1, 2), span(2, 1)], vec![1, 0, 0]));
         assert_eq!(
             positive(&[span(0, 0)], &[], 0),
             (vec![], vec![]),

@@ -80,10 +80,15 @@ impl Histogram {
         }
         match &self.counts {
             Counts::Integer { count, zero_count, positive, negative } => {
-                let found =
+                let bucket_total =
                     sum_deltas(negative)?.wrapping_add(sum_deltas(positive)?).wrapping_add(*zero_count);
-                let is_valid = if self.sum.is_nan() { found <= *count } else { found == *count };
-                if is_valid { Ok(()) } else { Err(InvalidHistogram::CountMismatch { found, count: *count }) }
+                let is_valid =
+                    if self.sum.is_nan() { bucket_total <= *count } else { bucket_total == *count };
+                if is_valid {
+                    Ok(())
+                } else {
+                    Err(InvalidHistogram::CountMismatch { found: bucket_total, count: *count })
+                }
             }
             // Sums of floats depend on their order, so the total is not compared.
             Counts::Float { count, zero_count, positive, negative } => {
@@ -131,15 +136,15 @@ impl Histogram {
         if covered > bounds.len() as u64 + 1 {
             return Err(InvalidHistogram::CustomBounds);
         }
-        let zero = match &self.counts {
+        let is_zero_bucket_empty = match &self.counts {
             Counts::Integer { zero_count, .. } => *zero_count == 0,
             Counts::Float { zero_count, .. } => *zero_count == 0.0,
         };
-        let plain = zero
+        let has_only_positive_buckets = is_zero_bucket_empty
             && self.zero_threshold == 0.0
             && self.negative_spans.is_empty()
             && self.counts.negative_len() == 0;
-        if plain { Ok(()) } else { Err(InvalidHistogram::CustomExtras) }
+        if has_only_positive_buckets { Ok(()) } else { Err(InvalidHistogram::CustomExtras) }
     }
 }
 

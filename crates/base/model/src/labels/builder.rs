@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::part::LabelStorage;
+use super::storage::LabelStorage;
 use super::{Labels, MergedLabels};
 
 /// An editable label set, always in name order. Setting an empty value removes the label, as in Prometheus.
@@ -19,7 +19,7 @@ impl LabelsBuilder {
     /// Starts from an existing set. If that set has no base, it becomes the base of the result.
     pub(super) fn from_parts(base: Option<&Arc<LabelStorage>>, own: &Arc<LabelStorage>) -> Self {
         match base {
-            Some(base) => Self { base: Some(base.clone()), own: copied(own.iter()) },
+            Some(base) => Self { base: Some(base.clone()), own: to_owned_pairs(own.iter()) },
             None if own.is_empty() => Self::default(),
             None => Self { base: Some(own.clone()), own: Vec::new() },
         }
@@ -59,7 +59,7 @@ impl LabelsBuilder {
         }
         let (retained, dropped): (Vec<_>, Vec<_>) = self.iter().partition(|(name, value)| keep(name, value));
         if dropped.len() > retained.len() {
-            *self = Self { base: None, own: copied(retained.into_iter()) };
+            *self = Self { base: None, own: to_owned_pairs(retained.into_iter()) };
         } else {
             let dropped: Vec<Box<str>> = dropped.into_iter().map(|(name, _)| name.into()).collect();
             for name in dropped {
@@ -130,7 +130,7 @@ impl LabelsBuilder {
     }
 }
 
-fn copied<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(Box<str>, Box<str>)> {
+fn to_owned_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(Box<str>, Box<str>)> {
     pairs.map(|(name, value)| (name.into(), value.into())).collect()
 }
 

@@ -7,7 +7,7 @@
 mod builder;
 mod merged;
 mod pairs;
-mod part;
+mod storage;
 mod string_list;
 
 use std::cmp::Ordering;
@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 pub use builder::LabelsBuilder;
 pub use merged::MergedLabels;
 pub use pairs::Pairs;
-use part::LabelStorage;
+use storage::LabelStorage;
 
 /// The label that holds a metric's name.
 pub const METRIC_NAME: &str = "__name__";

@@ -38,24 +38,24 @@ impl StringList {
 
     /// Binary-searches a sorted list. The error is the insertion index.
     pub fn position(&self, text: &str) -> Result<usize, usize> {
-        let (mut from, mut to) = (0, self.len());
-        while from < to {
-            let middle = from.midpoint(to);
+        let (mut low, mut high) = (0, self.len());
+        while low < high {
+            let middle = low.midpoint(high);
             match self.get(middle).cmp(text) {
-                std::cmp::Ordering::Less => from = middle + 1,
-                std::cmp::Ordering::Greater => to = middle,
+                std::cmp::Ordering::Less => low = middle + 1,
+                std::cmp::Ordering::Greater => high = middle,
                 std::cmp::Ordering::Equal => return Ok(middle),
             }
         }
-        Err(from)
+        Err(low)
     }
 
     /// Interns the list. The shared copy lives as long as it is in use.
     pub fn intern(self) -> Arc<Self> {
         let hash = xxh3_64(self.text.as_bytes()).wrapping_add(self.ends.len() as u64);
         let mut shard = InternShard::lock(hash);
-        if let Some(same) = shard.lists.get(&hash).and_then(Weak::upgrade).filter(|list| **list == self) {
-            return same;
+        if let Some(existing) = shard.lists.get(&hash).and_then(Weak::upgrade).filter(|list| **list == self) {
+            return existing;
         }
         shard.sweep_unused();
         let list = Arc::new(self);

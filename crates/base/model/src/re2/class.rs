@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use super::escape::{self, NOTHING};
+use super::escape::{self, EMPTY_CLASS};
 use super::{SyntaxError, SyntaxErrorKind};
 
 /// Names between `[:` and `:]`.
@@ -16,7 +16,7 @@ const SURROGATES: std::ops::RangeInclusive<u32> = 0xd800..=0xdfff;
 
 /// Parses the class at the start of `text`, which begins with `[`. Returns its translation and the remaining
 /// input.
-pub(super) fn bracketed(text: &str) -> Result<(String, &str), SyntaxError> {
+pub(super) fn parse_bracketed(text: &str) -> Result<(String, &str), SyntaxError> {
     let mut out = String::from("[");
     let mut rest = &text[1..];
     if let Some(after) = rest.strip_prefix('^') {
@@ -26,15 +26,15 @@ pub(super) fn bracketed(text: &str) -> Result<(String, &str), SyntaxError> {
     let mut first = true; // a leading `]` is a literal
     while first || !rest.starts_with(']') {
         first = false;
-        rest = item(rest, text, &mut out)?;
+        rest = parse_item(rest, text, &mut out)?;
     }
     out.push(']');
     Ok((out, &rest[1..]))
 }
 
 /// Reads one item of the class `pattern` at the start of `rest`.
-fn item<'t>(rest: &'t str, pattern: &str, out: &mut String) -> Result<&'t str, SyntaxError> {
-    if let Some(after) = posix(rest, out)? {
+fn parse_item<'t>(rest: &'t str, pattern: &str, out: &mut String) -> Result<&'t str, SyntaxError> {
+    if let Some(after) = parse_posix_class(rest, out)? {
         return Ok(after);
     }
     if let Some((class, after)) = escape::unicode_class(rest)? {
@@ -45,11 +45,11 @@ fn item<'t>(rest: &'t str, pattern: &str, out: &mut String) -> Result<&'t str, S
         out.push_str(class);
         return Ok(after);
     }
-    let (low, mut after) = character(rest, pattern)?;
+    let (low, mut after) = parse_character(rest, pattern)?;
     let mut high = low;
     if let Some(upper) = after.strip_prefix('-').filter(|upper| !upper.is_empty() && !upper.starts_with(']'))
     {
-        (high, after) = character(upper, pattern)?;
+        (high, after) = parse_character(upper, pattern)?;
         if high < low {
             return Err(SyntaxError::new(SyntaxErrorKind::CharRange, &rest[..rest.len() - after.len()]));
         }
@@ -58,7 +58,7 @@ fn item<'t>(rest: &'t str, pattern: &str, out: &mut String) -> Result<&'t str, S
     Ok(after)
 }
 
-fn posix<'t>(rest: &'t str, out: &mut String) -> Result<Option<&'t str>, SyntaxError> {
+fn parse_posix_class<'t>(rest: &'t str, out: &mut String) -> Result<Option<&'t str>, SyntaxError> {
     // Without a closing `:]`, the bracket is a literal.
     let Some((name, after)) = rest.strip_prefix("[:").and_then(|inner| inner.split_once(":]")) else {
         return Ok(None);
@@ -72,11 +72,11 @@ fn posix<'t>(rest: &'t str, out: &mut String) -> Result<Option<&'t str>, SyntaxE
     Ok(Some(after))
 }
 
-fn character<'t>(rest: &'t str, pattern: &str) -> Result<(u32, &'t str), SyntaxError> {
+fn parse_character<'t>(rest: &'t str, pattern: &str) -> Result<(u32, &'t str), SyntaxError> {
     let mut chars = rest.chars();
     match chars.next() {
         None => Err(SyntaxError::new(SyntaxErrorKind::MissingBracket, pattern)),
-        Some('\\') => escape::character(rest),
+        Some('\\') => escape::parse_character(rest),
         Some(c) => Ok((u32::from(c), chars.as_str())),
     }
 }
@@ -86,5 +86,6 @@ fn push_range(low: u32, high: u32, out: &mut String) {
     let low = if SURROGATES.contains(&low) { SURROGATES.end() + 1 } else { low };
     let high = if SURROGATES.contains(&high) { SURROGATES.start() - 1 } else { high };
     // Writing to a string can't fail.
-    let _ = if low > high { out.write_str(NOTHING) } else { write!(out, r"\x{{{low:x}}}-\x{{{high:x}}}") };
+    let _ =
+        if low > high { out.write_str(EMPTY_CLASS) } else { write!(out, r"\x{{{low:x}}}-\x{{{high:x}}}") };
 }

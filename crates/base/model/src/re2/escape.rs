@@ -3,11 +3,11 @@
 use super::{SyntaxError, SyntaxErrorKind};
 
 /// A class that matches nothing. It replaces a surrogate code point, which no string can contain.
-pub(super) const NOTHING: &str = r"[^\x{0}-\x{10FFFF}]";
+pub(super) const EMPTY_CLASS: &str = r"[^\x{0}-\x{10FFFF}]";
 
 /// Parses a single-character escape at the start of `text`, which begins with `\`. Returns its code point and
 /// the remaining input.
-pub(super) fn character(text: &str) -> Result<(u32, &str), SyntaxError> {
+pub(super) fn parse_character(text: &str) -> Result<(u32, &str), SyntaxError> {
     let mut chars = text.chars();
     chars.next();
     let Some(kind) = chars.next() else {
@@ -21,27 +21,27 @@ pub(super) fn character(text: &str) -> Result<(u32, &str), SyntaxError> {
         'r' => 0x0d,
         't' => 0x09,
         'v' => 0x0b,
-        'x' => return hexadecimal(text, rest),
+        'x' => return parse_hex(text, rest),
         // A single non-zero digit would be a backreference, which RE2 does not support.
-        '0' => return Ok(octal(&text[1..])),
-        '1'..='7' if rest.starts_with(|c: char| c.is_digit(8)) => return Ok(octal(&text[1..])),
+        '0' => return Ok(parse_octal(&text[1..])),
+        '1'..='7' if rest.starts_with(|c: char| c.is_digit(8)) => return Ok(parse_octal(&text[1..])),
         c if c.is_ascii() && !c.is_ascii_alphanumeric() => u32::from(c),
-        _ => return Err(invalid(text, rest)),
+        _ => return Err(invalid_escape(text, rest)),
     };
     Ok((simple, rest))
 }
 
 /// Parses up to three octal digits at the start of `text`.
-fn octal(text: &str) -> (u32, &str) {
+fn parse_octal(text: &str) -> (u32, &str) {
     let digits = text.bytes().take(3).take_while(|b| (b'0'..=b'7').contains(b)).count();
     let value = text[..digits].bytes().fold(0, |value, digit| value * 8 + u32::from(digit - b'0'));
     (value, &text[digits..])
 }
 
 /// Parses `\x41` or `\x{1F600}`. `rest` is the input after the `x`.
-fn hexadecimal<'t>(text: &'t str, rest: &'t str) -> Result<(u32, &'t str), SyntaxError> {
+fn parse_hex<'t>(text: &'t str, rest: &'t str) -> Result<(u32, &'t str), SyntaxError> {
     if let Some(inner) = rest.strip_prefix('{') {
-        let Some((digits, after)) = inner.split_once('}') else { return Err(invalid(text, "")) };
+        let Some((digits, after)) = inner.split_once('}') else { return Err(invalid_escape(text, "")) };
         let value = if digits.bytes().all(|b| b.is_ascii_hexdigit()) {
             u32::from_str_radix(digits, 16).ok()
         } else {
@@ -49,18 +49,20 @@ fn hexadecimal<'t>(text: &'t str, rest: &'t str) -> Result<(u32, &'t str), Synta
         };
         return match value {
             Some(value) if value <= 0x10_ffff => Ok((value, after)),
-            _ => Err(invalid(text, after)),
+            _ => Err(invalid_escape(text, after)),
         };
     }
     let end = rest.char_indices().nth(2).map_or(rest.len(), |(index, _)| index);
     let (digits, after) = rest.split_at(end);
     if digits.len() == 2 && digits.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return u32::from_str_radix(digits, 16).map(|value| (value, after)).map_err(|_| invalid(text, after));
+        return u32::from_str_radix(digits, 16)
+            .map(|value| (value, after))
+            .map_err(|_| invalid_escape(text, after));
     }
-    Err(invalid(text, after))
+    Err(invalid_escape(text, after))
 }
 
-fn invalid(text: &str, rest: &str) -> SyntaxError {
+fn invalid_escape(text: &str, rest: &str) -> SyntaxError {
     SyntaxError::new(SyntaxErrorKind::Escape, &text[..text.len() - rest.len()])
 }
 
@@ -106,7 +108,7 @@ fn unicode_table(name: &str, negated: bool) -> Option<String> {
         return None;
     }
     if name.eq_ignore_ascii_case("cs") {
-        let class = if negated { r"[\x{0}-\x{10FFFF}]" } else { NOTHING };
+        let class = if negated { r"[\x{0}-\x{10FFFF}]" } else { EMPTY_CLASS };
         return Some(class.to_owned());
     }
     let letter = if negated { 'P' } else { 'p' };

@@ -2,7 +2,7 @@
 //! depends on none: greediness is explicit, a dot becomes the class that it matches, and case folding is
 //! applied per atom.
 
-use super::escape::{self, NOTHING};
+use super::escape::{self, EMPTY_CLASS};
 use super::{MAX_NESTING, SyntaxError, SyntaxErrorKind, Translation, class};
 
 /// The maximum count of a repetition in RE2.
@@ -42,7 +42,7 @@ pub(super) struct Parser<'p> {
     rest: &'p str,
     out: String,
     flags: Flags,
-    open: Vec<Group>,
+    open_groups: Vec<Group>,
     atom: Option<Atom>,
     /// The input starting at the previous token, if that token was a repetition.
     repeated_from: Option<&'p str>,
@@ -56,7 +56,7 @@ impl<'p> Parser<'p> {
             rest: pattern,
             out: String::with_capacity(2 * pattern.len()),
             flags: Flags::default(),
-            open: Vec::new(),
+            open_groups: Vec::new(),
             atom: None,
             repeated_from: None,
             group_names: vec![None],
@@ -66,24 +66,24 @@ impl<'p> Parser<'p> {
     pub(super) fn run(mut self) -> Result<Translation, SyntaxError> {
         while let Some(c) = self.rest.chars().next() {
             let from = self.rest;
-            let is_repetition = self.token(c)?;
+            let is_repetition = self.translate_token(c)?;
             self.repeated_from = is_repetition.then_some(from);
         }
-        if !self.open.is_empty() {
+        if !self.open_groups.is_empty() {
             return Err(SyntaxError::new(SyntaxErrorKind::MissingParen, self.pattern));
         }
         Ok(Translation { pattern: self.out, group_names: self.group_names })
     }
 
     /// Translates the token that starts with `c`, and returns whether it was a repetition.
-    fn token(&mut self, c: char) -> Result<bool, SyntaxError> {
+    fn translate_token(&mut self, c: char) -> Result<bool, SyntaxError> {
         match c {
             '*' | '+' | '?' => {
                 let (operator, after) = self.rest.split_at(1);
                 self.repeat(operator, after)?;
                 return Ok(true);
             }
-            '{' => return self.counted(),
+            '{' => return self.parse_counted_repetition(),
             '(' => self.open_group()?,
             ')' => self.close_group()?,
             '|' => {
@@ -95,13 +95,13 @@ impl<'p> Parser<'p> {
             '$' => self.push_atom(1, if self.flags.multi_line { "(?m:$)" } else { r"\z" }),
             '.' => self.push_atom(1, if self.flags.dot_all { "(?s:.)" } else { r"[^\n]" }),
             '[' => {
-                let (class, after) = class::bracketed(self.rest)?;
+                let (class, after) = class::parse_bracketed(self.rest)?;
                 self.push_class(&class, after);
             }
             '\\' => self.escaped()?,
             c => {
                 self.rest = &self.rest[c.len_utf8()..];
-                self.literal(u32::from(c));
+                self.push_literal(u32::from(c));
             }
         }
         Ok(false)
@@ -124,8 +124,8 @@ impl<'p> Parser<'p> {
     }
 
     /// Writes a literal character that has already been consumed.
-    fn literal(&mut self, code: u32) {
-        let Some(c) = char::from_u32(code) else { return self.push_atom(0, NOTHING) };
+    fn push_literal(&mut self, code: u32) {
+        let Some(c) = char::from_u32(code) else { return self.push_atom(0, EMPTY_CLASS) };
         let mut text = [0; 4];
         let escaped = regex_syntax::escape(c.encode_utf8(&mut text));
         if self.flags.fold_case && (c.is_ascii_alphabetic() || !c.is_ascii()) {
@@ -148,9 +148,9 @@ impl<'p> Parser<'p> {
                 } else if let Some((class, after)) = escape::perl_class(self.rest) {
                     self.push_class(class, after);
                 } else {
-                    let (code, after) = escape::character(self.rest)?;
+                    let (code, after) = escape::parse_character(self.rest)?;
                     self.rest = after;
-                    self.literal(code);
+                    self.push_literal(code);
                 }
             }
         }
@@ -163,12 +163,12 @@ impl<'p> Parser<'p> {
         let (quoted, after) = text.split_once(r"\E").unwrap_or((text, ""));
         self.rest = after;
         for c in quoted.chars() {
-            self.literal(u32::from(c));
+            self.push_literal(u32::from(c));
         }
     }
 
     fn open_group(&mut self) -> Result<(), SyntaxError> {
-        if self.open.len() >= MAX_NESTING {
+        if self.open_groups.len() >= MAX_NESTING {
             return Err(SyntaxError::new(SyntaxErrorKind::NestingDepth, self.pattern));
         }
         if let Some(inner) = self.rest.strip_prefix("(?P<").or_else(|| self.rest.strip_prefix("(?<")) {
@@ -194,7 +194,7 @@ impl<'p> Parser<'p> {
     }
 
     fn begin_group(&mut self, opening: &str, after: &'p str, inner: Flags) {
-        self.open.push(Group { outer: self.flags, start: self.out.len() });
+        self.open_groups.push(Group { outer: self.flags, start: self.out.len() });
         self.out.push_str(opening);
         self.flags = inner;
         self.rest = after;
@@ -205,20 +205,20 @@ impl<'p> Parser<'p> {
     /// to the preceding atom.
     fn flags_or_group(&mut self) -> Result<(), SyntaxError> {
         let mut flags = self.flags;
-        let (mut on, mut saw_flag) = (true, false);
+        let (mut enable, mut saw_flag) = (true, false);
         for (index, c) in self.rest.char_indices().skip(2) {
             let after = &self.rest[index + c.len_utf8()..];
             match c {
-                'i' => flags.fold_case = on,
-                'm' => flags.multi_line = on,
-                's' => flags.dot_all = on,
-                'U' => flags.ungreedy = on,
-                '-' if on => (on, saw_flag) = (false, false),
-                ':' if on || saw_flag => {
+                'i' => flags.fold_case = enable,
+                'm' => flags.multi_line = enable,
+                's' => flags.dot_all = enable,
+                'U' => flags.ungreedy = enable,
+                '-' if enable => (enable, saw_flag) = (false, false),
+                ':' if enable || saw_flag => {
                     self.begin_group("(?:", after, flags);
                     return Ok(());
                 }
-                ')' if on || saw_flag => {
+                ')' if enable || saw_flag => {
                     self.flags = flags;
                     self.rest = after;
                     return Ok(());
@@ -236,7 +236,7 @@ impl<'p> Parser<'p> {
     }
 
     fn close_group(&mut self) -> Result<(), SyntaxError> {
-        let Some(group) = self.open.pop() else {
+        let Some(group) = self.open_groups.pop() else {
             return Err(SyntaxError::new(SyntaxErrorKind::UnexpectedParen, self.pattern));
         };
         self.rest = &self.rest[1..];
@@ -247,10 +247,10 @@ impl<'p> Parser<'p> {
     }
 
     /// Parses `{n}`, `{n,}` or `{n,m}`. Any other brace is a literal.
-    fn counted(&mut self) -> Result<bool, SyntaxError> {
+    fn parse_counted_repetition(&mut self) -> Result<bool, SyntaxError> {
         let Some((min, max, after)) = repeat_bounds(self.rest) else {
             self.rest = &self.rest[1..];
-            self.literal(u32::from('{'));
+            self.push_literal(u32::from('{'));
             return Ok(false);
         };
         if min > MAX_REPEAT || max.is_some_and(|max| max > MAX_REPEAT || max < min) {
@@ -295,17 +295,17 @@ impl<'p> Parser<'p> {
 /// Parses the bounds of a counted repetition and returns them with the remaining input, or `None` if the
 /// brace does not start one.
 fn repeat_bounds(text: &str) -> Option<(u32, Option<u32>, &str)> {
-    let (min, rest) = number(text.strip_prefix('{')?)?;
+    let (min, rest) = parse_number(text.strip_prefix('{')?)?;
     let (max, rest) = match rest.strip_prefix(',') {
         None => (Some(min), rest),
         Some(rest) if rest.starts_with('}') => (None, rest),
-        Some(rest) => number(rest).map(|(max, rest)| (Some(max), rest))?,
+        Some(rest) => parse_number(rest).map(|(max, rest)| (Some(max), rest))?,
     };
     Some((min, max, rest.strip_prefix('}')?))
 }
 
 /// Parses a number without leading zeros, saturating on overflow.
-fn number(text: &str) -> Option<(u32, &str)> {
+fn parse_number(text: &str) -> Option<(u32, &str)> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     if digits == 0 || (digits > 1 && text.starts_with('0')) {
         return None;

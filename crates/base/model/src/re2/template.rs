@@ -24,24 +24,24 @@ impl Template {
     #[must_use]
     pub fn new(text: &str, names: &[Option<Box<str>>]) -> Self {
         let mut parts = Vec::new();
-        let mut plain = String::new();
+        let mut literal = String::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
-            plain.push_str(before);
+            literal.push_str(before);
             if let Some(after) = after.strip_prefix('$') {
-                plain.push('$');
+                literal.push('$');
                 rest = after;
-            } else if let Some((name, after)) = reference(after) {
-                flush(&mut plain, &mut parts);
+            } else if let Some((name, after)) = parse_reference(after) {
+                flush(&mut literal, &mut parts);
                 parts.push(Part::Group(groups(name, names)));
                 rest = after;
             } else {
-                plain.push('$'); // not a reference, so a literal `$`
+                literal.push('$'); // not a reference, so a literal `$`
                 rest = after;
             }
         }
-        plain.push_str(rest);
-        flush(&mut plain, &mut parts);
+        literal.push_str(rest);
+        flush(&mut literal, &mut parts);
         Self { parts: parts.into() }
     }
 
@@ -65,14 +65,14 @@ impl Template {
     }
 }
 
-fn flush(plain: &mut String, parts: &mut Vec<Part>) {
-    if !plain.is_empty() {
-        parts.push(Part::Text(std::mem::take(plain).into()));
+fn flush(literal: &mut String, parts: &mut Vec<Part>) {
+    if !literal.is_empty() {
+        parts.push(Part::Text(std::mem::take(literal).into()));
     }
 }
 
 /// Parses the name after a `$`, with or without braces, and returns it with the remaining input.
-fn reference(text: &str) -> Option<(&str, &str)> {
+fn parse_reference(text: &str) -> Option<(&str, &str)> {
     if let Some(inner) = text.strip_prefix('{') {
         let len = name_len(inner);
         return if len > 0 {

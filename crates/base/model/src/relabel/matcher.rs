@@ -167,7 +167,7 @@ fn words(hir: &Hir) -> Option<Vec<String>> {
         }
         HirKind::Capture(capture) => words(&capture.sub),
         HirKind::Repetition(Repetition { min, max: Some(max), sub, .. }) if *max <= MAX_WORDS as u32 => {
-            repeated(*min, *max, &words(sub)?)
+            repeated_words(*min, *max, &words(sub)?)
         }
         HirKind::Concat(parts) => concat_words(parts),
         HirKind::Alternation(parts) => {
@@ -182,10 +182,10 @@ fn words(hir: &Hir) -> Option<Vec<String>> {
 }
 
 fn concat_words(parts: &[Hir]) -> Option<Vec<String>> {
-    parts.iter().try_fold(vec![String::new()], |heads, part| products(&heads, &words(part)?))
+    parts.iter().try_fold(vec![String::new()], |heads, part| cross_product(&heads, &words(part)?))
 }
 
-fn repeated(min: u32, max: u32, words: &[String]) -> Option<Vec<String>> {
+fn repeated_words(min: u32, max: u32, words: &[String]) -> Option<Vec<String>> {
     let mut all = Vec::new();
     let mut runs = vec![String::new()];
     for count in 0..=max {
@@ -193,14 +193,14 @@ fn repeated(min: u32, max: u32, words: &[String]) -> Option<Vec<String>> {
             all.extend(runs.iter().cloned());
         }
         if count < max {
-            runs = products(&runs, words)?;
+            runs = cross_product(&runs, words)?;
         }
     }
     (all.len() <= MAX_WORDS).then_some(all)
 }
 
 /// Returns the concatenation of every head with every tail.
-fn products(heads: &[String], tails: &[String]) -> Option<Vec<String>> {
+fn cross_product(heads: &[String], tails: &[String]) -> Option<Vec<String>> {
     let longest = |words: &[String]| words.iter().map(String::len).max().unwrap_or_default();
     if heads.len() * tails.len() > MAX_WORDS || longest(heads) + longest(tails) > MAX_WORD_BYTES {
         return None;
@@ -282,18 +282,18 @@ mod tests {
         for entry in corpus.as_array().unwrap().iter().filter(|entry| entry["error"].is_null()) {
             let pattern = entry["pattern"].as_str().unwrap();
             let translation = translate(pattern).unwrap();
-            let (plain, grouping) =
+            let (without_groups, with_groups) =
                 (Matcher::new(&translation, false).unwrap(), Matcher::new(&translation, true).unwrap());
-            without_engine += usize::from(!matches!(grouping, Matcher::Engine(_)));
+            without_engine += usize::from(!matches!(with_groups, Matcher::Engine(_)));
             for case in entry["cases"].as_array().unwrap() {
                 let input = case["input"].as_str().unwrap();
                 let expected = case["groups"].as_array();
-                assert_eq!(plain.is_match(input), expected.is_some(), "{pattern} on {input:?}");
-                let got = grouping.groups(input);
-                assert_eq!(got.is_some(), expected.is_some(), "{pattern} on {input:?}");
+                assert_eq!(without_groups.is_match(input), expected.is_some(), "{pattern} on {input:?}");
+                let actual = with_groups.groups(input);
+                assert_eq!(actual.is_some(), expected.is_some(), "{pattern} on {input:?}");
                 for (index, group) in expected.into_iter().flatten().enumerate() {
                     assert_eq!(
-                        got.as_ref().and_then(|got| got.get(index)),
+                        actual.as_ref().and_then(|actual| actual.get(index)),
                         group.as_str(),
                         "{pattern} on {input:?}, group {index}"
                     );

@@ -174,7 +174,7 @@ impl Replace {
 fn map_names(labels: &mut LabelsBuilder, pattern: &Matcher, template: &Template) {
     let copies: Vec<(String, String)> = labels
         .iter()
-        .filter_map(|(name, value)| Some((replaced(name, pattern, template)?, value.to_owned())))
+        .filter_map(|(name, value)| Some((replace_match(name, pattern, template)?, value.to_owned())))
         .filter(|(name, _)| !name.is_empty())
         .collect();
     for (name, value) in copies {
@@ -185,7 +185,7 @@ fn map_names(labels: &mut LabelsBuilder, pattern: &Matcher, template: &Template)
 /// Returns `text` with the match replaced. The match is the whole text unless the pattern has unbalanced
 /// parentheses that pair with those of the anchoring group (`a)|(?:b`). The unmatched text is then kept, as
 /// in Go.
-fn replaced(text: &str, pattern: &Matcher, template: &Template) -> Option<String> {
+fn replace_match(text: &str, pattern: &Matcher, template: &Template) -> Option<String> {
     let groups = pattern.groups(text)?;
     let found = groups.range();
     let mut out = text[..found.start].to_owned();
@@ -204,7 +204,7 @@ fn hash(source: &str) -> u64 {
 fn to_lower(c: char) -> char {
     match c {
         '\u{130}' => 'i',
-        c => single(c.to_lowercase(), c),
+        c => single_char_or(c.to_lowercase(), c),
     }
 }
 
@@ -214,11 +214,11 @@ fn to_upper(c: char) -> char {
     let shift = match c {
         '\u{1f80}'..='\u{1f87}' | '\u{1f90}'..='\u{1f97}' | '\u{1fa0}'..='\u{1fa7}' => 8,
         '\u{1fb3}' | '\u{1fc3}' | '\u{1ff3}' => 9,
-        _ => return single(c.to_uppercase(), c),
+        _ => return single_char_or(c.to_uppercase(), c),
     };
     char::from_u32(u32::from(c) + shift).unwrap_or(c)
 }
 
-fn single(mut mapped: impl ExactSizeIterator<Item = char>, c: char) -> char {
+fn single_char_or(mut mapped: impl ExactSizeIterator<Item = char>, c: char) -> char {
     if mapped.len() == 1 { mapped.next().unwrap_or(c) } else { c }
 }

@@ -26,7 +26,7 @@ fn valid_patterns_match_like_go() {
         };
         for case in entry["cases"].as_array().unwrap() {
             let input = case["input"].as_str().unwrap();
-            let got: Value = compiled.captures(input).map_or(Value::Null, |groups| {
+            let actual: Value = compiled.captures(input).map_or(Value::Null, |groups| {
                 groups
                     .iter()
                     .map(|group| group.map_or(Value::Null, |g| g.as_str().into()))
@@ -34,8 +34,8 @@ fn valid_patterns_match_like_go() {
                     .into()
             });
             checked += 1;
-            if got != case["groups"] {
-                mismatches.push(format!("{pattern} on {input:?}: {got}, Go: {}", case["groups"]));
+            if actual != case["groups"] {
+                mismatches.push(format!("{pattern} on {input:?}: {actual}, Go: {}", case["groups"]));
             }
         }
     }

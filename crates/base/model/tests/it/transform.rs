@@ -170,13 +170,13 @@ fn entries_are_evicted_with_their_chunks() {
     let mapper = LayoutMapper::new(1_000_000);
     let retained = layout(&[&["a"]]);
     mapper.map(batch(&retained), &mut add_label).unwrap();
-    let mut probes = Vec::new();
+    let mut weak_chunks = Vec::new();
     for edit in [add_label as fn(&mut LabelsBuilder) -> bool, drop_b] {
         for _ in 0..500 {
             let dropped = layout(&[&["x", "y"], &["z"]]);
-            probes.push(Arc::downgrade(&dropped.chunks()[0]));
+            weak_chunks.push(Arc::downgrade(&dropped.chunks()[0]));
             let output = mapper.map(batch(&dropped), &mut { edit }).unwrap();
-            probes.push(Arc::downgrade(&output.layout.chunks()[0]));
+            weak_chunks.push(Arc::downgrade(&output.layout.chunks()[0]));
         }
     }
     assert!(mapper.stats().size < 1000, "entries are swept automatically: {:?}", mapper.stats());
@@ -184,7 +184,7 @@ fn entries_are_evicted_with_their_chunks() {
     let stats = mapper.stats();
     assert_eq!((stats.size, stats.deletes), (1, 3000));
     assert!(
-        probes.iter().all(|probe| probe.strong_count() == 0),
+        weak_chunks.iter().all(|weak_chunk| weak_chunk.strong_count() == 0),
         "no chunk is held, neither edited nor unchanged"
     );
     assert_eq!(
@@ -274,8 +274,8 @@ proptest! {
         let mapper = LayoutMapper::new(1000);
         for _ in 0..2 {
             let output = mapper.map(input.clone(), &mut |labels| rules.apply(labels));
-            let got: Vec<(Labels, f64)> = output.iter().flat_map(|out| out.iter().map(|(s, _, v)| (s.to_labels(), v)).collect::<Vec<_>>()).collect();
-            prop_assert_eq!(&got, &expected);
+            let actual: Vec<(Labels, f64)> = output.iter().flat_map(|out| out.iter().map(|(s, _, v)| (s.to_labels(), v)).collect::<Vec<_>>()).collect();
+            prop_assert_eq!(&actual, &expected);
         }
     }
 }
@@ -349,7 +349,8 @@ fn marker_for_a_live_series_is_dropped() {
 #[test]
 fn distinct_removes_series_that_a_later_edit_would_merge() {
     let mapper = LayoutMapper::new(100);
-    let mut later = |labels: &mut LabelsBuilder| labels.get("backend") != Some("0") && drop_backend(labels);
+    let mut later_edit =
+        |labels: &mut LabelsBuilder| labels.get("backend") != Some("0") && drop_backend(labels);
     let backend = |batch: &Batch| {
         batch
             .layout
@@ -360,7 +361,7 @@ fn distinct_removes_series_that_a_later_edit_would_merge() {
     let four = backends(&["0", "1", "2", "3"]);
     let mut layouts = Vec::new();
     for _ in 0..2 {
-        let remaining = mapper.distinct(batch(&four), &mut later).unwrap();
+        let remaining = mapper.distinct(batch(&four), &mut later_edit).unwrap();
         // Series that the edit would drop are kept.
         assert_eq!(
             (backend(&remaining), &*remaining.values),
@@ -371,13 +372,16 @@ fn distinct_removes_series_that_a_later_edit_would_merge() {
     assert!(Arc::ptr_eq(&layouts[0], &layouts[1]), "the layout is cached");
     assert_eq!(mapper.stats().merged, 4);
     let pushed = Batch { timestamps: Some(Arc::new([9, 1, 2, 2])), ..batch(&four) };
-    assert_eq!(backend(&mapper.distinct(pushed, &mut later).unwrap()), ["0", "1", "2"]);
+    assert_eq!(backend(&mapper.distinct(pushed, &mut later_edit).unwrap()), ["0", "1", "2"]);
     let markers = |live: &Arc<Layout>| Batch {
         live_layouts: Some(Arc::new([live.clone()])),
         ..Batch::markers(7, backends(&["1"]), 1000)
     };
-    assert!(mapper.distinct(markers(&backends(&["2"])), &mut later).is_none(), "the series is still live");
-    assert_eq!(mapper.distinct(markers(&layout(&[&["other"]])), &mut later).unwrap().len(), 1);
+    assert!(
+        mapper.distinct(markers(&backends(&["2"])), &mut later_edit).is_none(),
+        "the series is still live"
+    );
+    assert_eq!(mapper.distinct(markers(&layout(&[&["other"]])), &mut later_edit).unwrap().len(), 1);
 }
 
 #[test]

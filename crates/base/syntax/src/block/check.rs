@@ -66,7 +66,7 @@ fn missing_message(field: &Field) -> String {
 
 /// Returns an error if the literals in an attribute's value do not fit its type.
 pub(super) fn literal_error(attribute: &Attribute, info: &TypeInfo) -> Option<Diagnostic> {
-    let error = mismatch(&attribute.value, info)?;
+    let error = find_type_mismatch(&attribute.value, info)?;
     Some(match info.is_secret() {
         true => secret_error(&attribute.name.name, &attribute.value, &error),
         false => static_error(&attribute.value, &error),
@@ -74,21 +74,26 @@ pub(super) fn literal_error(attribute: &Attribute, info: &TypeInfo) -> Option<Di
 }
 
 /// Returns an error if the literals in an expression do not fit the type.
-fn mismatch(expr: &Expr, info: &TypeInfo) -> Option<ValueError> {
+fn find_type_mismatch(expr: &Expr, info: &TypeInfo) -> Option<ValueError> {
     if is_constant(expr) {
         // Evaluation errors are reported when the block is evaluated.
         let value = evaluate(expr, &Scope::new()).ok()?;
         return if value.is_null() { None } else { (info.check)(&value).err() };
     }
     match (&expr.kind, info.shape) {
-        (ExprKind::Paren(inner), _) => mismatch(inner, info),
+        (ExprKind::Paren(inner), _) => find_type_mismatch(inner, info),
         (ExprKind::Array(items), Shape::Array(element)) => {
             let element = element();
-            items.iter().enumerate().find_map(|(index, item)| Some(mismatch(item, &element)?.at_index(index)))
+            items
+                .iter()
+                .enumerate()
+                .find_map(|(index, item)| Some(find_type_mismatch(item, &element)?.at_index(index)))
         }
         (ExprKind::Object(fields), Shape::Map(element)) => {
             let element = element();
-            fields.iter().find_map(|field| Some(mismatch(&field.value, &element)?.in_field(&*field.key.name)))
+            fields.iter().find_map(|field| {
+                Some(find_type_mismatch(&field.value, &element)?.in_field(&*field.key.name))
+            })
         }
         (ExprKind::Array(_), Shape::Scalar | Shape::Map(_)) => {
             Some(ValueError::mismatch(info.kind_name(), &Value::array(Vec::new())))

@@ -148,7 +148,7 @@ impl<'a> Decoder<'a> {
     /// Records an attribute's error. If unset environment variables caused it, they are recorded as warnings
     /// instead.
     fn reject(&mut self, attribute: &ast::Attribute, error: Diagnostic) {
-        let mut unset = unset::variables(&attribute.value, self.scope);
+        let mut unset = unset::variable_warnings(&attribute.value, self.scope);
         unset.retain(|variable| variable.span.overlaps(error.span));
         match unset.is_empty() {
             true => self.structure.errors.push(error),

@@ -63,14 +63,14 @@ pub(super) fn suggest_fix(expr: &Expr, scope: &Scope, expected: &TypeInfo) -> Op
         .cloned()
         .chain(bases.iter().filter_map(flatten_lists))
         .chain(bases.iter().cloned().map(wrap_in_list));
-    let fits = |candidate: &Expr| {
+    let has_expected_type = |candidate: &Expr| {
         evaluate(candidate, scope).is_ok_and(|value| match value {
             // Null is the placeholder for an unknown string or number.
             Value::Null => matches!(expected.shape, Shape::Scalar),
             value => (expected.check)(&value).is_ok(),
         })
     };
-    let suggestion = candidates.into_iter().find(fits)?;
+    let suggestion = candidates.into_iter().find(has_expected_type)?;
     Some(format!("did you mean `{}`?", expression_text(&suggestion)))
 }
 

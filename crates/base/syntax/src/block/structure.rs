@@ -24,14 +24,14 @@ impl<'a> Structure<'a> {
         let mut seen = HashSet::new();
         for statement in &body.statements {
             match statement {
-                Stmt::Attribute(attribute) => this.attribute(schema, attribute, &mut seen),
-                Stmt::Block(block) => this.block(schema, block, &mut seen),
+                Stmt::Attribute(attribute) => this.check_attribute(schema, attribute, &mut seen),
+                Stmt::Block(block) => this.add_block(schema, block, &mut seen),
             }
         }
         this
     }
 
-    fn attribute(&mut self, schema: &Schema, attribute: &'a Attribute, seen: &mut HashSet<String>) {
+    fn check_attribute(&mut self, schema: &Schema, attribute: &'a Attribute, seen: &mut HashSet<String>) {
         let name = &*attribute.name.name;
         let message = if !seen.insert(name.to_owned()) {
             format!("attribute {name:?} may only be provided once")
@@ -52,7 +52,7 @@ impl<'a> Structure<'a> {
         self.errors.push(error(attribute, message));
     }
 
-    fn block(&mut self, schema: &Schema, block: &'a Block, seen: &mut HashSet<String>) {
+    fn add_block(&mut self, schema: &Schema, block: &'a Block, seen: &mut HashSet<String>) {
         let name = block.full_name();
         let errors = &mut self.errors;
         let mut fail = |message: String, help: Option<String>| {

@@ -25,14 +25,14 @@ fn allows_empty(expr: &Expr, function: Option<&str>, _: &Scope) -> bool {
 }
 
 /// A warning for each unset variable that the expression's value depends on.
-pub(super) fn variables(expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
+pub(super) fn variable_warnings(expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
     let has_fallback = |expr: &Expr, function: Option<&str>, scope: &Scope| {
         // A fallback provides a value.
         function == Some("coalesce") && evaluate(expr, scope).is_ok_and(|value| !is_empty(&value))
     };
     let mut search =
         UnsetVariableSearch { scope, allows_empty: has_fallback, reports_empty: true, warnings: Vec::new() };
-    search.expression(expr);
+    search.visit_expression(expr);
     search.warnings
 }
 
@@ -56,12 +56,12 @@ pub(super) fn variables_mentioned_in(message: &str, body: &Body, scope: &Scope) 
 
 /// If the message mentions fields of an object, only those fields are searched.
 fn variables_of_fields(message: &str, expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
-    let ExprKind::Object(fields) = &expr.kind else { return variables(expr, scope) };
+    let ExprKind::Object(fields) = &expr.kind else { return variable_warnings(expr, scope) };
     let mut mentioned =
         fields.iter().filter(|field| message.contains(&format!("{:?}", field.key.name))).peekable();
     match mentioned.peek() {
-        Some(_) => mentioned.flat_map(|field| variables(&field.value, scope)).collect(),
-        None => variables(expr, scope),
+        Some(_) => mentioned.flat_map(|field| variable_warnings(&field.value, scope)).collect(),
+        None => variable_warnings(expr, scope),
     }
 }
 
@@ -80,13 +80,13 @@ impl<F: Fn(&Expr, Option<&str>, &Scope) -> bool> UnsetVariableSearch<'_, F> {
     fn body(&mut self, body: &Body) {
         for statement in &body.statements {
             match statement {
-                Stmt::Attribute(attribute) => self.expression(&attribute.value),
+                Stmt::Attribute(attribute) => self.visit_expression(&attribute.value),
                 Stmt::Block(block) => self.body(&block.body),
             }
         }
     }
 
-    fn expression(&mut self, expr: &Expr) {
+    fn visit_expression(&mut self, expr: &Expr) {
         let function = match &expr.kind {
             ExprKind::Call(function, _) => function_name(function, self.scope),
             _ => None,
@@ -96,16 +96,16 @@ impl<F: Fn(&Expr, Option<&str>, &Scope) -> bool> UnsetVariableSearch<'_, F> {
         }
         match &expr.kind {
             ExprKind::Literal(_) | ExprKind::Identifier(_) => {}
-            ExprKind::Array(items) => items.iter().for_each(|item| self.expression(item)),
-            ExprKind::Object(fields) => fields.iter().for_each(|field| self.expression(&field.value)),
+            ExprKind::Array(items) => items.iter().for_each(|item| self.visit_expression(item)),
+            ExprKind::Object(fields) => fields.iter().for_each(|field| self.visit_expression(&field.value)),
             ExprKind::Access(inner, _) | ExprKind::Unary(_, inner) | ExprKind::Paren(inner) => {
-                self.expression(inner)
+                self.visit_expression(inner)
             }
             ExprKind::Index(value, index) => {
-                [value, index].into_iter().for_each(|part| self.expression(part))
+                [value, index].into_iter().for_each(|part| self.visit_expression(part))
             }
             ExprKind::Binary(binary) => {
-                [&binary.left, &binary.right].into_iter().for_each(|part| self.expression(part))
+                [&binary.left, &binary.right].into_iter().for_each(|part| self.visit_expression(part))
             }
             ExprKind::Call(_, arguments) if function.as_deref() == Some("sys.env") => {
                 self.warnings.extend(
@@ -114,7 +114,9 @@ impl<F: Fn(&Expr, Option<&str>, &Scope) -> bool> UnsetVariableSearch<'_, F> {
                         .and_then(|name| unset_warning(expr, name, self.scope, self.reports_empty)),
                 );
             }
-            ExprKind::Call(_, arguments) => arguments.iter().for_each(|argument| self.expression(argument)),
+            ExprKind::Call(_, arguments) => {
+                arguments.iter().for_each(|argument| self.visit_expression(argument))
+            }
         }
     }
 }

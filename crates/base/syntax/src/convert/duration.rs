@@ -31,7 +31,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         return Ok(Duration::ZERO);
     }
     if unsigned.is_empty() {
-        return Err(invalid(text));
+        return Err(invalid_duration(text));
     }
     let mut rest = unsigned;
     let mut total = 0_u128;
@@ -39,7 +39,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         let (nanos, remaining) = parse_part(rest, text)?;
         total += nanos;
         if total > MAX_NANOS {
-            return Err(invalid(text));
+            return Err(invalid_duration(text));
         }
         rest = remaining;
     }
@@ -61,31 +61,31 @@ pub fn go_duration(text: &str) -> Result<Duration, String> {
     parse_duration(text).map_err(|error| format!("{error}; expected a duration such as 10s or 1m30s"))
 }
 
-fn invalid(text: &str) -> String {
+fn invalid_duration(text: &str) -> String {
     format!("time: invalid duration {text:?}")
 }
 
 /// Parses one number with its unit, and returns its nanoseconds and the remaining input.
-fn parse_part<'a>(part: &'a str, whole: &str) -> Result<(u128, &'a str), String> {
+fn parse_part<'a>(part: &'a str, input: &str) -> Result<(u128, &'a str), String> {
     let (integer, rest) = split_digits(part);
     let (fraction, rest) = rest.strip_prefix('.').map_or(("", rest), split_digits);
     if integer.is_empty() && fraction.is_empty() {
-        return Err(invalid(whole));
+        return Err(invalid_duration(input));
     }
     let end = rest.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(rest.len());
     let (unit, rest) = rest.split_at(end);
     if unit.is_empty() {
-        return Err(format!("time: missing unit in duration {whole:?}"));
+        return Err(format!("time: missing unit in duration {input:?}"));
     }
     let nanos = UNITS
         .iter()
         .find(|(name, _)| *name == unit)
         .map(|(_, nanos)| u128::from(*nanos))
-        .ok_or_else(|| format!("time: unknown unit {unit:?} in duration {whole:?}"))?;
+        .ok_or_else(|| format!("time: unknown unit {unit:?} in duration {input:?}"))?;
     let whole_units: u128 =
-        if integer.is_empty() { 0 } else { integer.parse().map_err(|_| invalid(whole))? };
+        if integer.is_empty() { 0 } else { integer.parse().map_err(|_| invalid_duration(input))? };
     let whole_nanos =
-        whole_units.checked_mul(nanos).filter(|n| *n <= MAX_NANOS).ok_or_else(|| invalid(whole))?;
+        whole_units.checked_mul(nanos).filter(|n| *n <= MAX_NANOS).ok_or_else(|| invalid_duration(input))?;
     Ok((whole_nanos + fraction_nanos(fraction, nanos), rest))
 }
 
@@ -118,10 +118,10 @@ pub fn format_duration(duration: Duration) -> String {
             1_000..1_000_000 => ("\u{b5}s", 1_000),
             _ => ("ms", 1_000_000),
         };
-        return format!("{}{unit}", decimal(nanos, length));
+        return format!("{}{unit}", format_decimal(nanos, length));
     }
     let (minutes, rest) = (nanos / 60_000_000_000, nanos % 60_000_000_000);
-    let seconds = decimal(rest, 1_000_000_000);
+    let seconds = format_decimal(rest, 1_000_000_000);
     match (minutes / 60, minutes % 60) {
         (0, 0) => format!("{seconds}s"),
         (0, minutes) => format!("{minutes}m{seconds}s"),
@@ -130,7 +130,7 @@ pub fn format_duration(duration: Duration) -> String {
 }
 
 /// `nanos / unit` with as many decimals as needed; `unit` is a power of ten.
-fn decimal(nanos: u128, unit: u128) -> String {
+fn format_decimal(nanos: u128, unit: u128) -> String {
     let (whole, fraction) = (nanos / unit, nanos % unit);
     if fraction == 0 {
         return whole.to_string();

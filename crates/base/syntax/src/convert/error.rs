@@ -34,21 +34,21 @@ pub struct ValueError {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Reason {
-    Mismatch { expected: String, got: String },
+    Mismatch { expected: String, actual: String },
     MissingField(String),
     Custom(String),
 }
 
 impl ValueError {
     /// `should be number, got string`
-    pub fn mismatch(expected: impl Into<String>, got: &Value) -> Self {
-        Self::from_reason(Reason::Mismatch { expected: expected.into(), got: got.kind().to_owned() })
+    pub fn mismatch(expected: impl Into<String>, actual: &Value) -> Self {
+        Self::from_reason(Reason::Mismatch { expected: expected.into(), actual: actual.kind().to_owned() })
     }
 
     /// `expected capsule("name"), got string`
     #[must_use]
-    pub fn expected_capsule(type_name: &str, got: &Value) -> Self {
-        Self::custom(format!("expected capsule({type_name:?}), got {}", got.describe_type()))
+    pub fn expected_capsule(type_name: &str, actual: &Value) -> Self {
+        Self::custom(format!("expected capsule({type_name:?}), got {}", actual.describe_type()))
     }
 
     /// `does not have field named "name"`
@@ -89,7 +89,7 @@ impl ValueError {
     #[must_use]
     pub fn reason(&self) -> String {
         match &self.reason {
-            Reason::Mismatch { expected, got } => format!("should be {expected}, got {got}"),
+            Reason::Mismatch { expected, actual } => format!("should be {expected}, got {actual}"),
             Reason::MissingField(name) => format!("does not have field named {name:?}"),
             Reason::Custom(reason) => reason.clone(),
         }
@@ -99,7 +99,7 @@ impl ValueError {
     #[must_use]
     pub fn static_reason(&self) -> String {
         match &self.reason {
-            Reason::Mismatch { expected, got } => format!("expected {expected}, got {got}"),
+            Reason::Mismatch { expected, actual } => format!("expected {expected}, got {actual}"),
             _ => self.reason(),
         }
     }

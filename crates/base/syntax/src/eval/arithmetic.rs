@@ -10,14 +10,14 @@ pub(super) fn apply(left: Number, operator: BinaryOp, right: Number) -> Option<N
     }
     Some(match (left, right) {
         (Number::Float(_), _) | (_, Number::Float(_)) => {
-            Number::Float(floats(left.to_f64(), operator, right.to_f64()))
+            Number::Float(apply_float(left.to_f64(), operator, right.to_f64()))
         }
-        (Number::Uint(left), Number::Uint(right)) => Number::Uint(unsigned(left, operator, right)),
-        _ => signed(left.to_i64(), operator, right.to_i64()),
+        (Number::Uint(left), Number::Uint(right)) => Number::Uint(apply_unsigned(left, operator, right)),
+        _ => apply_signed(left.to_i64(), operator, right.to_i64()),
     })
 }
 
-fn floats(left: f64, operator: BinaryOp, right: f64) -> f64 {
+fn apply_float(left: f64, operator: BinaryOp, right: f64) -> f64 {
     match operator {
         BinaryOp::Add => left + right,
         BinaryOp::Subtract => left - right,
@@ -28,19 +28,19 @@ fn floats(left: f64, operator: BinaryOp, right: f64) -> f64 {
     }
 }
 
-fn unsigned(left: u64, operator: BinaryOp, right: u64) -> u64 {
+fn apply_unsigned(left: u64, operator: BinaryOp, right: u64) -> u64 {
     match operator {
         BinaryOp::Add => left.wrapping_add(right),
         BinaryOp::Subtract => left.wrapping_sub(right),
         BinaryOp::Multiply => left.wrapping_mul(right),
         BinaryOp::Divide => left.wrapping_div(right),
         BinaryOp::Modulo => left.wrapping_rem(right),
-        _ => power(left, right),
+        _ => wrapping_power(left, right),
     }
 }
 
 /// A negative exponent yields a float. Alloy returns the base instead, which is undocumented.
-fn signed(left: i64, operator: BinaryOp, right: i64) -> Number {
+fn apply_signed(left: i64, operator: BinaryOp, right: i64) -> Number {
     Number::Int(match operator {
         BinaryOp::Add => left.wrapping_add(right),
         BinaryOp::Subtract => left.wrapping_sub(right),
@@ -48,9 +48,9 @@ fn signed(left: i64, operator: BinaryOp, right: i64) -> Number {
         BinaryOp::Divide => left.wrapping_div(right),
         BinaryOp::Modulo => left.wrapping_rem(right),
         _ => match u64::try_from(right) {
-            Ok(exponent) => power(left.cast_unsigned(), exponent).cast_signed(),
+            Ok(exponent) => wrapping_power(left.cast_unsigned(), exponent).cast_signed(),
             Err(_) => {
-                return Number::Float(floats(
+                return Number::Float(apply_float(
                     Number::Int(left).to_f64(),
                     operator,
                     Number::Int(right).to_f64(),
@@ -61,7 +61,7 @@ fn signed(left: i64, operator: BinaryOp, right: i64) -> Number {
 }
 
 /// Wrapping exponentiation by squaring. In two's complement, it also works for signed numbers.
-fn power(mut base: u64, mut exponent: u64) -> u64 {
+fn wrapping_power(mut base: u64, mut exponent: u64) -> u64 {
     let mut result = 1_u64;
     while exponent > 0 {
         if exponent % 2 == 1 {

@@ -8,19 +8,19 @@ use crate::mask::masked;
 use crate::position::Span;
 
 /// The error is boxed, because results are returned through deep recursion.
-pub(crate) type Failure = Box<Diagnostic>;
+pub(crate) type EvalError = Box<Diagnostic>;
 
 /// The maximum length of an expression in a message. The excerpt shows the whole expression.
 const MAX_QUOTED_CHARS: usize = 120;
 
 /// Creates an error at `span`.
-pub(crate) fn fail(expr: &Expr, span: Span, message: impl Into<String>) -> Failure {
+pub(crate) fn error_at(expr: &Expr, span: Span, message: impl Into<String>) -> EvalError {
     Box::new(Diagnostic::error(&expr.file, span, message))
 }
 
 /// Creates an error that quotes the expression, followed by `reason`.
-pub(crate) fn fail_on(expr: &Expr, reason: &str) -> Failure {
-    fail(expr, expr.span, format!("{} {reason}", quote_expression(expr)))
+pub(crate) fn expression_error(expr: &Expr, reason: &str) -> EvalError {
+    error_at(expr, expr.span, format!("{} {reason}", quote_expression(expr)))
 }
 
 /// Creates a conversion error, such as `key_value.object.field1[2] should be number, got string`. The span is

@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 
-use super::{Failure, MAX_TEXT_BYTES, arithmetic, fail_on};
+use super::{EvalError, MAX_TEXT_BYTES, arithmetic, expression_error};
 use crate::ast::{BinaryExpr, BinaryOp, Expr};
 use crate::value::{Number, OptionalSecret, Secret, Value};
 
-pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Value, Failure> {
+pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Value, EvalError> {
     let (left, right) = coerce_secrets(left, right);
     match expr.operator {
         BinaryOp::Equal => return Ok(Value::Bool(left == right)),
@@ -20,7 +20,7 @@ pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Val
             BinaryOp::Or => *left || *right,
             _ => *left && *right,
         })),
-        (Value::Number(left), Value::Number(right)) => numbers(expr, *left, *right),
+        (Value::Number(left), Value::Number(right)) => apply_to_numbers(expr, *left, *right),
         (Value::String(left), Value::String(right)) => match expr.operator {
             BinaryOp::Add => concat_strings(expr, left, right).map(|text| Value::String(text.into())),
             operator => Ok(Value::Bool(matches_ordering(operator, Some(left.cmp(right))))),
@@ -30,17 +30,18 @@ pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Val
         }
         (Value::OptionalSecret(left), Value::OptionalSecret(right)) => {
             let text = concat_strings(expr, left.expose(), right.expose())?;
-            let hidden = left.is_secret() || right.is_secret();
-            let optional = if hidden { OptionalSecret::hidden(text) } else { OptionalSecret::plain(text) };
+            let is_secret = left.is_secret() || right.is_secret();
+            let optional = if is_secret { OptionalSecret::hidden(text) } else { OptionalSecret::plain(text) };
             Ok(Value::OptionalSecret(optional))
         }
         (Value::Capsule(_), Value::Capsule(_)) => {
-            Err(fail_on(&expr.left, &format!("cannot be added: {}", left.describe_type())))
+            Err(expression_error(&expr.left, &format!("cannot be added: {}", left.describe_type())))
         }
-        _ if left.kind() == "string" && right.kind() == "string" => {
-            Err(fail_on(&expr.left, "is bytes; assign it to a string before using it with operators"))
-        }
-        _ => Err(fail_on(&expr.right, &format!("should be {}, got {}", left.kind(), right.kind()))),
+        _ if left.kind() == "string" && right.kind() == "string" => Err(expression_error(
+            &expr.left,
+            "is bytes; assign it to a string before using it with operators",
+        )),
+        _ => Err(expression_error(&expr.right, &format!("should be {}, got {}", left.kind(), right.kind()))),
     }
 }
 
@@ -76,7 +77,7 @@ const fn kinds(operator: BinaryOp) -> &'static [&'static str] {
     }
 }
 
-fn check_operand(operator: BinaryOp, operand: &Expr, value: &Value) -> Result<(), Failure> {
+fn check_operand(operator: BinaryOp, operand: &Expr, value: &Value) -> Result<(), EvalError> {
     let kinds = kinds(operator);
     if kinds.contains(&value.kind()) {
         return Ok(());
@@ -89,17 +90,17 @@ fn check_operand(operator: BinaryOp, operand: &Expr, value: &Value) -> Result<()
         value.kind(),
         if is_list { "; use array.concat to join lists" } else { "" }
     );
-    Err(fail_on(operand, &reason))
+    Err(expression_error(operand, &reason))
 }
 
-fn numbers(expr: &BinaryExpr, left: Number, right: Number) -> Result<Value, Failure> {
+fn apply_to_numbers(expr: &BinaryExpr, left: Number, right: Number) -> Result<Value, EvalError> {
     match expr.operator {
         BinaryOp::Less | BinaryOp::LessOrEqual | BinaryOp::Greater | BinaryOp::GreaterOrEqual => {
             Ok(Value::Bool(matches_ordering(expr.operator, left.partial_cmp(&right))))
         }
         operator => arithmetic::apply(left, operator, right)
             .map(Value::Number)
-            .ok_or_else(|| fail_on(&expr.right, "divide by zero error")),
+            .ok_or_else(|| expression_error(&expr.right, "divide by zero error")),
     }
 }
 
@@ -112,9 +113,9 @@ fn matches_ordering(operator: BinaryOp, order: Option<Ordering>) -> bool {
     })
 }
 
-fn concat_strings(expr: &BinaryExpr, left: &str, right: &str) -> Result<String, Failure> {
+fn concat_strings(expr: &BinaryExpr, left: &str, right: &str) -> Result<String, EvalError> {
     if left.len() + right.len() > MAX_TEXT_BYTES {
-        return Err(fail_on(&expr.left, &format!("result exceeds {MAX_TEXT_BYTES} bytes")));
+        return Err(expression_error(&expr.left, &format!("result exceeds {MAX_TEXT_BYTES} bytes")));
     }
     Ok([left, right].concat())
 }

@@ -15,9 +15,9 @@ pub(super) fn align(rows: Vec<Row>) -> String {
     let mut section = Vec::new();
     for row in rows {
         // A row without columns ends the columns above it.
-        let ends = row.ends_columns || row.cells.len() == 1;
+        let ends_section = row.ends_columns || row.cells.len() == 1;
         section.push(row);
-        if ends {
+        if ends_section {
             write_section(&section, &mut text);
             section.clear();
         }
@@ -36,8 +36,8 @@ fn write_section(rows: &[Row], text: &mut String) {
 /// row may have thousands of cells.
 fn cell_widths(rows: &[Row]) -> Vec<Vec<usize>> {
     let mut widths: Vec<Vec<usize>> = rows.iter().map(|row| Vec::with_capacity(row.cells.len())).collect();
-    let mut todo = vec![(0..rows.len(), 0)];
-    while let Some((range, column)) = todo.pop() {
+    let mut work_list = vec![(0..rows.len(), 0)];
+    while let Some((range, column)) = work_list.pop() {
         let mut start = range.start;
         while start < range.end {
             let has_column = |row: &&Row| row.cells.len() > column + 1;
@@ -46,7 +46,7 @@ fn cell_widths(rows: &[Row]) -> Vec<Vec<usize>> {
             if !run.is_empty() {
                 let width = column_width(&rows[run.clone()], column);
                 widths[run.clone()].iter_mut().for_each(|row| row.push(width));
-                todo.push((run, column + 1));
+                work_list.push((run, column + 1));
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Converts expressions to pieces. Lists keep their line breaks.
 
 use super::pieces::Space;
-use super::walk::{Walker, after, before};
+use super::walk::{Walker, next_position, previous_position};
 use crate::ast::{Expr, ExprKind, Literal, LiteralKind, ObjectField};
 use crate::lexer::portable_string;
 use crate::position::{Position, Span};
@@ -31,7 +31,7 @@ impl Walker<'_> {
                 self.arguments(arguments, function.span.end, expr.span);
             }
             ExprKind::Unary(operator, operand) => {
-                self.pieces.text(operator.as_str(), start, after(start));
+                self.pieces.text(operator.as_str(), start, next_position(start));
                 self.expression(operand);
             }
             ExprKind::Binary(binary) => {
@@ -43,7 +43,7 @@ impl Walker<'_> {
                 self.expression(&binary.right);
             }
             ExprKind::Paren(inner) => {
-                self.pieces.text("(", start, after(start));
+                self.pieces.text("(", start, next_position(start));
                 self.expression(inner);
                 self.closing_delimiter(")", expr.span);
             }
@@ -58,7 +58,7 @@ impl Walker<'_> {
     }
 
     fn array(&mut self, items: &[Expr], span: Span) {
-        self.pieces.text("[", span.start, after(span.start));
+        self.pieces.text("[", span.start, next_position(span.start));
         let mut line = span.start.line;
         for (index, item) in items.iter().enumerate() {
             let breaks = item.span.start.line != line;
@@ -78,7 +78,7 @@ impl Walker<'_> {
                 self.pieces.space(Space::Unindent);
             }
         }
-        if !items.is_empty() && before(span.end).line != line {
+        if !items.is_empty() && previous_position(span.end).line != line {
             self.pieces.adjacent_text(",");
             self.pieces.space(Space::Indent);
             self.pieces.space(Space::Break);
@@ -88,7 +88,7 @@ impl Walker<'_> {
     }
 
     fn object(&mut self, fields: &[ObjectField], span: Span) {
-        self.pieces.text("{", span.start, after(span.start));
+        self.pieces.text("{", span.start, next_position(span.start));
         self.pieces.space(Space::Indent);
         let mut line = span.start.line;
         let mut previous: Option<&ObjectField> = None;
@@ -96,8 +96,9 @@ impl Walker<'_> {
             let key = field.key.span;
             if key.start.line != line {
                 // Alignment does not continue past a multi-line value.
-                let short = previous.is_some_and(|previous| !self.is_multiline(&previous.value));
-                self.pieces.space(if short { Space::Line } else { Space::Break });
+                let continues_alignment =
+                    previous.is_some_and(|previous| !self.is_multiline(&previous.value));
+                self.pieces.space(if continues_alignment { Space::Line } else { Space::Break });
             } else if index > 0 {
                 self.pieces.space(Space::Blank);
             }
@@ -108,7 +109,7 @@ impl Walker<'_> {
             }
             previous = Some(field);
         }
-        if !fields.is_empty() && before(span.end).line != line {
+        if !fields.is_empty() && previous_position(span.end).line != line {
             self.pieces.adjacent_text(",");
             self.pieces.space(Space::Break);
         }
@@ -145,7 +146,7 @@ impl Walker<'_> {
                 self.pieces.space(Space::Unindent);
             }
         }
-        if !arguments.is_empty() && before(span.end).line != line {
+        if !arguments.is_empty() && previous_position(span.end).line != line {
             self.pieces.adjacent_text(",");
             self.pieces.space(Space::Break);
         }
@@ -154,7 +155,7 @@ impl Walker<'_> {
 
     /// Returns whether the formatted expression spans several lines.
     pub(super) fn is_multiline(&self, expr: &Expr) -> bool {
-        self.comment_breaks(expr.span) || breaks(expr)
+        self.has_line_breaking_comment(expr.span) || breaks(expr)
     }
 }
 

@@ -66,7 +66,7 @@ impl<'a> Walker<'a> {
         }
         self.pieces.space(Space::Blank);
         let open = block.body.span.start;
-        self.pieces.text("{", open, after(open));
+        self.pieces.text("{", open, next_position(open));
         self.pieces.space(Space::Indent);
         let empty = block.body.statements.is_empty();
         if empty {
@@ -77,16 +77,16 @@ impl<'a> Walker<'a> {
         }
         self.pieces.space(Space::Unindent);
         self.closing_delimiter("}", block.body.span);
-        !empty || self.comment_breaks(block.body.span)
+        !empty || self.has_line_breaking_comment(block.body.span)
     }
 
     /// Adds the closing delimiter, which is the last character of `span`.
     pub fn closing_delimiter(&mut self, text: &str, span: Span) {
-        self.pieces.text(text, before(span.end), span.end);
+        self.pieces.text(text, previous_position(span.end), span.end);
     }
 
     /// Returns whether a comment within the span forces a line break.
-    pub fn comment_breaks(&self, span: Span) -> bool {
+    pub fn has_line_breaking_comment(&self, span: Span) -> bool {
         let first = self.comments.partition_point(|comment| comment.span.start < span.start);
         self.comments
             .iter()
@@ -101,11 +101,11 @@ pub(super) fn last_line(span: Span) -> u32 {
     span.end.line
 }
 
-pub(super) fn after(position: Position) -> Position {
+pub(super) fn next_position(position: Position) -> Position {
     Position { offset: position.offset + 1, column: position.column + 1, ..position }
 }
 
-pub(super) fn before(position: Position) -> Position {
+pub(super) fn previous_position(position: Position) -> Position {
     Position {
         offset: position.offset.saturating_sub(1),
         column: position.column.saturating_sub(1),

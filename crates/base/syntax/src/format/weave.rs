@@ -8,28 +8,29 @@ const MAX_LINE_FEEDS: u32 = 2;
 
 /// Converts pieces to rows, with every comment at its source position.
 pub(super) fn weave(pieces: Vec<Piece>, comments: &[Comment]) -> Vec<Row> {
-    let mut weaver = Weaver::default();
+    let mut builder = RowBuilder::default();
     let mut comments = comments.iter().peekable();
     for piece in pieces {
-        let mut gap = Gap { space: piece.space, next_line: Some(piece.start.line), entered: false };
+        let mut gap =
+            Gap { space: piece.space, next_line: Some(piece.start.line), has_own_line_comment: false };
         let mut last = None;
         while let Some(comment) = comments.next_if(|comment| comment.span.start.offset < piece.start.offset) {
-            weaver.before_comment(&mut gap, comment);
-            weaver.comment(comment);
+            builder.before_comment(&mut gap, comment);
+            builder.comment(comment);
             last = Some(comment);
         }
         match last {
-            Some(comment) => weaver.after_comment(&gap, comment, piece.start.line),
-            None => gap.space.into_iter().for_each(|space| weaver.space(space)),
+            Some(comment) => builder.after_comment(&gap, comment, piece.start.line),
+            None => gap.space.into_iter().for_each(|space| builder.space(space)),
         }
-        weaver.text(&piece.text, piece.end.line);
+        builder.text(&piece.text, piece.end.line);
     }
-    let mut gap = Gap { space: Vec::new(), next_line: None, entered: false };
+    let mut gap = Gap { space: Vec::new(), next_line: None, has_own_line_comment: false };
     for comment in comments {
-        weaver.before_comment(&mut gap, comment);
-        weaver.comment(comment);
+        builder.before_comment(&mut gap, comment);
+        builder.comment(comment);
     }
-    weaver.finish()
+    builder.finish()
 }
 
 /// The whitespace between two pieces, into which comments are inserted.
@@ -38,17 +39,17 @@ struct Gap {
     /// The source line of the second piece, or `None` at the end of the file.
     next_line: Option<u32>,
     /// Whether a comment on its own line has been inserted.
-    entered: bool,
+    has_own_line_comment: bool,
 }
 
 impl Gap {
     /// For the first comment on its own line, takes the indentation that precedes the first space or line
     /// break, because it also applies to the comment. The comment's own line break replaces that whitespace.
-    fn enter(&mut self) -> Vec<Space> {
+    fn take_comment_indentation(&mut self) -> Vec<Space> {
         let first = self.space.iter().position(|space| !is_indentation(*space));
         match first {
-            Some(first) if !self.entered => {
-                self.entered = true;
+            Some(first) if !self.has_own_line_comment => {
+                self.has_own_line_comment = true;
                 let mut indentation: Vec<Space> = self.space.drain(..=first).collect();
                 indentation.pop();
                 indentation
@@ -59,7 +60,7 @@ impl Gap {
 }
 
 #[derive(Default)]
-struct Weaver {
+struct RowBuilder {
     rows: Vec<Row>,
     row: Row,
     cell: Cell,
@@ -71,7 +72,7 @@ struct Weaver {
     line: u32,
 }
 
-impl Weaver {
+impl RowBuilder {
     /// Writes the whitespace before a comment.
     fn before_comment(&mut self, gap: &mut Gap, comment: &Comment) {
         if !self.started {
@@ -87,7 +88,7 @@ impl Weaver {
             }
             return;
         }
-        gap.enter().into_iter().for_each(|space| self.space(space));
+        gap.take_comment_indentation().into_iter().for_each(|space| self.space(space));
         self.line_feeds(line.saturating_sub(self.line), true);
     }
 

@@ -32,8 +32,8 @@ impl Parser<'_> {
         Tree { expr, height: 1 }
     }
 
-    fn finish(&mut self, span: Span, kind: ExprKind, children: usize) -> Tree {
-        let height = children + 1;
+    fn finish(&mut self, span: Span, kind: ExprKind, child_height: usize) -> Tree {
+        let height = child_height + 1;
         if height > MAX_HEIGHT {
             self.error_here(format!("expression too long: more than {MAX_HEIGHT} operators in a row"));
             return self.placeholder();
@@ -42,12 +42,12 @@ impl Parser<'_> {
     }
 
     /// Parses left-associative operators of at least this precedence.
-    fn binary(&mut self, minimum: u8) -> Tree {
+    fn binary(&mut self, min_precedence: u8) -> Tree {
         let mut left = self.power();
         loop {
             let precedence = self.token.kind.precedence();
             let TokenKind::Binary(operator) = self.token.kind else { return left };
-            if precedence < minimum {
+            if precedence < min_precedence {
                 return left;
             }
             let operator_span = self.advance().span;

@@ -5,11 +5,11 @@ use crate::ast::{Expr, Ident, ObjectField};
 use crate::token::TokenKind;
 
 impl Parser<'_> {
-    /// Parses `[ Expr {"," Expr} [","] ]` up to but excluding `until`. Returns the expressions and their
+    /// Parses `[ Expr {"," Expr} [","] ]` up to but excluding `closing`. Returns the expressions and their
     /// maximum height.
-    pub(super) fn expressions(&mut self, until: TokenKind) -> (Vec<Expr>, usize) {
+    pub(super) fn expressions(&mut self, closing: TokenKind) -> (Vec<Expr>, usize) {
         let mut height = 0;
-        let expressions = self.list(until, "missing ',' in expression list", None, |parser| {
+        let expressions = self.list(closing, "missing ',' in expression list", None, |parser| {
             let tree = parser.tree();
             height = height.max(tree.height);
             tree.expr
@@ -34,19 +34,19 @@ impl Parser<'_> {
 
     fn list<T>(
         &mut self,
-        until: TokenKind,
-        no_comma: &str,
+        closing: TokenKind,
+        missing_comma_message: &str,
         help: Option<&str>,
         mut item: impl FnMut(&mut Self) -> T,
     ) -> Vec<T> {
         let mut items = Vec::new();
-        while !self.at(until) && !self.at(TokenKind::Eof) {
+        while !self.at(closing) && !self.at(TokenKind::Eof) {
             items.push(item(self));
-            if self.at(until) {
+            if self.at(closing) {
                 break;
             }
             if !self.at(TokenKind::Comma) {
-                self.with_help(|| help.map(str::to_owned), |parser| parser.error_here(no_comma));
+                self.with_help(|| help.map(str::to_owned), |parser| parser.error_here(missing_comma_message));
             }
             self.advance();
         }

@@ -34,12 +34,12 @@ impl Parser<'_> {
 
     /// Skips the rest of a statement, including any brackets that it opens.
     fn skip_statement(&mut self) {
-        let mut open = 0_isize;
+        let mut depth = 0_isize;
         while !self.at(TokenKind::Eof) {
             match self.token.kind {
-                TokenKind::LeftBrace | TokenKind::LeftBracket | TokenKind::LeftParen => open += 1,
-                TokenKind::RightBrace | TokenKind::RightBracket | TokenKind::RightParen => open -= 1,
-                TokenKind::Terminator if open <= 0 => return,
+                TokenKind::LeftBrace | TokenKind::LeftBracket | TokenKind::LeftParen => depth += 1,
+                TokenKind::RightBrace | TokenKind::RightBracket | TokenKind::RightParen => depth -= 1,
+                TokenKind::Terminator if depth <= 0 => return,
                 _ => {}
             }
             self.advance();

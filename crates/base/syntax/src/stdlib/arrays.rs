@@ -16,18 +16,18 @@ pub(super) fn concat(arguments: Arguments<'_>) -> Result<Value, CallError> {
     if let [Value::Array(_)] = arguments.0 {
         return Ok(arguments.0[0].clone());
     }
-    let mut all = Vec::new();
+    let mut concatenated = Vec::new();
     for index in 0..arguments.0.len() {
-        all.extend_from_slice(arguments.array(index)?);
+        concatenated.extend_from_slice(arguments.array(index)?);
     }
-    Ok(Value::array(all))
+    Ok(Value::array(concatenated))
 }
 
 /// Converts the items of an argument to objects. Targets can be read as objects.
 fn objects(arguments: Arguments<'_>, index: usize) -> Result<Vec<Arc<Object>>, CallError> {
-    let object = |(at, item): (usize, &Value)| {
+    let object = |(item_index, item): (usize, &Value)| {
         item.to_object().ok_or_else(|| {
-            let error = ValueError::mismatch("object", item).at_index(at);
+            let error = ValueError::mismatch("object", item).at_index(item_index);
             CallError::Argument { index, error }
         })
     };

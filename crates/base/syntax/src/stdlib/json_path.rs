@@ -10,14 +10,14 @@ use super::json::{exact_number, parse_json, value};
 use crate::value::{CallError, Value};
 
 /// The maximum length of a path, because the parser is recursive.
-const MAX_PATH: usize = 2048;
+const MAX_PATH_BYTES: usize = 2048;
 
 /// `json_path(json, path)`: always returns an array. As in Alloy's dialect, the leading `$` is optional,
 /// names after a dot may contain characters such as dashes, and filters support `=~`.
 pub(super) fn json_path(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [json, path] = arguments.strings()?;
-    if path.len() > MAX_PATH {
-        return Err(bad_argument(1, format!("is longer than {MAX_PATH} bytes")));
+    if path.len() > MAX_PATH_BYTES {
+        return Err(bad_argument(1, format!("is longer than {MAX_PATH_BYTES} bytes")));
     }
     let json = parse_json(&json)?;
     if path.is_empty() {
@@ -75,15 +75,16 @@ fn push_name<'a>(portable: &mut String, dots: &str, rest: &'a str) -> &'a str {
 
 /// Rewrites `@.a =~ /b/` in a filter as `search(@.a, "b")`.
 fn rewrite_regex_filters(filter: &str) -> Cow<'_, str> {
-    let Some((at, _)) = outside_quotes(filter)
-        .find(|(at, _)| filter[*at..].starts_with("=~") || filter[*at..].starts_with("~="))
+    let Some((offset, _)) = outside_quotes(filter)
+        .find(|(offset, _)| filter[*offset..].starts_with("=~") || filter[*offset..].starts_with("~="))
     else {
         return Cow::Borrowed(filter);
     };
-    let (before, after) = (filter[..at].trim_end(), filter[at + 2..].trim_start());
-    let begins =
-        |(at, character): (usize, char)| matches!(character, '(' | '?' | '&' | '|' | '!').then_some(at + 1);
-    let left = outside_quotes(before).filter_map(begins).last().unwrap_or(0);
+    let (before, after) = (filter[..offset].trim_end(), filter[offset + 2..].trim_start());
+    let operand_start = |(offset, character): (usize, char)| {
+        matches!(character, '(' | '?' | '&' | '|' | '!').then_some(offset + 1)
+    };
+    let left = outside_quotes(before).filter_map(operand_start).last().unwrap_or(0);
     let Some((pattern, rest)) = pattern(after) else { return Cow::Borrowed(filter) };
     let pattern = serde_json::Value::from(pattern);
     Cow::Owned(format!(
@@ -99,10 +100,10 @@ fn pattern(text: &str) -> Option<(String, &str)> {
     let quote = text.chars().next().filter(|quote| matches!(quote, '/' | '"' | '\''))?;
     let mut pattern = String::new();
     let mut escaped = false;
-    for (at, character) in text.char_indices().skip(1) {
+    for (offset, character) in text.char_indices().skip(1) {
         match character {
             '\\' if !escaped => escaped = true,
-            end if end == quote && !escaped => return Some((pattern, &text[at + 1..])),
+            end if end == quote && !escaped => return Some((pattern, &text[offset + 1..])),
             other => {
                 // Only the delimiter is unescaped.
                 pattern.push_str(if escaped && other != quote { "\\" } else { "" });

@@ -6,7 +6,7 @@ mod float;
 mod verbs;
 
 use crate::value::Value;
-use directive::{Directive, Operand, Reader};
+use directive::{Directive, DirectiveParser, Operand};
 use verbs::Printer;
 
 /// Whether any part of a value is a secret.
@@ -23,14 +23,14 @@ pub(super) fn contains_secret(value: &Value) -> bool {
 /// Substitutes the arguments for the directives in `format`.
 pub(super) fn sprintf(format: &str, arguments: &[Value]) -> String {
     let mut out = String::new();
-    let mut reader = Reader::new(format, arguments);
+    let mut reader = DirectiveParser::new(format, arguments);
     while let Some((text, directive)) = reader.next_directive() {
         out.push_str(text);
         if let Some(directive) = directive {
             write_directive(&mut out, &directive, arguments);
         }
     }
-    write_surplus(&mut out, reader.surplus());
+    write_extra_arguments(&mut out, reader.extra_arguments());
     out
 }
 
@@ -54,13 +54,13 @@ fn write_directive(out: &mut String, directive: &Directive, arguments: &[Value])
 }
 
 /// Writes the arguments that no directive used.
-fn write_surplus(out: &mut String, surplus: &[Value]) {
-    if surplus.is_empty() {
+fn write_extra_arguments(out: &mut String, extra: &[Value]) {
+    if extra.is_empty() {
         return;
     }
     out.push_str("%!(EXTRA ");
     let plain = Directive::plain('v');
-    for (index, argument) in surplus.iter().enumerate() {
+    for (index, argument) in extra.iter().enumerate() {
         if index > 0 {
             out.push_str(", ");
         }

@@ -11,7 +11,7 @@ pub(super) fn normalize_dates(yaml: &str) -> Cow<'_, str> {
     for event in Parser::new_from_str(yaml) {
         match event {
             Ok((Event::Scalar(value, ScalarStyle::Plain, _, None), span)) => {
-                dates.extend(span.byte_range().zip(full(&value)))
+                dates.extend(span.byte_range().zip(to_rfc3339(&value)))
             }
             // Later documents are ignored, and the caller's parser reports syntax errors.
             Ok((Event::DocumentEnd, _)) | Err(_) => break,
@@ -26,12 +26,12 @@ pub(super) fn normalize_dates(yaml: &str) -> Cow<'_, str> {
 }
 
 /// The formats are those of `parseTimestamp` in `gopkg.in/yaml.v3` (resolve.go).
-fn full(text: &str) -> Option<String> {
+fn to_rfc3339(text: &str) -> Option<String> {
     let (year, rest) = text.split_once('-').filter(|(year, _)| year.len() == 4)?;
     let (month, rest) = rest.split_once('-')?;
     let (day, time) = rest.split_at(rest.find(['T', 't', ' ']).unwrap_or(rest.len()));
-    let (year, month, day) = (number(year, 4)?, number(month, 2)?, number(day, 2)?);
-    if !(1..=12).contains(&month) || !(1..=days(year, month)).contains(&day) {
+    let (year, month, day) = (parse_number(year, 4)?, parse_number(month, 2)?, parse_number(day, 2)?);
+    if !(1..=12).contains(&month) || !(1..=days_in_month(year, month)).contains(&day) {
         return None;
     }
     let time = if time.is_empty() { "00:00:00Z".to_owned() } else { normalize_time(time)? };
@@ -49,13 +49,13 @@ fn normalize_time(text: &str) -> Option<String> {
         None => zone == "Z",
         Some(offset) => offset.is_some_and(|(hours, minutes)| {
             hours.len() == 2
-                && number(hours, 2) < Some(24)
+                && parse_number(hours, 2) < Some(24)
                 && minutes.len() == 2
-                && number(minutes, 2) < Some(60)
+                && parse_number(minutes, 2) < Some(60)
         }),
     };
     let (clock, fraction) = clock.split_once('.').unwrap_or((clock, ""));
-    let parts: Vec<u32> = clock.split(':').map(|part| number(part, 2)).collect::<Option<_>>()?;
+    let parts: Vec<u32> = clock.split(':').map(|part| parse_number(part, 2)).collect::<Option<_>>()?;
     let &[hour, minute, second] = parts.as_slice() else { return None };
     if !is_zone
         || hour > 23
@@ -71,12 +71,13 @@ fn normalize_time(text: &str) -> Option<String> {
     Some(format!("{hour:02}:{minute:02}:{second:02}{dot}{fraction}{zone}"))
 }
 
-fn number(digits: &str, max_digits: usize) -> Option<u32> {
-    let fits = (1..=max_digits).contains(&digits.len()) && digits.bytes().all(|digit| digit.is_ascii_digit());
-    if fits { digits.parse().ok() } else { None }
+fn parse_number(digits: &str, max_digits: usize) -> Option<u32> {
+    let is_valid =
+        (1..=max_digits).contains(&digits.len()) && digits.bytes().all(|digit| digit.is_ascii_digit());
+    if is_valid { digits.parse().ok() } else { None }
 }
 
-const fn days(year: u32, month: u32) -> u32 {
+const fn days_in_month(year: u32, month: u32) -> u32 {
     match month {
         4 | 6 | 9 | 11 => 30,
         2 if year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400)) => 29,
@@ -87,7 +88,7 @@ const fn days(year: u32, month: u32) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use super::{full, normalize_dates};
+    use super::{normalize_dates, to_rfc3339};
 
     #[test]
     fn normalizes_valid_dates_and_rejects_others() {
@@ -97,7 +98,7 @@ mod tests {
             ("2001-12-14t21:59:43.10-05:00", "2001-12-14T21:59:43.1-05:00"),
             ("2024-02-29T00:00:00+00:00", "2024-02-29T00:00:00Z"),
         ] {
-            assert_eq!(full(text).as_deref(), Some(date), "{text}");
+            assert_eq!(to_rfc3339(text).as_deref(), Some(date), "{text}");
         }
         for text in [
             "2001-13-14",
@@ -111,15 +112,15 @@ mod tests {
             "é020-01-01",
             "2020-01-01Té",
         ] {
-            assert_eq!(full(text), None, "{text}");
+            assert_eq!(to_rfc3339(text), None, "{text}");
         }
     }
 
     #[test]
     fn only_unquoted_dates_are_normalized() {
         let yaml = "é: 2020-01-01 # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02]\nc: !!str 2020-01-03\n";
-        let full = "é: 2020-01-01T00:00:00Z # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02T00:00:00Z]\nc: !!str 2020-01-03\n";
-        assert_eq!(normalize_dates(yaml), full);
+        let expected = "é: 2020-01-01T00:00:00Z # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02T00:00:00Z]\nc: !!str 2020-01-03\n";
+        assert_eq!(normalize_dates(yaml), expected);
         assert_eq!(normalize_dates("a: 1\n---\nb: 2020-01-01"), "a: 1\n---\nb: 2020-01-01");
     }
 }

@@ -27,7 +27,7 @@ struct Key<'a> {
 /// replaced with `""` instead. Returns `None` if there is no such entry.
 pub(super) fn resolve(yaml: &str, string_maps: &[&str]) -> Option<String> {
     let mut open = Vec::new();
-    let (mut resolved, mut copied) = (String::new(), 0);
+    let (mut resolved, mut copied_until) = (String::new(), 0);
     for event in Parser::new_from_str(yaml) {
         // The caller reports syntax errors when it parses the result.
         let Ok((event, span)) = event else { break };
@@ -51,11 +51,12 @@ pub(super) fn resolve(yaml: &str, string_maps: &[&str]) -> Option<String> {
             match key.take() {
                 None => *key = Some(node),
                 Some(Key { range: Some(key), .. }) if is_null => {
-                    let edit = edit(yaml, key, *is_string_map).filter(|(range, _)| range.start >= copied);
+                    let edit =
+                        edit(yaml, key, *is_string_map).filter(|(range, _)| range.start >= copied_until);
                     if let Some((range, replacement)) = edit {
-                        resolved.push_str(&yaml[copied..range.start]);
+                        resolved.push_str(&yaml[copied_until..range.start]);
                         resolved.push_str(&replacement);
-                        copied = range.end;
+                        copied_until = range.end;
                     }
                 }
                 Some(key) => starts_string_map = string_maps.contains(&&*key.name),
@@ -69,7 +70,7 @@ pub(super) fn resolve(yaml: &str, string_maps: &[&str]) -> Option<String> {
             _ => {}
         }
     }
-    (copied > 0).then(|| resolved + &yaml[copied..])
+    (copied_until > 0).then(|| resolved + &yaml[copied_until..])
 }
 
 /// The spellings of null. The parser reports a missing value as `~`.
@@ -80,7 +81,10 @@ const NULLS: [&str; 4] = ["~", "null", "Null", "NULL"];
 fn edit(yaml: &str, key: Range<usize>, is_string_map: bool) -> Option<(Range<usize>, String)> {
     let offset = |rest: &str| yaml.len() - rest.len();
     let blank = |range: Range<usize>| -> String {
-        yaml[range].chars().map(|letter| if matches!(letter, '\r' | '\n') { letter } else { ' ' }).collect()
+        yaml[range]
+            .chars()
+            .map(|character| if matches!(character, '\r' | '\n') { character } else { ' ' })
+            .collect()
     };
     let after_colon = yaml.get(key.end..)?.trim_start_matches([' ', '\t']).strip_prefix(':')?;
     // The next key can begin like a null, as `nullable` does.

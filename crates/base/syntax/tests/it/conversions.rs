@@ -41,14 +41,14 @@ fn strings_convert_to_signed_unsigned_and_float() {
     assert_eq!(convert::<f64>("\"1e3\""), Ok(1000.0));
     assert_eq!(convert::<u64>("\"18446744073709551615\""), Ok(u64::MAX));
     for invalid in ["\"-1.5\"", "\"\"", "\"abc\"", "\"+1\"", "\"0x10\"", "\" 1\"", "true", "[1]"] {
-        let got = if invalid.starts_with('"') {
+        let actual_type = if invalid.starts_with('"') {
             "string"
         } else if invalid == "true" {
             "bool"
         } else {
             "array"
         };
-        assert_eq!(convert::<f64>(invalid), Err(format!("should be number, got {got}")), "{invalid}");
+        assert_eq!(convert::<f64>(invalid), Err(format!("should be number, got {actual_type}")), "{invalid}");
     }
 }
 
@@ -320,7 +320,7 @@ impl Capsule for Receiver {
     }
 }
 
-fn capsules(expression: &str) -> Result<Value, syntax::Diagnostics> {
+fn evaluate_with_capsules(expression: &str) -> Result<Value, syntax::Diagnostics> {
     let target = |host: &str| Value::capsule(Target(BTreeMap::from([("host".to_owned(), host.to_owned())])));
     let scope = crate::expressions::scope()
         .with("target", target("a"))
@@ -345,7 +345,7 @@ fn capsules_with_fields_can_be_read_like_objects() {
         ),
         ("encoding.to_json({t = target})", "\"{\\\"t\\\":{\\\"host\\\":\\\"a\\\"}}\""),
     ] {
-        assert_eq!(capsules(expression).unwrap().to_string(), expected, "{expression}");
+        assert_eq!(evaluate_with_capsules(expression).unwrap().to_string(), expected, "{expression}");
     }
     for (expression, expected) in [
         ("target.nope", "field \"nope\" does not exist"),
@@ -362,20 +362,20 @@ fn capsules_with_fields_can_be_read_like_objects() {
         ("receiver < 1", "receiver should be one of [number string] for binop <, got capsule"),
     ] {
         assert_eq!(
-            capsules(expression).unwrap_err().iter().next().unwrap().message,
+            evaluate_with_capsules(expression).unwrap_err().iter().next().unwrap().message,
             expected,
             "{expression}"
         );
     }
-    let map = BTreeMap::<String, String>::from_value(&capsules("target").unwrap()).unwrap();
+    let map = BTreeMap::<String, String>::from_value(&evaluate_with_capsules("target").unwrap()).unwrap();
     assert_eq!(map, BTreeMap::from([("host".to_owned(), "a".to_owned())]));
 }
 
 #[test]
 fn capsule_downcasts_or_fails_with_type_names() {
-    let value = capsules("receiver").unwrap();
-    let back: Arc<Receiver> = capsule_from_value(&value, "Receiver").unwrap();
-    assert!(Value::Capsule(back) == value);
+    let value = evaluate_with_capsules("receiver").unwrap();
+    let receiver: Arc<Receiver> = capsule_from_value(&value, "Receiver").unwrap();
+    assert!(Value::Capsule(receiver) == value);
     let rejected = |value: &Value| capsule_from_value::<Target>(value, "Target").unwrap_err().to_string();
     assert_eq!(rejected(&value), "expected capsule(\"Target\"), got capsule(\"Receiver\")");
     assert_eq!(rejected(&Value::Bool(true)), "expected capsule(\"Target\"), got bool");

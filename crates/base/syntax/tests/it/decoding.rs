@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::blocks::{Arguments, Queue, decode, messages, parsed, scope};
+use crate::blocks::{Arguments, Queue, decode, messages, parse_file, scope};
 use syntax::{Block as _, Sources, Value};
 
 #[test]
@@ -59,7 +59,7 @@ stage.match { }
 
 #[test]
 fn missing_fields_are_reported_last_at_the_header() {
-    let file = parsed("comp.onent \"a\" {\n\tlimit = true\n}");
+    let file = parse_file("comp.onent \"a\" {\n\tlimit = true\n}");
     let block = file.body.blocks().next().unwrap();
     let errors = Arguments::decode_component(block, &scope()).unwrap_err();
     assert_eq!(
@@ -112,7 +112,7 @@ fn value_errors_point_into_literals_with_a_path() {
         #[syntax(required)]
         map: BTreeMap<String, BTreeMap<String, Vec<u64>>>,
     }
-    let decode = |source: &str| Deep::decode(&parsed(source).body, &scope).unwrap_err().to_string();
+    let decode = |source: &str| Deep::decode(&parse_file(source).body, &scope).unwrap_err().to_string();
     assert_eq!(decode("map = key_value"), "f:1:7: key_value.object.field1[0] should be number, got bool");
     assert_eq!(decode("map = {a = key_value}"), "f:1:12: key_value.object should be array, got object");
     assert_eq!(decode("map = {a = ({b = [1, (2), true]})}"), "f:1:27: true should be number, got bool");
@@ -123,14 +123,14 @@ fn value_errors_point_into_literals_with_a_path() {
 fn messages_about_secrets_do_not_quote_them() {
     let errors = decode("url = \"x\"\nheaders = {\"a\" = [\"hunter2\"]}").unwrap_err();
     assert_eq!(messages(&errors), ["f:2:11: headers.a should be secret, got array"]);
-    let file = parsed("url = \"x\"\nheaders = {\"a\" = [\"hunter2\"]}");
+    let file = parse_file("url = \"x\"\nheaders = {\"a\" = [\"hunter2\"]}");
     let errors = syntax::check(Arguments::schema(), &file.body);
     assert_eq!(messages(&errors), ["f:2:11: headers.a should be secret, got array"]);
 }
 
 #[test]
 fn static_check_finds_errors_without_evaluating() {
-    let file = parsed(
+    let file = parse_file(
         r#"
 intervall = "1m"
 interval = "5"
@@ -181,7 +181,7 @@ labels {
 
 #[test]
 fn the_static_check_of_a_component_ignores_its_label() {
-    let file = parsed("comp \"a\" { }");
+    let file = parse_file("comp \"a\" { }");
     let block = file.body.blocks().next().unwrap();
     assert_eq!(messages(&syntax::check_component(Queue::schema(), block)), Vec::<String>::new());
     assert_eq!(

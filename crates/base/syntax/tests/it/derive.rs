@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::blocks::{Arguments, FULL, Queue, Stage, decode, messages, parsed, scope};
+use crate::blocks::{Arguments, FULL, Queue, Stage, decode, messages, parse_file, scope};
 use syntax::{Block as _, Field, FieldKind, Secret, Statement, Value};
 
 #[test]
@@ -174,17 +174,17 @@ fn absent_block_with_required_fields_is_an_error() {
         #[syntax(required)]
         name: String,
     }
-    let errors = Outer::decode(&parsed("").body, &scope()).unwrap_err();
+    let errors = Outer::decode(&parse_file("").body, &scope()).unwrap_err();
     assert_eq!(
         messages(&errors),
         ["f:1:1: missing required block \"inner\"", "f:1:1: missing required block \"list\""]
     );
     assert!(Outer::schema().field("inner").unwrap().required);
-    let outer = Outer::decode(&parsed("inner {\n\tname = \"a\"\n}\nlist { }").body, &scope()).unwrap();
+    let outer = Outer::decode(&parse_file("inner {\n\tname = \"a\"\n}\nlist { }").body, &scope()).unwrap();
     assert_eq!((outer.inner.name.as_str(), outer.list.len(), outer.queue.capacity), ("a", 1, 1));
     assert_eq!(outer.to_body().len(), 2, "the queue has its default");
     let outer =
-        Outer::decode(&parsed("inner {\n\tname = \"a\"\n}\nlist { }\nqueue { }").body, &scope()).unwrap();
+        Outer::decode(&parse_file("inner {\n\tname = \"a\"\n}\nlist { }\nqueue { }").body, &scope()).unwrap();
     assert_eq!(outer.queue.capacity, 10_000, "a present block has its own defaults");
 }
 

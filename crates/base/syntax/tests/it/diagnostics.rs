@@ -55,22 +55,23 @@ fn multiline_span_has_gutter_and_two_marker_rows() {
 
 #[test]
 fn diagnostics_are_separated_by_a_blank_line() {
-    let all: Diagnostics = [diagnostic("t", (1, 1), (1, 2), "one"), diagnostic("u", (1, 1), (1, 2), "two")]
-        .into_iter()
-        .collect();
+    let diagnostics: Diagnostics =
+        [diagnostic("t", (1, 1), (1, 2), "one"), diagnostic("u", (1, 1), (1, 2), "two")]
+            .into_iter()
+            .collect();
     let sources: Sources = [("t", "a"), ("u", "b")].into_iter().collect();
     assert_eq!(
-        all.render(&sources, false),
+        diagnostics.render(&sources, false),
         "Error: t:1:1: one\n\n1 | a\n  | ^\n\nError: u:1:1: two\n\n1 | b\n  | ^\n"
     );
 }
 
 #[test]
 fn excerpt_is_omitted_without_source() {
-    let all = Diagnostics::from(diagnostic("t", (7, 1), (7, 2), "msg").with_help(Some("do this")));
-    assert_eq!(all.render(&Sources::new(), false), "Error: t:7:1: msg\n  help: do this\n");
+    let diagnostics = Diagnostics::from(diagnostic("t", (7, 1), (7, 2), "msg").with_help(Some("do this")));
+    assert_eq!(diagnostics.render(&Sources::new(), false), "Error: t:7:1: msg\n  help: do this\n");
     let other: Sources = [("t", "too\nshort")].into_iter().collect();
-    assert_eq!(all.render(&other, false), "Error: t:7:1: msg\n  help: do this\n");
+    assert_eq!(diagnostics.render(&other, false), "Error: t:7:1: msg\n  help: do this\n");
 }
 
 #[test]
@@ -97,27 +98,27 @@ fn color_highlights_severity_and_message() {
 
 #[test]
 fn list_displays_first_diagnostic_and_remaining_count() {
-    let mut all = Diagnostics::new();
-    assert_eq!(all.to_string(), "no errors");
-    all.push(diagnostic("t", (1, 2), (1, 3), "one"));
-    assert_eq!(all.to_string(), "t:1:2: one");
-    all.push(diagnostic("", (0, 0), (0, 0), "two"));
-    all.push(diagnostic("t", (0, 0), (0, 0), "three"));
-    assert_eq!(all.to_string(), "t:1:2: one (and 2 more diagnostics)");
-    let each: Vec<String> = all.iter().map(ToString::to_string).collect();
-    assert_eq!(each, ["t:1:2: one", "two", "t: three"]);
+    let mut diagnostics = Diagnostics::new();
+    assert_eq!(diagnostics.to_string(), "no errors");
+    diagnostics.push(diagnostic("t", (1, 2), (1, 3), "one"));
+    assert_eq!(diagnostics.to_string(), "t:1:2: one");
+    diagnostics.push(diagnostic("", (0, 0), (0, 0), "two"));
+    diagnostics.push(diagnostic("t", (0, 0), (0, 0), "three"));
+    assert_eq!(diagnostics.to_string(), "t:1:2: one (and 2 more diagnostics)");
+    let messages: Vec<String> = diagnostics.iter().map(ToString::to_string).collect();
+    assert_eq!(messages, ["t:1:2: one", "two", "t: three"]);
 }
 
 #[test]
 fn splits_errors_from_warnings() {
     let file: Arc<str> = "t".into();
     let warning = Diagnostic::warning(&file, Span::default(), "w");
-    let mut all = Diagnostics::from(warning);
-    assert!(!all.has_errors());
-    assert_eq!(all.clone().into_result(5), Ok(5));
-    all.push(diagnostic("t", (1, 1), (1, 1), "e"));
-    assert!(all.clone().into_result(5).is_err());
-    let (errors, warnings) = all.split();
+    let mut diagnostics = Diagnostics::from(warning);
+    assert!(!diagnostics.has_errors());
+    assert_eq!(diagnostics.clone().into_result(5), Ok(5));
+    diagnostics.push(diagnostic("t", (1, 1), (1, 1), "e"));
+    assert!(diagnostics.clone().into_result(5).is_err());
+    let (errors, warnings) = diagnostics.split();
     assert!(errors.iter().all(|d| d.severity == Severity::Error) && errors.len() == 1);
     assert_eq!(warnings.len(), 1);
 }

@@ -191,13 +191,13 @@ fn quoted_keys_are_not_unescaped() {
 
 #[test]
 fn unknown_name_suggests_closest_match() {
-    let failed = crate::expressions::evaluate("constnts.os").unwrap_err();
-    let first = failed.iter().next().unwrap();
+    let errors = crate::expressions::evaluate("constnts.os").unwrap_err();
+    let first = errors.iter().next().unwrap();
     assert_eq!(first.help.as_deref(), Some("did you mean `constants`?"));
-    let failed = crate::expressions::evaluate("string.spilt(\"a\", \"\")").unwrap_err();
-    assert_eq!(failed.iter().next().unwrap().help.as_deref(), Some("did you mean `split`?"));
-    let failed = crate::expressions::evaluate("completely_different").unwrap_err();
-    assert_eq!(failed.iter().next().unwrap().help, None);
+    let errors = crate::expressions::evaluate("string.spilt(\"a\", \"\")").unwrap_err();
+    assert_eq!(errors.iter().next().unwrap().help.as_deref(), Some("did you mean `split`?"));
+    let errors = crate::expressions::evaluate("completely_different").unwrap_err();
+    assert_eq!(errors.iter().next().unwrap().help, None);
 }
 
 #[test]

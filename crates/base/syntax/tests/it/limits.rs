@@ -6,7 +6,7 @@ use syntax::{MAX_SOURCE_BYTES, Scope, StdlibOptions, stdlib};
 
 /// Parses, formats, evaluates, compares and drops `source` at full depth, on a thread with the smallest stack
 /// that the collector uses.
-fn exercise(source: String) -> Vec<String> {
+fn run_all_passes(source: String) -> Vec<String> {
     let run = move || {
         let (file, diagnostics) = syntax::parse("f", &source);
         let scope = stdlib::root(&StdlibOptions::default());
@@ -44,14 +44,14 @@ fn excessive_nesting_is_reported() {
         format!("x = a{}", "()".repeat(deep)),
         format!("x = a{}", "[0]".repeat(deep)),
     ] {
-        let start: String = source.chars().take(30).collect();
-        let errors = exercise(source);
-        assert!(!errors.is_empty(), "{start}");
-        assert!(errors.len() <= 1000, "{start}: {} errors", errors.len());
+        let prefix: String = source.chars().take(30).collect();
+        let errors = run_all_passes(source);
+        assert!(!errors.is_empty(), "{prefix}");
+        assert!(errors.len() <= 1000, "{prefix}: {} errors", errors.len());
         let reported = errors
             .iter()
             .any(|error| error.contains("nested too deeply") || error.contains("expression too long"));
-        assert!(reported, "{start}: {errors:?}");
+        assert!(reported, "{prefix}: {errors:?}");
     }
 }
 
@@ -66,8 +66,8 @@ fn nesting_below_the_limit_is_accepted() {
         format!("x = [{}]", "1, ".repeat(20_000)),
         format!("x = {{{}}}", (0..5_000).map(|n| format!("a{n} = 1, ")).collect::<String>()),
     ] {
-        let start: String = source.chars().take(30).collect();
-        assert_eq!(exercise(source), Vec::<String>::new(), "{start}");
+        let prefix: String = source.chars().take(30).collect();
+        assert_eq!(run_all_passes(source), Vec::<String>::new(), "{prefix}");
     }
 }
 
@@ -78,7 +78,7 @@ fn tree_height_limit_applies_across_brackets() {
     for _ in 0..60 {
         source = format!("({source}{})", " + 1".repeat(400));
     }
-    let errors = exercise(format!("x = {source}"));
+    let errors = run_all_passes(format!("x = {source}"));
     assert!(errors.iter().any(|error| error.contains("expression too long")), "{errors:?}");
 }
 
@@ -188,8 +188,9 @@ fn check_format(source: &str) -> Result<bool, TestCaseError> {
     let Ok(formatted) = syntax::format("f", source) else { return Ok(false) };
     let (file, diagnostics) = syntax::parse("f", &formatted);
     prop_assert!(diagnostics.is_empty(), "{source:?} became {formatted:?}: {diagnostics}");
-    let again = syntax::format("f", &formatted).map_err(|errors| TestCaseError::fail(errors.to_string()))?;
-    prop_assert_eq!(&again, &formatted, "from {:?}", source);
+    let reformatted =
+        syntax::format("f", &formatted).map_err(|errors| TestCaseError::fail(errors.to_string()))?;
+    prop_assert_eq!(&reformatted, &formatted, "from {:?}", source);
     let (original, _) = syntax::parse("f", source);
     prop_assert_eq!(original.comments.len(), file.comments.len(), "comments of {:?}", source);
     prop_assert_eq!(attribute_values(&original), attribute_values(&file), "meaning of {:?}", source);

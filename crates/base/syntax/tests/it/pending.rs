@@ -26,7 +26,7 @@ impl FromValue for TestReceiver {
     fn from_value(value: &Value) -> Result<Self, ValueError> {
         value
             .downcast::<Self>()
-            .map(|wire| (*wire).clone())
+            .map(|receiver| (*receiver).clone())
             .ok_or_else(|| ValueError::mismatch("wire", value))
     }
 
@@ -132,7 +132,7 @@ fn only_exact_names_are_pending() {
 }
 
 /// Builds a scope as the runtime does, with a placeholder for each component's exports.
-fn with_exports() -> Scope {
+fn scope_with_exports() -> Scope {
     #[derive(Block)]
     struct Exports {
         #[syntax(required)]
@@ -156,7 +156,7 @@ struct Typed {
 
 /// Returns an attribute's error message and help.
 fn first_error(body: &str) -> Option<(String, Option<String>)> {
-    let errors = decode_str::<Typed>(body, &with_exports()).map(drop).err()?;
+    let errors = decode_str::<Typed>(body, &scope_with_exports()).map(drop).err()?;
     errors.iter().next().map(|error| (error.message.clone(), error.help.clone()))
 }
 

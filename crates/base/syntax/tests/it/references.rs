@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use syntax::{Object, Scope, Value};
 
-fn found(source: &str) -> Vec<String> {
+fn references_of(source: &str) -> Vec<String> {
     let (file, diagnostics) = syntax::parse("f", source);
     assert!(diagnostics.is_empty(), "{diagnostics}");
     syntax::references_in_body(&file.body)
@@ -15,20 +15,20 @@ fn found(source: &str) -> Vec<String> {
 
 #[test]
 fn reference_chains_end_at_calls_and_indices() {
-    assert_eq!(found("x = a.b.c"), ["1:5 a.b.c"]);
-    assert_eq!(found("x = a.b[0].c"), ["1:5 a.b"]);
-    assert_eq!(found("x = a.b(c.d).e"), ["1:5 a.b", "1:9 c.d"]);
-    assert_eq!(found("x = a[b.c]"), ["1:5 a", "1:7 b.c"]);
-    assert_eq!(found("x = (a.b).c"), ["1:6 a.b"]);
-    assert_eq!(found("x = {a = b, \"c\" = [d.e]}"), ["1:10 b", "1:20 d.e"]);
-    assert_eq!(found("x = -a + !b.c ^ 2"), ["1:6 a", "1:11 b.c"]);
-    assert_eq!(found("x = 1"), Vec::<String>::new());
+    assert_eq!(references_of("x = a.b.c"), ["1:5 a.b.c"]);
+    assert_eq!(references_of("x = a.b[0].c"), ["1:5 a.b"]);
+    assert_eq!(references_of("x = a.b(c.d).e"), ["1:5 a.b", "1:9 c.d"]);
+    assert_eq!(references_of("x = a[b.c]"), ["1:5 a", "1:7 b.c"]);
+    assert_eq!(references_of("x = (a.b).c"), ["1:6 a.b"]);
+    assert_eq!(references_of("x = {a = b, \"c\" = [d.e]}"), ["1:10 b", "1:20 d.e"]);
+    assert_eq!(references_of("x = -a + !b.c ^ 2"), ["1:6 a", "1:11 b.c"]);
+    assert_eq!(references_of("x = 1"), Vec::<String>::new());
 }
 
 #[test]
 fn nested_blocks_are_walked_in_order() {
     assert_eq!(
-        found("a = b\nc {\n\td = e.f\n\tg \"h\" {\n\t\ti = j\n\t}\n}\nk = l"),
+        references_of("a = b\nc {\n\td = e.f\n\tg \"h\" {\n\t\ti = j\n\t}\n}\nk = l"),
         ["1:5 b", "3:6 e.f", "5:7 j", "8:5 l"]
     );
 }
@@ -36,11 +36,11 @@ fn nested_blocks_are_walked_in_order() {
 #[test]
 fn each_segment_has_its_own_span() {
     let (file, _) = syntax::parse("f", "x = prometheus . scrape\n.y");
-    let errors = syntax::references_in_body(&file.body);
+    let references = syntax::references_in_body(&file.body);
     let spans: Vec<String> =
-        errors[0].path.iter().map(|(name, span)| format!("{name} {}-{}", span.start, span.end)).collect();
+        references[0].path.iter().map(|(name, span)| format!("{name} {}-{}", span.start, span.end)).collect();
     assert_eq!(spans, ["prometheus 1:5-1:15", "scrape 1:18-1:24"]);
-    assert_eq!(&*errors[0].file, "f");
+    assert_eq!(&*references[0].file, "f");
 }
 
 #[test]

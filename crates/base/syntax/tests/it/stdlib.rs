@@ -353,9 +353,9 @@ fn deprecated_names_work_and_warn() {
         ("trim_suffix(\"a\", \"a\")", "trim_suffix", "string.trim_suffix"),
         ("trim_space(\"a\")", "trim_space", "string.trim_space"),
     ] {
-        let found = warnings(expression);
-        assert_eq!(found.len(), 1, "{expression}");
-        let warning = found.iter().next().unwrap();
+        let diagnostics = warnings(expression);
+        assert_eq!(diagnostics.len(), 1, "{expression}");
+        let warning = diagnostics.iter().next().unwrap();
         assert_eq!(warning.severity, Severity::Warning);
         assert_eq!(warning.message, format!("{old:?} is deprecated; use {new:?} instead"));
         assert!(stdlib::is_name(old));
@@ -386,15 +386,15 @@ fn experimental_functions_are_gated_at_load_and_at_call() {
                    allowed stability level \"generally-available\". Use --stability.level command-line flag to enable \
                    \"experimental\" features";
     let scope = stdlib::root(&StdlibOptions::default());
-    let failed = evaluate_in("array.group_by([], \"a\", true)", &scope).unwrap_err();
-    assert_eq!(failed.iter().next().unwrap().message, format!("array.group_by {message}"));
+    let errors = evaluate_in("array.group_by([], \"a\", true)", &scope).unwrap_err();
+    assert_eq!(errors.iter().next().unwrap().message, format!("array.group_by {message}"));
 
     let (file, _) = syntax::parse("", "x = array.group_by([], \"a\", true)\ny = array.concat([])");
-    let gates: Vec<Option<String>> = syntax::references_in_body(&file.body)
+    let stability_errors: Vec<Option<String>> = syntax::references_in_body(&file.body)
         .iter()
         .map(|reference| stdlib::stability_error(reference, Stability::GenerallyAvailable))
         .collect();
-    assert_eq!(gates, [Some(message.to_owned()), None]);
-    let found = syntax::references_in_body(&file.body);
-    assert_eq!(stdlib::stability_error(&found[0], Stability::Experimental), None);
+    assert_eq!(stability_errors, [Some(message.to_owned()), None]);
+    let references = syntax::references_in_body(&file.body);
+    assert_eq!(stdlib::stability_error(&references[0], Stability::Experimental), None);
 }

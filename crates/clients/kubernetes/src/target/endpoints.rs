@@ -45,7 +45,7 @@ impl Source for Endpoints {
 
     fn targets(&self, related: &Related) -> Vec<Labels> {
         let common = common_labels("endpoints", self, related);
-        let mut collector = ServiceTargets::new(&common);
+        let mut service_targets = ServiceTargets::new(&common);
         let mut index = 0;
         for subset in &self.subsets {
             for (address, is_ready) in subset.all_addresses() {
@@ -53,17 +53,17 @@ impl Source for Endpoints {
                 let node = related.nodes.get(index).cloned().flatten();
                 index += 1;
                 for port in &subset.ports {
-                    let mut labels = collector.start(pod.as_ref());
+                    let mut labels = service_targets.base_labels(pod.as_ref());
                     address.add_to(&mut labels, port, is_ready);
                     if let Some(node) = &node {
                         let mut extra = LabelList::default();
                         extra.add_meta("node", node.meta()).apply_to(&mut labels);
                     }
-                    collector.add(labels, pod.as_ref(), Some(port.port), Some(&port.protocol));
+                    service_targets.add(labels, pod.as_ref(), Some(port.port), Some(&port.protocol));
                 }
             }
         }
-        collector.finish()
+        service_targets.finish()
     }
 }
 
@@ -127,7 +127,7 @@ impl<'a> ServiceTargets<'a> {
     }
 
     /// Returns the base labels of a target, without those of its address and port.
-    pub fn start(&self, pod: Option<&Arc<Pod>>) -> LabelsBuilder {
+    pub fn base_labels(&self, pod: Option<&Arc<Pod>>) -> LabelsBuilder {
         let mut labels = pod.map(|pod| pod.labels().to_builder()).unwrap_or_default();
         self.common.apply_to(&mut labels);
         labels
@@ -167,7 +167,7 @@ impl<'a> ServiceTargets<'a> {
             }
             for (container, is_init) in pod.containers() {
                 for port in container.ports.iter().filter(|port| !ports.contains(&port.container_port)) {
-                    let mut labels = self.start(Some(&pod));
+                    let mut labels = self.base_labels(Some(&pod));
                     labels.set(ADDRESS, &host_port(&pod.status.pod_ip, port.container_port));
                     add_container(&mut labels, container, is_init);
                     add_port(&mut labels, port, &port.protocol);

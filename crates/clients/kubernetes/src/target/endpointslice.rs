@@ -34,12 +34,13 @@ impl Source for EndpointSlice {
     }
 
     fn targets(&self, related: &Related) -> Vec<Labels> {
-        if related.service.as_ref().is_some_and(|service| service.is_second_family(&self.address_type)) {
+        if related.service.as_ref().is_some_and(|service| service.is_secondary_ip_family(&self.address_type))
+        {
             return Vec::new();
         }
         let mut common = common_labels("endpointslice", self, related);
         common.add("__meta_kubernetes_endpointslice_address_type", &*self.address_type);
-        let mut collector = ServiceTargets::new(&common);
+        let mut service_targets = ServiceTargets::new(&common);
         for (index, endpoint) in self.endpoints.iter().enumerate() {
             let pod = related.pods.get(index).cloned().flatten();
             let mut endpoint_labels = endpoint.labels();
@@ -48,14 +49,14 @@ impl Source for EndpointSlice {
             }
             for port in &self.ports {
                 for address in &endpoint.addresses {
-                    let mut labels = collector.start(pod.as_ref());
+                    let mut labels = service_targets.base_labels(pod.as_ref());
                     endpoint_labels.apply_to(&mut labels);
                     port.add_to(&mut labels, address);
-                    collector.add(labels, pod.as_ref(), port.port, None);
+                    service_targets.add(labels, pod.as_ref(), port.port, None);
                 }
             }
         }
-        collector.finish()
+        service_targets.finish()
     }
 }
 

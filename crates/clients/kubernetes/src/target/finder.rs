@@ -113,8 +113,9 @@ impl<S: Source> Finder<S> {
     /// Starts or joins the watches. Must be called inside a runtime.
     #[must_use]
     pub fn new(access: &Access, selection: &Selection) -> Self {
-        let all = [String::new()];
-        let namespaces = if selection.namespaces.is_empty() { &all[..] } else { &selection.namespaces };
+        let all_namespaces = [String::new()];
+        let namespaces =
+            if selection.namespaces.is_empty() { &all_namespaces[..] } else { &selection.namespaces };
         let scope = |namespace: &String| NamespaceViews {
             objects: selection.view(access, namespace),
             pods: selection.pods_and_services.then(|| selection.view(access, namespace)),
@@ -147,9 +148,9 @@ impl<S: Source> FindTargets for Finder<S> {
         if cluster_wide.contains(&Some(false)) {
             return false;
         }
-        let (scopes, others): (Vec<&NamespaceViews<S>>, Vec<_>) =
+        let (scopes, incomplete): (Vec<&NamespaceViews<S>>, Vec<_>) =
             self.scopes.iter().partition(|scope| scope.is_complete());
-        if scopes.is_empty() || !others.into_iter().all(NamespaceViews::is_forbidden) {
+        if scopes.is_empty() || !incomplete.into_iter().all(NamespaceViews::is_forbidden) {
             return false;
         }
         let lookup = ObjectLookup {
@@ -158,8 +159,8 @@ impl<S: Source> FindTargets for Finder<S> {
             nodes: self.nodes.as_ref().map(View::objects),
             namespaces: self.namespaces.as_ref().map(View::objects),
         };
-        let all: Vec<_> = scopes.iter().map(|scope| scope.objects.objects()).collect();
-        let objects_by_key = all.iter().flat_map(|objects| objects.iter());
+        let snapshots: Vec<_> = scopes.iter().map(|scope| scope.objects.objects()).collect();
+        let objects_by_key = snapshots.iter().flat_map(|objects| objects.iter());
         let cached = objects_by_key
             .map(|(key, object)| (key.into(), self.targets_for(key, object, &lookup)))
             .collect();
@@ -182,15 +183,15 @@ impl<S: Source> FindTargets for Finder<S> {
     }
 
     fn watches(&mut self) -> Vec<&mut dyn AnyView> {
-        let mut all: Vec<&mut dyn AnyView> = Vec::new();
+        let mut views: Vec<&mut dyn AnyView> = Vec::new();
         for NamespaceViews { objects, pods, services } in &mut self.scopes {
-            all.push(objects);
-            all.extend(pods.as_mut().map(|view| view as &mut dyn AnyView));
-            all.extend(services.as_mut().map(|view| view as &mut dyn AnyView));
+            views.push(objects);
+            views.extend(pods.as_mut().map(|view| view as &mut dyn AnyView));
+            views.extend(services.as_mut().map(|view| view as &mut dyn AnyView));
         }
-        all.extend(self.nodes.as_mut().map(|view| view as &mut dyn AnyView));
-        all.extend(self.namespaces.as_mut().map(|view| view as &mut dyn AnyView));
-        all
+        views.extend(self.nodes.as_mut().map(|view| view as &mut dyn AnyView));
+        views.extend(self.namespaces.as_mut().map(|view| view as &mut dyn AnyView));
+        views
     }
 }
 

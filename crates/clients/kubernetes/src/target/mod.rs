@@ -102,16 +102,17 @@ impl Related {
 
     /// Returns whether both refer to identical objects.
     fn is_identical(&self, other: &Self) -> bool {
-        fn same<O>(one: &Option<Arc<O>>, other: &Option<Arc<O>>) -> bool {
-            one.as_ref().map(Arc::as_ptr) == other.as_ref().map(Arc::as_ptr)
+        fn is_same_object<O>(left: &Option<Arc<O>>, other: &Option<Arc<O>>) -> bool {
+            left.as_ref().map(Arc::as_ptr) == other.as_ref().map(Arc::as_ptr)
         }
-        fn all_same<O>(one: &[Option<Arc<O>>], other: &[Option<Arc<O>>]) -> bool {
-            one.len() == other.len() && one.iter().zip(other).all(|(one, other)| same(one, other))
+        fn are_same_objects<O>(left: &[Option<Arc<O>>], other: &[Option<Arc<O>>]) -> bool {
+            left.len() == other.len()
+                && left.iter().zip(other).all(|(left, other)| is_same_object(left, other))
         }
-        same(&self.namespace, &other.namespace)
-            && same(&self.service, &other.service)
-            && all_same(&self.pods, &other.pods)
-            && all_same(&self.nodes, &other.nodes)
+        is_same_object(&self.namespace, &other.namespace)
+            && is_same_object(&self.service, &other.service)
+            && are_same_objects(&self.pods, &other.pods)
+            && are_same_objects(&self.nodes, &other.nodes)
     }
 }
 

@@ -6,7 +6,7 @@ use super::{ADDRESS, LabelList, ObjectLookup, Related, Source, host_port, saniti
 use crate::object::Node;
 
 /// The address types in order of preference.
-const PREFERRED: [&str; 6] =
+const ADDRESS_TYPE_PREFERENCE: [&str; 6] =
     ["InternalIP", "InternalDNS", "ExternalIP", "ExternalDNS", "LegacyHostIP", "Hostname"];
 
 impl Source for Node {
@@ -16,8 +16,10 @@ impl Source for Node {
 
     fn targets(&self, _: &Related) -> Vec<Labels> {
         let addresses = &self.status.addresses;
-        let first = |kind: &str| addresses.iter().find(|address| &*address.kind == kind);
-        let Some(address) = PREFERRED.iter().find_map(|kind| first(kind)) else { return Vec::new() };
+        let first_of_type = |kind: &str| addresses.iter().find(|address| &*address.kind == kind);
+        let Some(address) = ADDRESS_TYPE_PREFERENCE.iter().find_map(|kind| first_of_type(kind)) else {
+            return Vec::new();
+        };
         let mut labels = LabelList::default();
         labels.add("__meta_kubernetes_node_provider_id", &*self.spec.provider_id);
         for condition in &self.status.conditions {

@@ -50,8 +50,8 @@ impl Service {
     }
 
     /// Returns whether a slice repeats the service's pods in its secondary IP family (prometheus #17193).
-    pub(super) fn is_second_family(&self, address_type: &str) -> bool {
-        let is_dual = matches!(&*self.spec.ip_family_policy, "PreferDualStack" | "RequireDualStack");
-        is_dual && self.spec.ip_families.first().is_some_and(|first| &**first != address_type)
+    pub(super) fn is_secondary_ip_family(&self, address_type: &str) -> bool {
+        let is_dual_stack = matches!(&*self.spec.ip_family_policy, "PreferDualStack" | "RequireDualStack");
+        is_dual_stack && self.spec.ip_families.first().is_some_and(|first| &**first != address_type)
     }
 }

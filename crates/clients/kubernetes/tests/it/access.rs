@@ -36,12 +36,14 @@ async fn token_file_is_reread_and_rbac_applies() {
     let view = |namespace: &str| {
         Watches::shared().view::<Pod>(&access, Query { namespace: namespace.to_owned(), ..Query::default() })
     };
-    let (allowed, all) = (view("a"), view(""));
+    let (allowed, all_namespaces) = (view("a"), view(""));
     until("the list of the allowed namespace", || allowed.is_complete()).await;
-    until("an authorization error", || all.last_error().is_some()).await;
-    let (_, error) = all.last_error().unwrap();
+    until("an authorization error", || all_namespaces.last_error().is_some()).await;
+    let (_, error) = all_namespaces.last_error().unwrap();
     assert_eq!(error.status, Some(403));
-    assert!(error.message.contains("system:serviceaccount:monitoring:collector") && !all.is_complete());
+    assert!(
+        error.message.contains("system:serviceaccount:monitoring:collector") && !all_namespaces.is_complete()
+    );
 
     server.revoke("first");
     server.allow("second!", "monitoring", "collector");
@@ -60,15 +62,15 @@ async fn credential_plugin_reruns_when_token_expires() {
     server.allow("t1", "monitoring", "collector");
     allow_pods(&server);
     let dir = tempfile::tempdir().unwrap();
-    let program = dir.path().join("who");
+    let plugin_path = dir.path().join("who");
     // Counts how often it was run.
     std::fs::write(
-        &program,
+        &plugin_path,
         "#!/bin/sh\nread n 2>/dev/null < \"$COUNT\" || n=0\nn=$((n+1)); echo $n > \"$COUNT\"\n\
          echo '{\"kind\":\"ExecCredential\",\"status\":{\"token\":\"t'$n'\",\"expirationTimestamp\":\"2020-01-01T00:00:00Z\"}}'\n",
     )
     .unwrap();
-    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
+    std::fs::set_permissions(&plugin_path, std::fs::Permissions::from_mode(0o755)).unwrap();
     let config = dir.path().join("config");
     let text = format!(
         "current-context: x\ncontexts: [{{name: x, context: {{cluster: c, user: u}}}}]\n\
@@ -95,13 +97,13 @@ async fn plugin_receives_cluster_info_and_user_can_impersonate() {
 
     let server = ApiServer::start().await;
     let dir = tempfile::tempdir().unwrap();
-    let (program, info_file) = (dir.path().join("who"), dir.path().join("exec-info"));
+    let (plugin_path, info_file) = (dir.path().join("who"), dir.path().join("exec-info"));
     let script = format!(
         "#!/bin/sh\necho \"$KUBERNETES_EXEC_INFO\" > {}\necho '{{\"status\":{{\"token\":\"t\"}}}}'\n",
         info_file.display()
     );
-    std::fs::write(&program, script).unwrap();
-    std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
+    std::fs::write(&plugin_path, script).unwrap();
+    std::fs::set_permissions(&plugin_path, std::fs::Permissions::from_mode(0o755)).unwrap();
     let extension = "{name: client.authentication.k8s.io/exec, extension: {garden: {name: g}}}";
     let config = dir.path().join("config");
     let text = format!(
@@ -126,16 +128,16 @@ async fn plugin_receives_cluster_info_and_user_can_impersonate() {
 #[tokio::test]
 async fn reports_invalid_kubeconfig() {
     let dir = tempfile::tempdir().unwrap();
-    for (text, part) in [
+    for (text, expected) in [
         ("hunter2: [", "invalid kubeconfig (line 1)"),
         ("{}", "the context named by current-context was not found"),
     ] {
-        let path = dir.path().join(part.len().to_string());
+        let path = dir.path().join(expected.len().to_string());
         std::fs::write(&path, text).unwrap();
         let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(path.clone()), Query::default());
         until("a watch error", || view.last_error().is_some()).await;
         let message = view.last_error().unwrap().1.message;
-        assert!(message.contains(part) && message.contains(&path.display().to_string()), "{message}");
+        assert!(message.contains(expected) && message.contains(&path.display().to_string()), "{message}");
         assert!(!message.contains("hunter2"));
     }
 }

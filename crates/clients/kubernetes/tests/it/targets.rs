@@ -35,7 +35,7 @@ fn adjust_for_newer_prometheus(mut target: Target) -> Option<Target> {
     (target.get("__meta_kubernetes_endpointslice_name").is_none_or(|name| name != "dual-6")).then_some(target)
 }
 
-async fn compare<S: Source>(server: &ApiServer, role: &str) {
+async fn assert_targets_match_prometheus<S: Source>(server: &ApiServer, role: &str) {
     let expected: BTreeMap<String, Vec<Target>> =
         serde_json::from_str(include_str!("../data/targets.json")).unwrap();
     for (name, has_metadata) in [(role.to_owned(), false), (format!("{role} with metadata"), true)] {
@@ -61,10 +61,10 @@ async fn target_labels_match_prometheus() {
     let server = ApiServer::start().await;
     let objects: Vec<Value> = serde_saphyr::from_str(include_str!("../data/objects.yaml")).unwrap();
     objects.into_iter().for_each(|object| server.apply(object));
-    compare::<Node>(&server, "node").await;
-    compare::<Pod>(&server, "pod").await;
-    compare::<Service>(&server, "service").await;
-    compare::<Endpoints>(&server, "endpoints").await;
-    compare::<EndpointSlice>(&server, "endpointslice").await;
-    compare::<Ingress>(&server, "ingress").await;
+    assert_targets_match_prometheus::<Node>(&server, "node").await;
+    assert_targets_match_prometheus::<Pod>(&server, "pod").await;
+    assert_targets_match_prometheus::<Service>(&server, "service").await;
+    assert_targets_match_prometheus::<Endpoints>(&server, "endpoints").await;
+    assert_targets_match_prometheus::<EndpointSlice>(&server, "endpointslice").await;
+    assert_targets_match_prometheus::<Ingress>(&server, "ingress").await;
 }

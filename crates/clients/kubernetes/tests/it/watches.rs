@@ -20,7 +20,7 @@ fn pods_in(view: &View<Pod>) -> BTreeMap<String, String> {
     view.objects().iter().map(|(key, pod)| (key.to_string(), text(&pod))).collect()
 }
 
-fn set(pods: &[(&str, &str)]) -> BTreeMap<String, String> {
+fn pod_set(pods: &[(&str, &str)]) -> BTreeMap<String, String> {
     pods.iter().map(|(name, label)| (format!("a/{name}"), (*label).to_owned())).collect()
 }
 
@@ -37,12 +37,12 @@ async fn view_tracks_creation_update_and_deletion() {
     server.apply(pod("p", "1"));
     let mut view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
-    assert_eq!(pods_in(&view), set(&[("p", "1")]));
+    assert_eq!(pods_in(&view), pod_set(&[("p", "1")]));
     server.apply(pod("q", "2"));
     server.apply(pod("p", "3"));
-    until("changes", || pods_in(&view) == set(&[("p", "3"), ("q", "2")])).await;
+    until("changes", || pods_in(&view) == pod_set(&[("p", "3"), ("q", "2")])).await;
     server.delete("pods", "a", "p");
-    until("the deletion", || pods_in(&view) == set(&[("q", "2")])).await;
+    until("the deletion", || pods_in(&view) == pod_set(&[("q", "2")])).await;
     let status = kubernetes::AnyView::take_status(&mut view);
     assert_eq!(
         (status.events.added, status.events.updated, status.events.deleted, status.objects),
@@ -78,27 +78,27 @@ async fn interrupted_watch_resumes_from_last_version() {
         server.disconnect();
         let label = round.to_string();
         server.apply(pod("p", &label));
-        until("the change", || pods_in(&view) == set(&[("p", &label)])).await;
+        until("the change", || pods_in(&view) == pod_set(&[("p", &label)])).await;
     }
     assert_eq!(request_counts(&server).0, 1, "the objects were listed once");
 }
 
 #[tokio::test]
 async fn expired_version_relists_and_keeps_old_objects_meanwhile() {
-    for is_status in [true, false] {
+    for as_http_status in [true, false] {
         let server = ApiServer::start().await;
         server.apply(pod("p", "1"));
         server.apply(pod("q", "1"));
         let view = view::<Pod>(&server);
         until("the initial list", || view.is_complete()).await;
-        server.faults(|faults| (faults.is_down, faults.expired_as_http_status) = (true, is_status));
+        server.faults(|faults| (faults.is_down, faults.expired_as_http_status) = (true, as_http_status));
         server.delete("pods", "a", "p");
         server.compact();
         tokio::time::sleep(Duration::from_millis(50)).await;
         assert_eq!(pods_in(&view).len(), 2);
         let unchanged = view.objects().get("a/q").unwrap();
         server.faults(|faults| faults.is_down = false);
-        until("the relist", || pods_in(&view) == set(&[("q", "1")])).await;
+        until("the relist", || pods_in(&view) == pod_set(&[("q", "1")])).await;
         assert!(
             std::sync::Arc::ptr_eq(&unchanged, &view.objects().get("a/q").unwrap()),
             "an unchanged object is reused"
@@ -150,7 +150,7 @@ async fn invalid_object_does_not_affect_others() {
     server.apply(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bare", "namespace": "a", "labels": null}, "spec": null}));
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
-    assert_eq!(pods_in(&view), set(&[("bare", ""), ("p", "1")]));
+    assert_eq!(pods_in(&view), pod_set(&[("bare", ""), ("p", "1")]));
 }
 
 #[tokio::test]
@@ -179,7 +179,7 @@ async fn deletion_during_initial_list_is_applied() {
     server.delete("pods", "a", "p");
     server.apply(pod("q", "2"));
     until("the initial list", || view.is_complete()).await;
-    assert_eq!(pods_in(&view), set(&[("q", "2")]));
+    assert_eq!(pods_in(&view), pod_set(&[("q", "2")]));
 }
 
 #[tokio::test]
@@ -190,7 +190,7 @@ async fn incomplete_streaming_list_falls_back_to_pagination() {
     let view = view::<Pod>(&server);
     until("the initial list", || view.is_complete()).await;
     server.apply(pod("p", "2"));
-    until("a change", || pods_in(&view) == set(&[("p", "2")])).await;
+    until("a change", || pods_in(&view) == pod_set(&[("p", "2")])).await;
 }
 
 #[tokio::test]
@@ -203,7 +203,7 @@ async fn error_event_triggers_relist() {
     server.faults(|faults| faults.error_event = Some(error));
     server.disconnect();
     server.apply(pod("p", "2"));
-    until("the relist", || pods_in(&view) == set(&[("p", "2")])).await;
+    until("the relist", || pods_in(&view) == pod_set(&[("p", "2")])).await;
 }
 
 #[tokio::test]
@@ -219,7 +219,7 @@ async fn gateway_timeout_does_not_trigger_relist() {
     until("a watch error", || view.last_error().is_some()).await;
     server.faults(|faults| faults.error_for_path = None);
     server.apply(pod("p", "2"));
-    until("the change", || pods_in(&view) == set(&[("p", "2")])).await;
+    until("the change", || pods_in(&view) == pod_set(&[("p", "2")])).await;
     assert_eq!(request_counts(&server).0, 1, "the objects were listed once");
 }
 
@@ -233,9 +233,9 @@ async fn unparsable_object_can_be_deleted() {
     invalid["spec"] = json!({"containers": "none"});
     server.apply(invalid);
     server.apply(pod("q", "1"));
-    until("another change", || pods_in(&view) == set(&[("p", "1"), ("q", "1")])).await;
+    until("another change", || pods_in(&view) == pod_set(&[("p", "1"), ("q", "1")])).await;
     server.delete("pods", "a", "p");
-    until("the deletion", || pods_in(&view) == set(&[("q", "1")])).await;
+    until("the deletion", || pods_in(&view) == pod_set(&[("q", "1")])).await;
 }
 
 #[tokio::test]
@@ -260,7 +260,7 @@ async fn invalid_selector_does_not_affect_other_watches() {
 #[tokio::test]
 async fn view_converges_after_random_events_and_faults() {
     let run_schedule = |seed: u64| async move {
-        let mut random = StdRng::seed_from_u64(seed);
+        let mut rng = StdRng::seed_from_u64(seed);
         let server = ApiServer::start().await;
         server.faults(|faults| {
             faults.has_watch_list = !seed.is_multiple_of(3);
@@ -270,8 +270,8 @@ async fn view_converges_after_random_events_and_faults() {
         let view = view::<Pod>(&server);
         let mut expected = BTreeMap::new();
         for step in 0..60 {
-            let name = format!("p{}", random.random_range(0..8));
-            match random.random_range(0..12) {
+            let name = format!("p{}", rng.random_range(0..8));
+            match rng.random_range(0..12) {
                 0 => server.disconnect(),
                 1 => server.compact(),
                 2 => server.faults(|faults| faults.is_down = !faults.is_down),
@@ -281,7 +281,7 @@ async fn view_converges_after_random_events_and_faults() {
                     expected.insert(format!("a/{name}"), step.to_string());
                 }
             }
-            tokio::time::sleep(Duration::from_millis(random.random_range(0..5))).await;
+            tokio::time::sleep(Duration::from_millis(rng.random_range(0..5))).await;
         }
         server.faults(|faults| faults.is_down = false);
         until(&format!("convergence with seed {seed}"), || view.is_complete() && pods_in(&view) == expected)
@@ -290,10 +290,12 @@ async fn view_converges_after_random_events_and_faults() {
     futures_util::future::join_all((0..24).map(run_schedule)).await;
 }
 
-/// Responds to a streaming list with `streamed`, to a list request with one pod, and ends other watches.
-async fn server_with_streaming_list(streamed: (u16, String)) -> (Server, View<Pod>) {
+/// Responds to a streaming list with `stream_response`, to a list request with one pod, and ends other watches.
+async fn server_with_streaming_list(stream_response: (u16, String)) -> (Server, View<Pod>) {
     let server = Server::start(move |request| match request.uri().query().unwrap_or_default() {
-        query if query.contains("sendInitialEvents") => build_response(streamed.0, streamed.1.clone()),
+        query if query.contains("sendInitialEvents") => {
+            build_response(stream_response.0, stream_response.1.clone())
+        }
         query if query.contains("watch=") => build_response(200, ""),
         _ => build_response(
             200,
@@ -313,10 +315,14 @@ fn error_event(code: u16, message: &str) -> (u16, String) {
 #[tokio::test]
 async fn failed_streaming_list_falls_back_without_reporting_failure() {
     let old_etcd = error_event(500, "the required storage feature RequestWatchProgress is disabled");
-    for streamed in [old_etcd, (500, String::new()), (405, String::new()), (200, String::new())] {
-        let (_server, mut view) = server_with_streaming_list(streamed.clone()).await;
+    for stream_response in [old_etcd, (500, String::new()), (405, String::new()), (200, String::new())] {
+        let (_server, mut view) = server_with_streaming_list(stream_response.clone()).await;
         until("the initial list", || view.is_complete() || view.last_error().is_some()).await;
-        assert_eq!((view.take_status().failures, pods_in(&view)), (0, set(&[("p", "1")])), "{streamed:?}");
+        assert_eq!(
+            (view.take_status().failures, pods_in(&view)),
+            (0, pod_set(&[("p", "1")])),
+            "{stream_response:?}"
+        );
     }
 }
 

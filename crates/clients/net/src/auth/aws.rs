@@ -128,13 +128,13 @@ impl Signer {
         let region = self.chain.region()?;
         let keys = self.keys.get(|_| true, || self.chain.keys()).await?;
         let scope = Scope { region: &region, service: &self.service, time: Timestamp::now() };
-        sign(request, &bytes_of(body).await, &keys, &scope)
+        sign(request, &body_bytes(body).await, &keys, &scope)
             .map_err(|cause| credentials_error(ERROR_PREFIX, cause))
     }
 }
 
 /// Returns the bytes of an in-memory body. This never waits.
-async fn bytes_of(body: &Full<Bytes>) -> Bytes {
+async fn body_bytes(body: &Full<Bytes>) -> Bytes {
     let Ok(collected) = body.clone().collect().await;
     collected.to_bytes()
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use http::HeaderValue;
 use syntax::Secret;
 
-use crate::auth::credentials::without_line_end;
-use crate::auth::token::{self, Token, credentials_error, form, send_request};
+use crate::auth::credentials::trim_if_newline_terminated;
+use crate::auth::token::{self, Token, credentials_error, form_request, send_request};
 use crate::client::lease::{Lease, LeaseCache};
 use crate::client::{Client, ClientOptions};
 use crate::config::{AzureAdConfig, AzureCloud, HttpClientConfig, ProxyConfig, WorkloadIdentity};
@@ -99,7 +99,7 @@ impl AzureTokens {
                 .application_token(
                     &oauth.tenant_id,
                     &oauth.client_id,
-                    ClientCredential::Secret(without_line_end(&oauth.client_secret)),
+                    ClientCredential::Secret(trim_if_newline_terminated(&oauth.client_secret)),
                 )
                 .await;
         }
@@ -153,7 +153,7 @@ impl AzureTokens {
             ClientCredential::TokenFile(_) => fields
                 .extend([("client_assertion_type", ASSERTION_TYPE), ("client_assertion", value.expose())]),
         }
-        send_request(&self.client, ERROR_PREFIX, form(ERROR_PREFIX, &url, &fields)?).await?.token()
+        send_request(&self.client, ERROR_PREFIX, form_request(ERROR_PREFIX, &url, &fields)?).await?.token()
     }
 }
 
@@ -182,7 +182,7 @@ const fn scope(cloud: AzureCloud) -> &'static str {
 }
 
 /// Kept short, because a metadata service responds immediately or not at all.
-const MACHINE_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const METADATA_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests;

@@ -31,7 +31,7 @@ impl SecretSource {
     /// Creates the source. `argument` is the name of the file argument, for error messages.
     pub(crate) fn new(inline: &Secret, argument: &'static str, file: &str) -> Self {
         if file.is_empty() {
-            Self::Inline(without_line_end(inline))
+            Self::Inline(trim_if_newline_terminated(inline))
         } else {
             Self::File(argument, SecretFile::new(file))
         }
@@ -50,7 +50,7 @@ impl SecretSource {
 /// Trims a secret that ends in a line break, since it is presumably file content, such as from `local.file`.
 /// Any other secret is used exactly as written, including spaces.
 #[must_use]
-pub fn without_line_end(secret: &Secret) -> Secret {
+pub fn trim_if_newline_terminated(secret: &Secret) -> Secret {
     let text = secret.expose();
     if text.ends_with(['\n', '\r']) { Secret::new(text.trim()) } else { secret.clone() }
 }
@@ -126,7 +126,7 @@ impl Credentials {
             Self::None => return Ok(()),
             Self::Cloud(cloud) => return cloud.authorize(request, body).await,
             _ if request.headers.contains_key(AUTHORIZATION) => return Ok(()),
-            Self::Basic { username, password } => basic(username, password.secret()?.expose()),
+            Self::Basic { username, password } => basic_auth_header(username, password.secret()?.expose()),
             Self::Scheme { scheme, secret } => {
                 let secret = secret.secret()?;
                 // `Bearer` without a token is malformed (RFC 6750, 2.1). Any other `type` may itself be the
@@ -151,7 +151,7 @@ impl Credentials {
 }
 
 /// Builds a basic authentication header.
-pub(crate) fn basic(username: &str, password: &str) -> HeaderValue {
+pub(crate) fn basic_auth_header(username: &str, password: &str) -> HeaderValue {
     let encoded = format!("Basic {}", STANDARD.encode(format!("{username}:{password}")));
     // Base64 is always a valid header value, so the fallback is unreachable.
     sensitive(&encoded).unwrap_or_else(|| HeaderValue::from_static("Basic"))

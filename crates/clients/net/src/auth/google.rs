@@ -17,7 +17,7 @@ use http_body_util::Full;
 use serde_json::Value;
 
 use crate::auth::aws::MetadataClient;
-use crate::auth::token::{self, Token, credentials_error, form, send_request};
+use crate::auth::token::{self, Token, credentials_error, form_request, send_request};
 use crate::client::lease::{Lease, LeaseCache};
 use crate::client::{Client, ClientOptions};
 use crate::config::{GoogleIamConfig, HttpClientConfig, ProxyConfig};
@@ -31,7 +31,7 @@ const ERROR_PREFIX: &str = "google_iam";
 const PLATFORM_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 /// The token URL to use if the credentials file has none.
 const TOKEN_URL: &str = "https://oauth2.googleapis.com/token";
-const METADATA: &str = "169.254.169.254";
+const METADATA_HOST: &str = "169.254.169.254";
 /// Kept short, because the metadata address does not respond outside Google Cloud.
 const METADATA_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A token is renewed this long before it expires, as in Go.
@@ -187,11 +187,11 @@ impl GoogleTokens {
     }
 
     async fn exchange(&self, url: &str, fields: &[(&str, &str)]) -> Result<Token, StepError> {
-        send_request(&self.client, ERROR_PREFIX, form(ERROR_PREFIX, url, fields)?).await?.token()
+        send_request(&self.client, ERROR_PREFIX, form_request(ERROR_PREFIX, url, fields)?).await?.token()
     }
 
     async fn metadata_token(&self) -> Result<Token, StepError> {
-        let host = self.environment.get("GCE_METADATA_HOST").unwrap_or_else(|| METADATA.to_owned());
+        let host = self.environment.get("GCE_METADATA_HOST").unwrap_or_else(|| METADATA_HOST.to_owned());
         let scopes: String = url::form_urlencoded::byte_serialize(self.scope.as_bytes()).collect();
         let url = format!(
             "http://{host}/computeMetadata/v1/instance/service-accounts/default/token?scopes={scopes}"

@@ -44,15 +44,15 @@ pub(crate) fn sign_with(
         header["kid"] = id.into();
     }
     let encoded = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
-    let signed = format!("{}.{}", encoded(&header), encoded(claims));
-    let key = rsa(key)?;
+    let signing_input = format!("{}.{}", encoded(&header), encoded(claims));
+    let key = parse_rsa_key(key)?;
     let mut signature = vec![0; key.public().modulus_len()];
-    let result = key.sign(padding, &SystemRandom::new(), signed.as_bytes(), &mut signature);
+    let result = key.sign(padding, &SystemRandom::new(), signing_input.as_bytes(), &mut signature);
     result.map_err(|_| "failed to sign with the private_key".to_owned())?;
-    Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
+    Ok(format!("{signing_input}.{}", URL_SAFE_NO_PAD.encode(signature)))
 }
 
-fn rsa(key: &str) -> Result<RsaKeyPair, String> {
+fn parse_rsa_key(key: &str) -> Result<RsaKeyPair, String> {
     let invalid_key = |cause: &dyn std::fmt::Display| format!("cannot use the private_key: {cause}");
     // Discard the error, because it may contain parts of the key.
     let der =

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use syntax::Secret;
 use url::form_urlencoded::byte_serialize;
 
-use crate::auth::credentials::{SecretSource, basic};
-use crate::auth::token::{self, Token, credentials_error, form, send_request};
+use crate::auth::credentials::{SecretSource, basic_auth_header};
+use crate::auth::token::{self, Token, credentials_error, form_request, send_request};
 use crate::client::lease::{Lease, LeaseCache};
 use crate::client::{Client, ClientOptions};
 use crate::config::{Assertion, ExtraClientOptions, HttpClientConfig, OAuth2Config};
@@ -41,7 +41,7 @@ pub(crate) struct TokenSource {
     renewal_margin: Duration,
     /// Whether the server requires the credentials in the body. Set when that works after the header was
     /// rejected.
-    in_body: AtomicBool,
+    credentials_in_body: AtomicBool,
     /// The cached header, and the secret that it was obtained with.
     cache: LeaseCache<(HeaderValue, Secret)>,
 }
@@ -64,11 +64,11 @@ impl TokenSource {
             ..HttpClientConfig::default()
         };
         let grant = &extra.grant;
-        let (kind, file) = match grant.assertion {
+        let (grant_type, file_argument) = match grant.assertion {
             Some(_) => (JWT_BEARER, "client_certificate_key_file"),
             None => ("client_credentials", "oauth2.client_secret_file"),
         };
-        let mut parameters = vec![("grant_type".to_owned(), kind.to_owned())];
+        let mut parameters = vec![("grant_type".to_owned(), grant_type.to_owned())];
         if !config.scopes.is_empty() {
             parameters.push(("scope".to_owned(), config.scopes.join(" ")));
         }
@@ -92,11 +92,15 @@ impl TokenSource {
             client,
             token_url: url.parsed().as_str().to_owned(),
             client_id: config.client_id.clone(),
-            client_secret: SecretSource::new(&config.client_secret, file, &config.client_secret_file),
+            client_secret: SecretSource::new(
+                &config.client_secret,
+                file_argument,
+                &config.client_secret_file,
+            ),
             parameters,
             assertion: grant.assertion.clone(),
             renewal_margin: grant.renewal_margin,
-            in_body: AtomicBool::new(false),
+            credentials_in_body: AtomicBool::new(false),
             cache: LeaseCache::new(),
         })
     }
@@ -119,41 +123,46 @@ impl TokenSource {
             let signed = sign_assertion(assertion, secret)?;
             let mut fields = self.fields();
             fields.push(("assertion", &signed));
-            let request = form(ERROR_PREFIX, &self.token_url, &fields)?;
+            let request = form_request(ERROR_PREFIX, &self.token_url, &fields)?;
             return send_request(&self.client, ERROR_PREFIX, request).await?.token();
         }
-        let in_body = self.in_body.load(Ordering::Relaxed);
-        let first = send_request(&self.client, ERROR_PREFIX, self.request(secret, in_body)?).await?.token();
-        if first.is_ok() || in_body {
-            return first;
+        let credentials_in_body = self.credentials_in_body.load(Ordering::Relaxed);
+        let first_attempt =
+            send_request(&self.client, ERROR_PREFIX, self.request(secret, credentials_in_body)?)
+                .await?
+                .token();
+        if first_attempt.is_ok() || credentials_in_body {
+            return first_attempt;
         }
-        let second = send_request(&self.client, ERROR_PREFIX, self.request(secret, true)?).await?.token();
-        if second.is_ok() {
-            self.in_body.store(true, Ordering::Relaxed);
-            return second;
+        let body_attempt =
+            send_request(&self.client, ERROR_PREFIX, self.request(secret, true)?).await?.token();
+        if body_attempt.is_ok() {
+            self.credentials_in_body.store(true, Ordering::Relaxed);
+            return body_attempt;
         }
-        first
+        first_attempt
     }
 
     fn fields(&self) -> Vec<(&str, &str)> {
         self.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
     }
 
-    fn request(&self, secret: &Secret, in_body: bool) -> Result<Request<Full<Bytes>>, StepError> {
+    fn request(&self, secret: &Secret, credentials_in_body: bool) -> Result<Request<Full<Bytes>>, StepError> {
         let mut fields = self.fields();
-        if in_body {
+        if credentials_in_body {
             // As in Go: a parameter of that name is replaced.
             fields.retain(|(name, _)| !matches!(*name, "client_id" | "client_secret"));
             fields.extend([("client_id", self.client_id.as_str()), ("client_secret", secret.expose())]);
         }
-        let mut request = form(ERROR_PREFIX, &self.token_url, &fields)?;
-        if !in_body {
+        let mut request = form_request(ERROR_PREFIX, &self.token_url, &fields)?;
+        if !credentials_in_body {
             // RFC 6749 §2.3.1: the ID and secret are form-encoded before they are used for basic
             // authentication.
             let encoded = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
-            request
-                .headers_mut()
-                .insert(header::AUTHORIZATION, basic(&encoded(&self.client_id), &encoded(secret.expose())));
+            request.headers_mut().insert(
+                header::AUTHORIZATION,
+                basic_auth_header(&encoded(&self.client_id), &encoded(secret.expose())),
+            );
         }
         Ok(request)
     }

@@ -48,7 +48,7 @@ impl Hash {
         }
     }
 
-    fn salted(self, password: &str, salt: &[u8], rounds: NonZeroU32) -> Vec<u8> {
+    fn salt_password(self, password: &str, salt: &[u8], rounds: NonZeroU32) -> Vec<u8> {
         let (algorithm, length) = match self {
             Self::Sha1 => (pbkdf2::PBKDF2_HMAC_SHA1, 20),
             Self::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, 32),
@@ -64,7 +64,7 @@ impl Hash {
 pub struct ClientFirst {
     hash: Hash,
     /// The client-first message without its GS2 header.
-    bare: String,
+    message_bare: String,
     nonce: String,
 }
 
@@ -85,13 +85,13 @@ impl ClientFirst {
 
     fn with_nonce(hash: Hash, user: &str, nonce: String) -> Self {
         let user = user.replace('=', "=3D").replace(',', "=2C");
-        Self { hash, bare: format!("n={user},r={nonce}"), nonce }
+        Self { hash, message_bare: format!("n={user},r={nonce}"), nonce }
     }
 
     /// Returns the client-first message.
     #[must_use]
     pub fn message(&self) -> String {
-        format!("n,,{}", self.bare)
+        format!("n,,{}", self.message_bare)
     }
 
     /// Computes the response to the server-first message.
@@ -109,16 +109,17 @@ impl ClientFirst {
         if rounds.get() > MAX_ROUNDS {
             return Err("the server requested too many SCRAM iterations");
         }
-        let salted = self.hash.salted(password, &salt, rounds);
+        let salted = self.hash.salt_password(password, &salt, rounds);
         let without_proof = format!("c=biws,r={nonce}");
-        let auth_message = format!("{},{server_first},{without_proof}", self.bare);
-        let key = self.hash.hmac(&salted, "Client Key");
-        let signature = self.hash.hmac(self.hash.digest(key.as_ref()).as_ref(), &auth_message);
-        let proof: Vec<u8> = key.as_ref().iter().zip(signature.as_ref()).map(|(a, b)| a ^ b).collect();
-        let server = self.hash.hmac(self.hash.hmac(&salted, "Server Key").as_ref(), &auth_message);
+        let auth_message = format!("{},{server_first},{without_proof}", self.message_bare);
+        let client_key = self.hash.hmac(&salted, "Client Key");
+        let client_signature = self.hash.hmac(self.hash.digest(client_key.as_ref()).as_ref(), &auth_message);
+        let proof: Vec<u8> =
+            client_key.as_ref().iter().zip(client_signature.as_ref()).map(|(a, b)| a ^ b).collect();
+        let server_signature = self.hash.hmac(self.hash.hmac(&salted, "Server Key").as_ref(), &auth_message);
         Ok(ClientFinal {
             message: format!("{without_proof},p={}", BASE64_STANDARD.encode(proof)),
-            expected: format!("v={}", BASE64_STANDARD.encode(server.as_ref())),
+            expected: format!("v={}", BASE64_STANDARD.encode(server_signature.as_ref())),
         })
     }
 }

@@ -66,7 +66,7 @@ pub(crate) async fn send_request(
 ///
 /// # Errors
 /// Fails if the URL is invalid.
-pub(crate) fn form(
+pub(crate) fn form_request(
     prefix: &str,
     url: &str,
     fields: &[(&str, &str)],
@@ -86,11 +86,11 @@ impl TokenResponse {
             .get(header::CONTENT_TYPE)
             .and_then(|value| value.to_str().ok())
             .unwrap_or_default();
-        let kind = content_type.split(';').next().unwrap_or_default().trim();
+        let media_type = content_type.split(';').next().unwrap_or_default().trim();
         // Some old servers respond with a form. Go detects that by the same content types.
         let is_form = ["application/x-www-form-urlencoded", "text/plain"]
             .iter()
-            .any(|form_type| kind.eq_ignore_ascii_case(form_type));
+            .any(|form_type| media_type.eq_ignore_ascii_case(form_type));
         let body =
             read_body(response, MAX_RESPONSE_SIZE).await.map_err(|error| credentials_error(prefix, error))?;
         Ok(Self { prefix, status, is_form, body })
@@ -145,9 +145,9 @@ fn lifetime(response: &Value) -> Option<Duration> {
         value.as_u64().or_else(|| value.as_str()?.parse().ok()).filter(|seconds| *seconds > 0)
     };
     let from_expires_on = || {
-        let at = std::time::UNIX_EPOCH
+        let expires_at = std::time::UNIX_EPOCH
             + Duration::from_secs(seconds(&response["expires_on"])?.min(u64::from(u32::MAX)));
-        at.duration_since(std::time::SystemTime::now()).ok()
+        expires_at.duration_since(std::time::SystemTime::now()).ok()
     };
     let from_expires_in =
         seconds(&response["expires_in"]).map(|seconds| Duration::from_secs(seconds.min(u64::from(u32::MAX))));
@@ -187,9 +187,11 @@ mod tests {
 
     #[test]
     fn expires_on_determines_lifetime() {
-        let at = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() + 1000;
-        let token =
-            response(200, false, &format!(r#"{{"access_token":"t","expires_on":"{at}"}}"#)).token().unwrap();
+        let expires_at =
+            std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_secs() + 1000;
+        let token = response(200, false, &format!(r#"{{"access_token":"t","expires_on":"{expires_at}"}}"#))
+            .token()
+            .unwrap();
         assert!((900..=1000).contains(&token.lifetime.unwrap().as_secs()));
     }
 

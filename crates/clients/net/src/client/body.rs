@@ -50,36 +50,36 @@ where
 {
     let (head, mut body) = response.into_parts();
     let encoding = Encoding::from_headers(&head.headers).map_err(BodyError::Encoding)?;
-    let mut sink = Sink { data: Vec::new(), limit };
+    let mut buffer = LimitedBuffer { data: Vec::new(), limit };
     if encoding == Encoding::Identity {
-        sink.reserve_declared(&head.headers)?;
-        while let Some(data) = next(&mut body).await? {
-            sink.write(&data)?;
+        buffer.reserve_declared(&head.headers)?;
+        while let Some(data) = next_data_frame(&mut body).await? {
+            buffer.write(&data)?;
         }
-        return Ok(sink.data.into());
+        return Ok(buffer.data.into());
     }
     let mut decoder = Decoder::new(encoding);
     let mut output = vec![0; OUTPUT_BUFFER];
     // Corrupt data may never produce output, so the encoded size is limited too.
     let mut encoded_len = 0_usize;
-    while let Some(data) = next(&mut body).await? {
+    while let Some(data) = next_data_frame(&mut body).await? {
         encoded_len = encoded_len.saturating_add(data.len());
         if encoded_len > limit.saturating_add(WIRE_SLACK) {
             return Err(BodyError::TooLarge { limit });
         }
         for chunk in data.chunks(CHUNK_SIZE) {
-            decoder.feed(chunk, &mut output, |decoded| sink.write(decoded))?;
+            decoder.feed(chunk, &mut output, |decoded| buffer.write(decoded))?;
             tokio::task::consume_budget().await;
         }
     }
     if encoded_len > 0 {
         decoder.finish()?; // an empty body is accepted with any encoding
     }
-    Ok(sink.data.into())
+    Ok(buffer.data.into())
 }
 
 /// Returns the next data frame.
-async fn next<B>(body: &mut B) -> Result<Option<Bytes>, BodyError>
+async fn next_data_frame<B>(body: &mut B) -> Result<Option<Bytes>, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: StdError + 'static,
@@ -107,12 +107,12 @@ pub(crate) async fn drain<B: Body<Data = Bytes> + Unpin>(mut body: B, max_bytes:
 }
 
 /// A buffer with a size limit.
-struct Sink {
+struct LimitedBuffer {
     data: Vec<u8>,
     limit: usize,
 }
 
-impl Sink {
+impl LimitedBuffer {
     /// Checks `Content-Length` against the limit. Preallocation is capped, because the declared data may
     /// never arrive.
     fn reserve_declared(&mut self, headers: &HeaderMap) -> Result<(), BodyError> {

@@ -25,7 +25,7 @@ use crate::client::proxy::{Kind, Proxy, Route, socks5, tunnel};
 use crate::client::resolve::Resolver;
 use crate::client::stream::{Io, OpenConnections, Stream};
 use crate::error::{Step, StepError};
-use crate::tls::{TlsSource, explain};
+use crate::tls::{TlsSource, describe_handshake_error};
 
 /// Opens connections. Cheap to clone.
 #[derive(Clone)]
@@ -103,7 +103,7 @@ impl ConnectorState {
         port: u16,
         deadline: Instant,
     ) -> Result<Box<dyn Io>, StepError> {
-        let failed = |cause| StepError::new(Step::Proxy, cause);
+        let tunnel_error = |cause| StepError::new(Step::Proxy, cause);
         let proxy_error = |error: StepError| {
             StepError::new(error.step, format!("proxy {}:{}: {}", route.host, route.port, error.cause))
         };
@@ -119,11 +119,11 @@ impl ConnectorState {
         };
         match &self.proxy {
             _ if route.kind == Kind::Socks5 => {
-                socks5::connect(&mut io, route.login.as_ref(), host, port).await.map_err(failed)?
+                socks5::connect(&mut io, route.login.as_ref(), host, port).await.map_err(tunnel_error)?
             }
-            Some(proxy) if is_tls => {
-                tunnel::connect(&mut io, route, proxy.connect_headers(), host, port).await.map_err(failed)?
-            }
+            Some(proxy) if is_tls => tunnel::connect(&mut io, route, proxy.connect_headers(), host, port)
+                .await
+                .map_err(tunnel_error)?,
             _ => {}
         }
         Ok(io)
@@ -149,7 +149,7 @@ impl ConnectorState {
         TlsConnector::from(config)
             .connect(name, io)
             .await
-            .map_err(|error| StepError::new(Step::Tls, explain(&error)))
+            .map_err(|error| StepError::new(Step::Tls, describe_handshake_error(&error)))
     }
 
     pub(crate) async fn dial(
@@ -251,7 +251,7 @@ mod tests {
         let first = TcpListener::bind((ips[0], 0)).await.unwrap();
         let port = first.local_addr().unwrap().port();
         let second = TcpListener::bind((ips[1], port)).await.unwrap();
-        let parts = ConnectorState {
+        let state = ConnectorState {
             tls: TlsSource::new(&TlsConfig::default(), false).unwrap(),
             proxy: None,
             socket: None,
@@ -263,14 +263,14 @@ mod tests {
             resolver: Arc::new(Resolver::new(move |_| Box::pin(async move { Ok(ips.to_vec()) }))),
             open_connections: OpenConnections::new(0),
         };
-        (parts, port, [Some(first).filter(|_| listening[0]), Some(second).filter(|_| listening[1])])
+        (state, port, [Some(first).filter(|_| listening[0]), Some(second).filter(|_| listening[1])])
     }
 
     /// Connects repeatedly and returns which addresses accepted a connection.
-    async fn connected_addresses(parts: &ConnectorState, port: u16) -> [bool; 2] {
+    async fn connected_addresses(state: &ConnectorState, port: u16) -> [bool; 2] {
         let mut connected_addresses = [false; 2];
         for _ in 0..40 {
-            let io = parts.dial("h.example", port, Instant::now() + parts.timeout).await.unwrap();
+            let io = state.dial("h.example", port, Instant::now() + state.timeout).await.unwrap();
             connected_addresses[usize::from(io.peer_addr().unwrap().ip() != IpAddr::from([127, 0, 0, 1]))] =
                 true;
         }
@@ -279,22 +279,22 @@ mod tests {
 
     #[tokio::test]
     async fn connects_to_first_reachable_address() {
-        let (parts, port, _listeners) = host([true, true], false).await;
-        assert_eq!(connected_addresses(&parts, port).await, [true, false]);
-        let (parts, port, _listeners) = host([false, true], false).await;
-        assert_eq!(connected_addresses(&parts, port).await, [false, true]);
+        let (state, port, _listeners) = host([true, true], false).await;
+        assert_eq!(connected_addresses(&state, port).await, [true, false]);
+        let (state, port, _listeners) = host([false, true], false).await;
+        assert_eq!(connected_addresses(&state, port).await, [false, true]);
     }
 
     #[tokio::test]
     async fn liveness_enables_tcp_keepalive() {
         use rustix::net::sockopt::{socket_keepalive, tcp_keepcnt, tcp_keepidle, tcp_keepintvl};
 
-        let (parts, port, _listeners) = host([true, false], false).await;
-        let deadline = Instant::now() + parts.timeout;
-        assert!(!socket_keepalive(parts.dial("h.example", port, deadline).await.unwrap()).unwrap());
+        let (state, port, _listeners) = host([true, false], false).await;
+        let deadline = Instant::now() + state.timeout;
+        assert!(!socket_keepalive(state.dial("h.example", port, deadline).await.unwrap()).unwrap());
         let liveness = Liveness { idle: Duration::from_secs(20), timeout: Duration::from_secs(9) };
-        let parts = ConnectorState { liveness: Some(liveness), ..parts };
-        let socket = parts.dial("h.example", port, deadline).await.unwrap();
+        let state = ConnectorState { liveness: Some(liveness), ..state };
+        let socket = state.dial("h.example", port, deadline).await.unwrap();
         assert!(socket_keepalive(&socket).unwrap());
         assert_eq!(tcp_keepidle(&socket).unwrap(), liveness.idle);
         assert_eq!(tcp_keepintvl(&socket).unwrap() * tcp_keepcnt(&socket).unwrap(), liveness.timeout);
@@ -302,23 +302,23 @@ mod tests {
 
     #[tokio::test]
     async fn round_robin_uses_every_address() {
-        let (parts, port, _listeners) = host([true, true], true).await;
-        assert_eq!(connected_addresses(&parts, port).await, [true, true]);
+        let (state, port, _listeners) = host([true, true], true).await;
+        assert_eq!(connected_addresses(&state, port).await, [true, true]);
     }
 
     #[tokio::test]
     async fn unreachable_host_is_resolved_again() {
-        let (parts, port, _listeners) = host([false, false], false).await;
+        let (state, port, _listeners) = host([false, false], false).await;
         let lookups = Arc::new(AtomicUsize::new(0));
         let count = lookups.clone();
         let resolver = Resolver::new(move |_| {
             count.fetch_add(1, Ordering::SeqCst);
             Box::pin(async { Ok(vec![[127, 0, 0, 1].into()]) })
         });
-        let parts = ConnectorState { resolver: Arc::new(resolver), ..parts };
+        let state = ConnectorState { resolver: Arc::new(resolver), ..state };
         for _ in 0..2 {
             assert_eq!(
-                parts.dial("h.example", port, Instant::now() + parts.timeout).await.unwrap_err().step,
+                state.dial("h.example", port, Instant::now() + state.timeout).await.unwrap_err().step,
                 Step::Connect
             );
         }

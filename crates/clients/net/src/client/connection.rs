@@ -17,7 +17,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 
-use crate::client::heads::HeadNormalizer;
+use crate::client::head_normalizer::HeadNormalizer;
 use crate::client::http2::StreamSlot;
 use crate::client::pool::PoolSlot;
 use crate::client::stream::Stream;
@@ -45,9 +45,12 @@ pub(crate) struct SendError {
 
 impl Http1 {
     pub(crate) async fn new(stream: Stream, max_buffer: usize) -> hyper::Result<Box<Self>> {
-        let heads = HeadNormalizer::new(stream, max_buffer);
-        let (sender, driver) =
-            http1::Builder::new().max_buf_size(max_buffer).max_headers(MAX_HEADERS).handshake(heads).await?;
+        let normalizer = HeadNormalizer::new(stream, max_buffer);
+        let (sender, driver) = http1::Builder::new()
+            .max_buf_size(max_buffer)
+            .max_headers(MAX_HEADERS)
+            .handshake(normalizer)
+            .await?;
         Ok(Box::new(Self { sender, driver: Some(driver) }))
     }
 
@@ -61,10 +64,10 @@ impl Http1 {
             self.drive(context);
             response.as_mut().poll(context)
         });
-        result.await.map_err(|mut failed| SendError {
-            is_unsent: failed.take_message().is_some(),
+        result.await.map_err(|mut send_error| SendError {
+            is_unsent: send_error.take_message().is_some(),
             is_unprocessed: false,
-            error: failed.into_error(),
+            error: send_error.into_error(),
         })
     }
 

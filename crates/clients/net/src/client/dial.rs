@@ -53,26 +53,30 @@ async fn race<T, F>(
 where
     F: Future<Output = io::Result<T>>,
 {
-    let is_first_family =
+    let is_primary_family =
         |address: &SocketAddr| addresses.first().is_some_and(|first| first.is_ipv4() == address.is_ipv4());
-    let (first, others): (Vec<_>, Vec<_>) = addresses.iter().copied().partition(is_first_family);
-    if others.is_empty() {
+    let (first, fallback): (Vec<_>, Vec<_>) = addresses.iter().copied().partition(is_primary_family);
+    if fallback.is_empty() {
         return dial_sequentially(&first, deadline, &connect).await;
     }
     let first = pin!(dial_sequentially(&first, deadline, &connect));
     let first = match select(first, pin!(sleep(FALLBACK_DELAY))).await {
         Either::Left((Ok(io), _)) => return Ok(io),
         Either::Left((Err(failures), _)) => {
-            return dial_sequentially(&others, deadline, &connect)
+            return dial_sequentially(&fallback, deadline, &connect)
                 .await
-                .map_err(|more| [failures, more].concat());
+                .map_err(|fallback_failures| [failures, fallback_failures].concat());
         }
         Either::Right(((), first)) => first,
     };
-    match select(first, pin!(dial_sequentially(&others, deadline, &connect))).await {
+    match select(first, pin!(dial_sequentially(&fallback, deadline, &connect))).await {
         Either::Left((Ok(io), _)) | Either::Right((Ok(io), _)) => Ok(io),
-        Either::Left((Err(failures), rest)) => rest.await.map_err(|more| [failures, more].concat()),
-        Either::Right((Err(more), rest)) => rest.await.map_err(|failures| [failures, more].concat()),
+        Either::Left((Err(failures), rest)) => {
+            rest.await.map_err(|fallback_failures| [failures, fallback_failures].concat())
+        }
+        Either::Right((Err(fallback_failures), rest)) => {
+            rest.await.map_err(|failures| [failures, fallback_failures].concat())
+        }
     }
 }
 
@@ -113,27 +117,31 @@ mod tests {
     const LAN6: &str = "[fd00::1]:80";
 
     /// Simulated addresses, each with a delay in milliseconds and whether connecting succeeds.
-    type Model = &'static [(&'static str, u64, bool)];
+    type SimulatedAddresses = &'static [(&'static str, u64, bool)];
 
     /// Races simulated addresses on a paused clock. Returns the winner, the elapsed time and the start of
     /// each attempt, in milliseconds.
-    async fn simulate(model: Model) -> (Result<SocketAddr, Failures>, u64, Vec<(u64, String)>) {
-        simulate_with_timeout(Duration::from_secs(30), model).await
+    async fn simulate(
+        simulated: SimulatedAddresses,
+    ) -> (Result<SocketAddr, Failures>, u64, Vec<(u64, String)>) {
+        simulate_with_timeout(Duration::from_secs(30), simulated).await
     }
 
     async fn simulate_with_timeout(
         timeout: Duration,
-        model: Model,
+        simulated: SimulatedAddresses,
     ) -> (Result<SocketAddr, Failures>, u64, Vec<(u64, String)>) {
         let started = Instant::now();
         let attempts = Mutex::new(Vec::new());
-        let addresses: Vec<SocketAddr> = model.iter().map(|(address, ..)| address.parse().unwrap()).collect();
+        let addresses: Vec<SocketAddr> =
+            simulated.iter().map(|(address, ..)| address.parse().unwrap()).collect();
         let now = || started.elapsed().as_millis() as u64;
         let result = race(&addresses, started + timeout, |address| {
             attempts.lock().unwrap().push((now(), address.to_string()));
-            let (_, after, succeeds) = *model.iter().find(|(name, ..)| name.parse() == Ok(address)).unwrap();
+            let (_, delay_ms, succeeds) =
+                *simulated.iter().find(|(name, ..)| name.parse() == Ok(address)).unwrap();
             async move {
-                sleep(Duration::from_millis(after)).await;
+                sleep(Duration::from_millis(delay_ms)).await;
                 if succeeds { Ok(address) } else { Err(io::ErrorKind::ConnectionRefused.into()) }
             }
         })
@@ -171,7 +179,8 @@ mod tests {
         let (winner, elapsed, _) =
             simulate(&[(LAN4, 60_000, true), ("10.0.0.2:80", 60_000, true), ("10.0.0.3:80", 1, true)]).await;
         assert_eq!((winner.unwrap(), elapsed), ("10.0.0.3:80".parse().unwrap(), 20_001));
-        let slow: Model = &[(LAN4, 1900, true), ("10.0.0.2:80", 0, true), ("10.0.0.3:80", 0, true)];
+        let slow: SimulatedAddresses =
+            &[(LAN4, 1900, true), ("10.0.0.2:80", 0, true), ("10.0.0.3:80", 0, true)];
         let (winner, elapsed, _) = simulate_with_timeout(Duration::from_secs(3), slow).await;
         assert_eq!(
             (winner.unwrap(), elapsed),

@@ -52,18 +52,18 @@ impl Client {
         timeout: Duration,
     ) -> Result<BufferedResponse, FetchError> {
         let url = crate::error::redacted_url(request.uri());
-        let failed = |error: &dyn Display| FetchError::Failed(format!("{url}: {error}"));
+        let fetch_error = |error: &dyn Display| FetchError::Failed(format!("{url}: {error}"));
         let exchange = async {
             let response = self.send(request).await.map_err(|error| FetchError::Failed(error.to_string()))?;
             let (status, headers) = (response.status(), response.headers().clone());
             let body = read_body(response, MAX_RESPONSE_SIZE).await;
             if status.is_success() {
-                return Ok(BufferedResponse { headers, body: body.map_err(|error| failed(&error))? });
+                return Ok(BufferedResponse { headers, body: body.map_err(|error| fetch_error(&error))? });
             }
             let body_excerpt = excerpt(&body.unwrap_or_default());
             Err(FetchError::Rejected { url: url.clone(), status, body_excerpt })
         };
-        let timed_out = || Err(failed(&format_args!("no response within {timeout:?}")));
+        let timed_out = || Err(fetch_error(&format_args!("no response within {timeout:?}")));
         tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| timed_out())
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use syntax::Secret;
 
-use crate::auth::credentials::without_line_end;
+use crate::auth::credentials::trim_if_newline_terminated;
 
 /// Headers that users cannot set, because they belong to the connection, the credentials or the protocol
 /// (Prometheus' `reservedHeaders`).
@@ -51,7 +51,7 @@ pub(crate) fn parse_any(headers: &BTreeMap<String, Vec<Secret>>) -> Result<Heade
     for (name, values) in headers {
         let key: HeaderName = name.parse().map_err(|_| format!("{name:?} is not a valid header name"))?;
         for value in values {
-            let value = sensitive(without_line_end(value).expose())
+            let value = sensitive(trim_if_newline_terminated(value).expose())
                 .ok_or_else(|| format!("the value of header {name:?} contains invalid characters"))?;
             map.append(key.clone(), value);
         }

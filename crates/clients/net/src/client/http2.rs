@@ -64,8 +64,8 @@ impl Http2 {
     /// Whether the server allows another concurrent request. Until its settings arrive the limit is one,
     /// because the server might reject more.
     pub(crate) fn has_capacity(&self) -> bool {
-        let allowed = self.driver.lock().as_ref().map_or(0, Driver::current_max_send_streams);
-        !self.is_closed() && self.active_streams.load(Ordering::Relaxed) < allowed
+        let max_streams = self.driver.lock().as_ref().map_or(0, Driver::current_max_send_streams);
+        !self.is_closed() && self.active_streams.load(Ordering::Relaxed) < max_streams
     }
 
     /// Reserves a stream slot even if none is free. In that case, the request waits for another one to
@@ -83,9 +83,9 @@ impl Http2 {
         request: Request<Full<Bytes>>,
         is_reused: bool,
     ) -> Result<Response<Incoming>, SendError> {
-        self.sender.try_send_request(request).await.map_err(|mut failed| {
-            let is_unsent = failed.take_message().is_some();
-            let error = failed.into_error();
+        self.sender.try_send_request(request).await.map_err(|mut send_error| {
+            let is_unsent = send_error.take_message().is_some();
+            let error = send_error.into_error();
             SendError { is_unprocessed: is_unsent || is_unprocessed(&error, is_reused), is_unsent, error }
         })
     }

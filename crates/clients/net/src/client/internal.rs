@@ -58,13 +58,13 @@ impl InternalConnections {
 
     /// Whether the connection from this address is internal.
     #[must_use]
-    pub fn contains(&self, from: SocketAddr) -> bool {
-        self.0.lock().contains(&from)
+    pub fn contains(&self, peer_address: SocketAddr) -> bool {
+        self.0.lock().contains(&peer_address)
     }
 
     /// Unregisters a closed connection.
-    pub fn unregister(&self, from: SocketAddr) {
-        self.0.lock().remove(&from);
+    pub fn unregister(&self, peer_address: SocketAddr) {
+        self.0.lock().remove(&peer_address);
     }
 }
 

@@ -38,12 +38,12 @@ pub(crate) struct LeaseCache<T>(Mutex<State<T>>);
 
 struct State<T> {
     lease: Option<Lease<T>>,
-    failed: Option<(Instant, StepError)>,
+    last_failure: Option<(Instant, StepError)>,
 }
 
 impl<T: Clone> LeaseCache<T> {
     pub(crate) fn new() -> Self {
-        Self(Mutex::new(State { lease: None, failed: None }))
+        Self(Mutex::new(State { lease: None, last_failure: None }))
     }
 
     /// Returns the cached value if it is fresh and `is_usable` accepts it. Otherwise calls `fetch`.
@@ -59,14 +59,15 @@ impl<T: Clone> LeaseCache<T> {
         F: Future<Output = Result<Lease<T>, StepError>>,
     {
         let mut state = self.0.lock().await;
-        let is_before = |until: &Option<Instant>| until.is_none_or(|until| Instant::now() < until);
+        let is_in_future = |until: &Option<Instant>| until.is_none_or(|until| Instant::now() < until);
         state.lease =
-            state.lease.take().filter(|lease| is_before(&lease.expires_at) && is_usable(&lease.value));
-        if let Some(lease) = state.lease.as_ref().filter(|lease| is_before(&lease.renew_at)) {
+            state.lease.take().filter(|lease| is_in_future(&lease.expires_at) && is_usable(&lease.value));
+        if let Some(lease) = state.lease.as_ref().filter(|lease| is_in_future(&lease.renew_at)) {
             return Ok(lease.value.clone());
         }
-        let recent = state.failed.take().filter(|(failed_at, _)| failed_at.elapsed() < RETRY_BACKOFF);
-        let fetched = match recent.clone() {
+        let recent_failure =
+            state.last_failure.take().filter(|(failed_at, _)| failed_at.elapsed() < RETRY_BACKOFF);
+        let fetched = match recent_failure.clone() {
             Some((_, error)) => Err(error),
             None => fetch().await,
         };
@@ -77,7 +78,7 @@ impl<T: Clone> LeaseCache<T> {
                 Ok(value)
             }
             Err(error) => {
-                state.failed = recent.or_else(|| Some((Instant::now(), error.clone())));
+                state.last_failure = recent_failure.or_else(|| Some((Instant::now(), error.clone())));
                 state.lease.as_ref().map(|lease| lease.value.clone()).ok_or(error)
             }
         }
@@ -157,8 +158,8 @@ mod tests {
                 did_fetch.set(true);
                 Ok(Lease::new(expected, None, MINUTE))
             };
-            let got = cache.get(|value| *value == expected, fetch).await;
-            assert_eq!((got.unwrap(), did_fetch.get()), (expected, fetches));
+            let actual = cache.get(|value| *value == expected, fetch).await;
+            assert_eq!((actual.unwrap(), did_fetch.get()), (expected, fetches));
         }
     }
 }

@@ -125,7 +125,7 @@ impl Pool {
         };
         let is_read_only =
             matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE);
-        let failed = |SendError { error, is_unsent, is_unprocessed }| {
+        let to_failure = |SendError { error, is_unsent, is_unprocessed }| {
             let is_stale = is_reused && (is_unsent || is_read_only && is_closed(&error));
             Failure { is_stale, is_unprocessed, error: StepError::new(Step::Exchange, format_chain(&error)) }
         };
@@ -133,7 +133,7 @@ impl Pool {
             Checkout::Http1(stream) => {
                 prepare_http1(&mut request, stream.is_proxied());
                 let mut connection = Http1::new(stream, self.max_buffer()).await.map_err(connect_error)?;
-                let response = connection.exchange(request).await.map_err(failed)?;
+                let response = connection.exchange(request).await.map_err(to_failure)?;
                 let is_surplus =
                     !self.options.keep_alive || self.connector.0.open_connections.exceeds_limit();
                 let slot = PoolSlot {
@@ -146,7 +146,7 @@ impl Pool {
             }
             Checkout::Http2(connection, slot) => {
                 prepare_http2(&mut request);
-                let response = connection.exchange(request, is_reused).await.map_err(failed)?;
+                let response = connection.exchange(request, is_reused).await.map_err(to_failure)?;
                 Ok(response.map(|body| ResponseBody::from_http2(body, slot)))
             }
         }
@@ -158,7 +158,7 @@ impl Pool {
         if uses_tls {
             let material =
                 self.connector.0.tls.current().map_err(|error| StepError::new(Step::Tls, error))?;
-            return Ok(self.idle_connections.renew(material.generation));
+            return Ok(self.idle_connections.advance_generation(material.generation));
         }
         Ok(self.idle_connections.state.lock().generation)
     }
@@ -178,7 +178,7 @@ impl Pool {
         let new_connection = Http2::new(stream, self.max_buffer(), pings).await.map_err(connect_error)?;
         let is_pooled = self.options.keep_alive && !self.connector.0.open_connections.exceeds_limit();
         let (connection, slot) = if is_pooled {
-            self.idle_connections.share(peer, new_connection, generation)
+            self.idle_connections.add_http2(peer, new_connection, generation)
         } else {
             new_connection.reserve_stream()
         };
@@ -193,9 +193,10 @@ fn connect_error(error: hyper::Error) -> StepError {
 impl State {
     /// Reserves a stream slot on an HTTP/2 connection to `peer`, if one has capacity.
     fn reserve_stream(&mut self, peer: &Peer) -> Option<(Http2, StreamSlot)> {
-        let free = self.http2.get_mut(peer)?.iter_mut().find(|shared| shared.connection.has_capacity())?;
-        free.last_used = Instant::now();
-        Some(free.connection.clone().reserve_stream())
+        let available =
+            self.http2.get_mut(peer)?.iter_mut().find(|shared| shared.connection.has_capacity())?;
+        available.last_used = Instant::now();
+        Some(available.connection.clone().reserve_stream())
     }
 }
 
@@ -218,7 +219,7 @@ impl IdleConnections {
 
     /// Drops the connections that use an older generation of the TLS files, and returns the current
     /// generation.
-    fn renew(&self, generation: u64) -> u64 {
+    fn advance_generation(&self, generation: u64) -> u64 {
         let mut state = self.state.lock();
         if state.generation < generation {
             (state.generation, state.http1, state.http2) = (generation, HashMap::new(), HashMap::new());
@@ -227,7 +228,12 @@ impl IdleConnections {
     }
 
     /// Adds an HTTP/2 connection to the pool, unless another one has capacity. Returns the connection to use.
-    fn share(self: &Arc<Self>, peer: &Peer, new_connection: Http2, generation: u64) -> (Http2, StreamSlot) {
+    fn add_http2(
+        self: &Arc<Self>,
+        peer: &Peer,
+        new_connection: Http2,
+        generation: u64,
+    ) -> (Http2, StreamSlot) {
         let mut state = self.state.lock();
         if state.generation != generation {
             return new_connection.reserve_stream();
@@ -267,7 +273,7 @@ impl IdleConnections {
         let interval = SWEEP_INTERVAL.min(self.idle_timeout);
         // Disable cooperative scheduling, because no socket appears ready once the task's budget is
         // exhausted.
-        let sweeping = tokio::spawn(tokio::task::unconstrained(async move {
+        let sweeper_task = tokio::spawn(tokio::task::unconstrained(async move {
             loop {
                 tokio::time::sleep(interval).await;
                 if !idle_connections.upgrade().is_some_and(|idle_connections| idle_connections.sweep()) {
@@ -275,7 +281,7 @@ impl IdleConnections {
                 }
             }
         }));
-        state.sweeper = Some(sweeping.abort_handle());
+        state.sweeper = Some(sweeper_task.abort_handle());
     }
 
     /// Removes connections that have timed out or were closed by the server. Returns whether any remain.

@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderValue, Uri};
 use syntax::Secret;
 use url::Url;
 
-use crate::auth::credentials::basic;
+use crate::auth::credentials::basic_auth_header;
 use crate::client::headers;
 use crate::config::ProxyConfig;
 use crate::environment::Environment;
@@ -136,7 +136,7 @@ impl Route {
         let (user, password) =
             (decode_userinfo(url.username()), decode_userinfo(url.password().unwrap_or_default()));
         let has_login = !url.username().is_empty() || url.password().is_some();
-        let authorization = (has_login && kind != Kind::Socks5).then(|| basic(&user, &password));
+        let authorization = (has_login && kind != Kind::Socks5).then(|| basic_auth_header(&user, &password));
         let login =
             (has_login && kind == Kind::Socks5).then(|| Login { user, password: Secret::new(password) });
         Ok(Self { kind, host, port: url.port().unwrap_or(default_port), authorization, login })
@@ -147,7 +147,7 @@ impl Route {
 mod tests {
     use super::*;
 
-    fn fixed(url: &str, no_proxy: &str) -> Option<Proxy> {
+    fn fixed_proxy(url: &str, no_proxy: &str) -> Option<Proxy> {
         let config = ProxyConfig {
             proxy_url: url.parse().unwrap(),
             no_proxy: no_proxy.into(),
@@ -167,12 +167,12 @@ mod tests {
 
     #[test]
     fn fixed_proxy_applies_to_all_hosts() {
-        let proxy = fixed("http://me:hunter2@proxy:3128", "").unwrap();
+        let proxy = fixed_proxy("http://me:hunter2@proxy:3128", "").unwrap();
         assert_eq!(route(&proxy, "http://localhost/x"), Some((Kind::Http, "proxy:3128".to_owned())));
         let selected = proxy.route(&"https://example.org".parse().unwrap()).unwrap().unwrap();
         assert_eq!(selected.authorization.as_ref().unwrap(), "Basic bWU6aHVudGVyMg==");
         assert!(!format!("{selected:?}").contains("bWU6"), "{selected:?}");
-        assert!(fixed("", "").is_none());
+        assert!(fixed_proxy("", "").is_none());
     }
 
     #[test]
@@ -183,7 +183,11 @@ mod tests {
             ("socks5://proxy", Kind::Socks5, "proxy:1080"),
             ("socks5h://[fd00::1]", Kind::Socks5, "fd00::1:1080"),
         ] {
-            assert_eq!(route(&fixed(url, "").unwrap(), "http://h"), Some((kind, host.to_owned())), "{url}");
+            assert_eq!(
+                route(&fixed_proxy(url, "").unwrap(), "http://h"),
+                Some((kind, host.to_owned())),
+                "{url}"
+            );
         }
         let socks = Route::parse(&"socks5://me:p%40ss@proxy".parse().unwrap()).unwrap();
         let login = socks.login.as_ref().unwrap();
@@ -196,7 +200,7 @@ mod tests {
 
     #[test]
     fn no_proxy_matches_host_and_port() {
-        let proxy = fixed("http://proxy:3128", "example.org, 10.0.0.0/8, b.example:443").unwrap();
+        let proxy = fixed_proxy("http://proxy:3128", "example.org, 10.0.0.0/8, b.example:443").unwrap();
         for bypass in [
             "http://a.example.org/x",
             "http://10.1.2.3:9100",

@@ -40,20 +40,20 @@ pub(crate) fn next_request<B>(
     };
     let invalid_location =
         |cause: &str| StepError::new(Step::Redirect, format!("the redirect location {cause}"));
-    let location = text(location.as_bytes());
-    let from = Url::parse(&uri.to_string()).map_err(|_| invalid_location("cannot be resolved"))?;
-    let mut to = from.join(&location).map_err(|_| invalid_location("is not a URL"))?;
-    if !matches!(to.scheme(), "http" | "https") || !to.has_host() {
+    let location = location_text(location.as_bytes());
+    let base = Url::parse(&uri.to_string()).map_err(|_| invalid_location("cannot be resolved"))?;
+    let mut target = base.join(&location).map_err(|_| invalid_location("is not a URL"))?;
+    if !matches!(target.scheme(), "http" | "https") || !target.has_host() {
         return Err(invalid_location("is neither http nor https"));
     }
-    to.set_fragment(None);
-    let uri = to.as_str().parse().map_err(|_| invalid_location("is not a URL"))?;
+    target.set_fragment(None);
+    let uri = target.as_str().parse().map_err(|_| invalid_location("is not a URL"))?;
     let method = if changes_method { Method::GET } else { method.clone() };
     Ok(Some(Redirect { uri, method, keeps_body }))
 }
 
 /// Converts a `Location` value to text. As in Go, a value that is not UTF-8 is percent-encoded byte by byte.
-fn text(location: &[u8]) -> Cow<'_, str> {
+fn location_text(location: &[u8]) -> Cow<'_, str> {
     let escaped =
         |byte: &u8| if byte.is_ascii() { char::from(*byte).to_string() } else { format!("%{byte:02X}") };
     std::str::from_utf8(location).map_or_else(|_| location.iter().map(escaped).collect(), Cow::Borrowed)
@@ -88,9 +88,9 @@ pub(crate) fn remove_secrets(headers: &mut HeaderMap) {
         headers.remove(name);
     }
     headers.remove("cookie2");
-    let secret: Vec<_> =
+    let sensitive_names: Vec<_> =
         headers.iter().filter(|(_, value)| value.is_sensitive()).map(|(name, _)| name.clone()).collect();
-    for name in secret {
+    for name in sensitive_names {
         headers.remove(name);
     }
 }
@@ -135,14 +135,14 @@ mod tests {
 
     #[test]
     fn post_becomes_get_except_for_307_and_308() {
-        for (status, method, keeps) in [
+        for (status, method, expected_keeps_body) in [
             (301, Method::GET, false),
             (303, Method::GET, false),
             (307, Method::POST, true),
             (308, Method::POST, true),
         ] {
             let next = redirect(status, "/", Method::POST).unwrap();
-            assert_eq!((next.method, next.keeps_body), (method, keeps), "{status}");
+            assert_eq!((next.method, next.keeps_body), (method, expected_keeps_body), "{status}");
         }
         assert_eq!(redirect(302, "/", Method::HEAD).unwrap().method, Method::HEAD);
         assert!(redirect(304, "/", Method::GET).is_none());
@@ -191,14 +191,14 @@ mod tests {
 
     #[test]
     fn removes_credential_and_sensitive_headers() {
-        let mut marked: http::HeaderValue = "k".parse().unwrap();
-        marked.set_sensitive(true);
+        let mut sensitive_value: http::HeaderValue = "k".parse().unwrap();
+        sensitive_value.set_sensitive(true);
         let mut headers = HeaderMap::new();
         for name in ["authorization", "cookie", "cookie2", "accept"] {
             headers.insert(name, "x".parse().unwrap());
         }
         headers.append("x-key", "plain".parse().unwrap());
-        headers.append("x-key", marked);
+        headers.append("x-key", sensitive_value);
         remove_secrets(&mut headers);
         assert_eq!(headers.keys().map(http::HeaderName::as_str).collect::<Vec<_>>(), ["accept"]);
     }

@@ -32,7 +32,7 @@ pub(crate) type LookupResult = Result<Arc<[IpAddr]>, Arc<str>>;
 /// A caching resolver.
 pub(crate) struct Resolver {
     lookup: Box<Lookup>,
-    lookups: Semaphore,
+    lookup_permits: Semaphore,
     cache: Mutex<HashMap<Box<str>, Arc<Slot>>>,
 }
 
@@ -50,7 +50,11 @@ impl Resolver {
     pub(crate) fn new(
         lookup: impl Fn(String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> + Send + Sync + 'static,
     ) -> Self {
-        Self { lookup: Box::new(lookup), lookups: Semaphore::new(MAX_LOOKUPS), cache: Mutex::default() }
+        Self {
+            lookup: Box::new(lookup),
+            lookup_permits: Semaphore::new(MAX_LOOKUPS),
+            cache: Mutex::default(),
+        }
     }
 
     /// Returns at least one address for `host`. An IP address resolves to itself.
@@ -63,7 +67,7 @@ impl Resolver {
         }
         let Some(slot) = self.slot(host) else { return self.lookup_uncached(host).await };
         let mut slot = slot.lock().await;
-        if let Some((_, result)) = slot.as_ref().filter(|(until, _)| Instant::now() < *until) {
+        if let Some((_, result)) = slot.as_ref().filter(|(expires_at, _)| Instant::now() < *expires_at) {
             return result.clone();
         }
         let result = self.lookup_uncached(host).await;
@@ -87,7 +91,7 @@ impl Resolver {
             let now = Instant::now();
             // A locked slot has a lookup in progress.
             cache.retain(|_, slot| match slot.try_lock() {
-                Ok(entry) => entry.as_ref().is_some_and(|(until, _)| now < *until),
+                Ok(entry) => entry.as_ref().is_some_and(|(expires_at, _)| now < *expires_at),
                 Err(_) => true,
             });
         }
@@ -99,7 +103,7 @@ impl Resolver {
 
     async fn lookup_uncached(&self, host: &str) -> LookupResult {
         // The semaphore is never closed, and the lookup would be correct without a permit.
-        let _permit = self.lookups.acquire().await;
+        let _permit = self.lookup_permits.acquire().await;
         match (self.lookup)(host.to_owned()).await {
             Ok(addresses) if addresses.is_empty() => Err("no addresses found".into()),
             Ok(addresses) => Ok(addresses.into()),

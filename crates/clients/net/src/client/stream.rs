@@ -39,13 +39,18 @@ pub(crate) struct Stream {
     /// Whether the peer is an HTTP proxy, which requires absolute URLs in requests.
     is_proxied: bool,
     is_http2: bool,
-    open: OpenConnections,
+    open_connections: OpenConnections,
 }
 
 impl Stream {
-    pub(crate) fn new(io: Box<dyn Io>, is_proxied: bool, is_http2: bool, open: OpenConnections) -> Self {
-        open.count.fetch_add(1, Ordering::Relaxed);
-        Self { io: TokioIo::new(io), is_proxied, is_http2, open }
+    pub(crate) fn new(
+        io: Box<dyn Io>,
+        is_proxied: bool,
+        is_http2: bool,
+        open_connections: OpenConnections,
+    ) -> Self {
+        open_connections.count.fetch_add(1, Ordering::Relaxed);
+        Self { io: TokioIo::new(io), is_proxied, is_http2, open_connections }
     }
 
     /// Whether the peer has neither closed the connection nor sent unsolicited data.
@@ -67,7 +72,7 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.open.count.fetch_sub(1, Ordering::Relaxed);
+        self.open_connections.count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

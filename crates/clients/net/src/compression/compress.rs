@@ -30,13 +30,13 @@ impl BodyEncoding {
         match self {
             Self::Http(Encoding::Identity) => out.extend_from_slice(body),
             Self::Http(Encoding::Gzip) => {
-                let mut compressor = deflate(level)?;
+                let mut compressor = new_compressor(level)?;
                 out.resize(start + compressor.gzip_compress_bound(body.len()), 0);
                 let len = compressor.gzip_compress(body, &mut out[start..]).map_err(io::Error::other)?;
                 out.truncate(start + len);
             }
             Self::Http(Encoding::Deflate) => {
-                let mut compressor = deflate(level)?;
+                let mut compressor = new_compressor(level)?;
                 out.resize(start + compressor.zlib_compress_bound(body.len()), 0);
                 let len = compressor.zlib_compress(body, &mut out[start..]).map_err(io::Error::other)?;
                 out.truncate(start + len);
@@ -56,7 +56,7 @@ impl BodyEncoding {
     }
 }
 
-fn deflate(level: Option<i32>) -> io::Result<Compressor> {
+fn new_compressor(level: Option<i32>) -> io::Result<Compressor> {
     let level = CompressionLvl::new(level.unwrap_or(DEFAULT_LEVEL));
     level.map(Compressor::new).map_err(|_| io::Error::other("the compression level must be between 1 and 12"))
 }
@@ -68,11 +68,13 @@ mod tests {
     #[test]
     fn compression_round_trips() {
         let body = b"repeated text compresses well; repeated text compresses well; again".repeat(9);
-        let all =
+        let http_encodings =
             [Encoding::Identity, Encoding::Gzip, Encoding::Deflate, Encoding::Zstd].map(BodyEncoding::Http);
-        for encoding in
-            all.into_iter().chain([BodyEncoding::Snappy, BodyEncoding::SnappyBlock, BodyEncoding::Lz4])
-        {
+        for encoding in http_encodings.into_iter().chain([
+            BodyEncoding::Snappy,
+            BodyEncoding::SnappyBlock,
+            BodyEncoding::Lz4,
+        ]) {
             let mut out = b"before".to_vec();
             encoding.compress(&body, None, &mut out).unwrap();
             assert_eq!(*encoding.decompress(&out[6..], body.len()).unwrap(), *body, "{encoding:?}");

@@ -11,7 +11,7 @@ use super::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
 /// The stream identifier of Snappy's framing format
 /// (<https://github.com/google/snappy/blob/main/framing_format.txt>). The block format starts with a length
 /// instead.
-const FRAMED: &[u8] = b"\xff\x06\x00\x00sNaPpY";
+const SNAPPY_FRAME_MAGIC: &[u8] = b"\xff\x06\x00\x00sNaPpY";
 /// The maximum number of LZ4 frames. Clients send one, and the decoder may zero 4 MiB for each frame, however
 /// short it is.
 const MAX_FRAMES: usize = 100;
@@ -58,64 +58,66 @@ impl BodyEncoding {
         }
     }
 
-    /// Decompresses a body to at most `max` bytes.
+    /// Decompresses a body to at most `max_size` bytes.
     ///
     /// # Errors
     /// Fails if the result is larger or the body is corrupt.
-    pub fn decompress(self, body: &[u8], max: usize) -> Result<Cow<'_, [u8]>, DecompressError> {
+    pub fn decompress(self, body: &[u8], max_size: usize) -> Result<Cow<'_, [u8]>, DecompressError> {
         Ok(match self {
-            Self::Http(Encoding::Identity) if body.len() > max => return Err(DecompressError::TooLarge(max)),
-            Self::Http(Encoding::Identity) => body.into(),
-            Self::Http(encoding) => inflate(body, encoding, max)?.into(),
-            Self::Snappy if body.starts_with(FRAMED) => {
-                let mut plain = Vec::new();
-                read("snappy", snap::read::FrameDecoder::new(body), max, &mut plain)?;
-                plain.into()
+            Self::Http(Encoding::Identity) if body.len() > max_size => {
+                return Err(DecompressError::TooLarge(max_size));
             }
-            Self::Snappy | Self::SnappyBlock => block(body, max)?.into(),
-            Self::Lz4 => lz4(body, max)?.into(),
+            Self::Http(Encoding::Identity) => body.into(),
+            Self::Http(encoding) => inflate(body, encoding, max_size)?.into(),
+            Self::Snappy if body.starts_with(SNAPPY_FRAME_MAGIC) => {
+                let mut decompressed = Vec::new();
+                read_limited("snappy", snap::read::FrameDecoder::new(body), max_size, &mut decompressed)?;
+                decompressed.into()
+            }
+            Self::Snappy | Self::SnappyBlock => decompress_snappy_block(body, max_size)?.into(),
+            Self::Lz4 => decompress_lz4(body, max_size)?.into(),
         })
     }
 }
 
-fn inflate(body: &[u8], encoding: Encoding, max: usize) -> Result<Vec<u8>, DecompressError> {
-    let mut plain = Vec::new();
+fn inflate(body: &[u8], encoding: Encoding, max_size: usize) -> Result<Vec<u8>, DecompressError> {
+    let mut decompressed = Vec::new();
     let mut output = vec![0; OUTPUT_BUFFER];
     let mut decoder = Decoder::new(encoding);
     decoder.feed(body, &mut output, |chunk| {
-        if plain.len() + chunk.len() > max {
-            return Err(DecompressError::TooLarge(max));
+        if decompressed.len() + chunk.len() > max_size {
+            return Err(DecompressError::TooLarge(max_size));
         }
-        plain.extend_from_slice(chunk);
+        decompressed.extend_from_slice(chunk);
         Ok(())
     })?;
     decoder.finish()?;
-    Ok(plain)
+    Ok(decompressed)
 }
 
 /// Appends decompressed data to the buffer, and fails if that would exceed the size limit.
-fn read(
+fn read_limited(
     name: &'static str,
     compressed: impl Read,
-    max: usize,
-    plain: &mut Vec<u8>,
+    max_size: usize,
+    decompressed: &mut Vec<u8>,
 ) -> Result<(), DecompressError> {
-    let bound = u64::try_from(max - plain.len()).unwrap_or(u64::MAX).saturating_add(1);
-    compressed.take(bound).read_to_end(plain).map_err(|error| DecompressError::Other(name, error))?;
-    if plain.len() > max { Err(DecompressError::TooLarge(max)) } else { Ok(()) }
+    let bound = u64::try_from(max_size - decompressed.len()).unwrap_or(u64::MAX).saturating_add(1);
+    compressed.take(bound).read_to_end(decompressed).map_err(|error| DecompressError::Other(name, error))?;
+    if decompressed.len() > max_size { Err(DecompressError::TooLarge(max_size)) } else { Ok(()) }
 }
 
 /// Decompresses concatenated LZ4 frames (`doc/lz4_Frame_format.md` in the LZ4 source). The library's reader
 /// stops after each frame and at an empty block.
-fn lz4(body: &[u8], max: usize) -> Result<Vec<u8>, DecompressError> {
-    let (mut frames, mut plain) = (lz4_flex::frame::FrameDecoder::new(body), Vec::new());
+fn decompress_lz4(body: &[u8], max_size: usize) -> Result<Vec<u8>, DecompressError> {
+    let (mut frames, mut decompressed) = (lz4_flex::frame::FrameDecoder::new(body), Vec::new());
     for _ in 0..MAX_FRAMES {
         match after_skippable_frame(frames.get_ref()) {
             Some(rest) => *frames.get_mut() = rest,
-            None => read("lz4", &mut frames, max, &mut plain)?,
+            None => read_limited("lz4", &mut frames, max_size, &mut decompressed)?,
         }
         if frames.get_ref().is_empty() {
-            return Ok(plain);
+            return Ok(decompressed);
         }
     }
     Err(DecompressError::Other("lz4", io::Error::other(format!("more than {MAX_FRAMES} frames; send fewer"))))
@@ -128,10 +130,10 @@ fn after_skippable_frame(body: &[u8]) -> Option<&[u8]> {
     rest.get(u32::from_le_bytes(*length) as usize..)
 }
 
-fn block(body: &[u8], max: usize) -> Result<Vec<u8>, DecompressError> {
+fn decompress_snappy_block(body: &[u8], max_size: usize) -> Result<Vec<u8>, DecompressError> {
     let corrupt = |error: snap::Error| DecompressError::Other("snappy", error.into());
-    if snap::raw::decompress_len(body).map_err(corrupt)? > max {
-        return Err(DecompressError::TooLarge(max));
+    if snap::raw::decompress_len(body).map_err(corrupt)? > max_size {
+        return Err(DecompressError::TooLarge(max_size));
     }
     snap::raw::Decoder::new().decompress_vec(body).map_err(corrupt)
 }

@@ -74,31 +74,31 @@ impl Inflate {
     ) -> Result<(), E> {
         match (self.position, input) {
             (_, []) | (Position::End, _) => Ok(()),
-            (Position::Data, _) => self.data(input, output, sink),
+            (Position::Data, _) => self.inflate_data(input, output, sink),
             (Position::Start(None), [first]) => {
                 self.position = Position::Start(Some(*first));
                 Ok(())
             }
             (Position::Start(None), [first, second, ..]) => {
-                self.begin(*first, *second);
-                self.data(input, output, sink)
+                self.detect_format(*first, *second);
+                self.inflate_data(input, output, sink)
             }
             (Position::Start(Some(first)), [second, ..]) => {
-                self.begin(first, *second);
-                self.data(&[first], output, sink)?;
-                self.data(input, output, sink)
+                self.detect_format(first, *second);
+                self.inflate_data(&[first], output, sink)?;
+                self.inflate_data(input, output, sink)
             }
         }
     }
 
     /// Detects the zlib header (RFC 1950 §2.2), which some servers omit.
-    fn begin(&mut self, first: u8, second: u8) {
+    fn detect_format(&mut self, first: u8, second: u8) {
         let is_zlib = first & 0x0f == 8 && (u16::from(first) << 8 | u16::from(second)) % 31 == 0;
         self.state.reset(is_zlib);
         self.position = Position::Data;
     }
 
-    fn data<E: From<DecodeError>>(
+    fn inflate_data<E: From<DecodeError>>(
         &mut self,
         input: &[u8],
         output: &mut [u8],

@@ -76,13 +76,13 @@ impl Gunzip {
         loop {
             if self.position == Position::Data {
                 // Run even without input, because the last step may have left output pending.
-                input = self.data(input, output, &mut sink)?;
+                input = self.inflate_data(input, output, &mut sink)?;
                 if self.position == Position::Data {
                     return Ok(());
                 }
             }
             let Some((byte, rest)) = input.split_first() else { return Ok(()) };
-            self.frame(*byte)?;
+            self.consume_framing_byte(*byte)?;
             input = rest;
         }
     }
@@ -92,18 +92,19 @@ impl Gunzip {
     }
 
     /// Inflates until the input or the member ends, and returns the remaining input.
-    fn data<'a, E: From<DecodeError>>(
+    fn inflate_data<'a, E: From<DecodeError>>(
         &mut self,
         input: &'a [u8],
         output: &mut [u8],
         sink: &mut impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<&'a [u8], E> {
         let crc = &mut self.crc;
-        let mut checked = |output_chunk: &[u8]| {
+        let mut checksumming_sink = |output_chunk: &[u8]| {
             crc.update(output_chunk);
             sink(output_chunk)
         };
-        let (rest, has_ended) = inflate(&mut self.inflate, Encoding::Gzip, input, output, &mut checked)?;
+        let (rest, has_ended) =
+            inflate(&mut self.inflate, Encoding::Gzip, input, output, &mut checksumming_sink)?;
         if has_ended {
             self.position = Position::Trailer(0);
         }
@@ -111,31 +112,31 @@ impl Gunzip {
     }
 
     /// Consumes one byte of the header or trailer.
-    fn frame(&mut self, byte: u8) -> Result<(), DecodeError> {
+    fn consume_framing_byte(&mut self, byte: u8) -> Result<(), DecodeError> {
         self.position = match self.position {
-            Position::Start => self.fixed(0, byte)?,
-            Position::Fixed(offset) => self.fixed(offset, byte)?,
+            Position::Start => self.consume_fixed_header_byte(0, byte)?,
+            Position::Fixed(offset) => self.consume_fixed_header_byte(offset, byte)?,
             Position::ExtraLen(0, _) => Position::ExtraLen(1, u16::from(byte)),
             Position::ExtraLen(_, low) => match low | (u16::from(byte) << 8) {
-                0 => self.after(FLAG_EXTRA),
+                0 => self.next_field(FLAG_EXTRA),
                 len => Position::Extra(len),
             },
-            Position::Extra(1) => self.after(FLAG_EXTRA),
+            Position::Extra(1) => self.next_field(FLAG_EXTRA),
             Position::Extra(remaining) => Position::Extra(remaining - 1),
-            Position::Name if byte == 0 => self.after(FLAG_NAME),
-            Position::Comment if byte == 0 => self.after(FLAG_COMMENT),
+            Position::Name if byte == 0 => self.next_field(FLAG_NAME),
+            Position::Comment if byte == 0 => self.next_field(FLAG_COMMENT),
             Position::HeaderCrc(0) => Position::HeaderCrc(1),
             Position::HeaderCrc(_) => Position::Data,
             Position::Trailer(offset) => {
                 self.trailer[usize::from(offset)] = byte;
                 if offset < 7 { Position::Trailer(offset + 1) } else { self.end_member()? }
             }
-            inside @ (Position::Name | Position::Comment | Position::Data) => inside,
+            unchanged @ (Position::Name | Position::Comment | Position::Data) => unchanged,
         };
         Ok(())
     }
 
-    fn fixed(&mut self, offset: u8, byte: u8) -> Result<Position, DecodeError> {
+    fn consume_fixed_header_byte(&mut self, offset: u8, byte: u8) -> Result<Position, DecodeError> {
         // The magic number and the only defined compression method.
         if [0x1f, 0x8b, 8].get(usize::from(offset)).is_some_and(|expected| *expected != byte) {
             return Err(DecodeError::Header(Encoding::Gzip));
@@ -143,11 +144,11 @@ impl Gunzip {
         if offset == 3 {
             self.flags = byte;
         }
-        Ok(if offset < 9 { Position::Fixed(offset + 1) } else { self.after(0) })
+        Ok(if offset < 9 { Position::Fixed(offset + 1) } else { self.next_field(0) })
     }
 
     /// Returns the field that follows the one with this flag. The flag 0 stands for the fixed header.
-    fn after(&self, flag: u8) -> Position {
+    fn next_field(&self, flag: u8) -> Position {
         let fields = [
             (FLAG_EXTRA, Position::ExtraLen(0, 0)),
             (FLAG_NAME, Position::Name),
@@ -189,12 +190,12 @@ mod tests {
         encoder.finish().unwrap()
     }
 
-    fn gunzip(state: &mut Gunzip, body: &[u8], step: usize) -> Result<Vec<u8>, DecodeError> {
+    fn gunzip(state: &mut Gunzip, body: &[u8], chunk_size: usize) -> Result<Vec<u8>, DecodeError> {
         let mut out = Vec::new();
         // Use a small buffer in some runs, so that the output takes many steps.
-        let mut output = vec![0; if step == 1000 { 100 } else { 256 << 10 }];
+        let mut output = vec![0; if chunk_size == 1000 { 100 } else { 256 << 10 }];
         state.reset();
-        for chunk in body.chunks(step) {
+        for chunk in body.chunks(chunk_size) {
             state.feed::<DecodeError>(chunk, &mut output, |bytes| {
                 out.extend_from_slice(bytes);
                 Ok(())
@@ -213,8 +214,12 @@ mod tests {
         for len in [0, 1, 500, 6_000] {
             let plain = text(len);
             let body = gzip(&text(len));
-            for step in [1, 1000, body.len()] {
-                assert_eq!(gunzip(&mut state, &body, step).as_ref(), Ok(&plain), "{len} in steps of {step}");
+            for chunk_size in [1, 1000, body.len()] {
+                assert_eq!(
+                    gunzip(&mut state, &body, chunk_size).as_ref(),
+                    Ok(&plain),
+                    "{len} in steps of {chunk_size}"
+                );
             }
         }
     }
@@ -222,8 +227,8 @@ mod tests {
     #[test]
     fn decodes_concatenated_members() {
         let body = [gzip(b"one "), gzip(b""), gzip(b"two")].concat();
-        for step in [1, 7, 1000] {
-            assert_eq!(gunzip(&mut Gunzip::new(), &body, step).as_deref(), Ok(&b"one two"[..]));
+        for chunk_size in [1, 7, 1000] {
+            assert_eq!(gunzip(&mut Gunzip::new(), &body, chunk_size).as_deref(), Ok(&b"one two"[..]));
         }
     }
 
@@ -233,8 +238,8 @@ mod tests {
         let mut encoder = builder.write(Vec::new(), Compression::fast());
         encoder.write_all(b"text").unwrap();
         let mut body = encoder.finish().unwrap();
-        for step in [1, 1000] {
-            assert_eq!(gunzip(&mut Gunzip::new(), &body, step).as_deref(), Ok(&b"text"[..]));
+        for chunk_size in [1, 1000] {
+            assert_eq!(gunzip(&mut Gunzip::new(), &body, chunk_size).as_deref(), Ok(&b"text"[..]));
         }
         // Add a header checksum after the other fields. It is not verified.
         body[3] |= FLAG_HEADER_CRC;
@@ -256,20 +261,20 @@ mod tests {
                 "{cut}"
             );
         }
-        let damaged = |offset: usize| {
+        let corrupted = |offset: usize| {
             let mut body = complete.clone();
             body[offset] ^= 0x55;
             body
         };
         assert_eq!(
-            gunzip(&mut state, &damaged(complete.len() - 1), 1000),
+            gunzip(&mut state, &corrupted(complete.len() - 1), 1000),
             Err(DecodeError::Checksum(Encoding::Gzip))
         );
         assert_eq!(
-            gunzip(&mut state, &damaged(complete.len() - 5), 1000),
+            gunzip(&mut state, &corrupted(complete.len() - 5), 1000),
             Err(DecodeError::Checksum(Encoding::Gzip))
         );
-        assert!(gunzip(&mut state, &damaged(complete.len() / 2), 1000).is_err());
+        assert!(gunzip(&mut state, &corrupted(complete.len() / 2), 1000).is_err());
         assert_eq!(
             gunzip(&mut state, &[&complete[..], b"garbage"].concat(), 1000),
             Err(DecodeError::Header(Encoding::Gzip))

@@ -184,13 +184,14 @@ impl AzureAdConfig {
             if oauth.client_secret.is_empty() {
                 return Err("must provide an Azure OAuth client_secret in the Azure AD config".to_owned());
             }
-            check_identifier("Azure OAuth tenant_id", &oauth.tenant_id, is_tenant)?;
+            check_identifier("Azure OAuth tenant_id", &oauth.tenant_id, is_valid_tenant_id)?;
         }
         if let Some(sdk) = self.sdk.as_ref().filter(|sdk| !sdk.tenant_id.is_empty()) {
-            check_identifier("Azure SDK tenant_id", &sdk.tenant_id, is_tenant)?;
+            check_identifier("Azure SDK tenant_id", &sdk.tenant_id, is_valid_tenant_id)?;
         }
-        let in_scope = |c: char| c.is_ascii_alphanumeric() || c.is_ascii_whitespace() || "_:/.-".contains(c);
-        if self.scope.chars().all(in_scope) {
+        let is_scope_char =
+            |c: char| c.is_ascii_alphanumeric() || c.is_ascii_whitespace() || "_:/.-".contains(c);
+        if self.scope.chars().all(is_scope_char) {
             Ok(())
         } else {
             Err("the provided scope contains invalid characters".to_owned())
@@ -209,16 +210,16 @@ fn check_identifier(name: &str, text: &str, is_valid: impl Fn(&str) -> bool) -> 
 /// prefix.
 fn is_uuid(text: &str) -> bool {
     let urn = text.get(..9).filter(|urn| urn.eq_ignore_ascii_case("urn:uuid:")).map(|_| &text[9..]);
-    let braces = text.strip_prefix('{').and_then(|text| text.strip_suffix('}'));
+    let braced = text.strip_prefix('{').and_then(|text| text.strip_suffix('}'));
     let is_hex = |text: &str| text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let dashed = urn.or(braces).unwrap_or(text);
+    let dashed = urn.or(braced).unwrap_or(text);
     let has_dashes =
         dashed.len() == 36 && [8, 13, 18, 23].into_iter().all(|index| dashed.as_bytes()[index] == b'-');
     has_dashes && is_hex(&dashed.replace('-', "")) || is_hex(text)
 }
 
 /// Whether a tenant ID is safe to use as a URL path segment.
-fn is_tenant(text: &str) -> bool {
+fn is_valid_tenant_id(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
 }
 

@@ -54,12 +54,12 @@ impl TlsConfig {
             (!self.ca_pem.is_empty(), !self.cert_pem.is_empty(), !self.key_pem.is_empty());
         let (has_ca_file, has_cert_file, has_key_file) =
             (!self.ca_file.is_empty(), !self.cert_file.is_empty(), !self.key_file.is_empty());
-        for (both, names) in [
+        for (both_set, names) in [
             (has_ca && has_ca_file, "ca_pem and ca_file"),
             (has_cert && has_cert_file, "cert_pem and cert_file"),
             (has_key && has_key_file, "key_pem and key_file"),
         ] {
-            if both {
+            if both_set {
                 return Err(format!("at most one of {names} must be configured"));
             }
         }

@@ -23,7 +23,7 @@ use super::listen::canonical;
 use super::metrics::{AbortReason, ServerMetrics, method_label};
 use super::protocols::Http2ServerConfig;
 use super::running::Phase;
-use super::timed::{Activity, TimeoutStream, Timeouts};
+use super::timeout_stream::{Activity, TimeoutStream, Timeouts};
 use super::tls::TlsSource;
 use super::{Handler, Peer, Reply, RequestBody};
 use crate::error::ConfigError;
@@ -86,15 +86,15 @@ impl AcceptLoop {
     /// Accepts connections until the server closes, then waits for them to finish.
     pub async fn run(mut self, mut socket: Acceptor) {
         let mut connections = JoinSet::new();
-        let rejecting = Arc::new(Semaphore::new(MAX_REJECTING));
+        let rejection_permits = Arc::new(Semaphore::new(MAX_REJECTING));
         let grace_period = loop {
             let capacity = self.settings.load().capacity;
-            let (stream, from) = tokio::select! {
+            let (stream, peer_address) = tokio::select! {
                 grace_period = wait_for_close(&mut self.phases) => break grace_period,
                 Some(_) = connections.join_next(), if !connections.is_empty() => continue,
                 accepted = socket.accept(capacity) => accepted,
             };
-            self.admit(stream, canonical(from), &mut connections, &rejecting);
+            self.admit(stream, canonical(peer_address), &mut connections, &rejection_permits);
         };
         drop(socket);
         let _ = self.release.send(()); // the receiver may have been dropped
@@ -105,26 +105,32 @@ impl AcceptLoop {
     fn admit(
         &self,
         stream: AdmittedStream,
-        from: SocketAddr,
+        peer_address: SocketAddr,
         connections: &mut JoinSet<()>,
-        rejecting: &Arc<Semaphore>,
+        rejection_permits: &Arc<Semaphore>,
     ) {
         let settings = self.settings.load_full();
         let Ok(connection_permit) = settings.permits.clone().try_acquire_owned() else {
-            self.metrics.broken(AbortReason::Limit);
-            if let (None, Ok(permit)) = (&settings.tls, rejecting.clone().try_acquire_owned()) {
+            self.metrics.aborted(AbortReason::Limit);
+            if let (None, Ok(permit)) = (&settings.tls, rejection_permits.clone().try_acquire_owned()) {
                 connections.spawn(reject_connection(stream, permit));
             }
             return;
         };
         let handler = self.handler.clone();
         let (usage, metrics, phases) = (stream.usage(), self.metrics.clone(), self.phases.clone());
-        let connection =
-            Connection { from, handler, metrics: metrics.clone(), settings, phases, usage: usage.clone() };
+        let connection = Connection {
+            peer_address,
+            handler,
+            metrics: metrics.clone(),
+            settings,
+            phases,
+            usage: usage.clone(),
+        };
         connections.spawn(async move {
             connection.serve(stream).await;
             if usage.is_evicted() {
-                metrics.broken(AbortReason::Limit);
+                metrics.aborted(AbortReason::Limit);
             }
             drop(connection_permit);
         });
@@ -161,7 +167,7 @@ async fn reject_connection(mut stream: AdmittedStream, _permit: OwnedSemaphorePe
 
 /// One connection.
 struct Connection {
-    from: SocketAddr,
+    peer_address: SocketAddr,
     handler: Arc<dyn Handler>,
     metrics: ServerMetrics,
     settings: Arc<Settings>,
@@ -171,11 +177,11 @@ struct Connection {
 
 impl Connection {
     async fn serve(mut self, stream: AdmittedStream) {
-        let _counted = self.metrics.connected();
+        let _connection_gauge = self.metrics.track_connection();
         let _ = stream.socket().set_nodelay(true); // a failure only adds latency
         let Some(tls) = self.settings.tls.clone() else { return self.serve_requests(stream).await };
-        let (config, stale) = tls.current();
-        if let Some(error) = stale {
+        let (config, reload_error) = tls.current();
+        if let Some(error) = reload_error {
             tracing::warn!(%error, "failed to reload TLS files; keeping the previous configuration");
         }
         let handshake = timeout(self.settings.timeouts.read, TlsAcceptor::from(config).accept(stream));
@@ -187,40 +193,40 @@ impl Connection {
             Ok(Ok(stream)) => self.serve_requests(stream).await,
             Ok(Err(_)) if self.usage.is_evicted() => {}
             Ok(Err(error)) => {
-                self.metrics.broken(AbortReason::Tls);
-                tracing::debug!(from = %self.from, %error, "TLS handshake failed");
+                self.metrics.aborted(AbortReason::Tls);
+                tracing::debug!(from = %self.peer_address, %error, "TLS handshake failed");
             }
-            Err(_) => self.metrics.broken(AbortReason::Timeout),
+            Err(_) => self.metrics.aborted(AbortReason::Timeout),
         }
     }
 
     async fn serve_requests<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(self, stream: S) {
-        let Self { from, handler, metrics, settings, mut phases, usage } = self;
+        let Self { peer_address, handler, metrics, settings, mut phases, usage } = self;
         let initial_phase = *phases.borrow_and_update();
         let activity = Arc::new(Activity::default());
         let io = TokioIo::new(TimeoutStream::new(stream, settings.timeouts, activity.clone()));
         let read_timeout = settings.timeouts.read;
         let service_metrics = metrics.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(Peer(from));
-            let running = (activity.begin(), usage.begin_request());
+            request.extensions_mut().insert(Peer(peer_address));
+            let request_guards = (activity.begin(), usage.begin_request());
             let handler = handler.clone();
             let metrics = service_metrics.clone();
             async move {
                 let reply = respond(handler, &metrics, request, read_timeout).await;
-                drop(running);
+                drop(request_guards);
                 Ok::<_, Infallible>(reply)
             }
         });
         let builder = builder(&settings.http2);
         let connection = builder.serve_connection(io, service);
         tokio::pin!(connection);
-        let ended = tokio::select! {
+        let finished = tokio::select! {
             outcome = connection.as_mut() => Some(outcome),
             _ = phases.wait_for(|phase| *phase != initial_phase) => None,
             () = tokio::time::sleep(settings.max_age), if !settings.max_age.is_zero() => None,
         };
-        let outcome = match ended {
+        let outcome = match finished {
             Some(outcome) => outcome,
             None => {
                 connection.as_mut().graceful_shutdown();
@@ -229,9 +235,9 @@ impl Connection {
         };
         if let Err(error) = outcome {
             if is_timeout(&*error) {
-                metrics.broken(AbortReason::Timeout);
+                metrics.aborted(AbortReason::Timeout);
             }
-            tracing::debug!(%from, %error, "connection ended");
+            tracing::debug!(%peer_address, %error, "connection ended");
         }
     }
 }
@@ -254,14 +260,20 @@ async fn respond(
 ) -> Reply {
     let method = method_label(request.method());
     let route = handler.route(request.uri().path());
-    let _running = metrics.running(method, route);
+    let _inflight_gauge = metrics.inflight(method, route);
     let started = Instant::now();
-    let read = Arc::new(AtomicU64::new(0));
+    let bytes_read = Arc::new(AtomicU64::new(0));
     let reply = handler
-        .handle(request.map(|body| RequestBody::new(body, started + read_timeout, read.clone())))
+        .handle(request.map(|body| RequestBody::new(body, started + read_timeout, bytes_read.clone())))
         .await;
-    let sent = reply.body().size_hint().exact().unwrap_or(0);
-    metrics.record_request(method, route, reply.status(), started.elapsed(), (read.load(Relaxed), sent));
+    let bytes_sent = reply.body().size_hint().exact().unwrap_or(0);
+    metrics.record_request(
+        method,
+        route,
+        reply.status(),
+        started.elapsed(),
+        (bytes_read.load(Relaxed), bytes_sent),
+    );
     reply
 }
 

@@ -36,7 +36,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The budget of all component listeners. The limit is read for each connection, as `prlimit` can change it.
-static SHARED: LazyLock<Arc<Budget>> = LazyLock::new(|| Budget::new(|| component_share(descriptor_limit())));
+static SHARED_BUDGET: LazyLock<Arc<Budget>> =
+    LazyLock::new(|| Budget::new(|| component_share(descriptor_limit())));
 
 fn descriptor_limit() -> usize {
     getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
@@ -102,9 +103,9 @@ impl Budget {
             .values()
             .filter(|usage| listener.is_none_or(|listener| Arc::ptr_eq(listener, &usage.listener)))
             .filter_map(|usage| Some((usage.eviction_rank(now)?, usage)));
-        let chosen = candidates.min_by_key(|(rank, _)| *rank).map(|(_, usage)| usage.clone());
+        let victim = candidates.min_by_key(|(rank, _)| *rank).map(|(_, usage)| usage.clone());
         drop(open);
-        if let Some(usage) = chosen {
+        if let Some(usage) = victim {
             usage.evict();
         }
     }
@@ -129,7 +130,7 @@ impl Acceptor {
         Self {
             socket,
             traffic,
-            budget: SHARED.clone(),
+            budget: SHARED_BUDGET.clone(),
             open: Arc::default(),
             pending: None,
             last_warning: None,
@@ -190,12 +191,15 @@ impl Acceptor {
             }
             return None;
         }
-        let (stream, from) = self.pending.take()?;
+        let (stream, peer_address) = self.pending.take()?;
         let usage = Arc::new(Usage::new(self.open.clone(), self.traffic));
         let id = self.budget.next_id.fetch_add(1, Relaxed);
         open.insert(id, usage.clone());
         self.open.fetch_add(1, Relaxed);
-        Some((AdmittedStream { stream, permit: Permit { budget: self.budget.clone(), id, usage } }, from))
+        Some((
+            AdmittedStream { stream, permit: Permit { budget: self.budget.clone(), id, usage } },
+            peer_address,
+        ))
     }
 
     fn should_warn(&mut self) -> bool {

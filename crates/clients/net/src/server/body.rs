@@ -24,8 +24,8 @@ pub struct RequestBody {
 }
 
 impl RequestBody {
-    pub(super) fn new(incoming: Incoming, deadline: Instant, read: Arc<AtomicU64>) -> Self {
-        Self { incoming, deadline, read }
+    pub(super) fn new(incoming: Incoming, deadline: Instant, bytes_read: Arc<AtomicU64>) -> Self {
+        Self { incoming, deadline, read: bytes_read }
     }
 }
 
@@ -163,7 +163,7 @@ async fn collect(
     memory: &MemoryBudget,
 ) -> Result<BufferedBody, ReadError> {
     let mut permits = Vec::new();
-    let mut first = Bytes::new();
+    let mut first_frame = Bytes::new();
     let mut buffer: Vec<u8> = Vec::new();
     let mut len = 0;
     while let Some(frame) = body.frame().await {
@@ -175,21 +175,21 @@ async fn collect(
         }
         // The buffer doubles as it grows, but only the received bytes are charged.
         permits.push(memory.try_reserve(data.len()).ok_or(ReadError::Busy)?);
-        match (first.is_empty(), buffer.is_empty()) {
-            (true, true) => first = data, // most bodies are one frame and need no copy
+        match (first_frame.is_empty(), buffer.is_empty()) {
+            (true, true) => first_frame = data, // most bodies are one frame and need no copy
             (_, true) => {
-                buffer.extend_from_slice(&first);
+                buffer.extend_from_slice(&first_frame);
                 buffer.extend_from_slice(&data);
             }
             _ => buffer.extend_from_slice(&data),
         }
-        merge(&mut permits);
+        merge_permits(&mut permits);
     }
-    Ok(BufferedBody { bytes: if buffer.is_empty() { first } else { buffer.into() }, _memory: permits })
+    Ok(BufferedBody { bytes: if buffer.is_empty() { first_frame } else { buffer.into() }, _memory: permits })
 }
 
 /// Merges permits, so that a body with many frames does not hold one permit per frame.
-fn merge(permits: &mut Vec<OwnedSemaphorePermit>) {
+fn merge_permits(permits: &mut Vec<OwnedSemaphorePermit>) {
     if let [_, _] = permits[..]
         && let (Some(last), Some(first)) = (permits.pop(), permits.first_mut())
     {
@@ -204,11 +204,11 @@ mod tests {
     #[test]
     fn memory_is_released_on_drop() {
         let memory = MemoryBudget::new(4 * BYTES_PER_PERMIT);
-        let some = memory.try_reserve(3 * BYTES_PER_PERMIT).unwrap();
+        let first_permit = memory.try_reserve(3 * BYTES_PER_PERMIT).unwrap();
         assert!(memory.try_reserve(BYTES_PER_PERMIT + 1).is_none());
         let rest = memory.try_reserve(1).unwrap();
         assert!(memory.try_reserve(1).is_none());
-        drop((some, rest));
+        drop((first_permit, rest));
         assert!(memory.try_reserve(4 * BYTES_PER_PERMIT).is_some());
     }
 }

@@ -143,13 +143,13 @@ impl ServerTlsConfig {
     /// The message names the conflicting or missing arguments.
     pub fn check(&self) -> Result<(), String> {
         let (has_ca, has_ca_file) = (!self.client_ca_text().is_empty(), !self.client_ca_file.is_empty());
-        for (both, names) in [
+        for (both_set, names) in [
             (!self.cert_pem.is_empty() && !self.cert_file.is_empty(), "cert_pem and cert_file"),
             (!self.key_pem.is_empty() && !self.key_file.is_empty(), "key_pem and key_file"),
             (!self.client_ca_pem.is_empty() && !self.client_ca.is_empty(), "client_ca_pem and client_ca"),
             (has_ca && has_ca_file, "client_ca_pem and client_ca_file"),
         ] {
-            if both {
+            if both_set {
                 return Err(format!("at most one of {names} must be configured"));
             }
         }
@@ -213,26 +213,28 @@ mod tests {
 
     #[test]
     fn rejects_invalid_tls_arguments_with_remedy() {
-        let pair = "cert_file = \"c\"\nkey_file = \"k\"\n";
-        for (tls, part) in [
+        let cert_and_key = "cert_file = \"c\"\nkey_file = \"k\"\n";
+        for (tls, expected) in [
             ("key_file = \"k\"".to_owned(), "cert_pem or cert_file"),
             ("cert_file = \"c\"".to_owned(), "key_pem or key_file"),
-            (format!("{pair}cert_pem = \"x\""), "cert_pem and cert_file"),
-            (format!("{pair}key_pem = \"x\""), "key_pem and key_file"),
+            (format!("{cert_and_key}cert_pem = \"x\""), "cert_pem and cert_file"),
+            (format!("{cert_and_key}key_pem = \"x\""), "key_pem and key_file"),
             (
-                format!("{pair}client_ca_pem = \"x\"\nclient_ca_file = \"y\""),
+                format!("{cert_and_key}client_ca_pem = \"x\"\nclient_ca_file = \"y\""),
                 "client_ca_pem and client_ca_file",
             ),
-            (format!("{pair}client_ca = \"x\""), "RequireAndVerifyClientCert"),
-            (format!("{pair}client_auth_type = \"RequireAndVerifyClientCert\""), "needs a client CA"),
-            (format!("{pair}client_auth_type = \"Whatever\""), "Whatever"),
+            (format!("{cert_and_key}client_ca = \"x\""), "RequireAndVerifyClientCert"),
+            (format!("{cert_and_key}client_auth_type = \"RequireAndVerifyClientCert\""), "needs a client CA"),
+            (format!("{cert_and_key}client_auth_type = \"Whatever\""), "Whatever"),
         ] {
             let error = decode(&format!("http {{\ntls {{\n{tls}\n}}\n}}")).unwrap_err();
-            assert!(error.contains(part), "{tls}: {error}");
+            assert!(error.contains(expected), "{tls}: {error}");
         }
         assert!(
-            decode(&format!("http {{\ntls {{\n{pair}client_auth_type = \"RequireAnyClientCert\"\n}}\n}}"))
-                .is_ok()
+            decode(&format!(
+                "http {{\ntls {{\n{cert_and_key}client_auth_type = \"RequireAnyClientCert\"\n}}\n}}"
+            ))
+            .is_ok()
         );
     }
 

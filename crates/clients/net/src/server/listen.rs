@@ -19,7 +19,8 @@ const BACKLOG: i32 = 4096;
 /// # Errors
 /// Fails if the address is invalid, cannot be resolved, is in use or is not local.
 pub fn listen(address: &str) -> io::Result<TcpListener> {
-    let listener: TcpListener = bind_address(address, SocketType::STREAM, |to| TcpListener::bind(to))?;
+    let listener: TcpListener =
+        bind_address(address, SocketType::STREAM, |addresses| TcpListener::bind(addresses))?;
     listener.set_nonblocking(true)?;
     // Raise the backlog above the standard library's default.
     rustix::net::listen(&listener, BACKLOG)?;
@@ -32,7 +33,7 @@ pub fn listen(address: &str) -> io::Result<TcpListener> {
 /// # Errors
 /// Fails if the address is invalid, cannot be resolved, is in use or is not local.
 pub fn bind_udp(address: &str, buffer: usize) -> io::Result<UdpSocket> {
-    let socket: UdpSocket = bind_address(address, SocketType::DGRAM, |to| UdpSocket::bind(to))?;
+    let socket: UdpSocket = bind_address(address, SocketType::DGRAM, |addresses| UdpSocket::bind(addresses))?;
     socket.set_nonblocking(true)?;
     sockopt::set_socket_recv_buffer_size(&socket, buffer)?;
     Ok(socket)
@@ -63,10 +64,10 @@ fn bind_address<S: From<OwnedFd>>(
 
 /// Converts the IPv4-mapped address that a dual-stack listener reports for an IPv4 client to plain IPv4.
 #[must_use]
-pub fn canonical(from: SocketAddr) -> SocketAddr {
-    match from.ip().to_canonical() {
-        IpAddr::V4(ip) => (ip, from.port()).into(),
-        IpAddr::V6(_) => from,
+pub fn canonical(peer_address: SocketAddr) -> SocketAddr {
+    match peer_address.ip().to_canonical() {
+        IpAddr::V4(ip) => (ip, peer_address.port()).into(),
+        IpAddr::V6(_) => peer_address,
     }
 }
 
@@ -93,13 +94,13 @@ mod tests {
         let listener = listen(address).unwrap();
         listener.set_nonblocking(false).unwrap();
         let port = listener.local_addr().unwrap().port();
-        let reaches = |ip: IpAddr| {
+        let is_reachable_via = |ip: IpAddr| {
             let Ok(client) = TcpStream::connect((ip, port)) else { return false };
-            let (_, from) = listener.accept().unwrap();
-            assert_eq!(canonical(from), client.local_addr().unwrap(), "{address}");
+            let (_, peer_address) = listener.accept().unwrap();
+            assert_eq!(canonical(peer_address), client.local_addr().unwrap(), "{address}");
             true
         };
-        (reaches(Ipv4Addr::LOCALHOST.into()), reaches(Ipv6Addr::LOCALHOST.into()))
+        (is_reachable_via(Ipv4Addr::LOCALHOST.into()), is_reachable_via(Ipv6Addr::LOCALHOST.into()))
     }
 
     #[test]
@@ -133,12 +134,12 @@ mod tests {
 
     #[test]
     fn canonical_converts_only_ipv4_mapped_addresses() {
-        for (from, expected) in [
+        for (peer_address, expected) in [
             ("[::ffff:10.0.0.1]:7", "10.0.0.1:7"),
             ("10.0.0.1:7", "10.0.0.1:7"),
             ("[fe80::1%3]:7", "[fe80::1%3]:7"),
         ] {
-            assert_eq!(canonical(from.parse().unwrap()), expected.parse().unwrap());
+            assert_eq!(canonical(peer_address.parse().unwrap()), expected.parse().unwrap());
         }
     }
 }

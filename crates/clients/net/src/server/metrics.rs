@@ -10,7 +10,8 @@ use prometheus::{
 };
 
 /// dskit's buckets for the duration of requests, in seconds.
-const DURATIONS: &[f64] = &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0];
+const DURATION_BUCKETS: &[f64] =
+    &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0];
 /// The value of the `protocol` label, as in dskit.
 const HTTP: &str = "http";
 
@@ -42,10 +43,10 @@ pub struct ServerMetrics {
     connections: IntGauge,
     limit: IntGauge,
     durations: HistogramVec,
-    requests: HistogramVec,
-    responses: HistogramVec,
-    running: IntGaugeVec,
-    broken: IntCounterVec,
+    request_sizes: HistogramVec,
+    response_sizes: HistogramVec,
+    inflight: IntGaugeVec,
+    aborted: IntCounterVec,
 }
 
 impl ServerMetrics {
@@ -70,7 +71,7 @@ impl ServerMetrics {
             )
         };
         let sizes = exponential_buckets(4.0, 4.0, 15)?;
-        let broken = Opts::new(
+        let aborted = Opts::new(
             "collector_server_broken_connections_total",
             "Total number of connections that were rejected or aborted, by reason.",
         );
@@ -90,27 +91,27 @@ impl ServerMetrics {
             durations: histograms(
                 "request_duration_seconds",
                 "Time (in seconds) spent serving HTTP requests.",
-                DURATIONS.to_vec(),
+                DURATION_BUCKETS.to_vec(),
                 &["method", "route", "status_code", "ws"],
             )?,
-            requests: histograms(
+            request_sizes: histograms(
                 "request_message_bytes",
                 "Size (in bytes) of messages received in the request.",
                 sizes.clone(),
                 &["method", "route"],
             )?,
-            responses: histograms(
+            response_sizes: histograms(
                 "response_message_bytes",
                 "Size (in bytes) of messages sent in response.",
                 sizes,
                 &["method", "route"],
             )?,
-            running: gauges(
+            inflight: gauges(
                 "inflight_requests",
                 "Current number of inflight requests.",
                 &["method", "route"],
             )?,
-            broken: register_collector(registry, IntCounterVec::new(broken, &["reason"])?)?,
+            aborted: register_collector(registry, IntCounterVec::new(aborted, &["reason"])?)?,
         })
     }
 
@@ -119,13 +120,13 @@ impl ServerMetrics {
     }
 
     /// Counts a connection until the result is dropped.
-    pub(super) fn connected(&self) -> GaugeGuard {
+    pub(super) fn track_connection(&self) -> GaugeGuard {
         GaugeGuard::new(self.connections.clone())
     }
 
     /// Counts a request as running until the result is dropped.
-    pub(super) fn running(&self, method: &str, route: &str) -> GaugeGuard {
-        GaugeGuard::new(self.running.with_label_values(&[method, route]))
+    pub(super) fn inflight(&self, method: &str, route: &str) -> GaugeGuard {
+        GaugeGuard::new(self.inflight.with_label_values(&[method, route]))
     }
 
     /// Records a completed request.
@@ -141,12 +142,12 @@ impl ServerMetrics {
         self.durations
             .with_label_values(&[method, route, status.as_str(), "false"])
             .observe(elapsed.as_secs_f64());
-        self.requests.with_label_values(&[method, route]).observe(request_bytes as f64);
-        self.responses.with_label_values(&[method, route]).observe(response_bytes as f64);
+        self.request_sizes.with_label_values(&[method, route]).observe(request_bytes as f64);
+        self.response_sizes.with_label_values(&[method, route]).observe(response_bytes as f64);
     }
 
-    pub(super) fn broken(&self, reason: AbortReason) {
-        self.broken.with_label_values(&[reason.as_str()]).inc();
+    pub(super) fn aborted(&self, reason: AbortReason) {
+        self.aborted.with_label_values(&[reason.as_str()]).inc();
     }
 }
 

@@ -16,7 +16,7 @@ mod protocols;
 mod reply;
 mod running;
 mod suites;
-mod timed;
+mod timeout_stream;
 mod tls;
 
 use std::net::SocketAddr;

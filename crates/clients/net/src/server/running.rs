@@ -106,8 +106,8 @@ impl Server {
         self.metrics.limit(config.conn_limit);
         self.config = config.clone();
         self.phase.send_modify(|phase| {
-            if let Phase::Open(number) = phase {
-                *number += 1;
+            if let Phase::Open(generation) = phase {
+                *generation += 1;
             }
         });
         Ok(())

@@ -37,7 +37,7 @@ pub(super) fn provider(config: &ServerTlsConfig) -> Result<Arc<CryptoProvider>, 
     }
     let mut provider = Arc::unwrap_or_clone(default_provider);
     let is_tls12 = |suite: &SupportedCipherSuite| suite.version().version == ProtocolVersion::TLSv1_2;
-    let offered: Vec<_> = provider.cipher_suites.iter().filter(|suite| is_tls12(suite)).map(name).collect();
+    let supported: Vec<_> = provider.cipher_suites.iter().filter(|suite| is_tls12(suite)).map(name).collect();
     let requested: Vec<_> = config.cipher_suites.split(',').map(str::trim).collect();
     // Go also accepts names without the `_SHA256` suffix for two suites.
     let is_requested = |suite: &SupportedCipherSuite| {
@@ -47,7 +47,7 @@ pub(super) fn provider(config: &ServerTlsConfig) -> Result<Arc<CryptoProvider>, 
     };
     provider.cipher_suites.retain(|suite| !is_tls12(suite) || is_requested(suite));
     if !provider.cipher_suites.iter().any(is_tls12) {
-        let cause = format!("none of the listed suites is supported; choose from {}", offered.join(", "));
+        let cause = format!("none of the listed suites is supported; choose from {}", supported.join(", "));
         return Err(ConfigError::new("tls.cipher_suites", cause));
     }
     Ok(Arc::new(provider))
@@ -75,10 +75,10 @@ mod tests {
     #[test]
     fn selects_suites_by_go_names() {
         assert_eq!(tls12_suites("").unwrap().len(), 6);
-        let chosen =
+        let selected =
             tls12_suites("TLS_RSA_WITH_AES_128_CBC_SHA, TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256").unwrap();
         assert_eq!(
-            chosen,
+            selected,
             ["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"]
         );
         let error = tls12_suites("TLS_RSA_WITH_AES_128_CBC_SHA").unwrap_err();

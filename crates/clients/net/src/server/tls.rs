@@ -15,14 +15,14 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 use super::config::{ClientAuth, ServerTlsConfig};
 use super::suites;
 use crate::error::ConfigError;
-use crate::file::Stamp;
+use crate::file::FileStamp;
 use crate::tls::Pem;
 use crate::tls::verify::{verify_tls12_with_key, verify_tls13_with_key};
 
 /// Provides a TLS configuration and rebuilds it when its files change.
 pub struct TlsSource {
     config: ServerTlsConfig,
-    cached: Mutex<(Vec<Stamp>, Arc<rustls::ServerConfig>)>,
+    cached: Mutex<(Vec<FileStamp>, Arc<rustls::ServerConfig>)>,
 }
 
 impl TlsSource {
@@ -52,7 +52,7 @@ impl TlsSource {
     }
 }
 
-fn stamps(config: &ServerTlsConfig) -> Result<Vec<Stamp>, ConfigError> {
+fn stamps(config: &ServerTlsConfig) -> Result<Vec<FileStamp>, ConfigError> {
     let files = [
         ("tls.cert_file", &config.cert_file),
         ("tls.key_file", &config.key_file),
@@ -61,7 +61,7 @@ fn stamps(config: &ServerTlsConfig) -> Result<Vec<Stamp>, ConfigError> {
     let configured = files.into_iter().filter(|(_, path)| !path.is_empty());
     configured
         .map(|(argument, path)| {
-            Stamp::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
+            FileStamp::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))
         })
         .collect()
 }
@@ -107,12 +107,13 @@ fn client_verifier(
 }
 
 fn pem<'a>(
-    inline: &'static str,
+    inline_argument: &'static str,
     text: &str,
-    from_file: &'static str,
+    file_argument: &'static str,
     path: &'a str,
 ) -> Result<Pem<'a>, ConfigError> {
-    Pem::load(inline, text, from_file, path)?.ok_or_else(|| ConfigError::new(from_file, "is missing"))
+    Pem::load(inline_argument, text, file_argument, path)?
+        .ok_or_else(|| ConfigError::new(file_argument, "is missing"))
 }
 
 /// The verifier for `RequestClientCert` and `RequireAnyClientCert`. It accepts a certificate from any issuer,

@@ -14,13 +14,13 @@ use crate::error::format_chain;
 const REQUIREMENTS: &str = "TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20-Poly1305, is required";
 
 /// Describes the cause of a failed handshake.
-pub(crate) fn explain(error: &io::Error) -> String {
+pub(crate) fn describe_handshake_error(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return format_chain(error);
     };
     let remedy = match tls {
         Error::InvalidCertificate(error) => {
-            return format!("invalid peer certificate: {}", certificate(error));
+            return format!("invalid peer certificate: {}", describe_certificate_error(error));
         }
         Error::AlertReceived(AlertDescription::HandshakeFailure) => {
             format!(
@@ -45,7 +45,7 @@ pub(crate) fn explain(error: &io::Error) -> String {
     format!("{tls}: {remedy}")
 }
 
-fn certificate(error: &CertificateError) -> String {
+fn describe_certificate_error(error: &CertificateError) -> String {
     match error {
         CertificateError::NotValidForNameContext { expected, presented } if presented.is_empty() => format!(
             "not valid for name {:?} because it has no subject alternative names; a common name (CN) is \
@@ -98,23 +98,26 @@ mod tests {
     #[test]
     fn messages_include_remedy_and_omit_current_time() {
         let expected = ServerName::try_from("h.example").unwrap();
-        let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-        let named = |presented: &[&str]| CertificateError::NotValidForNameContext {
+        let unix_time = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        let name_mismatch = |presented: &[&str]| CertificateError::NotValidForNameContext {
             expected: expected.clone(),
             presented: presented.iter().map(|name| (*name).to_owned()).collect(),
         };
-        for (error, part) in [
+        for (error, expected_text) in [
             (
-                Error::from(named(&[])),
+                Error::from(name_mismatch(&[])),
                 "it has no subject alternative names; a common name (CN) is not sufficient",
             ),
-            (named(&["x.example"]).into(), "is only valid for x.example; tls_config.server_name sets"),
             (
-                CertificateError::ExpiredContext { time: at(99), not_after: at(60) }.into(),
+                name_mismatch(&["x.example"]).into(),
+                "is only valid for x.example; tls_config.server_name sets",
+            ),
+            (
+                CertificateError::ExpiredContext { time: unix_time(99), not_after: unix_time(60) }.into(),
                 "certificate: expired at 1970-01-01T00:01:00Z",
             ),
             (
-                CertificateError::NotValidYetContext { time: at(1), not_before: at(60) }.into(),
+                CertificateError::NotValidYetContext { time: unix_time(1), not_before: unix_time(60) }.into(),
                 "not valid before 1970-01-01T00:01:00Z",
             ),
             (
@@ -123,9 +126,9 @@ mod tests {
             ),
             (Error::AlertReceived(AlertDescription::ProtocolVersion), "TLS 1.3, or TLS 1.2 with ECDHE"),
         ] {
-            let text = explain(&io::Error::new(io::ErrorKind::InvalidData, error));
-            assert!(text.contains(part), "{text}");
+            let text = describe_handshake_error(&io::Error::new(io::ErrorKind::InvalidData, error));
+            assert!(text.contains(expected_text), "{text}");
         }
-        assert_eq!(explain(&io::Error::other("reset")), "reset");
+        assert_eq!(describe_handshake_error(&io::Error::other("reset")), "reset");
     }
 }

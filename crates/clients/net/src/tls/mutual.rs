@@ -19,7 +19,7 @@ use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 use rustls_pki_types::{CertificateDer, UnixTime};
 
 use crate::error::ConfigError;
-use crate::file::Stamp;
+use crate::file::FileStamp;
 use crate::tls::verify::is_ca_used_as_leaf;
 use crate::tls::{Pem, provider};
 
@@ -47,11 +47,11 @@ pub struct MutualTlsFiles {
 pub struct MutualTls {
     files: MutualTlsFiles,
     /// The stamps of the files that `material` was loaded from.
-    stamps: Mutex<[Stamp; 3]>,
-    material: ArcSwap<Material>,
+    stamps: Mutex<[FileStamp; 3]>,
+    material: ArcSwap<LoadedConfigs>,
 }
 
-struct Material {
+struct LoadedConfigs {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
     validity: Validity,
@@ -81,7 +81,7 @@ impl MutualTls {
     /// argument and the file.
     pub fn new(files: MutualTlsFiles) -> Result<Self, ConfigError> {
         let stamps = files.stamps()?;
-        let material = ArcSwap::from_pointee(Material::read(&files)?);
+        let material = ArcSwap::from_pointee(LoadedConfigs::read(&files)?);
         Ok(Self { files, stamps: Mutex::new(stamps), material })
     }
 
@@ -96,7 +96,7 @@ impl MutualTls {
         if stamps == *loaded_stamps {
             return Ok(false);
         }
-        self.material.store(Arc::new(Material::read(&self.files)?));
+        self.material.store(Arc::new(LoadedConfigs::read(&self.files)?));
         *loaded_stamps = stamps;
         Ok(true)
     }
@@ -122,15 +122,15 @@ impl MutualTls {
 }
 
 impl MutualTlsFiles {
-    fn stamps(&self) -> Result<[Stamp; 3], ConfigError> {
+    fn stamps(&self) -> Result<[FileStamp; 3], ConfigError> {
         let stamp = |file: &NamedFile| {
-            Stamp::read(Path::new(&file.path)).map_err(|error| ConfigError::new(file.argument, error))
+            FileStamp::read(Path::new(&file.path)).map_err(|error| ConfigError::new(file.argument, error))
         };
         Ok([stamp(&self.ca)?, stamp(&self.cert)?, stamp(&self.key)?])
     }
 }
 
-impl Material {
+impl LoadedConfigs {
     fn read(files: &MutualTlsFiles) -> Result<Self, ConfigError> {
         let [ca, cert, key] =
             [&files.ca, &files.cert, &files.key].map(|file| Pem::read(file.argument, &file.path));
@@ -145,9 +145,9 @@ impl Material {
         check_own_certificate(&chain, &roots, &*verifier, &provider)
             .map_err(|error| cert.error(describe_rejection(&error)))?;
         let validity = validity(&chain, &roots, &provider);
-        let own = cert.identity(&key?)?;
-        let client = client(provider.clone(), roots, own.clone()).map_err(|error| cert.error(error))?;
-        let server = server(provider, verifier, own).map_err(|error| cert.error(error))?;
+        let identity = cert.identity(&key?)?;
+        let client = client(provider.clone(), roots, identity.clone()).map_err(|error| cert.error(error))?;
+        let server = server(provider, verifier, identity).map_err(|error| cert.error(error))?;
         Ok(Self { client: Arc::new(client), server: Arc::new(server), validity })
     }
 }
@@ -155,10 +155,10 @@ impl Material {
 fn client(
     provider: Arc<CryptoProvider>,
     roots: Arc<RootCertStore>,
-    own: Arc<SingleCertAndKey>,
+    identity: Arc<SingleCertAndKey>,
 ) -> Result<ClientConfig, rustls::Error> {
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let mut config = builder.with_root_certificates(roots).with_client_cert_resolver(own);
+    let mut config = builder.with_root_certificates(roots).with_client_cert_resolver(identity);
     config.alpn_protocols = vec![b"h2".to_vec()];
     config.resumption = Resumption::disabled();
     Ok(config)
@@ -167,10 +167,10 @@ fn client(
 fn server(
     provider: Arc<CryptoProvider>,
     verifier: Arc<dyn ClientCertVerifier>,
-    own: Arc<SingleCertAndKey>,
+    identity: Arc<SingleCertAndKey>,
 ) -> Result<ServerConfig, rustls::Error> {
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-    let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(own);
+    let mut config = builder.with_client_cert_verifier(verifier).with_cert_resolver(identity);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
@@ -185,19 +185,19 @@ fn check_own_certificate(
     verifier: &dyn ClientCertVerifier,
     provider: &CryptoProvider,
 ) -> Result<(), rustls::Error> {
-    let Some((own, intermediates)) = chain.split_first() else {
+    let Some((leaf, intermediates)) = chain.split_first() else {
         return Err(rustls::Error::NoCertificatesPresented);
     };
     let now = UnixTime::now();
     let algorithms = provider.signature_verification_algorithms.all;
     verify_server_cert_signed_by_trust_anchor(
-        &ParsedCertificate::try_from(own)?,
+        &ParsedCertificate::try_from(leaf)?,
         roots,
         intermediates,
         now,
         algorithms,
     )?;
-    verifier.verify_client_cert(own, intermediates, now).map(drop)
+    verifier.verify_client_cert(leaf, intermediates, now).map(drop)
 }
 
 /// The date that RFC 5280 (4.1.2.5) assigns to a certificate without a well-defined expiry.
@@ -208,11 +208,11 @@ const NO_EXPIRY: UnixTime = UnixTime::since_unix_epoch(Duration::from_secs(253_4
 fn validity(chain: &[CertificateDer<'static>], roots: &RootCertStore, provider: &CryptoProvider) -> Validity {
     let mut begin = UnixTime::since_unix_epoch(Duration::ZERO);
     let mut end = NO_EXPIRY;
-    let Some((own, intermediates)) = chain.split_first() else { return Validity { begin, end } };
-    let Ok(own) = ParsedCertificate::try_from(own) else { return Validity { begin, end } };
+    let Some((leaf, intermediates)) = chain.split_first() else { return Validity { begin, end } };
+    let Ok(leaf) = ParsedCertificate::try_from(leaf) else { return Validity { begin, end } };
     let algorithms = provider.signature_verification_algorithms.all;
     let verify_at =
-        |now| verify_server_cert_signed_by_trust_anchor(&own, roots, intermediates, now, algorithms);
+        |now| verify_server_cert_signed_by_trust_anchor(&leaf, roots, intermediates, now, algorithms);
     // Repeat for each certificate, because an issuer may expire before the certificate that it signed.
     for _ in chain {
         if let Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
@@ -241,11 +241,11 @@ fn describe_rejection(error: &rustls::Error) -> String {
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
         ) => "is not signed by a CA in the CA file, so peers would reject it".to_owned(),
         rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
-            let at = jiff::Timestamp::from_second(not_after.as_secs().try_into().unwrap_or_default())
+            let expired_at = jiff::Timestamp::from_second(not_after.as_secs().try_into().unwrap_or_default())
                 .unwrap_or_default();
-            format!("expired at {at}, so peers would reject it")
+            format!("expired at {expired_at}, so peers would reject it")
         }
-        rustls::Error::InvalidCertificate(problem) => format!("would be rejected by peers: {problem}"),
+        rustls::Error::InvalidCertificate(reason) => format!("would be rejected by peers: {reason}"),
         error => error.to_string(),
     }
 }

@@ -31,15 +31,15 @@ impl<'a> Pem<'a> {
 
     /// Returns the inline text or the content of the file, or `None` if neither is set.
     pub(crate) fn load(
-        inline: &'static str,
+        inline_argument: &'static str,
         text: &str,
-        from_file: &'static str,
+        file_argument: &'static str,
         path: &'a str,
     ) -> Result<Option<Self>, ConfigError> {
         match (text, path) {
             ("", "") => Ok(None),
-            ("", path) => Self::read(from_file, path).map(Some),
-            (text, _) => Ok(Some(Self::new(inline, "", text))),
+            ("", path) => Self::read(file_argument, path).map(Some),
+            (text, _) => Ok(Some(Self::new(inline_argument, "", text))),
         }
     }
 
@@ -107,17 +107,17 @@ impl<'a> Pem<'a> {
     pub(crate) fn identity(&self, key: &Pem<'_>) -> Result<Arc<SingleCertAndKey>, ConfigError> {
         let chain = self.certificates()?;
         // Replace the library's error, which is not actionable.
-        let signing = provider().key_provider.load_private_key(key.key()?).map_err(|_| {
+        let signing_key = provider().key_provider.load_private_key(key.key()?).map_err(|_| {
             key.error(
                 "contains an unsupported private key; use RSA with 2048 to 4096 bits, ECDSA on P-256 or \
                  P-384, or Ed25519",
             )
         })?;
         let certificate_spki = chain.first().and_then(|leaf| public_key(leaf));
-        if signing.public_key().is_some_and(|key_spki| certificate_spki != Some(&*key_spki)) {
+        if signing_key.public_key().is_some_and(|key_spki| certificate_spki != Some(&*key_spki)) {
             return Err(self.error("the first certificate does not match the private key"));
         }
-        Ok(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signing))))
+        Ok(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signing_key))))
     }
 
     pub(crate) fn error(&self, cause: impl std::fmt::Display) -> ConfigError {
@@ -129,7 +129,7 @@ impl<'a> Pem<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::support::Authority;
+    use crate::support::TestCa;
 
     fn pem(text: &str) -> Pem<'static> {
         Pem::new("tls_config.ca_pem", "", text)
@@ -137,14 +137,14 @@ mod tests {
 
     #[test]
     fn parsing_is_independent_of_encoding_and_line_endings() {
-        let signed = Authority::new().sign("x");
+        let signed = TestCa::new().sign("x");
         let (certificates, key) =
             (pem(&signed.cert).certificates().unwrap(), pem(&signed.key).key().unwrap());
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("pem");
         let text = format!("# ours\n{}\n{}", signed.cert, signed.key);
         let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-        for saved in [
+        for encoded in [
             format!("\u{feff}{text}").into_bytes(),
             utf16(&format!("\u{feff}{text}")),
             text.replace('\n', "\r\n").into_bytes(),
@@ -152,7 +152,7 @@ mod tests {
             text.replace('\n', " \n\t  ").into_bytes(),
             text.replace('\n', "\\n").into_bytes(),
         ] {
-            std::fs::write(&path, &saved).unwrap();
+            std::fs::write(&path, &encoded).unwrap();
             let read = Pem::read("tls_config.cert_file", path.to_str().unwrap()).unwrap();
             assert_eq!(
                 (read.certificates().unwrap(), read.key().unwrap()),
@@ -163,11 +163,11 @@ mod tests {
 
     #[test]
     fn skips_invalid_certificates() {
-        let good = Authority::new().pem;
-        let bad = "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
-        let broken = "-----BEGIN CERTIFICATE-----\n%%\n-----END CERTIFICATE-----\n";
-        assert_eq!(pem(&format!("{bad}{broken}{good}")).root_store().unwrap().len(), 1);
-        assert!(pem(bad).root_store().is_err());
-        assert!(pem(broken).root_store().unwrap_err().cause.contains("contains no PEM certificate"));
+        let valid = TestCa::new().pem;
+        let invalid_der = "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
+        let invalid_base64 = "-----BEGIN CERTIFICATE-----\n%%\n-----END CERTIFICATE-----\n";
+        assert_eq!(pem(&format!("{invalid_der}{invalid_base64}{valid}")).root_store().unwrap().len(), 1);
+        assert!(pem(invalid_der).root_store().is_err());
+        assert!(pem(invalid_base64).root_store().unwrap_err().cause.contains("contains no PEM certificate"));
     }
 }

@@ -26,17 +26,17 @@ static P521_SHA256: Algorithm = &P521(Sha256);
 static P521_SHA384: Algorithm = &P521(Sha384);
 static P521_SHA512: Algorithm = &P521(Sha512);
 static PKCS1_SHA256: Algorithm =
-    &Rsa { usual: webpki_ring::RSA_PKCS1_2048_8192_SHA256, hash: Sha256, padding: Pkcs1 };
+    &Rsa { ring_algorithm: webpki_ring::RSA_PKCS1_2048_8192_SHA256, hash: Sha256, padding: Pkcs1 };
 static PKCS1_SHA384: Algorithm =
-    &Rsa { usual: webpki_ring::RSA_PKCS1_2048_8192_SHA384, hash: Sha384, padding: Pkcs1 };
+    &Rsa { ring_algorithm: webpki_ring::RSA_PKCS1_2048_8192_SHA384, hash: Sha384, padding: Pkcs1 };
 static PKCS1_SHA512: Algorithm =
-    &Rsa { usual: webpki_ring::RSA_PKCS1_2048_8192_SHA512, hash: Sha512, padding: Pkcs1 };
+    &Rsa { ring_algorithm: webpki_ring::RSA_PKCS1_2048_8192_SHA512, hash: Sha512, padding: Pkcs1 };
 static PSS_SHA256: Algorithm =
-    &Rsa { usual: webpki_ring::RSA_PSS_2048_8192_SHA256_LEGACY_KEY, hash: Sha256, padding: Pss };
+    &Rsa { ring_algorithm: webpki_ring::RSA_PSS_2048_8192_SHA256_LEGACY_KEY, hash: Sha256, padding: Pss };
 static PSS_SHA384: Algorithm =
-    &Rsa { usual: webpki_ring::RSA_PSS_2048_8192_SHA384_LEGACY_KEY, hash: Sha384, padding: Pss };
+    &Rsa { ring_algorithm: webpki_ring::RSA_PSS_2048_8192_SHA384_LEGACY_KEY, hash: Sha384, padding: Pss };
 static PSS_SHA512: Algorithm =
-    &Rsa { usual: webpki_ring::RSA_PSS_2048_8192_SHA512_LEGACY_KEY, hash: Sha512, padding: Pss };
+    &Rsa { ring_algorithm: webpki_ring::RSA_PSS_2048_8192_SHA512_LEGACY_KEY, hash: Sha512, padding: Pss };
 
 /// The algorithms of rustls' default provider in their original order, plus the additional ones. In
 /// `mapping`, the first algorithm is the one for TLS 1.3, where each scheme has a single curve.

@@ -17,7 +17,7 @@ const RING_MIN_RSA_BITS: u32 = 2048;
 /// Extends one of ring's RSA algorithms to shorter keys.
 #[derive(Debug)]
 pub(super) struct Rsa {
-    pub(super) usual: &'static dyn SignatureVerificationAlgorithm,
+    pub(super) ring_algorithm: &'static dyn SignatureVerificationAlgorithm,
     pub(super) hash: Hash,
     pub(super) padding: Padding,
 }
@@ -40,7 +40,7 @@ pub(super) enum Padding {
 }
 
 impl Hash {
-    fn of(self, message: &[u8]) -> digest::Digest {
+    fn hash_message(self, message: &[u8]) -> digest::Digest {
         let algorithm = match self {
             Self::Sha256 => &digest::SHA256,
             Self::Sha384 => &digest::SHA384,
@@ -57,13 +57,15 @@ impl SignatureVerificationAlgorithm for Rsa {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        let short =
+        let short_key =
             PublicKey::from_pkcs1_der(public_key).ok().filter(|key| key.n().bit_width() < RING_MIN_RSA_BITS);
-        let Some(key) = short else { return self.usual.verify_signature(public_key, message, signature) };
+        let Some(key) = short_key else {
+            return self.ring_algorithm.verify_signature(public_key, message, signature);
+        };
         if key.n().bit_width() < MIN_RSA_BITS {
             return Err(InvalidSignature);
         }
-        let hash = self.hash.of(message);
+        let hash = self.hash.hash_message(message);
         let result = match (self.padding, self.hash) {
             (Padding::Pkcs1, Hash::Sha256) => {
                 key.verify(Pkcs1v15Sign::new::<Sha256>(), hash.as_ref(), signature)
@@ -82,11 +84,11 @@ impl SignatureVerificationAlgorithm for Rsa {
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.usual.public_key_alg_id()
+        self.ring_algorithm.public_key_alg_id()
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        self.usual.signature_alg_id()
+        self.ring_algorithm.signature_alg_id()
     }
 }
 
@@ -103,7 +105,7 @@ impl SignatureVerificationAlgorithm for P521 {
     ) -> Result<(), InvalidSignature> {
         let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(public_key).map_err(|_| InvalidSignature)?;
         let signature = p521::ecdsa::DerSignature::from_bytes(signature).map_err(|_| InvalidSignature)?;
-        key.verify_prehash(self.0.of(message).as_ref(), &signature).map_err(|_| InvalidSignature)
+        key.verify_prehash(self.0.hash_message(message).as_ref(), &signature).map_err(|_| InvalidSignature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {

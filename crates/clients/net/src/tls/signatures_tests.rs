@@ -149,13 +149,17 @@ fn p521_signature_is_bound_to_message_key_and_hash() {
 
 #[test]
 fn short_rsa_signature_is_bound_to_message_hash_and_padding() {
-    let usual = RSA_PKCS1_2048_8192_SHA256;
+    let ring_algorithm = RSA_PKCS1_2048_8192_SHA256;
     for (key, hash, padding, signature) in &RSA_SIGNATURES {
         let (key, signature) = (decode_base64(key), decode_base64(signature));
-        assert_verifies_only_unmodified(&Rsa { usual, hash: *hash, padding: *padding }, &key, &signature);
+        assert_verifies_only_unmodified(
+            &Rsa { ring_algorithm, hash: *hash, padding: *padding },
+            &key,
+            &signature,
+        );
         for other in [Hash::Sha256, Hash::Sha384, Hash::Sha512] {
             for other_padding in [Padding::Pkcs1, Padding::Pss] {
-                let algorithm = Rsa { usual, hash: other, padding: other_padding };
+                let algorithm = Rsa { ring_algorithm, hash: other, padding: other_padding };
                 let is_same = other == *hash && other_padding == *padding;
                 assert_eq!(
                     algorithm.verify_signature(&key, b"message", &signature).is_ok(),
@@ -171,6 +175,7 @@ fn short_rsa_signature_is_bound_to_message_hash_and_padding() {
 fn rejects_keys_below_1024_bits() {
     let mut key = decode_base64(KEY_1024);
     key[7] = 0;
-    let algorithm = Rsa { usual: RSA_PKCS1_2048_8192_SHA256, hash: Hash::Sha256, padding: Padding::Pkcs1 };
+    let algorithm =
+        Rsa { ring_algorithm: RSA_PKCS1_2048_8192_SHA256, hash: Hash::Sha256, padding: Padding::Pkcs1 };
     assert!(algorithm.verify_signature(&key, b"message", &decode_base64(RSA_SIGNATURES[0].3)).is_err());
 }

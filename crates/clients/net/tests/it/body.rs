@@ -38,7 +38,7 @@ fn zlib(data: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-fn raw(data: &[u8]) -> Vec<u8> {
+fn raw_deflate(data: &[u8]) -> Vec<u8> {
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::default());
     encoder.write_all(data).unwrap();
     encoder.finish().unwrap()
@@ -66,7 +66,7 @@ async fn decodes_every_encoding_with_any_chunk_size() {
         ("gzip", gzip(&text)),
         ("GZIP", gzip(&text)),
         ("deflate", zlib(&text)),
-        ("deflate", raw(&text)),
+        ("deflate", raw_deflate(&text)),
         ("zstd", zstd(&text, 23)),
     ] {
         for chunk in [1, 7, 4096, 1 << 20] {
@@ -74,10 +74,10 @@ async fn decodes_every_encoding_with_any_chunk_size() {
             assert!(read == text, "{encoding} in chunks of {chunk}");
         }
     }
-    let two = [gzip(b"one "), gzip(b"two")].concat();
-    assert_eq!(&read_body(response("gzip", &two, 5), 100).await.unwrap()[..], b"one two");
-    let two = [zstd(b"one ", 20), zstd(b"", 20), zstd(b"two", 20)].concat();
-    assert_eq!(&read_body(response("zstd", &two, 1), 100).await.unwrap()[..], b"one two");
+    let concatenated = [gzip(b"one "), gzip(b"two")].concat();
+    assert_eq!(&read_body(response("gzip", &concatenated, 5), 100).await.unwrap()[..], b"one two");
+    let concatenated = [zstd(b"one ", 20), zstd(b"", 20), zstd(b"two", 20)].concat();
+    assert_eq!(&read_body(response("zstd", &concatenated, 1), 100).await.unwrap()[..], b"one two");
     for encoding in ["", "deflate"] {
         assert!(read_body(response(encoding, b"", 1), 0).await.unwrap().is_empty());
     }
@@ -91,7 +91,7 @@ async fn rejects_body_one_byte_over_limit() {
         ("", text.clone()),
         ("gzip", gzip(&text)),
         ("deflate", zlib(&text)),
-        ("deflate", raw(&text)),
+        ("deflate", raw_deflate(&text)),
         ("zstd", zstd(&text, 20)),
     ];
     for (encoding, body) in bodies {
@@ -149,13 +149,13 @@ async fn corrupt_and_truncated_bodies_are_errors() {
         read_body(response(encoding.as_str(), body, 100), 1 << 20).await
     };
     for (encoding, complete) in
-        [(Gzip, gzip(&text)), (Deflate, zlib(&text)), (Deflate, raw(&text)), (Zstd, zstd(&text, 20))]
+        [(Gzip, gzip(&text)), (Deflate, zlib(&text)), (Deflate, raw_deflate(&text)), (Zstd, zstd(&text, 20))]
     {
-        for cut in [1, 9, complete.len() - 1] {
+        for truncated_bytes in [1, 9, complete.len() - 1] {
             assert_eq!(
-                read(encoding, &complete[..complete.len() - cut]).await,
+                read(encoding, &complete[..complete.len() - truncated_bytes]).await,
                 Err(Truncated(encoding).into()),
-                "{encoding} truncated by {cut}"
+                "{encoding} truncated by {truncated_bytes}"
             );
         }
     }
@@ -169,10 +169,10 @@ async fn corrupt_and_truncated_bodies_are_errors() {
     for encoding in [Gzip, Zstd] {
         assert_eq!(read(encoding, b"").await.unwrap(), "", "an empty body is accepted with any encoding");
     }
-    for (encoding, mut wrong_sum, from_end) in [(Gzip, gzip(&text), 6), (Zstd, zstd(&text, 20), 2)] {
-        let offset = wrong_sum.len() - from_end;
-        wrong_sum[offset] ^= 1;
-        assert_eq!(read(encoding, &wrong_sum).await, Err(Checksum(encoding).into()));
+    for (encoding, mut bad_checksum, from_end) in [(Gzip, gzip(&text), 6), (Zstd, zstd(&text, 20), 2)] {
+        let offset = bad_checksum.len() - from_end;
+        bad_checksum[offset] ^= 1;
+        assert_eq!(read(encoding, &bad_checksum).await, Err(Checksum(encoding).into()));
     }
 }
 
@@ -236,7 +236,9 @@ async fn unregistered_encoding_means_identity() {
 async fn error_names_unsupported_encoding() {
     let error = read_body(response("br", b"x", 1), 10).await.unwrap_err();
     assert_eq!(error.to_string(), "unsupported content encoding \"br\"");
-    let twice = Response::builder().header("content-encoding", "gzip").header("content-encoding", "zstd");
-    let error = read_body(twice.body(Full::new(Bytes::from_static(b"x"))).unwrap(), 10).await.unwrap_err();
+    let two_encodings =
+        Response::builder().header("content-encoding", "gzip").header("content-encoding", "zstd");
+    let error =
+        read_body(two_encodings.body(Full::new(Bytes::from_static(b"x"))).unwrap(), 10).await.unwrap_err();
     assert_eq!(error.to_string(), "unsupported content encoding \"gzip, zstd\"");
 }

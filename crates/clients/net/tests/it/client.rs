@@ -119,20 +119,20 @@ async fn same_host_redirect_keeps_credentials_on_any_port() {
 
 #[tokio::test]
 async fn cross_host_redirect_drops_credentials_permanently() {
-    let back = Arc::new(Mutex::new(String::new()));
-    let to = back.clone();
-    let other = Server::plain(move |_| redirect(&to.lock())).await;
+    let return_url = Arc::new(Mutex::new(String::new()));
+    let location = return_url.clone();
+    let other = Server::plain(move |_| redirect(&location.lock())).await;
     let target = format!("http://localhost:{}/elsewhere", other.address.port());
     let server = Server::plain(
         move |received| if received.uri.path() == "/a" { redirect(&target) } else { ok("back") },
     )
     .await;
-    *back.lock() = server.url("/b");
+    *return_url.lock() = server.url("/b");
     let client = client("bearer_token = \"t\"\nhttp_headers = { \"X-Key\" = [\"k\"] }");
     let mut request = get(&server.url("/a"));
-    let mut own_key: http::HeaderValue = "own".parse().unwrap();
-    own_key.set_sensitive(true);
-    request.headers_mut().insert("x-own-key", own_key);
+    let mut sensitive_value: http::HeaderValue = "own".parse().unwrap();
+    sensitive_value.set_sensitive(true);
+    request.headers_mut().insert("x-own-key", sensitive_value);
     request.headers_mut().insert("cookie", "c=1".parse().unwrap());
     request.headers_mut().insert("accept", "text/plain".parse().unwrap());
     assert_eq!(client.send(request).await.unwrap().status(), 200);
@@ -227,7 +227,7 @@ async fn one_connection_serves_many_requests() {
 }
 
 /// Sends sequential requests and returns the number of connections that the server accepted.
-async fn connections(client: &Client, server: &Server, requests: usize) -> usize {
+async fn connections_after_requests(client: &Client, server: &Server, requests: usize) -> usize {
     for _ in 0..requests {
         fetch(client, &server.url("/")).await.unwrap();
     }
@@ -238,28 +238,29 @@ async fn connections(client: &Client, server: &Server, requests: usize) -> usize
 async fn disabled_keep_alive_sends_connection_close() {
     let server = Server::plain(|_| ok("x")).await;
     let client = client_with("", ClientOptions { keep_alive: false, ..ClientOptions::default() });
-    assert_eq!(connections(&client, &server, 3).await, 3);
+    assert_eq!(connections_after_requests(&client, &server, 3).await, 3);
     assert_eq!(server.last().header("connection"), Some("close"));
 }
 
 #[tokio::test]
 async fn connections_above_pool_limit_are_closed() {
     let server = Server::plain(|_| ok("x")).await;
-    let bounded = |max_pooled| client_with("", ClientOptions { max_pooled, ..ClientOptions::default() });
-    assert_eq!(connections(&bounded(0), &server, 3).await, 3);
-    assert_eq!(connections(&bounded(1), &server, 3).await, 4);
+    let client_with_pool_limit =
+        |max_pooled| client_with("", ClientOptions { max_pooled, ..ClientOptions::default() });
+    assert_eq!(connections_after_requests(&client_with_pool_limit(0), &server, 3).await, 3);
+    assert_eq!(connections_after_requests(&client_with_pool_limit(1), &server, 3).await, 4);
 }
 
 #[tokio::test]
 async fn idle_connection_closes_after_five_minutes() {
     let server = Server::plain(|_| ok("x")).await;
     let client = client("");
-    assert_eq!(connections(&client, &server, 1).await, 1);
+    assert_eq!(connections_after_requests(&client, &server, 1).await, 1);
     for (idle, expected) in [(240, 1), (305, 2)] {
         tokio::time::pause();
         tokio::time::advance(Duration::from_secs(idle)).await;
         tokio::time::resume();
-        assert_eq!(connections(&client, &server, 1).await, expected, "{idle} s");
+        assert_eq!(connections_after_requests(&client, &server, 1).await, expected, "{idle} s");
     }
 }
 
@@ -302,7 +303,7 @@ async fn read_only_request_is_retried_on_stale_connection() {
 
 #[tokio::test]
 async fn idle_connection_with_eof_or_data_is_not_reused() {
-    for after in ["", "HTTP/1.1 408 Request Timeout\r\n\r\n"] {
+    for trailing_data in ["", "HTTP/1.1 408 Request Timeout\r\n\r\n"] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
         let client = client("");
@@ -317,8 +318,8 @@ async fn idle_connection_with_eof_or_data_is_not_reused() {
                 // Wait until the response is read, because data that arrives with it would be detected
                 // immediately.
                 response_read.notified().await;
-                socket.write_all(after.as_bytes()).await.unwrap();
-                if !after.is_empty() {
+                socket.write_all(trailing_data.as_bytes()).await.unwrap();
+                if !trailing_data.is_empty() {
                     sockets.push(socket);
                 }
                 connection_invalidated.notify_one();
@@ -412,7 +413,7 @@ async fn connection_is_reused_after_multi_chunk_body() {
     let body = "x".repeat(13_000);
     let server = Server::plain(move |_| ok(&body)).await;
     let client = client("");
-    assert_eq!(connections(&client, &server, 300).await, 1);
+    assert_eq!(connections_after_requests(&client, &server, 300).await, 1);
 }
 
 #[tokio::test]

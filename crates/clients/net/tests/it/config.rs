@@ -7,7 +7,7 @@ fn decode(source: &str) -> Result<HttpClientConfig, String> {
     syntax::decode_str(source, &Scope::new()).map_err(|error| error.to_string())
 }
 
-const EVERYTHING: &str = r#"
+const ALL_ARGUMENTS: &str = r#"
     proxy_url = "http://me:hunter2@proxy:3128"
     no_proxy = "example.org"
     proxy_connect_header = { "X-A" = ["hunter2"] }
@@ -46,7 +46,7 @@ fn empty_block_uses_defaults() {
 
 #[test]
 fn decodes_all_arguments_and_redacts_secrets() {
-    let config = decode(EVERYTHING).unwrap();
+    let config = decode(ALL_ARGUMENTS).unwrap();
     assert_eq!(config.tls_config.min_version, Some(TlsVersion::Tls12));
     assert_eq!(config.oauth2.as_ref().unwrap().proxy.proxy_url.to_string(), "http://other:3128");
     assert_eq!(config.http_headers["X-B"][0].expose(), "hunter2");
@@ -56,11 +56,11 @@ fn decodes_all_arguments_and_redacts_secrets() {
 
 #[test]
 fn rejects_conflicting_arguments_with_alloy_messages() {
-    let one_auth = "at most one of basic_auth, authorization, oauth2, bearer_token & bearer_token_file must be configured";
+    let auth_conflict_message = "at most one of basic_auth, authorization, oauth2, bearer_token & bearer_token_file must be configured";
     for (source, message) in [
-        ("bearer_token = \"a\"\nbearer_token_file = \"/b\"", one_auth),
-        ("bearer_token = \"a\"\nbasic_auth {\n}", one_auth),
-        ("authorization {\n}\nbasic_auth {\n}", one_auth),
+        ("bearer_token = \"a\"\nbearer_token_file = \"/b\"", auth_conflict_message),
+        ("bearer_token = \"a\"\nbasic_auth {\n}", auth_conflict_message),
+        ("authorization {\n}\nbasic_auth {\n}", auth_conflict_message),
         (
             "basic_auth {\n password = \"a\"\n password_file = \"/b\"\n}",
             "at most one of basic_auth password & password_file must be configured",
@@ -133,7 +133,7 @@ fn accepts_every_proxy_scheme() {
     }
 }
 
-fn cloud(source: &str) -> Result<CloudAuthConfig, String> {
+fn decode_cloud_auth(source: &str) -> Result<CloudAuthConfig, String> {
     syntax::decode_str(source, &Scope::new()).map_err(|error| error.to_string())
 }
 
@@ -141,9 +141,9 @@ const ID: &str = "12345678-90ab-cdef-1234-567890ABCDEF";
 
 #[test]
 fn cloud_auth_defaults_match_alloy() {
-    let config = cloud("sigv4 {\n}").unwrap();
+    let config = decode_cloud_auth("sigv4 {\n}").unwrap();
     assert_eq!(config.sigv4.as_ref().unwrap().service_name, "aps");
-    let config = cloud(&format!(
+    let config = decode_cloud_auth(&format!(
         "azuread {{\n workload_identity {{\n client_id = \"{ID}\"\n tenant_id = \"{ID}\"\n}}\n}}"
     ))
     .unwrap();
@@ -153,14 +153,14 @@ fn cloud_auth_defaults_match_alloy() {
         azuread.workload_identity.unwrap().token_file_path,
         "/var/run/secrets/azure/tokens/azure-identity-token"
     );
-    assert_eq!(cloud("google_iam {\n}").unwrap().google_iam.unwrap().credentials_file, "");
+    assert_eq!(decode_cloud_auth("google_iam {\n}").unwrap().google_iam.unwrap().credentials_file, "");
 }
 
 #[test]
 fn cloud_auth_secrets_are_redacted() {
     let oauth =
         format!("oauth {{\n client_id = \"{ID}\"\n client_secret = \"hunter2\"\n tenant_id = \"t\"\n}}");
-    let config = cloud(&format!(
+    let config = decode_cloud_auth(&format!(
         "sigv4 {{\n access_key = \"A\"\n secret_key = \"hunter2\"\n}}\nazuread {{\n {oauth}\n}}"
     ))
     .unwrap();
@@ -171,7 +171,7 @@ fn cloud_auth_secrets_are_redacted() {
 #[test]
 fn allows_at_most_one_authentication_method() {
     let message = "at most one of sigv4, azuread, google_iam, basic_auth, oauth2, bearer_token & bearer_token_file must be configured";
-    for (clouds, http, is_valid) in [
+    for (cloud_source, http, is_valid) in [
         ("", "basic_auth {\n}", true),
         ("sigv4 {\n}", "", true),
         ("sigv4 {\n}\ngoogle_iam {\n}", "", false),
@@ -180,8 +180,8 @@ fn allows_at_most_one_authentication_method() {
         ("google_iam {\n}", "bearer_token_file = \"/t\"", false),
         ("google_iam {\n}", "authorization {\n}", false),
     ] {
-        let result = cloud(clouds).unwrap().check_with(&decode(http).unwrap());
-        assert_eq!(result, if is_valid { Ok(()) } else { Err(message.to_owned()) }, "{clouds} {http}");
+        let result = decode_cloud_auth(cloud_source).unwrap().check_with(&decode(http).unwrap());
+        assert_eq!(result, if is_valid { Ok(()) } else { Err(message.to_owned()) }, "{cloud_source} {http}");
     }
 }
 
@@ -193,7 +193,7 @@ fn rejects_invalid_cloud_auth_with_alloy_messages() {
             "azuread {{\n oauth {{\n client_id = \"{ID}\"\n client_secret = \"{secret}\"\n tenant_id = \"{tenant}\"\n}}\n}}"
         )
     };
-    for (source, part) in [
+    for (source, expected) in [
         (
             "sigv4 {\n access_key = \"A\"\n}".to_owned(),
             "must provide an AWS SigV4 access key and secret key if credentials are specified",
@@ -223,10 +223,10 @@ fn rejects_invalid_cloud_auth_with_alloy_messages() {
         (oauth("", "t"), "must provide an Azure OAuth client_secret"),
         (oauth("s", "a/../b"), "the provided Azure OAuth tenant_id is invalid"),
     ] {
-        let error = cloud(&source).unwrap_err();
-        assert!(error.contains(part), "{source}: {error}");
+        let error = decode_cloud_auth(&source).unwrap_err();
+        assert!(error.contains(expected), "{source}: {error}");
     }
     for id in [ID, "1234567890abcdef1234567890abcdef", &format!("{{{ID}}}"), &format!("urn:uuid:{ID}")] {
-        assert!(cloud(&format!("azuread {{\n {}\n}}", identity(id))).is_ok(), "{id}");
+        assert!(decode_cloud_auth(&format!("azuread {{\n {}\n}}", identity(id))).is_ok(), "{id}");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::support::{Authority, client, get, quoted};
+use crate::support::{TestCa, client, get, quoted};
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::Full;
@@ -20,7 +20,7 @@ use tokio::sync::Barrier;
 /// A timeout longer than any test needs, so that a hang fails the test.
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-fn client_trusting(ca: &Authority) -> Client {
+fn client_trusting(ca: &TestCa) -> Client {
     client(&format!("tls_config {{\nca_pem = {}\n}}", quoted(&ca.pem)))
 }
 
@@ -28,7 +28,7 @@ fn client_trusting(ca: &Authority) -> Client {
 async fn requests_above_stream_limit_open_more_connections() {
     const MAX_STREAMS: u32 = 2;
     const CONCURRENCY: usize = 9;
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}/", listener.local_addr().unwrap());
     let acceptor = ca.acceptor("127.0.0.1", None);
@@ -67,8 +67,8 @@ async fn requests_above_stream_limit_open_more_connections() {
     };
     fetch("quick").await; // lets the server's settings arrive
     for _ in 0..2 {
-        let all = futures_util::future::join_all((0..CONCURRENCY).map(|_| fetch("slow")));
-        assert_eq!(tokio::time::timeout(TEST_TIMEOUT, all).await.unwrap().len(), CONCURRENCY);
+        let all_requests = futures_util::future::join_all((0..CONCURRENCY).map(|_| fetch("slow")));
+        assert_eq!(tokio::time::timeout(TEST_TIMEOUT, all_requests).await.unwrap().len(), CONCURRENCY);
         fetch("quick").await;
     }
     assert!(connections.load(Ordering::SeqCst) <= 1 + CONCURRENCY, "the second round reuses the connections");
@@ -82,7 +82,7 @@ const GOAWAY: u8 = 7;
 // Error codes (RFC 9113, 7).
 const NO_ERROR: u32 = 0;
 const INTERNAL_ERROR: u32 = 2;
-const REJECTED_STREAM: u32 = 7;
+const REFUSED_STREAM: u32 = 7;
 const ENHANCE_YOUR_CALM: u32 = 11;
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -118,12 +118,12 @@ async fn next_request(socket: &mut (impl AsyncRead + Unpin)) -> Option<u32> {
 }
 
 /// Builds the response frames for a stream ID.
-type Frames = fn(u32) -> Vec<u8>;
+type FrameBuilder = fn(u32) -> Vec<u8>;
 
 /// Posts twice to a server that responds on each connection with these frames and then closes it. Returns the
 /// result of the second request.
-async fn second_post(responses: &'static [&'static [Frames]]) -> Result<u16, Error> {
-    let ca = Authority::new();
+async fn second_post(responses: &'static [&'static [FrameBuilder]]) -> Result<u16, Error> {
+    let ca = TestCa::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}/", listener.local_addr().unwrap());
     let acceptor = ca.acceptor("127.0.0.1", None);
@@ -147,16 +147,16 @@ async fn second_post(responses: &'static [&'static [Frames]]) -> Result<u16, Err
             .await
             .map(|response| response.status().as_u16())
     };
-    let both = async {
+    let both_posts = async {
         assert_eq!(post().await.unwrap(), 200);
         post().await
     };
-    tokio::time::timeout(TEST_TIMEOUT, both).await.unwrap()
+    tokio::time::timeout(TEST_TIMEOUT, both_posts).await.unwrap()
 }
 
 #[tokio::test]
 async fn unprocessed_request_is_retried() {
-    assert_eq!(second_post(&[&[ok, |stream| reset(stream, REJECTED_STREAM), ok]]).await.unwrap(), 200);
+    assert_eq!(second_post(&[&[ok, |stream| reset(stream, REFUSED_STREAM), ok]]).await.unwrap(), 200);
     assert_eq!(second_post(&[&[ok, |stream| go_away(stream - 2, NO_ERROR)], &[ok]]).await.unwrap(), 200);
     assert_eq!(
         second_post(&[&[ok, |stream| go_away(stream - 2, ENHANCE_YOUR_CALM)], &[ok]]).await.unwrap(),

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::support::{Authority, MockResponse, RecordedRequest, Server, client, fetch, ok, quoted, status};
+use crate::support::{MockResponse, RecordedRequest, Server, TestCa, client, fetch, ok, quoted, status};
 use net::Step;
 
-fn source(tokens: &Server) -> String {
+fn source(token_server: &Server) -> String {
     format!(
         "oauth2 {{\n client_id = \"id\"\n client_secret = \"hunter2 &\"\n token_url = \"{}\"\n scopes = [\"a\", \"b\"]\n \
          endpoint_params = {{ audience = \"us\" }}\n}}",
-        tokens.url("/token")
+        token_server.url("/token")
     )
 }
 
@@ -27,12 +27,12 @@ fn numbered_tokens(expires_in: u32) -> impl Fn(&RecordedRequest) -> MockResponse
 
 #[tokio::test]
 async fn concurrent_requests_share_one_token() {
-    let tokens = Server::plain(numbered_tokens(3600)).await;
+    let token_server = Server::plain(numbered_tokens(3600)).await;
     let server = Server::plain(|_| ok("")).await;
-    let client = client(&source(&tokens));
+    let client = client(&source(&token_server));
     let url = server.url("/");
-    let all = futures_util::future::join_all((0..8).map(|_| fetch(&client, &url))).await;
-    assert!(all.iter().all(Result::is_ok));
+    let results = futures_util::future::join_all((0..8).map(|_| fetch(&client, &url))).await;
+    assert!(results.iter().all(Result::is_ok));
     assert!(
         server
             .requests
@@ -40,17 +40,17 @@ async fn concurrent_requests_share_one_token() {
             .iter()
             .all(|request| request.header("authorization") == Some("Bearer token-0"))
     );
-    assert_eq!(tokens.count(), 1);
-    let request = tokens.last();
+    assert_eq!(token_server.count(), 1);
+    let request = token_server.last();
     assert_eq!(request.header("authorization"), Some("Basic aWQ6aHVudGVyMislMjY="), "id:hunter2+%26");
     assert_eq!(&request.body[..], b"grant_type=client_credentials&scope=a+b&audience=us");
 }
 
 #[tokio::test]
 async fn token_is_renewed_shortly_before_expiry() {
-    let tokens = Server::plain(numbered_tokens(3600)).await;
+    let token_server = Server::plain(numbered_tokens(3600)).await;
     let server = Server::plain(|_| ok("")).await;
-    let client = client(&source(&tokens));
+    let client = client(&source(&token_server));
     // Real time also passes, so leave a margin on both sides of the renewal.
     for (seconds, expected) in [(0, "Bearer token-0"), (3500, "Bearer token-0"), (95, "Bearer token-1")] {
         tokio::time::pause();
@@ -63,18 +63,18 @@ async fn token_is_renewed_shortly_before_expiry() {
 
 #[tokio::test]
 async fn rotated_secret_triggers_new_token() {
-    let tokens = Server::plain(numbered_tokens(3600)).await;
+    let token_server = Server::plain(numbered_tokens(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("secret");
-    let url = tokens.url("/");
+    let url = token_server.url("/");
     let path = file.display();
     let client = client(&format!(
         "oauth2 {{\n client_id = \"id\"\n client_secret_file = \"{path}\"\n token_url = \"{url}\"\n}}"
     ));
     let error = fetch(&client, &server.url("/")).await.unwrap_err();
     assert!(error.cause.contains("oauth2.client_secret_file: cannot read"), "{error}");
-    for (secret, token, request) in
+    for (secret, token, basic_auth) in
         [("one", "Bearer token-0", "Basic aWQ6b25l"), ("other", "Bearer token-1", "Basic aWQ6b3RoZXI=")]
     {
         std::fs::write(&file, secret).unwrap();
@@ -82,27 +82,31 @@ async fn rotated_secret_triggers_new_token() {
             fetch(&client, &server.url("/")).await.unwrap();
             assert_eq!(server.last().header("authorization"), Some(token));
         }
-        assert_eq!(tokens.last().header("authorization"), Some(request));
+        assert_eq!(token_server.last().header("authorization"), Some(basic_auth));
     }
 }
 
 #[tokio::test]
 async fn token_requests_use_separate_tls_and_proxy_settings() {
-    let ca = Authority::new();
-    let tokens = Server::tls(ca.acceptor("127.0.0.1", None), numbered_tokens(60)).await;
+    let ca = TestCa::new();
+    let token_server = Server::tls(ca.acceptor("127.0.0.1", None), numbered_tokens(60)).await;
     let proxy = Server::plain(numbered_tokens(60)).await;
     let server = Server::plain(|_| ok("")).await;
-    let with = |url: &str, more: &str| {
+    let oauth2_client = |url: &str, extra_arguments: &str| {
         client(&format!(
-            "oauth2 {{\n client_id = \"id\"\n client_secret = \"s\"\n token_url = \"{url}\"\n {more}\n}}"
+            "oauth2 {{\n client_id = \"id\"\n client_secret = \"s\"\n token_url = \"{url}\"\n {extra_arguments}\n}}"
         ))
     };
-    assert!(fetch(&with(&tokens.url("/"), ""), &server.url("/")).await.is_err(), "the CA is not trusted");
-    let trusted = with(&tokens.url("/"), &format!("tls_config {{\n ca_pem = {}\n}}", quoted(&ca.pem)));
+    assert!(
+        fetch(&oauth2_client(&token_server.url("/"), ""), &server.url("/")).await.is_err(),
+        "the CA is not trusted"
+    );
+    let trusted =
+        oauth2_client(&token_server.url("/"), &format!("tls_config {{\n ca_pem = {}\n}}", quoted(&ca.pem)));
     fetch(&trusted, &server.url("/")).await.unwrap();
-    assert_eq!(tokens.count(), 1);
+    assert_eq!(token_server.count(), 1);
     fetch(
-        &with("http://tokens.invalid/t", &format!("proxy_url = \"http://{}\"", proxy.address)),
+        &oauth2_client("http://tokens.invalid/t", &format!("proxy_url = \"http://{}\"", proxy.address)),
         &server.url("/"),
     )
     .await
@@ -114,7 +118,7 @@ async fn token_requests_use_separate_tls_and_proxy_settings() {
 async fn falls_back_to_credentials_in_body() {
     let rejected = Arc::new(AtomicUsize::new(0));
     let count = rejected.clone();
-    let tokens = Server::plain(move |request| {
+    let token_server = Server::plain(move |request| {
         if request.body.windows(10).any(|part| part == b"client_id=") {
             return ok("{\"access_token\":\"t\",\"expires_in\":\"11\"}");
         }
@@ -123,19 +127,22 @@ async fn falls_back_to_credentials_in_body() {
     })
     .await;
     let server = Server::plain(|_| ok("")).await;
-    let client = client(&source(&tokens));
+    let client = client(&source(&token_server));
     fetch(&client, &server.url("/")).await.unwrap();
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(2)).await;
     tokio::time::resume();
     fetch(&client, &server.url("/")).await.unwrap();
     assert_eq!(rejected.load(Ordering::SeqCst), 1, "the fallback is remembered");
-    assert!(String::from_utf8_lossy(&tokens.last().body).ends_with("client_id=id&client_secret=hunter2+%26"));
+    assert!(
+        String::from_utf8_lossy(&token_server.last().body)
+            .ends_with("client_id=id&client_secret=hunter2+%26")
+    );
 }
 
 #[tokio::test]
 async fn token_error_does_not_leak_secrets() {
-    let tokens = Server::plain(|_| {
+    let token_server = Server::plain(|_| {
         http::Response::builder()
             .status(400)
             .body("{\"error\":\"invalid_client\",\"hint\":\"hunter2\"}".into())
@@ -143,7 +150,7 @@ async fn token_error_does_not_leak_secrets() {
     })
     .await;
     let server = Server::plain(|_| ok("")).await;
-    let error = fetch(&client(&source(&tokens)), &server.url("/")).await.unwrap_err();
+    let error = fetch(&client(&source(&token_server)), &server.url("/")).await.unwrap_err();
     assert_eq!(error.step, Step::Credentials);
     assert_eq!(&*error.cause, "oauth2: cannot fetch token: 400 Bad Request: invalid_client");
     assert_eq!(server.count(), 0);
@@ -151,9 +158,9 @@ async fn token_error_does_not_leak_secrets() {
 
 #[tokio::test]
 async fn endpoint_params_override_grant_type() {
-    let tokens = Server::plain(numbered_tokens(3600)).await;
+    let token_server = Server::plain(numbered_tokens(3600)).await;
     let server = Server::plain(|_| ok("")).await;
-    let source = source(&tokens).replace("audience = \"us\"", "grant_type = \"password\"");
+    let source = source(&token_server).replace("audience = \"us\"", "grant_type = \"password\"");
     fetch(&client(&source), &server.url("/")).await.unwrap();
-    assert_eq!(&tokens.last().body[..], b"scope=a+b&grant_type=password");
+    assert_eq!(&token_server.last().body[..], b"scope=a+b&grant_type=password");
 }

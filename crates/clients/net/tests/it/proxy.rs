@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::support::{Authority, Server, client, client_with, fetch, ok, quoted};
+use crate::support::{Server, TestCa, client, client_with, fetch, ok, quoted};
 use net::{ClientOptions, Environment, Step};
 use parking_lot::Mutex;
 use tokio::io::{
@@ -13,7 +13,7 @@ use tokio::io::{
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
-type Heads = Arc<Mutex<Vec<String>>>;
+type RequestLog = Arc<Mutex<Vec<String>>>;
 
 /// Starts a proxy that responds to CONNECT with `status` and, for 200, tunnels to `target`. Returns its
 /// address and the request heads that it received.
@@ -21,10 +21,10 @@ async fn connect_proxy(
     status: &'static str,
     target: SocketAddr,
     tls: Option<TlsAcceptor>,
-) -> (String, Heads) {
+) -> (String, RequestLog) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let heads = Heads::default();
+    let heads = RequestLog::default();
     let recorded = heads.clone();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
@@ -50,7 +50,7 @@ async fn tunnel<I: AsyncRead + AsyncWrite + Unpin>(
     io: I,
     status: &str,
     target: SocketAddr,
-    recorded: &Heads,
+    recorded: &RequestLog,
 ) {
     let mut io = BufReader::new(io);
     let mut head = String::new();
@@ -69,10 +69,13 @@ async fn tunnel<I: AsyncRead + AsyncWrite + Unpin>(
 
 /// Starts a SOCKS proxy that requires `login`, if given, and always connects to `target`. Returns its address
 /// and the requested destinations.
-async fn socks_proxy(target: SocketAddr, login: Option<(&'static str, &'static str)>) -> (String, Heads) {
+async fn socks_proxy(
+    target: SocketAddr,
+    login: Option<(&'static str, &'static str)>,
+) -> (String, RequestLog) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let destinations = Heads::default();
+    let destinations = RequestLog::default();
     let recorded = destinations.clone();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
@@ -87,7 +90,7 @@ async fn socks_session(
     mut io: TcpStream,
     target: SocketAddr,
     login: Option<(&str, &str)>,
-    recorded: &Heads,
+    recorded: &RequestLog,
 ) -> Option<()> {
     let methods = read_length_prefixed(&mut io, 1).await?;
     let method = if login.is_some() { 2 } else { 0 };
@@ -131,7 +134,7 @@ async fn plain_request_is_forwarded_with_absolute_url_and_credentials() {
 
 #[tokio::test]
 async fn tls_is_tunneled_and_proxy_credentials_stay_with_proxy() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let server = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
     let (proxy, heads) = connect_proxy("200 OK", server.address, None).await;
     let source = format!(
@@ -159,7 +162,7 @@ async fn tls_is_tunneled_and_proxy_credentials_stay_with_proxy() {
 
 #[tokio::test]
 async fn connects_to_proxy_over_tls() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let forwarding =
         Server::tls(ca.acceptor("127.0.0.1", None), |request| ok(&request.uri.to_string())).await;
     let tls = format!("tls_config {{\n ca_pem = {}\n}}", quoted(&ca.pem));
@@ -173,13 +176,13 @@ async fn connects_to_proxy_over_tls() {
 
     let server = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
     let (proxy, heads) = connect_proxy("200 OK", server.address, Some(ca.acceptor("127.0.0.1", None))).await;
-    let tunnelled = client(&format!("proxy_url = \"https://{proxy}\"\n{tls}"));
-    assert_eq!(fetch(&tunnelled, "https://target.invalid/").await.unwrap().1, "inside");
+    let tunneled = client(&format!("proxy_url = \"https://{proxy}\"\n{tls}"));
+    assert_eq!(fetch(&tunneled, "https://target.invalid/").await.unwrap().1, "inside");
     assert!(heads.lock()[0].starts_with("CONNECT target.invalid:443 "));
 
     let untrusting = client(&format!(
         "proxy_url = \"https://{proxy}\"\ntls_config {{\n ca_pem = {}\n}}",
-        quoted(&Authority::new().pem)
+        quoted(&TestCa::new().pem)
     ));
     let error = fetch(&untrusting, "https://target.invalid/").await.unwrap_err();
     assert_eq!(error.step, Step::Tls);
@@ -188,21 +191,23 @@ async fn connects_to_proxy_over_tls() {
 
 #[tokio::test]
 async fn socks_proxy_receives_host_name_and_credentials() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let plain = Server::plain(|request| ok(&request.uri.to_string())).await;
     let tls = Server::tls(ca.acceptor("target.invalid", None), |_| ok("inside")).await;
-    let (proxy, plain_destinations) = socks_proxy(plain.address, Some(("me", "p@ss"))).await;
+    let (proxy_address, plain_destinations) = socks_proxy(plain.address, Some(("me", "p@ss"))).await;
     let client =
-        client_with(&format!("proxy_url = \"socks5://me:p%40ss@{proxy}\""), ClientOptions::default());
+        client_with(&format!("proxy_url = \"socks5://me:p%40ss@{proxy_address}\""), ClientOptions::default());
     assert_eq!(
         fetch(&client, "http://target.invalid/x").await.unwrap().1,
         "/x",
         "the request is the same as without a proxy"
     );
     assert_eq!(plain.last().header("proxy-authorization"), None);
-    let (proxy, tls_destinations) = socks_proxy(tls.address, None).await;
-    let source =
-        format!("proxy_url = \"socks5h://{proxy}\"\ntls_config {{\n ca_pem = {}\n}}", quoted(&ca.pem));
+    let (proxy_address, tls_destinations) = socks_proxy(tls.address, None).await;
+    let source = format!(
+        "proxy_url = \"socks5h://{proxy_address}\"\ntls_config {{\n ca_pem = {}\n}}",
+        quoted(&ca.pem)
+    );
     assert_eq!(
         fetch(&crate::support::client(&source), "https://target.invalid:8443/").await.unwrap().1,
         "inside"
@@ -254,11 +259,14 @@ async fn environment_proxy_requires_proxy_from_environment() {
     let proxy = Server::plain(|_| ok("by proxy")).await;
     let address = proxy.address.to_string();
     let environment = Environment::from_pairs([("http_proxy", &address), ("NO_PROXY", "spared.invalid")]);
-    let with = |source: &str| {
+    let client_with_environment = |source: &str| {
         client_with(source, ClientOptions { environment: environment.clone(), ..ClientOptions::default() })
     };
-    let client = with("proxy_from_environment = true");
+    let client = client_with_environment("proxy_from_environment = true");
     assert_eq!(fetch(&client, "http://target.invalid/").await.unwrap().1, "by proxy");
     assert_eq!(fetch(&client, "http://spared.invalid/").await.unwrap_err().step, Step::Dns);
-    assert_eq!(fetch(&with(""), "http://target.invalid/").await.unwrap_err().step, Step::Dns);
+    assert_eq!(
+        fetch(&client_with_environment(""), "http://target.invalid/").await.unwrap_err().step,
+        Step::Dns
+    );
 }

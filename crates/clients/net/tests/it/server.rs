@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::{Authority, client, fetch, quoted};
+use crate::support::{TestCa, client, fetch, quoted};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Request, Response, StatusCode};
@@ -20,13 +20,13 @@ use tokio::sync::Notify;
 const LIMIT: usize = 64 << 10;
 
 /// Echoes the request body. `/wait` first waits for a signal.
-struct Echo {
+struct EchoHandler {
     memory: MemoryBudget,
     waiting: Arc<Notify>,
     proceed: Arc<Notify>,
 }
 
-impl Handler for Echo {
+impl Handler for EchoHandler {
     fn route(&self, path: &str) -> &'static str {
         if path == "/echo" { "echo" } else { "other" }
     }
@@ -77,7 +77,7 @@ fn start_with_memory(http: &str, memory: usize) -> TestServer {
     let waiting = Arc::new(Notify::new());
     let proceed = Arc::new(Notify::new());
     let metrics = ServerMetrics::register("test_server", &registry).unwrap();
-    let handler = Arc::new(Echo {
+    let handler = Arc::new(EchoHandler {
         memory: MemoryBudget::new(memory),
         waiting: waiting.clone(),
         proceed: proceed.clone(),
@@ -268,26 +268,26 @@ async fn shutdown_drains_requests_and_stops_accepting() {
     let fixture = start("");
     let (address, proceed) = (fixture.address(), fixture.proceed.clone());
     let mut idle = fixture.connect().await;
-    let mut running = fixture.connect().await;
-    post(&mut running, "/wait", "kept").await;
+    let mut in_flight = fixture.connect().await;
+    post(&mut in_flight, "/wait", "kept").await;
     fixture.waiting.notified().await;
-    let stopping = tokio::spawn(fixture.server.shutdown(Duration::from_secs(60)));
+    let shutdown_task = tokio::spawn(fixture.server.shutdown(Duration::from_secs(60)));
     assert_eq!(read_remaining(&mut idle).await, "", "idle connections are closed immediately");
     while TcpStream::connect(address).await.is_ok() {}
-    assert!(!stopping.is_finished());
+    assert!(!shutdown_task.is_finished());
     proceed.notify_one();
-    assert!(read_remaining(&mut running).await.ends_with("kept"));
-    stopping.await.unwrap();
+    assert!(read_remaining(&mut in_flight).await.ends_with("kept"));
+    shutdown_task.await.unwrap();
 }
 
 #[tokio::test]
 async fn shutdown_aborts_requests_at_deadline() {
     let fixture = start("");
-    let mut running = fixture.connect().await;
-    post(&mut running, "/wait", "").await;
+    let mut in_flight = fixture.connect().await;
+    post(&mut in_flight, "/wait", "").await;
     fixture.waiting.notified().await;
     fixture.server.shutdown(Duration::from_millis(20)).await;
-    assert_eq!(read_remaining(&mut running).await, "");
+    assert_eq!(read_remaining(&mut in_flight).await, "");
 }
 
 #[tokio::test]
@@ -306,9 +306,12 @@ async fn address_in_use_error_includes_remedy() {
     let mut config = config("").http;
     config.listen_port = fixture.address().port();
     let metrics = ServerMetrics::register("other", &Registry::new()).unwrap();
-    let response =
-        Arc::new(Echo { memory: MemoryBudget::new(0), waiting: Arc::default(), proceed: Arc::default() });
-    let error = Server::start(&config, metrics, response).err().unwrap();
+    let handler = Arc::new(EchoHandler {
+        memory: MemoryBudget::new(0),
+        waiting: Arc::default(),
+        proceed: Arc::default(),
+    });
+    let error = Server::start(&config, metrics, handler).err().unwrap();
     assert!(matches!(error, ServeError::Listen { .. }));
     let error = error.to_string();
     assert!(
@@ -317,14 +320,18 @@ async fn address_in_use_error_includes_remedy() {
     );
 }
 
-fn tls(signed: &crate::support::CertAndKey, more: &str) -> String {
-    format!("tls {{\ncert_pem = {}\nkey_pem = {}\n{more}\n}}", quoted(&signed.cert), quoted(&signed.key))
+fn tls(signed: &crate::support::CertAndKey, extra_arguments: &str) -> String {
+    format!(
+        "tls {{\ncert_pem = {}\nkey_pem = {}\n{extra_arguments}\n}}",
+        quoted(&signed.cert),
+        quoted(&signed.key)
+    )
 }
 
 /// Sends a request from a client that trusts `ca` and presents `identity`, and returns the result.
 async fn request_over_tls(
     fixture: &TestServer,
-    ca: &Authority,
+    ca: &TestCa,
     identity: Option<&crate::support::CertAndKey>,
 ) -> Result<String, net::Error> {
     let identity = identity
@@ -338,23 +345,23 @@ async fn request_over_tls(
 
 #[tokio::test]
 async fn client_auth_type_controls_certificate_checks() {
-    let (ca, clients, untrusted_ca) = (Authority::new(), Authority::new(), Authority::new());
+    let (ca, clients, untrusted_ca) = (TestCa::new(), TestCa::new(), TestCa::new());
     let server = ca.sign("127.0.0.1");
     let trusted = clients.sign("me");
     let untrusted = untrusted_ca.sign("me");
-    let checked = |kind: &str| {
+    let with_client_ca = |kind: &str| {
         tls(&server, &format!("client_auth_type = {kind:?}\nclient_ca_pem = {}", quoted(&clients.pem)))
     };
-    let unchecked = |kind: &str| tls(&server, &format!("client_auth_type = {kind:?}"));
-    for (config, without, with_trusted, with_untrusted) in [
+    let without_client_ca = |kind: &str| tls(&server, &format!("client_auth_type = {kind:?}"));
+    for (config, without_certificate, with_trusted, with_untrusted) in [
         (tls(&server, ""), true, true, true),
-        (unchecked("RequestClientCert"), true, true, true),
-        (unchecked("RequireAnyClientCert"), false, true, true),
-        (checked("VerifyClientCertIfGiven"), true, true, false),
-        (checked("RequireAndVerifyClientCert"), false, true, false),
+        (without_client_ca("RequestClientCert"), true, true, true),
+        (without_client_ca("RequireAnyClientCert"), false, true, true),
+        (with_client_ca("VerifyClientCertIfGiven"), true, true, false),
+        (with_client_ca("RequireAndVerifyClientCert"), false, true, false),
     ] {
         let fixture = start(&config);
-        assert_eq!(request_over_tls(&fixture, &ca, None).await.is_ok(), without, "{config}");
+        assert_eq!(request_over_tls(&fixture, &ca, None).await.is_ok(), without_certificate, "{config}");
         assert_eq!(request_over_tls(&fixture, &ca, Some(&trusted)).await.is_ok(), with_trusted, "{config}");
         assert_eq!(
             request_over_tls(&fixture, &ca, Some(&untrusted)).await.is_ok(),
@@ -368,14 +375,14 @@ async fn client_auth_type_controls_certificate_checks() {
 async fn x509_v1_certificates_work_without_verification() {
     // Generated for these tests with `openssl x509 -req` and no extensions. It grants no access.
     let text = include_str!("support/version1.pem").to_owned();
-    let old = crate::support::CertAndKey { cert: text.clone(), key: text };
-    let fixture = start(&tls(&old, "client_auth_type = \"RequireAnyClientCert\""));
+    let v1_certificate = crate::support::CertAndKey { cert: text.clone(), key: text };
+    let fixture = start(&tls(&v1_certificate, "client_auth_type = \"RequireAnyClientCert\""));
     let url = format!("https://{}/echo", fixture.address());
     for version in ["TLS12", "TLS13"] {
         let identity = format!(
             "cert_pem = {}\nkey_pem = {}\nmin_version = \"{version}\"",
-            quoted(&old.cert),
-            quoted(&old.key)
+            quoted(&v1_certificate.cert),
+            quoted(&v1_certificate.key)
         );
         assert_eq!(
             fetch(&client(&format!("tls_config {{\ninsecure_skip_verify = true\n{identity}\n}}")), &url)
@@ -384,17 +391,19 @@ async fn x509_v1_certificates_work_without_verification() {
                 .0,
             200
         );
-        let error =
-            fetch(&client(&format!("tls_config {{\nca_pem = {}\n{identity}\n}}", quoted(&old.cert))), &url)
-                .await
-                .unwrap_err();
+        let error = fetch(
+            &client(&format!("tls_config {{\nca_pem = {}\n{identity}\n}}", quoted(&v1_certificate.cert))),
+            &url,
+        )
+        .await
+        .unwrap_err();
         assert!(error.cause.contains("X.509 version 1 cannot contain host names"), "{error}");
     }
 }
 
 #[tokio::test]
 async fn failed_handshake_is_counted_and_does_not_block_others() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let fixture = start(&tls(&ca.sign("127.0.0.1"), ""));
     let _silent = fixture.connect().await;
     let mut plain = fixture.connect().await;
@@ -412,24 +421,24 @@ async fn read_remaining_bytes(stream: &mut TcpStream) -> Vec<u8> {
 
 #[tokio::test]
 async fn reloads_certificates_and_keeps_last_valid_one() {
-    let (old, new) = (Authority::new(), Authority::new());
+    let (old, new) = (TestCa::new(), TestCa::new());
     let dir = tempfile::tempdir().unwrap();
-    let put = |name: &str, text: &str| {
+    let replace_file = |name: &str, text: &str| {
         std::fs::write(dir.path().join("next"), text).unwrap();
         std::fs::rename(dir.path().join("next"), dir.path().join(name)).unwrap();
     };
     let signed = old.sign("127.0.0.1");
-    put("cert.pem", &signed.cert);
-    put("key.pem", &signed.key);
+    replace_file("cert.pem", &signed.cert);
+    replace_file("key.pem", &signed.key);
     let path = |name: &str| dir.path().join(name).display().to_string();
     let fixture =
         start(&format!("tls {{\ncert_file = {:?}\nkey_file = {:?}\n}}", path("cert.pem"), path("key.pem")));
     assert!(request_over_tls(&fixture, &old, None).await.is_ok());
-    put("cert.pem", "half written");
+    replace_file("cert.pem", "half written");
     assert!(request_over_tls(&fixture, &old, None).await.is_ok());
     let signed = new.sign("127.0.0.1");
-    put("key.pem", &signed.key);
-    put("cert.pem", &signed.cert);
+    replace_file("key.pem", &signed.key);
+    replace_file("cert.pem", &signed.cert);
     assert!(request_over_tls(&fixture, &new, None).await.is_ok());
     assert!(request_over_tls(&fixture, &old, None).await.is_err());
 }
@@ -441,24 +450,24 @@ async fn reconfiguration_closes_existing_connections() {
     idle.write_all(b"POST /echo HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n").await.unwrap();
     let mut response = [0; 12];
     idle.read_exact(&mut response).await.unwrap();
-    let mut running = fixture.connect().await;
-    post(&mut running, "/wait", "kept").await;
+    let mut in_flight = fixture.connect().await;
+    post(&mut in_flight, "/wait", "kept").await;
     fixture.waiting.notified().await;
 
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let changed = config(&tls(&ca.sign("127.0.0.1"), "")).http;
     assert!(fixture.server.listens_on(&changed));
     fixture.server.reconfigure(&changed).unwrap();
     read_remaining(&mut idle).await;
     fixture.proceed.notify_one();
-    assert!(read_remaining(&mut running).await.ends_with("kept"), "the request in progress completes");
+    assert!(read_remaining(&mut in_flight).await.ends_with("kept"), "the request in progress completes");
     assert!(request_over_tls(&fixture, &ca, None).await.is_ok(), "the address is the same");
 
-    let mut moved = changed.clone();
-    moved.listen_port = 1;
-    assert!(!fixture.server.listens_on(&moved));
-    let broken = config("tls {\ncert_pem = \"nonsense\"\nkey_pem = \"hunter2\"\n}").http;
-    let error = fixture.server.reconfigure(&broken).unwrap_err().to_string();
+    let mut other_port = changed.clone();
+    other_port.listen_port = 1;
+    assert!(!fixture.server.listens_on(&other_port));
+    let invalid = config("tls {\ncert_pem = \"nonsense\"\nkey_pem = \"hunter2\"\n}").http;
+    let error = fixture.server.reconfigure(&invalid).unwrap_err().to_string();
     assert!(error.contains("tls.cert_pem") && !error.contains("hunter2"), "{error}");
     assert!(request_over_tls(&fixture, &ca, None).await.is_ok(), "the previous arguments stay in effect");
 }

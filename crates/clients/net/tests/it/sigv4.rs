@@ -10,9 +10,9 @@ use net::{Client, ClientOptions, CloudAuthConfig, Environment, Error, HttpClient
 fn signing_client(block: &str, variables: &[(&str, &str)]) -> Client {
     let cloud: CloudAuthConfig =
         syntax::decode_str(&format!("sigv4 {{\n{block}\n}}"), &syntax::Scope::new()).unwrap();
-    let mut all = [("", ""); 8];
-    all[..variables.len()].copy_from_slice(variables);
-    let options = ClientOptions { environment: Environment::from_pairs(all), ..ClientOptions::default() };
+    let mut padded = [("", ""); 8];
+    padded[..variables.len()].copy_from_slice(variables);
+    let options = ClientOptions { environment: Environment::from_pairs(padded), ..ClientOptions::default() };
     Client::with_cloud_auth(&HttpClientConfig::default(), &cloud, options).unwrap()
 }
 
@@ -43,7 +43,7 @@ fn form(request: &RecordedRequest) -> Vec<(String, String)> {
         .collect()
 }
 
-fn has(form: &[(String, String)], name: &str, value: &str) -> bool {
+fn has_field(form: &[(String, String)], name: &str, value: &str) -> bool {
     form.iter().any(|(field, actual)| field == name && actual == value)
 }
 
@@ -71,16 +71,17 @@ fn keys(id: &str) -> MockResponse {
     ))
 }
 
-const STATIC: &str = "region = \"eu-central-1\"\naccess_key = \"AKIDCONFIGURED\"\nsecret_key = \"hunter2\"";
+const STATIC_KEYS: &str =
+    "region = \"eu-central-1\"\naccess_key = \"AKIDCONFIGURED\"\nsecret_key = \"hunter2\"";
 
 #[tokio::test]
 async fn static_keys_sign_for_region_and_service() {
     let server = receiver().await;
-    fetch(&signing_client(STATIC, &[]), &server.url("//api/../write")).await.unwrap();
+    fetch(&signing_client(STATIC_KEYS, &[]), &server.url("//api/../write")).await.unwrap();
     let request = server.last();
     assert_eq!(signature_scope(&request), ("AKIDCONFIGURED".to_owned(), "eu-central-1 aps".to_owned()));
     assert_eq!(request.uri.path(), "/write", "the request uses the normalized path that was signed");
-    fetch(&signing_client(STATIC, &[]), &server.url("/api/v1/remote_write/")).await.unwrap();
+    fetch(&signing_client(STATIC_KEYS, &[]), &server.url("/api/v1/remote_write/")).await.unwrap();
     assert_eq!(
         server.last().uri.path(),
         "/api/v1/remote_write",
@@ -91,7 +92,9 @@ async fn static_keys_sign_for_region_and_service() {
             && request.header("x-amz-security-token").is_none()
     );
     assert!(!format!("{:?}", request.headers).contains("hunter2"));
-    fetch(&signing_client(&format!("{STATIC}\nservice_name = \"es\""), &[]), &server.url("/")).await.unwrap();
+    fetch(&signing_client(&format!("{STATIC_KEYS}\nservice_name = \"es\""), &[]), &server.url("/"))
+        .await
+        .unwrap();
     assert_eq!(signature_scope(&server.last()).1, "eu-central-1 es");
 }
 
@@ -100,7 +103,7 @@ async fn signature_is_not_forwarded_to_another_host() {
     let other = receiver().await;
     let target = format!("http://localhost:{}/", other.address.port());
     let server = Server::plain(move |_| redirect(&target)).await;
-    fetch(&signing_client(STATIC, &[]), &server.url("/")).await.unwrap();
+    fetch(&signing_client(STATIC_KEYS, &[]), &server.url("/")).await.unwrap();
     assert!(server.last().header("authorization").is_some());
     assert_eq!((other.last().header("authorization"), other.last().header("x-amz-date")), (None, None));
 }
@@ -128,7 +131,7 @@ async fn errors_name_missing_setting() {
     let server = receiver().await;
     let keys = [("AWS_ACCESS_KEY_ID", "ENV"), ("AWS_SECRET_ACCESS_KEY", "s")];
     let no_sources = [("HOME", "/nowhere"), ("AWS_EC2_METADATA_DISABLED", "true")];
-    for (block, variables, part) in [
+    for (block, variables, expected) in [
         ("", &keys[..], "region not configured in sigv4 or in default credentials chain"),
         (
             "region = \"r\"",
@@ -144,7 +147,7 @@ async fn errors_name_missing_setting() {
     ] {
         let error = fetch(&signing_client(block, variables), &server.url("/")).await.unwrap_err();
         assert_eq!(error.step, Step::Credentials);
-        assert!(error.cause.starts_with("sigv4: ") && error.cause.contains(part), "{error}");
+        assert!(error.cause.starts_with("sigv4: ") && error.cause.contains(expected), "{error}");
     }
     assert_eq!(server.count(), 0);
 }
@@ -154,7 +157,7 @@ async fn assumed_role_credentials_are_cached() {
     let server = receiver().await;
     let sts = Server::plain(mock_sts).await;
     let client = signing_client(
-        &format!("{STATIC}\nrole_arn = \"arn:aws:iam::1:role/r\"\nexternal_id = \"ext\""),
+        &format!("{STATIC_KEYS}\nrole_arn = \"arn:aws:iam::1:role/r\"\nexternal_id = \"ext\""),
         &[("AWS_ENDPOINT_URL_STS", &sts.url("/"))],
     );
     for _ in 0..3 {
@@ -171,7 +174,7 @@ async fn assumed_role_credentials_are_cached() {
         ("DurationSeconds", "900"),
         ("RoleArn", "arn:aws:iam::1:role/r"),
     ] {
-        assert!(has(&form, name, value), "{name}: {form:?}");
+        assert!(has_field(&form, name, value), "{name}: {form:?}");
     }
     assert!(server.last().header("authorization").unwrap().contains("Credential=OF-arn:aws:iam::1:role/r/"));
     assert_eq!(server.last().header("x-amz-security-token"), Some("session+&"));
@@ -195,8 +198,10 @@ async fn sts_error_omits_echoed_request_data() {
             http::Response::builder().status(403).body(body.into()).unwrap()
         })
         .await;
-        let client =
-            signing_client(&format!("{STATIC}\nrole_arn = \"arn\""), &[("AWS_ENDPOINT_URL", &sts.url("/"))]);
+        let client = signing_client(
+            &format!("{STATIC_KEYS}\nrole_arn = \"arn\""),
+            &[("AWS_ENDPOINT_URL", &sts.url("/"))],
+        );
         let error = fetch(&client, &server.url("/")).await.unwrap_err();
         assert_eq!(&*error.cause, format!("sigv4: cannot assume role arn: 403 Forbidden: {expected}"));
     }
@@ -221,7 +226,7 @@ async fn exchanges_web_identity_without_keys() {
     for (name, value) in
         [("Action", "AssumeRoleWithWebIdentity"), ("WebIdentityToken", "jwt"), ("RoleSessionName", "me")]
     {
-        assert!(has(&form, name, value), "{name}: {form:?}");
+        assert!(has_field(&form, name, value), "{name}: {form:?}");
     }
     assert_eq!(sts.last().header("authorization"), None);
 }
@@ -260,12 +265,15 @@ async fn resolves_profiles_and_source_profiles() {
 
     fetch(&signing_client("profile = \"chained\"", &variables), &server.url("/")).await.unwrap();
     assert_eq!(signature_scope(&server.last()), ("OF-second".to_owned(), "of-chained aps".to_owned()));
-    let request = sts.requests.lock().clone();
+    let sts_requests = sts.requests.lock().clone();
     assert_eq!(
-        (signature_scope(&request[0]).0.as_str(), signature_scope(&request[1]).0.as_str()),
+        (signature_scope(&sts_requests[0]).0.as_str(), signature_scope(&sts_requests[1]).0.as_str()),
         ("BASE", "OF-first")
     );
-    assert!(has(&form(&request[1]), "ExternalId", "e") && has(&form(&request[1]), "DurationSeconds", "1200"));
+    assert!(
+        has_field(&form(&sts_requests[1]), "ExternalId", "e")
+            && has_field(&form(&sts_requests[1]), "DurationSeconds", "1200")
+    );
 
     let with_keys = [
         variables[0],
@@ -290,7 +298,7 @@ async fn resolves_profiles_and_source_profiles() {
         access_key_used(&signing_client("profile = \"env\"", &with_keys), &server).await.unwrap(),
         "OF-of-env"
     );
-    for (profile, part) in [
+    for (profile, expected) in [
         ("circle", "the source_profile chain is longer than"),
         ("sso", "sso_session of profile \"sso\" is not supported"),
         ("mfa", "requires interactive MFA"),
@@ -299,7 +307,7 @@ async fn resolves_profiles_and_source_profiles() {
             access_key_used(&signing_client(&format!("profile = \"{profile}\""), &variables), &server)
                 .await
                 .unwrap_err();
-        assert!(error.cause.contains(part), "{error}");
+        assert!(error.cause.contains(expected), "{error}");
     }
 }
 
@@ -329,18 +337,18 @@ async fn container_credentials_use_authorization_token() {
     let file = dir.path().join("token");
     std::fs::write(&file, "token\n").unwrap();
     let url = agent.url("/v1/credentials");
-    let full = ("AWS_CONTAINER_CREDENTIALS_FULL_URI", url.as_str());
+    let full_uri = ("AWS_CONTAINER_CREDENTIALS_FULL_URI", url.as_str());
     for token in [
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN", "token"),
         ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", path(&file)),
     ] {
-        let client = signing_client("region = \"r\"", &[full, token]);
+        let client = signing_client("region = \"r\"", &[full_uri, token]);
         for _ in 0..2 {
             assert_eq!(access_key_used(&client, &server).await.unwrap(), "CONTAINER");
         }
     }
     assert_eq!((agent.count(), agent.last().uri.path()), (2, "/v1/credentials"));
-    let error = access_key_used(&signing_client("region = \"r\"", &[full]), &server).await.unwrap_err();
+    let error = access_key_used(&signing_client("region = \"r\"", &[full_uri]), &server).await.unwrap_err();
     assert_eq!(&*error.cause, "sigv4: /v1/credentials returned 401 Unauthorized");
     let remote =
         signing_client("region = \"r\"", &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://evil.example/")]);
@@ -377,8 +385,8 @@ async fn uses_instance_role_credentials() {
 }
 
 /// Returns the access key obtained from the mock metadata service at `endpoint`.
-async fn machine_key(endpoint: &str, more: (&str, &str)) -> Result<String, Error> {
-    let variables = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", endpoint), ("HOME", "/nowhere"), more];
+async fn instance_access_key(endpoint: &str, extra_variable: (&str, &str)) -> Result<String, Error> {
+    let variables = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", endpoint), ("HOME", "/nowhere"), extra_variable];
     access_key_used(&signing_client("region = \"r\"", &variables), &receiver().await).await
 }
 
@@ -396,19 +404,24 @@ async fn falls_back_to_imdsv1_without_token() {
     };
     for token_status in [403, 404, 405, 500] {
         let metadata = Server::plain(move |request| response(request, token_status)).await;
-        assert_eq!(machine_key(&metadata.url(""), ("", "")).await.unwrap(), "MACHINE", "{token_status}");
-        let error =
-            machine_key(&metadata.url(""), ("AWS_EC2_METADATA_V1_DISABLED", "true")).await.unwrap_err();
+        assert_eq!(
+            instance_access_key(&metadata.url(""), ("", "")).await.unwrap(),
+            "MACHINE",
+            "{token_status}"
+        );
+        let error = instance_access_key(&metadata.url(""), ("AWS_EC2_METADATA_V1_DISABLED", "true"))
+            .await
+            .unwrap_err();
         assert!(
             error.cause.contains("AWS_EC2_METADATA_V1_DISABLED") && error.cause.contains("hop limit"),
             "{error}"
         );
     }
     let metadata = Server::plain(move |request| response(request, 400)).await;
-    assert!(machine_key(&metadata.url(""), ("", "")).await.unwrap_err().cause.contains("400"));
+    assert!(instance_access_key(&metadata.url(""), ("", "")).await.unwrap_err().cause.contains("400"));
     let strict =
         Server::plain(|request| if request.method == "PUT" { status(403) } else { status(401) }).await;
-    let error = machine_key(&strict.url(""), ("", "")).await.unwrap_err();
+    let error = instance_access_key(&strict.url(""), ("", "")).await.unwrap_err();
     assert!(
         error.cause.contains(
             "requires a token, but none was issued: in a container, raise the instance's hop limit"
@@ -423,15 +436,15 @@ async fn falls_back_to_imdsv1_after_token_timeout() {
         Server::plain(|request| if request.uri.path().ends_with("/r") { keys("MACHINE") } else { ok("r") })
             .await;
     // Simulate a hop limit of 1: all requests arrive, but the token response is lost.
-    let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, target) = (silent.local_addr().unwrap(), metadata.address);
+    let lossy_proxy = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, target) = (lossy_proxy.local_addr().unwrap(), metadata.address);
     tokio::spawn(async move {
-        let mut held = Vec::new();
-        while let Ok((mut socket, _)) = silent.accept().await {
+        let mut stalled_sockets = Vec::new();
+        while let Ok((mut socket, _)) = lossy_proxy.accept().await {
             let mut first = [0];
             socket.peek(&mut first).await.unwrap();
             if first == *b"P" {
-                held.push(socket);
+                stalled_sockets.push(socket);
                 continue;
             }
             tokio::spawn(async move {
@@ -440,13 +453,13 @@ async fn falls_back_to_imdsv1_after_token_timeout() {
             });
         }
     });
-    assert_eq!(machine_key(&format!("http://{address}"), ("", "")).await.unwrap(), "MACHINE");
+    assert_eq!(instance_access_key(&format!("http://{address}"), ("", "")).await.unwrap(), "MACHINE");
 }
 
 #[tokio::test]
 async fn rejects_expired_and_malformed_credentials() {
     let server = receiver().await;
-    for (body, part) in [
+    for (body, expected) in [
         (
             r#"{"AccessKeyId":"A","SecretAccessKey":"hunter2","Expiration":"2020-01-01T00:00:00Z"}"#,
             "expired at 2020-01-01",
@@ -463,7 +476,7 @@ async fn rejects_expired_and_malformed_credentials() {
         )
         .await
         .unwrap_err();
-        assert!(error.cause.contains(part) && !error.cause.contains("hunter2"), "{error}");
+        assert!(error.cause.contains(expected) && !error.cause.contains("hunter2"), "{error}");
     }
 }
 
@@ -471,7 +484,7 @@ async fn rejects_expired_and_malformed_credentials() {
 async fn configured_headers_are_signed() {
     let server = receiver().await;
     let cloud: CloudAuthConfig =
-        syntax::decode_str(&format!("sigv4 {{\n{STATIC}\n}}"), &syntax::Scope::new()).unwrap();
+        syntax::decode_str(&format!("sigv4 {{\n{STATIC_KEYS}\n}}"), &syntax::Scope::new()).unwrap();
     let http = config("http_headers = { \"X-Scope-OrgID\" = [\"tenant\"] }");
     let client = Client::with_cloud_auth(&http, &cloud, ClientOptions::default()).unwrap();
     fetch(&client, &server.url("/")).await.unwrap();

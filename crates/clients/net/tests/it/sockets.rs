@@ -28,11 +28,11 @@ async fn unix_socket_is_used_for_any_host() {
     let listener = UnixListener::bind(&path).unwrap();
     tokio::spawn(async move {
         let (stream, _) = listener.accept().await.unwrap();
-        let response = service_fn(|request: Request<Incoming>| async move {
+        let service = service_fn(|request: Request<Incoming>| async move {
             let host = request.headers()["host"].to_str().unwrap().to_owned();
             Ok::<_, hyper::Error>(Response::new(Full::new(Bytes::from(host + request.uri().path()))))
         });
-        hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), response).await
+        hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await
     });
     let client = client(Http2Use::Offered, Some(path));
     for _ in 0..2 {
@@ -47,9 +47,9 @@ async fn unix_socket_is_used_for_any_host() {
 }
 
 /// Responds like a gRPC server, with the status in trailers.
-struct Grpc;
+struct GrpcHandler;
 
-impl Handler for Grpc {
+impl Handler for GrpcHandler {
     fn route(&self, _: &str) -> &'static str {
         "call"
     }
@@ -69,7 +69,7 @@ async fn http2_without_tls_delivers_trailers() {
     let config: HttpServerConfig =
         syntax::decode_str("listen_address = \"127.0.0.1\"\nlisten_port = 0", &Scope::new()).unwrap();
     let metrics = ServerMetrics::register("test", &prometheus::Registry::new()).unwrap();
-    let server = Server::start(&config, metrics, Arc::new(Grpc)).unwrap();
+    let server = Server::start(&config, metrics, Arc::new(GrpcHandler)).unwrap();
     let client = client(Http2Use::Always, None);
     let request = Request::post(format!("http://{}/call", server.address())).body(Full::default()).unwrap();
     let collected = client.send(request).await.unwrap().into_body().collect().await.unwrap();

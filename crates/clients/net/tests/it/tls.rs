@@ -5,31 +5,31 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::support::{Authority, CertAndKey, Server, client, config, fetch, ok, quoted};
+use crate::support::{CertAndKey, Server, TestCa, client, config, fetch, ok, quoted};
 use http::Version;
 use net::{Client, ClientOptions, Step};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-fn trusting(ca: &Authority, more: &str) -> String {
-    format!("tls_config {{\n ca_pem = {}\n {more}\n}}", quoted(&ca.pem))
+fn config_trusting(ca: &TestCa, extra_arguments: &str) -> String {
+    format!("tls_config {{\n ca_pem = {}\n {extra_arguments}\n}}", quoted(&ca.pem))
 }
 
 #[tokio::test]
 async fn trusts_configured_ca_and_negotiates_http2() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("hello")).await;
-    assert_eq!(fetch(&client(&trusting(&ca, "")), &server.url("/")).await.unwrap().1, "hello");
+    assert_eq!(fetch(&client(&config_trusting(&ca, "")), &server.url("/")).await.unwrap().1, "hello");
     assert_eq!(server.last().version, Version::HTTP_2);
-    let source = format!("enable_http2 = false\n{}", trusting(&ca, ""));
+    let source = format!("enable_http2 = false\n{}", config_trusting(&ca, ""));
     fetch(&client(&source), &server.url("/")).await.unwrap();
     assert_eq!(server.last().version, Version::HTTP_11);
     let options = ClientOptions { http2: net::Http2Use::Never, ..ClientOptions::default() };
-    let by_option = Client::new(&config(&trusting(&ca, "")), options.clone()).unwrap();
-    fetch(&by_option, &server.url("/")).await.unwrap();
+    let http1_client = Client::new(&config(&config_trusting(&ca, "")), options.clone()).unwrap();
+    fetch(&http1_client, &server.url("/")).await.unwrap();
     assert_eq!(server.last().version, Version::HTTP_11, "the component's default applies");
-    let source = format!("enable_http2 = true\n{}", trusting(&ca, ""));
+    let source = format!("enable_http2 = true\n{}", config_trusting(&ca, ""));
     fetch(&Client::new(&config(&source), options).unwrap(), &server.url("/")).await.unwrap();
     assert_eq!(server.last().version, Version::HTTP_2, "enable_http2 overrides the component's default");
 }
@@ -38,33 +38,35 @@ async fn trusts_configured_ca_and_negotiates_http2() {
 async fn start_forwarder(server: &Server) -> (SocketAddr, Arc<AtomicUsize>, watch::Sender<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, target) = (listener.local_addr().unwrap(), server.address);
-    let (cut, is_cut) = watch::channel(false);
+    let (blackhole, is_blackholed) = watch::channel(false);
     let count = Arc::new(AtomicUsize::new(0));
     let counter = count.clone();
     tokio::spawn(async move {
         while let Ok((mut socket, _)) = listener.accept().await {
             let is_first = counter.fetch_add(1, Ordering::SeqCst) == 0;
-            let mut is_cut = is_cut.clone();
+            let mut is_blackholed = is_blackholed.clone();
             tokio::spawn(async move {
                 let mut upstream = TcpStream::connect(target).await.unwrap();
-                let cut = async { is_cut.wait_for(|is_cut| *is_cut && is_first).await.map(drop) };
+                let blackhole = async {
+                    is_blackholed.wait_for(|is_blackholed| *is_blackholed && is_first).await.map(drop)
+                };
                 tokio::select! {
                     _ = copy_bidirectional(&mut socket, &mut upstream) => return,
-                    _ = cut => {}
+                    _ = blackhole => {}
                 }
                 std::future::pending::<()>().await; // both stay open
             });
         }
     });
-    (address, count, cut)
+    (address, count, blackhole)
 }
 
 #[tokio::test]
 async fn dead_http2_connection_is_detected_and_replaced() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
-    let (address, connections, cut) = start_forwarder(&server).await;
-    let (client, url) = (client(&trusting(&ca, "")), format!("https://{address}/"));
+    let (address, connections, blackhole) = start_forwarder(&server).await;
+    let (client, url) = (client(&config_trusting(&ca, "")), format!("https://{address}/"));
     let idle_for = async |seconds: u64| {
         tokio::time::pause();
         for _ in 0..seconds {
@@ -79,7 +81,7 @@ async fn dead_http2_connection_is_detected_and_replaced() {
     idle_for(200).await;
     fetch(&client, &url).await.unwrap();
     assert_eq!(connections.load(Ordering::SeqCst), 1, "a responsive connection is kept");
-    cut.send(true).unwrap();
+    blackhole.send(true).unwrap();
     idle_for(80).await;
     fetch(&client, &url).await.unwrap();
     assert_eq!(connections.load(Ordering::SeqCst), 2);
@@ -88,11 +90,11 @@ async fn dead_http2_connection_is_detected_and_replaced() {
 
 #[tokio::test]
 async fn http2_connection_is_reused_unless_keep_alive_is_off() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     for (keep_alive, connections) in [(true, 1), (false, 3)] {
         let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
         let options = ClientOptions { keep_alive, ..ClientOptions::default() };
-        let client = Client::new(&config(&trusting(&ca, "")), options).unwrap();
+        let client = Client::new(&config(&config_trusting(&ca, "")), options).unwrap();
         for _ in 0..3 {
             fetch(&client, &server.url("/")).await.unwrap();
         }
@@ -105,41 +107,53 @@ async fn http2_connection_is_reused_unless_keep_alive_is_off() {
 
 #[tokio::test]
 async fn rejects_untrusted_server_unless_verification_is_off() {
-    let (ca, other) = (Authority::new(), Authority::new());
+    let (ca, other) = (TestCa::new(), TestCa::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
-    let error = fetch(&client(&trusting(&other, "")), &server.url("/")).await.unwrap_err();
+    let error = fetch(&client(&config_trusting(&other, "")), &server.url("/")).await.unwrap_err();
     assert_eq!(error.step, Step::Tls);
     assert!(error.cause.contains("invalid peer certificate"), "{error}");
     assert_eq!(server.count(), 0);
-    assert!(fetch(&client(&trusting(&other, "insecure_skip_verify = true")), &server.url("/")).await.is_ok());
+    assert!(
+        fetch(&client(&config_trusting(&other, "insecure_skip_verify = true")), &server.url("/"))
+            .await
+            .is_ok()
+    );
     assert!(fetch(&client("tls_config {\n insecure_skip_verify = true\n}"), &server.url("/")).await.is_ok());
 }
 
 #[tokio::test]
 async fn certificate_must_match_host_or_server_name() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let server = Server::tls(ca.acceptor("metrics.example", None), |_| ok("")).await;
-    let error = fetch(&client(&trusting(&ca, "")), &server.url("/")).await.unwrap_err();
+    let error = fetch(&client(&config_trusting(&ca, "")), &server.url("/")).await.unwrap_err();
     assert_eq!(error.step, Step::Tls, "{error}");
     assert!(
-        fetch(&client(&trusting(&ca, "server_name = \"metrics.example\"")), &server.url("/")).await.is_ok()
+        fetch(&client(&config_trusting(&ca, "server_name = \"metrics.example\"")), &server.url("/"))
+            .await
+            .is_ok()
     );
 }
 
 #[tokio::test]
 async fn presents_client_certificate() {
-    let (ca, clients) = (Authority::new(), Authority::new());
-    let server = Server::tls(ca.acceptor("127.0.0.1", Some(&clients)), |_| ok("known")).await;
-    assert!(fetch(&client(&trusting(&ca, "")), &server.url("/")).await.is_err());
-    let me = clients.sign("me");
-    let client_identity =
-        format!("cert_pem = {}\n key_pem = {}\n min_version = \"TLS13\"", quoted(&me.cert), quoted(&me.key));
-    assert_eq!(fetch(&client(&trusting(&ca, &client_identity)), &server.url("/")).await.unwrap().1, "known");
+    let (ca, client_ca) = (TestCa::new(), TestCa::new());
+    let server = Server::tls(ca.acceptor("127.0.0.1", Some(&client_ca)), |_| ok("known")).await;
+    assert!(fetch(&client(&config_trusting(&ca, "")), &server.url("/")).await.is_err());
+    let client_cert = client_ca.sign("me");
+    let client_identity = format!(
+        "cert_pem = {}\n key_pem = {}\n min_version = \"TLS13\"",
+        quoted(&client_cert.cert),
+        quoted(&client_cert.key)
+    );
+    assert_eq!(
+        fetch(&client(&config_trusting(&ca, &client_identity)), &server.url("/")).await.unwrap().1,
+        "known"
+    );
 }
 
 #[tokio::test]
 async fn certificate_files_are_loaded_lazily_and_reloaded() {
-    let (ca, old) = (Authority::new(), Authority::new());
+    let (ca, old) = (TestCa::new(), TestCa::new());
     let server = Server::tls(ca.acceptor("127.0.0.1", None), |_| ok("")).await;
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ca.pem");
@@ -156,8 +170,8 @@ async fn certificate_files_are_loaded_lazily_and_reloaded() {
 
 #[tokio::test]
 async fn changed_client_certificate_forces_new_connection() {
-    let (ca, clients) = (Authority::new(), Authority::new());
-    let server = Server::tls(ca.acceptor("127.0.0.1", Some(&clients)), |_| ok("")).await;
+    let (ca, client_ca) = (TestCa::new(), TestCa::new());
+    let server = Server::tls(ca.acceptor("127.0.0.1", Some(&client_ca)), |_| ok("")).await;
     let dir = tempfile::tempdir().unwrap();
     let (cert, key) = (dir.path().join("cert.pem"), dir.path().join("key.pem"));
     let write_files = |signed: &CertAndKey| {
@@ -167,16 +181,16 @@ async fn changed_client_certificate_forces_new_connection() {
         }
     };
     let client_identity = format!("cert_file = \"{}\"\n key_file = \"{}\"", cert.display(), key.display());
-    let client = client(&trusting(&ca, &client_identity));
+    let client = client(&config_trusting(&ca, &client_identity));
     let connections = || server.connections.load(Ordering::SeqCst);
     for expected in [1, 2] {
-        write_files(&clients.sign("me"));
+        write_files(&client_ca.sign("me"));
         for _ in 0..3 {
             fetch(&client, &server.url("/")).await.unwrap();
         }
         assert_eq!(connections(), expected);
     }
-    write_files(&Authority::new().sign("me"));
+    write_files(&TestCa::new().sign("me"));
     assert!(
         fetch(&client, &server.url("/")).await.is_err(),
         "an untrusted certificate is rejected although the old connection was accepted"
@@ -187,35 +201,36 @@ async fn changed_client_certificate_forces_new_connection() {
 async fn trusts_configured_self_signed_certificate() {
     let self_signed = CertAndKey::self_signed("127.0.0.1", 4000);
     let server = Server::tls(self_signed.acceptor(None, rustls::ALL_VERSIONS), |_| ok("alone")).await;
-    let with = |cert: &str| client(&format!("tls_config {{\n ca_pem = {}\n}}", quoted(cert)));
-    assert_eq!(fetch(&with(&self_signed.cert), &server.url("/")).await.unwrap().1, "alone");
-    let error =
-        fetch(&with(&CertAndKey::self_signed("127.0.0.1", 4000).cert), &server.url("/")).await.unwrap_err();
+    let client_trusting = |cert: &str| client(&format!("tls_config {{\n ca_pem = {}\n}}", quoted(cert)));
+    assert_eq!(fetch(&client_trusting(&self_signed.cert), &server.url("/")).await.unwrap().1, "alone");
+    let error = fetch(&client_trusting(&CertAndKey::self_signed("127.0.0.1", 4000).cert), &server.url("/"))
+        .await
+        .unwrap_err();
     assert!(error.cause.contains("invalid peer certificate"), "{error}");
-    for (invalid, part) in [
+    for (invalid, expected) in [
         (CertAndKey::self_signed("other.example", 4000), "not valid for name"),
         (CertAndKey::self_signed("127.0.0.1", 2020), "expired"),
     ] {
         let server = Server::tls(invalid.acceptor(None, rustls::ALL_VERSIONS), |_| ok("")).await;
-        let error = fetch(&with(&invalid.cert), &server.url("/")).await.unwrap_err();
-        assert!(error.cause.contains(part), "{error}");
+        let error = fetch(&client_trusting(&invalid.cert), &server.url("/")).await.unwrap_err();
+        assert!(error.cause.contains(expected), "{error}");
     }
 }
 
 #[tokio::test]
 async fn trusts_pinned_server_certificate_without_its_ca() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let name = "127.0.0.1";
     let signed = ca.sign(name);
     let server = Server::tls(signed.acceptor(None, rustls::ALL_VERSIONS), |_| ok("known")).await;
-    let with = |cert: &str| client(&format!("tls_config {{\n ca_pem = {}\n}}", quoted(cert)));
-    assert_eq!(fetch(&with(&signed.cert), &server.url("/")).await.unwrap().1, "known");
-    let error = fetch(&with(&ca.sign(name).cert), &server.url("/")).await.unwrap_err();
+    let client_trusting = |cert: &str| client(&format!("tls_config {{\n ca_pem = {}\n}}", quoted(cert)));
+    assert_eq!(fetch(&client_trusting(&signed.cert), &server.url("/")).await.unwrap().1, "known");
+    let error = fetch(&client_trusting(&ca.sign(name).cert), &server.url("/")).await.unwrap_err();
     assert!(error.cause.contains("UnknownIssuer: not signed by a trusted CA"), "{error}");
     // The issuer gets rcgen's default name, so that it matches the subject.
-    let signed = Authority::named("rcgen self signed cert").sign(name);
+    let signed = TestCa::named("rcgen self signed cert").sign(name);
     let server = Server::tls(signed.acceptor(None, rustls::ALL_VERSIONS), |_| ok("namesake")).await;
-    assert_eq!(fetch(&with(&signed.cert), &server.url("/")).await.unwrap().1, "namesake");
+    assert_eq!(fetch(&client_trusting(&signed.cert), &server.url("/")).await.unwrap().1, "namesake");
 }
 
 #[tokio::test]
@@ -228,31 +243,33 @@ async fn error_explains_plaintext_server() {
 
 #[tokio::test]
 async fn rejects_versions_below_min_version() {
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let old = Server::tls(ca.sign("127.0.0.1").acceptor(None, &[&rustls::version::TLS12]), |_| ok("")).await;
     for version in ["TLS10", "TLS11", "TLS12"] {
         assert!(
-            fetch(&client(&trusting(&ca, &format!("min_version = \"{version}\""))), &old.url("/"))
+            fetch(&client(&config_trusting(&ca, &format!("min_version = \"{version}\""))), &old.url("/"))
                 .await
                 .is_ok(),
             "{version}"
         );
     }
     assert!(fetch(&client("tls_config {\n insecure_skip_verify = true\n}"), &old.url("/")).await.is_ok());
-    let error = fetch(&client(&trusting(&ca, "min_version = \"TLS13\"")), &old.url("/")).await.unwrap_err();
+    let error =
+        fetch(&client(&config_trusting(&ca, "min_version = \"TLS13\"")), &old.url("/")).await.unwrap_err();
     assert_eq!(error.step, Step::Tls);
 }
 
 #[tokio::test]
 async fn invalid_file_errors_include_path() {
-    let server = Server::tls(Authority::new().acceptor("127.0.0.1", None), |_| ok("")).await;
+    let server = Server::tls(TestCa::new().acceptor("127.0.0.1", None), |_| ok("")).await;
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str, text: &str| {
         std::fs::write(dir.path().join(name), text).unwrap();
         dir.path().join(name).to_str().unwrap().to_owned()
     };
-    let (me, other) = (Authority::new().sign("me"), Authority::new().sign("me"));
-    let (garbage, cert, key) = (path("rubbish", "hunter2"), path("cert", &me.cert), path("key", &other.key));
+    let (client_cert, other) = (TestCa::new().sign("me"), TestCa::new().sign("me"));
+    let (garbage, cert, key) =
+        (path("rubbish", "hunter2"), path("cert", &client_cert.cert), path("key", &other.key));
     let encrypted = path(
         "encrypted",
         "-----BEGIN ENCRYPTED PRIVATE KEY-----\naHVudGVyMg==\n-----END ENCRYPTED PRIVATE KEY-----\n",
@@ -312,7 +329,7 @@ fn invalid_inline_pem_error_names_argument() {
         (
             format!(
                 "tls_config {{\n cert_pem = {}\n key_pem = \"hunter2\"\n}}",
-                quoted(&Authority::new().sign("x").cert)
+                quoted(&TestCa::new().sign("x").cert)
             ),
             "tls_config.key_pem",
         ),
@@ -328,7 +345,7 @@ fn invalid_inline_pem_error_names_argument() {
 #[tokio::test]
 async fn body_ends_without_close_notify() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    let ca = Authority::new();
+    let ca = TestCa::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (url, acceptor) =
         (format!("https://{}/", listener.local_addr().unwrap()), ca.acceptor("127.0.0.1", None));
@@ -339,6 +356,6 @@ async fn body_ends_without_close_notify() {
         socket.flush().await.unwrap();
         socket.into_inner().0.shutdown().await.unwrap(); // close the socket without `close_notify`
     };
-    let client = client(&format!("enable_http2 = false\n{}", trusting(&ca, "")));
+    let client = client(&format!("enable_http2 = false\n{}", config_trusting(&ca, "")));
     assert_eq!(tokio::join!(server, fetch(&client, &url)).1.unwrap().1, "hello");
 }

@@ -245,7 +245,7 @@ impl Ledger {
         fair_share(self.quota_share(key.quota, metric), others.collect())
     }
 
-    pub fn guaranteed(&self, key: LogKey) -> u64 {
+    pub fn guaranteed_bytes(&self, key: LogKey) -> u64 {
         let logs = self.quotas.get(&key.quota).map_or(1, |quota| quota.logs.len().max(1));
         let volume_share = self.capacity() / self.quotas.len().max(1) as u64;
         volume_share.min(self.quota_max(key.quota)) / logs as u64
@@ -330,17 +330,17 @@ impl Ledger {
         if !log.behind && log.buffered <= max_bytes.min(self.default_budget()) / EXEMPT_DIVISOR {
             return false;
         }
-        let quota_is_tight = is_nearly_full(self.quota_total(key.quota).projected, max_bytes);
-        let volume_is_tight = is_nearly_full(self.total(PROJECTED), self.capacity());
-        if !quota_is_tight && !volume_is_tight {
+        let quota_is_nearly_full = is_nearly_full(self.quota_total(key.quota).projected, max_bytes);
+        let volume_is_nearly_full = is_nearly_full(self.total(PROJECTED), self.capacity());
+        if !quota_is_nearly_full && !volume_is_nearly_full {
             return false;
         }
         let victim_is_protected = |quota: u64| {
             self.largest_log(quota, PROJECTED).and_then(|key| self.log(key)).is_some_and(|log| log.protected)
         };
         is_nearly_full(log.usage().projected, self.log_share(key, PROJECTED))
-            || quota_is_tight && victim_is_protected(key.quota)
-            || volume_is_tight && self.largest_quota(PROJECTED).is_some_and(victim_is_protected)
+            || quota_is_nearly_full && victim_is_protected(key.quota)
+            || volume_is_nearly_full && self.largest_quota(PROJECTED).is_some_and(victim_is_protected)
     }
 }
 

@@ -205,8 +205,8 @@ impl Account {
     }
 
     /// Returns the size that the log could keep if every log needed as much space as possible.
-    pub fn guaranteed(&self) -> u64 {
-        self.quota.ledger().guaranteed(self.key)
+    pub fn guaranteed_bytes(&self) -> u64 {
+        self.quota.ledger().guaranteed_bytes(self.key)
     }
 }
 

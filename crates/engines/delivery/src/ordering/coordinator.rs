@@ -95,7 +95,7 @@ impl Coordinator {
                 continue;
             }
             let unavailable_for = match state {
-                PeerState::Missing(ago) => Some(*ago),
+                PeerState::Missing(missing_for) => Some(*missing_for),
                 _ => self.unavailable_for.get(name).copied(),
             };
             if !is_outage && unavailable_for.is_some_and(|time| time >= self.timeout) {
@@ -146,13 +146,14 @@ impl Coordinator {
     ) {
         let mut previous_times = std::mem::take(&mut self.unavailable_for);
         for (name, state) in peers {
-            let counts = match state {
+            let timeout_advances = match state {
                 PeerState::Unresponsive => true,
                 PeerState::Reported(report) if report.activity == Activity::Stuck => true,
                 PeerState::Reported(report) if report.activity == Activity::Failing => is_receiver_up,
                 PeerState::Reported(_) | PeerState::Missing(_) => continue,
             };
-            let time = previous_times.remove(name).map(|time| if counts { time + elapsed } else { time });
+            let time =
+                previous_times.remove(name).map(|time| if timeout_advances { time + elapsed } else { time });
             self.unavailable_for.insert(name.clone(), time.unwrap_or_default());
         }
     }

@@ -29,7 +29,7 @@ use crate::payload::Payload;
 pub const MAX_ROUND_SOURCES: usize = 100_000;
 /// A node counts as delivering for this long after a successful request. It exceeds the default batch
 /// deadline.
-const DELIVERING_FOR: Duration = Duration::from_secs(6);
+const DELIVERING_WINDOW: Duration = Duration::from_secs(6);
 
 /// The recent outcome of the node's requests to the receiver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Releases what the decision allows.
     pub fn end_round(&self, round: &Round, decision: &Decision) {
-        self.update_queue(|queue| queue.permit(round.epoch, decision.limits.iter().copied()));
+        self.update_queue(|queue| queue.apply_peer_limits(round.epoch, decision.limits.iter().copied()));
         if !decision.abandoned.is_empty() {
             self.counters.pauses_expired.inc_by(round.sources.len() as u64);
         }
@@ -118,7 +118,7 @@ impl<P: Payload> Endpoint<P> {
 
     fn activity(&self) -> Activity {
         let is_failing = |endpoint: &Self| endpoint.with_queue(|queue| queue.is_failing());
-        if self.delivered_at.lock().is_some_and(|at| at.elapsed() < DELIVERING_FOR) {
+        if self.delivered_at.lock().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW) {
             Activity::Delivering
         } else if is_failing(self) || self.partitions.tenants().iter().any(|partition| is_failing(partition))
         {

@@ -80,7 +80,7 @@ impl Node {
         }
         queue.mark_written(written);
         let records = unread.drain(..read.min(unread.len()));
-        queue.feed(records.map(|record| (record, self.disk[&record])).collect(), now);
+        queue.push_replayed(records.map(|record| (record, self.disk[&record])).collect(), now);
         queue.finish_write(!unread.is_empty(), now);
     }
 
@@ -173,7 +173,7 @@ impl Simulation {
         };
         let Some(peer) = open.remaining.pop() else {
             let decision = process.coordinator.decide(&open.round, &open.peers, self.now);
-            process.queue.permit(open.round.epoch, decision.limits);
+            process.queue.apply_peer_limits(open.round.epoch, decision.limits);
             return;
         };
         let sources: HashSet<u64> = open.round.sources.iter().copied().collect();

@@ -68,7 +68,7 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Adds batches that were read from disk, with their record numbers.
-    pub fn feed(&mut self, read: Vec<(u64, P)>, now: Instant) -> Wake {
+    pub fn push_replayed(&mut self, read: Vec<(u64, P)>, now: Instant) -> Wake {
         let all_lanes = !read.is_empty();
         for (record, payload) in read {
             let (bytes, counts) = (payload.bytes(), payload.counts());

@@ -24,7 +24,7 @@ pub(crate) enum Coordination {
     Local,
     /// The queue reports its oldest data. A partition does, because its data has already been released.
     Reports,
-    /// The queue also holds data until [`Queue::permit`] releases it.
+    /// The queue also holds data until [`Queue::apply_peer_limits`] releases it.
     Holds,
 }
 
@@ -94,7 +94,7 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Ends the explicit pause of `source`. In a cluster, its data still waits for [`Queue::permit`].
+    /// Ends the explicit pause of `source`. In a cluster, its data still waits for [`Queue::apply_peer_limits`].
     pub fn resume(&mut self, source: u64) -> Wake {
         let Some(hold) = self.holds.get_mut(source) else { return Wake::default() };
         hold.pause = None;
@@ -135,7 +135,7 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Applies, for each source, the time of the oldest data that other nodes have reported since `epoch`.
-    pub fn permit(&mut self, epoch: u64, limits: impl IntoIterator<Item = (u64, i64)>) -> Wake {
+    pub fn apply_peer_limits(&mut self, epoch: u64, limits: impl IntoIterator<Item = (u64, i64)>) -> Wake {
         for (source, limit) in limits {
             let Some(hold) = self.holds.get_mut(source).filter(|hold| hold.epoch <= epoch) else { continue };
             // What remains on other nodes is then newer than anything here, and they wait for this node.
@@ -292,16 +292,16 @@ impl<P: Payload> Queue<P> {
     }
 
     fn push_released(&mut self, items: Vec<Item<P>>) -> bool {
-        let any = !items.is_empty();
+        let has_items = !items.is_empty();
         for mut item in items {
-            let before = item.order;
+            let old_order = item.order;
             self.assign_order(&mut item);
             if self.writing {
-                self.holds.renumber(before, item.order);
+                self.holds.renumber(old_order, item.order);
             }
             self.push_to_lane(item);
         }
-        any
+        has_items
     }
 
     fn wake_after(&mut self, released: bool) -> Wake {

@@ -37,9 +37,9 @@ pub(crate) use sending::{Position, Resolution, Slice};
 use crate::payload::Payload;
 
 /// Weight of the newest request in [`Queue::record_kept_rows`].
-const KEPT_WEIGHT: f64 = 0.1;
+const KEPT_FRACTION_EWMA_WEIGHT: f64 = 0.1;
 /// The lower bound of the kept fraction, which limits how many rows a lane waits for.
-const MIN_KEPT: f64 = 1.0 / 16.0;
+const MIN_KEPT_FRACTION: f64 = 1.0 / 16.0;
 /// Batches that arrive within [`Limits::spill_after`] divided by this are written together, when the first is
 /// due. Each write round wakes several threads.
 const SPILL_WINDOW_DIVISOR: u32 = 4;
@@ -357,8 +357,9 @@ impl<P: Payload> Queue<P> {
     /// rows as fill a request.
     pub fn record_kept_rows(&mut self, samples: usize, rows: usize) {
         if rows > 0 {
-            self.kept_fraction += KEPT_WEIGHT * (samples as f64 / rows as f64 - self.kept_fraction);
-            self.ready_rows = (self.max_samples as f64 / self.kept_fraction.max(MIN_KEPT)) as usize;
+            self.kept_fraction +=
+                KEPT_FRACTION_EWMA_WEIGHT * (samples as f64 / rows as f64 - self.kept_fraction);
+            self.ready_rows = (self.max_samples as f64 / self.kept_fraction.max(MIN_KEPT_FRACTION)) as usize;
         }
     }
 

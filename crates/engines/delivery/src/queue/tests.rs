@@ -6,12 +6,12 @@ use super::*;
 use crate::testing::{OVERHEAD, RETAINING_SOURCE, Rows};
 
 const DEADLINE: Duration = Duration::from_secs(5);
-const SPILL: Duration = Duration::from_millis(500);
+const SPILL_AFTER: Duration = Duration::from_millis(500);
 
 /// Creates payloads with a fixed number of rows.
-struct Source(usize);
+struct BatchFactory(usize);
 
-impl Source {
+impl BatchFactory {
     fn new(rows: usize) -> Self {
         Self(rows)
     }
@@ -29,7 +29,7 @@ fn limits(front_batches: usize, total_batches: usize, disk: bool) -> Limits {
         front_while_failing: front,
         total: total_batches * batch,
         deadline: DEADLINE,
-        spill_after: SPILL,
+        spill_after: SPILL_AFTER,
         disk,
     }
 }
@@ -39,7 +39,7 @@ fn in_memory_queue(total_batches: usize) -> Queue<Rows> {
 }
 
 /// Returns a queue with an empty disk.
-fn with_disk(front_batches: usize, now: Instant) -> Queue<Rows> {
+fn disk_queue(front_batches: usize, now: Instant) -> Queue<Rows> {
     let mut queue = Queue::new(limits(front_batches, 100, true), 1, 100);
     queue.finish_write(false, now);
     queue
@@ -59,18 +59,18 @@ fn timestamps(items: &[PendingWrite<Rows>]) -> Vec<i64> {
 /// Simulates writing the due batches, and numbers their records from `record`.
 fn write(queue: &mut Queue<Rows>, now: Instant, record: &mut u64) -> Vec<PendingWrite<Rows>> {
     let items = queue.begin_write(now, false, usize::MAX);
-    let again = queue.begin_write(now, false, usize::MAX);
+    let pending_writes = queue.begin_write(now, false, usize::MAX);
     queue.mark_written(items.into_iter().map(|item| {
         *record += 1;
         (item, *record)
     }));
-    again
+    pending_writes
 }
 
 #[test]
 fn full_queue_rejects_until_batch_is_acknowledged() {
     let mut queue = in_memory_queue(2);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let now = Instant::now();
     assert!(queue.enqueue(source.batch(1, 1), now).is_ok());
     assert!(queue.enqueue(source.batch(1, 2), now).is_ok());
@@ -85,14 +85,14 @@ fn full_queue_rejects_until_batch_is_acknowledged() {
 fn oversized_batch_is_accepted_by_empty_queue() {
     let mut queue = in_memory_queue(2);
     let now = Instant::now();
-    assert!(queue.enqueue(Source::new(10_000).batch(1, 1), now).is_ok());
-    assert_eq!(queue.enqueue(Source::new(1).batch(1, 2), now), Err(EnqueueError::Full));
+    assert!(queue.enqueue(BatchFactory::new(10_000).batch(1, 1), now).is_ok());
+    assert_eq!(queue.enqueue(BatchFactory::new(1).batch(1, 2), now), Err(EnqueueError::Full));
 }
 
 #[test]
 fn lane_is_sent_when_full_due_or_flushed() {
     let mut queue = in_memory_queue(100);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let now = Instant::now();
     assert_eq!(queue.step(0, now), Step::Wait(None));
     let wake = queue.enqueue(source.batch(1, 0), now).unwrap();
@@ -123,7 +123,7 @@ fn lane_is_sent_when_full_due_or_flushed() {
 fn multi_request_batch_resumes_at_first_unsent_row() {
     let mut queue = in_memory_queue(100);
     let now = Instant::now();
-    queue.enqueue(Source::new(250).batch(1, 1), now).unwrap();
+    queue.enqueue(BatchFactory::new(250).batch(1, 1), now).unwrap();
     assert_eq!(queue.peek(0, 0).unwrap().1, 0);
     queue.complete(0, 0, 100, now);
     assert_eq!(queue.peek(0, 0).unwrap().1, 100);
@@ -137,7 +137,7 @@ fn multi_request_batch_resumes_at_first_unsent_row() {
 #[test]
 fn unresolved_batch_stays_in_lane() {
     let mut queue = in_memory_queue(100);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let now = Instant::now();
     queue.enqueue(source.batch(1, 1), now).unwrap();
     queue.peek(0, 0);
@@ -148,7 +148,7 @@ fn unresolved_batch_stays_in_lane() {
 #[test]
 fn resharding_waits_for_requests_and_keeps_source_order() {
     let mut queue = in_memory_queue(1000);
-    let source = Source::new(1);
+    let source = BatchFactory::new(1);
     let now = Instant::now();
     for at in 0..60 {
         queue.enqueue(source.batch(at % 6, at as i64), now).unwrap();
@@ -180,7 +180,7 @@ fn resharding_waits_for_requests_and_keeps_source_order() {
 #[test]
 fn pending_reshard_can_be_canceled() {
     let mut queue = in_memory_queue(10);
-    let source = Source::new(1);
+    let source = BatchFactory::new(1);
     let now = Instant::now();
     queue.enqueue(source.batch(1, 1), now).unwrap();
     queue.peek(0, 0);
@@ -193,7 +193,7 @@ fn pending_reshard_can_be_canceled() {
 #[test]
 fn closed_queue_rejects_new_batches_and_flushes() {
     let mut queue = in_memory_queue(10);
-    let source = Source::new(1);
+    let source = BatchFactory::new(1);
     let now = Instant::now();
     queue.enqueue(source.batch(1, 1), now).unwrap();
     queue.pause(2);
@@ -208,17 +208,17 @@ fn closed_queue_rejects_new_batches_and_flushes() {
 #[test]
 fn only_batches_unacknowledged_after_spill_delay_are_written() {
     let now = Instant::now();
-    let mut queue = with_disk(100, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(100, now);
+    let source = BatchFactory::new(10);
     queue.enqueue(source.batch(1, 1), now).unwrap();
-    queue.enqueue(source.batch(1, 2), now + SPILL / 2).unwrap();
-    assert!(queue.begin_write(now + SPILL / 2, false, usize::MAX).is_empty());
-    assert_eq!(queue.next_write(now), Some(now + SPILL));
+    queue.enqueue(source.batch(1, 2), now + SPILL_AFTER / 2).unwrap();
+    assert!(queue.begin_write(now + SPILL_AFTER / 2, false, usize::MAX).is_empty());
+    assert_eq!(queue.next_write(now), Some(now + SPILL_AFTER));
     let mut record = 100;
-    assert_eq!(timestamps(&write(&mut queue, now + SPILL, &mut record)), [1]);
-    assert_eq!(queue.next_write(now), Some(now + SPILL / 2 + SPILL));
+    assert_eq!(timestamps(&write(&mut queue, now + SPILL_AFTER, &mut record)), [1]);
+    assert_eq!(queue.next_write(now), Some(now + SPILL_AFTER / 2 + SPILL_AFTER));
     queue.peek(0, 1);
-    queue.complete(0, 2, 0, now + SPILL);
+    queue.complete(0, 2, 0, now + SPILL_AFTER);
     assert_eq!(queue.take_acknowledged(), [101], "the second batch was never written");
     assert_eq!(queue.next_write(now), None);
 }
@@ -226,39 +226,42 @@ fn only_batches_unacknowledged_after_spill_delay_are_written() {
 #[test]
 fn batches_within_spill_window_are_written_together() {
     let now = Instant::now();
-    let mut queue = with_disk(100, now);
-    for (time, after) in [(1, Duration::ZERO), (2, SPILL / 5), (3, SPILL / 4)] {
-        queue.enqueue(Source::new(10).batch(1, time), now + after).unwrap();
+    let mut queue = disk_queue(100, now);
+    for (time, after) in [(1, Duration::ZERO), (2, SPILL_AFTER / 5), (3, SPILL_AFTER / 4)] {
+        queue.enqueue(BatchFactory::new(10).batch(1, time), now + after).unwrap();
     }
-    assert_eq!(timestamps(&write(&mut queue, now + SPILL, &mut 0)), [1, 2]);
-    assert_eq!(queue.next_write(now), Some(now + SPILL / 4 + SPILL));
+    assert_eq!(timestamps(&write(&mut queue, now + SPILL_AFTER, &mut 0)), [1, 2]);
+    assert_eq!(queue.next_write(now), Some(now + SPILL_AFTER / 4 + SPILL_AFTER));
 }
 
 #[test]
 fn retained_batch_is_written_only_after_send_deadline() {
-    let (now, source) = (Instant::now(), Source::new(10));
-    let waiting = |deadline| {
+    let (now, source) = (Instant::now(), BatchFactory::new(10));
+    let queue_with_deadline = |deadline| {
         let mut queue = Queue::new(Limits { deadline, ..limits(100, 100, true) }, 1, 100);
         queue.finish_write(false, now);
         queue.enqueue(source.batch(RETAINING_SOURCE, 1), now).unwrap();
         queue
     };
-    assert_eq!(waiting(MAX_GRACE).next_write(now), Some(now + MAX_GRACE + SPILL));
-    assert_eq!(timestamps(&write(&mut waiting(MAX_GRACE), now + MAX_GRACE + SPILL, &mut 0)), [1]);
+    assert_eq!(queue_with_deadline(MAX_GRACE).next_write(now), Some(now + MAX_GRACE + SPILL_AFTER));
     assert_eq!(
-        waiting(DEADLINE).next_write(now),
-        Some(now + SPILL),
+        timestamps(&write(&mut queue_with_deadline(MAX_GRACE), now + MAX_GRACE + SPILL_AFTER, &mut 0)),
+        [1]
+    );
+    assert_eq!(
+        queue_with_deadline(DEADLINE).next_write(now),
+        Some(now + SPILL_AFTER),
         "a long deadline disables the grace period"
     );
 
-    let mut queue = waiting(MAX_GRACE);
+    let mut queue = queue_with_deadline(MAX_GRACE);
     assert!(queue.flush().spool);
-    assert_eq!(queue.next_write(now), Some(now + SPILL), "a flush ends the grace period");
+    assert_eq!(queue.next_write(now), Some(now + SPILL_AFTER), "a flush ends the grace period");
 
-    let mut queue = waiting(MAX_GRACE);
+    let mut queue = queue_with_deadline(MAX_GRACE);
     assert!(queue.enqueue(source.batch(1, 2), now).unwrap().spool);
     assert_eq!(
-        timestamps(&write(&mut queue, now + SPILL, &mut 0)),
+        timestamps(&write(&mut queue, now + SPILL_AFTER, &mut 0)),
         [1, 2],
         "the grace period does not delay other batches"
     );
@@ -267,12 +270,12 @@ fn retained_batch_is_written_only_after_send_deadline() {
 #[test]
 fn sleeping_spool_is_woken_by_enqueue_and_acknowledgment() {
     let now = Instant::now();
-    let mut queue = with_disk(100, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(100, now);
+    let source = BatchFactory::new(10);
     assert_eq!(queue.next_write(now), None);
     assert!(queue.enqueue(source.batch(1, 1), now).unwrap().spool);
     assert!(!queue.enqueue(source.batch(1, 2), now).unwrap().spool, "the spool is woken only once");
-    write(&mut queue, now + SPILL, &mut 0);
+    write(&mut queue, now + SPILL_AFTER, &mut 0);
     queue.finish_write(false, now);
     assert_eq!(queue.next_write(now), None);
     queue.peek(0, 0);
@@ -282,10 +285,10 @@ fn sleeping_spool_is_woken_by_enqueue_and_acknowledgment() {
 #[test]
 fn batch_acknowledged_during_write_is_acknowledged_on_disk() {
     let now = Instant::now();
-    let mut queue = with_disk(100, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(100, now);
+    let source = BatchFactory::new(10);
     queue.enqueue(source.batch(1, 1), now).unwrap();
-    let items = queue.begin_write(now + SPILL, false, usize::MAX);
+    let items = queue.begin_write(now + SPILL_AFTER, false, usize::MAX);
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
     queue.mark_written(items.into_iter().map(|item| (item, 5)));
@@ -295,8 +298,8 @@ fn batch_acknowledged_during_write_is_acknowledged_on_disk() {
 #[test]
 fn front_overflow_spills_to_disk_and_replays_in_order() {
     let now = Instant::now();
-    let mut queue = with_disk(2, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(2, now);
+    let source = BatchFactory::new(10);
     for at in 1..=4 {
         let wake = queue.enqueue(source.batch(1, at), now).unwrap();
         assert_eq!(wake.spool, at > 2, "batches in the back are written immediately");
@@ -316,7 +319,7 @@ fn front_overflow_spills_to_disk_and_replays_in_order() {
     assert!(lane(&mut queue, 0).is_empty(), "5 must not overtake what is on disk");
     assert!(queue.read_capacity() > 0 && !queue.is_empty() && !queue.is_acknowledged(1));
 
-    queue.feed(vec![(3, source.batch(1, 3)), (4, source.batch(1, 4))], now);
+    queue.push_replayed(vec![(3, source.batch(1, 3)), (4, source.batch(1, 4))], now);
     queue.finish_write(false, now);
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
@@ -330,7 +333,7 @@ fn front_overflow_spills_to_disk_and_replays_in_order() {
 #[test]
 fn front_limit_shrinks_while_requests_fail() {
     let now = Instant::now();
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let small = limits(2, 100, true).front;
     let mut queue = Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 1, 100);
     queue.finish_write(false, now);
@@ -354,7 +357,7 @@ fn front_limit_shrinks_while_requests_fail() {
 #[test]
 fn failing_lane_does_not_block_other_lanes() {
     let now = Instant::now();
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let small = limits(1, 100, true).front;
     let mut queue = Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 2, 100);
     queue.finish_write(false, now);
@@ -371,9 +374,9 @@ fn failing_lane_does_not_block_other_lanes() {
 #[test]
 fn small_batch_does_not_overtake_overflowed_large_batch() {
     let now = Instant::now();
-    let mut queue = with_disk(2, now);
-    let small = Source::new(10);
-    let large = Source::new(50);
+    let mut queue = disk_queue(2, now);
+    let small = BatchFactory::new(10);
+    let large = BatchFactory::new(50);
     queue.enqueue(small.batch(1, 1), now).unwrap();
     queue.enqueue(large.batch(1, 2), now).unwrap();
     queue.enqueue(small.batch(1, 3), now).unwrap();
@@ -387,7 +390,7 @@ fn small_batch_does_not_overtake_overflowed_large_batch() {
 #[test]
 fn disk_failure_keeps_batches_in_memory_and_in_order() {
     let now = Instant::now();
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let mut queue = Queue::new(limits(1, 3, true), 1, 100);
     queue.finish_write(false, now);
     for at in 1..=3 {
@@ -409,12 +412,12 @@ fn disk_failure_keeps_batches_in_memory_and_in_order() {
 fn backlog_of_previous_process_is_sent_first() {
     let now = Instant::now();
     let mut queue = Queue::new(limits(10, 100, true), 1, 100);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     queue.enqueue(source.batch(1, 9), now).unwrap();
     assert!(lane(&mut queue, 0).is_empty());
     let mut record = 50;
     write(&mut queue, now, &mut record);
-    queue.feed(vec![(1, source.batch(1, 1)), (51, source.batch(1, 9))], now);
+    queue.push_replayed(vec![(1, source.batch(1, 1)), (51, source.batch(1, 9))], now);
     queue.finish_write(false, now);
     assert_eq!(lane(&mut queue, 0), [1, 9]);
 }
@@ -422,8 +425,8 @@ fn backlog_of_previous_process_is_sent_first() {
 #[test]
 fn write_size_is_bounded() {
     let now = Instant::now();
-    let mut queue = with_disk(100, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(100, now);
+    let source = BatchFactory::new(10);
     (1..=5).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));
     let two_batches = 2 * (OVERHEAD + 80);
     assert_eq!(timestamps(&queue.begin_write(now, true, two_batches)), [1, 2]);
@@ -433,7 +436,7 @@ fn write_size_is_bounded() {
 #[test]
 fn lane_waits_for_more_rows_when_relabeling_drops_rows() {
     let mut queue = in_memory_queue(1000);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let now = Instant::now();
     (0..100).for_each(|_| queue.record_kept_rows(50, 100));
     (0..19).for_each(|at| drop(queue.enqueue(source.batch(1, at), now)));

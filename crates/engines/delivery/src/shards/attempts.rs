@@ -31,7 +31,7 @@ pub(super) struct RetryState {
     /// Probes that have failed.
     failed_probes: u32,
     /// The number of failures at the last failed probe.
-    probed_at: Option<u32>,
+    failures_at_last_probe: Option<u32>,
 }
 
 impl RetryState {
@@ -45,7 +45,7 @@ impl RetryState {
             is_suspect,
             successful_probes: 0,
             failed_probes: 0,
-            probed_at: None,
+            failures_at_last_probe: None,
         }
     }
 
@@ -77,7 +77,7 @@ impl RetryState {
         }
         let (failures, elapsed) =
             if response.suggests_outage() { FIRST_PROBE_IN_OUTAGE } else { FIRST_PROBE };
-        match self.probed_at {
+        match self.failures_at_last_probe {
             Some(earlier_failures) => {
                 !response.suggests_outage()
                     || self.failures - earlier_failures >= FAILURES_PER_PROBE_IN_OUTAGE
@@ -97,7 +97,7 @@ impl RetryState {
         } else {
             self.successful_probes = 0;
             self.failed_probes = self.failed_probes.saturating_add(1);
-            self.probed_at = Some(self.failures);
+            self.failures_at_last_probe = Some(self.failures);
         }
     }
 

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::attempts::RetryState;
 use super::request::Request;
-use super::splits::Cost;
+use super::splits::SplitCost;
 use super::{AttemptResult, SLOW_RESPONSE, Shard, ShardContext, describe, probe};
 use crate::partitions::{PartitionKey, QueueRole, requeue};
 use crate::payload::Payload;
@@ -32,7 +32,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Write relabeling may filter a probe out. This many rows are tried to find one that is sent.
 const MAX_EMPTY_PROBES: usize = 256;
 /// At most this many bytes move to partitions at a time.
-const MOVE_BYTES: usize = 4 << 20;
+const MAX_MOVE_BYTES: usize = 4 << 20;
 
 /// The result of a probe.
 enum ProbeResult {
@@ -44,34 +44,34 @@ enum ProbeResult {
 
 impl<R: Protocol> Shard<R> {
     /// Sends a request until it is resolved, split or moved.
-    pub(super) async fn deliver(&mut self, mut request: Request<R>, mut attempts: RetryState) {
+    pub(super) async fn deliver(&mut self, mut request: Request<R>, mut retry_state: RetryState) {
         let context = self.context.clone();
         loop {
             let started = Instant::now();
-            let AttemptResult::Failed(response) = self.attempt(&request, attempts.failures()).await else {
+            let AttemptResult::Failed(response) = self.attempt(&request, retry_state.failures()).await else {
                 return;
             };
-            let is_prompt = started.elapsed() < SLOW_RESPONSE && response.retry_after.is_none();
-            attempts.record_failure();
-            if self.must_drop(&request, &attempts, &response) {
+            let is_immediate = started.elapsed() < SLOW_RESPONSE && response.retry_after.is_none();
+            retry_state.record_failure();
+            if self.must_drop(&request, &retry_state, &response) {
                 return self.discard(&request, &response);
             }
             context.protocol.count_retry(&request.built.request);
             context.queue.with_queue(|queue| queue.mark_failing());
             if context.role == QueueRole::Isolation {
-                return self.rotate(&request, &response, attempts).await;
+                return self.requeue_isolated(&request, &response, retry_state).await;
             }
-            if self.partition_tenant(&request, &response, &mut attempts).await
-                || self.split_or_isolate(&request, &response, &attempts).await
+            if self.partition_tenant(&request, &response, &mut retry_state).await
+                || self.split_or_isolate(&request, &response, &retry_state).await
             {
                 return;
             }
-            context.queue.report_retry(attempts.failures(), &describe(request.first(), &response));
-            let is_probe_due = attempts.is_probe_due(&response, Instant::now());
+            context.queue.report_retry(retry_state.failures(), &describe(request.first(), &response));
+            let is_probe_due = retry_state.is_probe_due(&response, Instant::now());
             if is_probe_due {
-                self.probe_and_back_off(&request, &response, &mut attempts, is_prompt).await;
+                self.probe_and_back_off(&request, &response, &mut retry_state, is_immediate).await;
             } else {
-                self.back_off(&request, attempts.delay(&response), |_| false).await;
+                self.back_off(&request, retry_state.delay(&response), |_| false).await;
             }
             // A probe may have resolved some of the rows, and samples may have exceeded their age limit.
             if is_probe_due || !context.config.sample_age_limit.is_zero() {
@@ -86,10 +86,10 @@ impl<R: Protocol> Shard<R> {
     }
 
     /// Returns whether a failed request has no further attempts.
-    fn must_drop(&self, request: &Request<R>, attempts: &RetryState, response: &Response) -> bool {
+    fn must_drop(&self, request: &Request<R>, retry_state: &RetryState, response: &Response) -> bool {
         let ShardContext { config, main, partitions, role, denied_since, .. } = &*self.context;
         let accepts_others = || main.accepted_at().is_some_and(|at| at.elapsed() < RECENT_SUCCESS_WINDOW);
-        let is_exhausted = || attempts.is_exhausted(config, response, Instant::now());
+        let is_exhausted = || retry_state.is_exhausted(config, response, Instant::now());
         match role {
             QueueRole::Isolation => {
                 let retention = config.retry_limit.elapsed.unwrap_or(Duration::MAX).min(ISOLATION_RETENTION);
@@ -101,7 +101,7 @@ impl<R: Protocol> Shard<R> {
                 is_exhausted() || denied_for >= DENIED_RETENTION && accepts_others()
             }
             // The receiver accepts other requests of about this size, and will never accept this row.
-            _ if response.outcome == Outcome::TooLarge && attempts.is_confirmed_cause() => true,
+            _ if response.outcome == Outcome::TooLarge && retry_state.is_confirmed_cause() => true,
             QueueRole::Main | QueueRole::Tenant => is_exhausted(),
         }
     }
@@ -118,7 +118,7 @@ impl<R: Protocol> Shard<R> {
         &mut self,
         request: &Request<R>,
         response: &Response,
-        attempts: &mut RetryState,
+        retry_state: &mut RetryState,
     ) -> bool {
         let ShardContext { main, partitions, role, .. } = &*self.context;
         match role {
@@ -135,7 +135,7 @@ impl<R: Protocol> Shard<R> {
         if !response.is_denied() && !partitions.can_move_backlog() {
             return false;
         }
-        let resume_at = Instant::now() + attempts.delay(response);
+        let resume_at = Instant::now() + retry_state.delay(response);
         let Some(partition) =
             partitions.open(PartitionKey::for_payload(request.first()), Some(resume_at)).await
         else {
@@ -145,13 +145,13 @@ impl<R: Protocol> Shard<R> {
                 && self.isolate(request, response).await;
         };
         main.clear_retrying();
-        partition.report_retry(attempts.failures(), &describe(request.first(), response));
+        partition.report_retry(retry_state.failures(), &describe(request.first(), response));
         self.move_to_partitions().await
     }
 
     /// If the tenant of `first` has a partition with a backlog, moves its payloads behind that backlog and
     /// returns true.
-    pub(super) async fn follow_partition(&mut self, first: &Slice<R::Payload>) -> bool {
+    pub(super) async fn forward_to_partition(&mut self, first: &Slice<R::Payload>) -> bool {
         if self.context.role != QueueRole::Main || self.context.main.partitions.is_empty() {
             return false;
         }
@@ -176,7 +176,7 @@ impl<R: Protocol> Shard<R> {
             if !self.context.main.partitions.contains(key) {
                 continue;
             }
-            if bytes >= MOVE_BYTES {
+            if bytes >= MAX_MOVE_BYTES {
                 break;
             }
             bytes += slice.payload.bytes();
@@ -202,19 +202,20 @@ impl<R: Protocol> Shard<R> {
         &mut self,
         request: &Request<R>,
         response: &Response,
-        attempts: &RetryState,
+        retry_state: &RetryState,
     ) -> bool {
         // Under a rate limit, small requests succeed where large ones fail. The halves are then ordinary
         // requests with their own backoff.
-        let is_split = match (response.is_throttled(), attempts.is_confirmed_cause()) {
-            (true, true) => self.splits.split(&request.slices, Cost::Free, false, Instant::now()),
+        let is_split = match (response.is_throttled(), retry_state.is_confirmed_cause()) {
+            (true, true) => self.splits.split(&request.slices, SplitCost::Free, false, Instant::now()),
             (true, false) => false,
             (false, is_confirmed) => {
-                (is_confirmed || attempts.is_suspect)
-                    && self.splits.split(&request.slices, Cost::Budgeted, true, Instant::now())
+                (is_confirmed || retry_state.is_suspect)
+                    && self.splits.split(&request.slices, SplitCost::Budgeted, true, Instant::now())
             }
         };
-        let is_handled = is_split || attempts.is_confirmed_cause() && self.isolate(request, response).await;
+        let is_handled =
+            is_split || retry_state.is_confirmed_cause() && self.isolate(request, response).await;
         if is_handled && let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
@@ -245,9 +246,14 @@ impl<R: Protocol> Shard<R> {
 
     /// Moves a failed request of the isolation queue to the back of that queue, in halves if it has several
     /// rows, and backs off. Every isolated row thus gets its turn.
-    async fn rotate(&mut self, request: &Request<R>, response: &Response, mut attempts: RetryState) {
+    async fn requeue_isolated(
+        &mut self,
+        request: &Request<R>,
+        response: &Response,
+        mut retry_state: RetryState,
+    ) {
         let ShardContext { protocol, queue, .. } = &*self.context;
-        queue.report_retry(attempts.failures(), &isolation_message(&describe(request.first(), response)));
+        queue.report_retry(retry_state.failures(), &isolation_message(&describe(request.first(), response)));
         let slice = &request.slices[0];
         let middle = slice.rows.start + slice.rows.len() / 2;
         let payloads = if slice.rows.len() > 1 && !response.is_denied() && !response.is_throttled() {
@@ -263,10 +269,10 @@ impl<R: Protocol> Shard<R> {
         {
             self.resolve(&request.slices, resolution);
         }
-        let backoff = attempts.delay(response);
+        let backoff = retry_state.delay(response);
         sleep(if response.retry_after.is_some() { backoff } else { backoff.min(MAX_ISOLATION_BACKOFF) })
             .await;
-        self.inherited = Some(attempts);
+        self.inherited_retry_state = Some(retry_state);
     }
 
     /// Probes, and backs off unless the receiver accepts the probe.
@@ -274,26 +280,26 @@ impl<R: Protocol> Shard<R> {
         &mut self,
         request: &Request<R>,
         response: &Response,
-        attempts: &mut RetryState,
-        is_prompt: bool,
+        retry_state: &mut RetryState,
+        is_immediate: bool,
     ) {
-        let probe_index = attempts.probe_index();
-        if self.select_probe(request, probe_index, is_prompt).is_none() {
-            let has_probe = |shard: &Self| shard.select_probe(request, probe_index, is_prompt).is_some();
+        let probe_index = retry_state.probe_index();
+        if self.select_probe(request, probe_index, is_immediate).is_none() {
+            let has_probe = |shard: &Self| shard.select_probe(request, probe_index, is_immediate).is_some();
             let may_wake = response.retry_after.is_none();
             return self
-                .back_off(request, attempts.delay(response), |shard| may_wake && has_probe(shard))
+                .back_off(request, retry_state.delay(response), |shard| may_wake && has_probe(shard))
                 .await;
         }
         if let Some(delay) = response.retry_after {
             sleep(delay).await;
         }
-        let delay = match self.probe(request, probe_index, is_prompt).await {
-            ProbeResult::Accepted => return attempts.record_probe(true),
-            ProbeResult::Failed(response) => attempts.delay(&response),
-            ProbeResult::Inconclusive => attempts.delay(response),
+        let delay = match self.probe(request, probe_index, is_immediate).await {
+            ProbeResult::Accepted => return retry_state.record_probe(true),
+            ProbeResult::Failed(response) => retry_state.delay(&response),
+            ProbeResult::Inconclusive => retry_state.delay(response),
         };
-        attempts.record_probe(false);
+        retry_state.record_probe(false);
         self.back_off(request, delay, |_| false).await;
     }
 
@@ -303,16 +309,16 @@ impl<R: Protocol> Shard<R> {
         &self,
         failing: &Request<R>,
         probe_index: u32,
-        is_prompt: bool,
+        is_immediate: bool,
     ) -> Option<Slice<R::Payload>> {
         let partition = failing.first().partition();
         let lane: Vec<_> = self.slices().filter(|slice| slice.payload.partition() == partition).collect();
-        probe::select(&lane, &failing.slices, probe_index, is_prompt)
+        probe::select(&lane, &failing.slices, probe_index, is_immediate)
     }
 
-    async fn probe(&mut self, failing: &Request<R>, probe_index: u32, is_prompt: bool) -> ProbeResult {
+    async fn probe(&mut self, failing: &Request<R>, probe_index: u32, is_immediate: bool) -> ProbeResult {
         for _ in 0..MAX_EMPTY_PROBES {
-            let Some(row) = self.select_probe(failing, probe_index, is_prompt) else { break };
+            let Some(row) = self.select_probe(failing, probe_index, is_immediate) else { break };
             let end = row.end();
             let request = self.build(row, end);
             match self.attempt(&request, 0).await {

@@ -39,7 +39,7 @@ use crate::response::{Outcome, Response};
 use crate::size_limit::{LearnedSizeLimit, MIN_LIMIT};
 use attempts::RetryState;
 use request::Request;
-use splits::{Cost, Splits};
+use splits::{SplitCost, SplitStack};
 
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
 const SLOW_RESPONSE: Duration = Duration::from_secs(2);
@@ -66,9 +66,9 @@ pub(crate) struct Shard<R: Protocol> {
     lane: usize,
     context: Arc<ShardContext<R>>,
     state: R::Shard,
-    splits: Splits,
+    splits: SplitStack,
     /// Retry state that the next request inherits.
-    inherited: Option<RetryState>,
+    inherited_retry_state: Option<RetryState>,
     /// When this shard last isolated rows.
     isolated_at: Option<Instant>,
 }
@@ -88,13 +88,13 @@ impl<R: Protocol> Shard<R> {
         let now = Instant::now();
         // A new partition has one lane, and its first request has already failed once.
         let has_failed_once = lane == 0 && context.resume_at.is_some();
-        let inherited = has_failed_once.then(|| RetryState::new(&context.config, 1, false, now));
+        let inherited_retry_state = has_failed_once.then(|| RetryState::new(&context.config, 1, false, now));
         Self {
             lane,
             context,
             state: R::Shard::default(),
-            splits: Splits::new(now),
-            inherited,
+            splits: SplitStack::new(now),
+            inherited_retry_state,
             isolated_at: None,
         }
     }
@@ -128,7 +128,7 @@ impl<R: Protocol> Shard<R> {
         let part = self.splits.current();
         let end = part.map_or(Position::END, |part| part.end);
         let Some(first) = self.next_slice(Position::START, end) else { return self.splits.finish_part() };
-        if self.follow_partition(&first).await {
+        if self.forward_to_partition(&first).await {
             return;
         }
         let request = self.build(first, end);
@@ -136,10 +136,10 @@ impl<R: Protocol> Shard<R> {
             .queue
             .with_queue(|queue| queue.record_kept_rows(request.built.kept_rows, request.built.rows));
         let is_suspect = part.is_some_and(|part| part.is_suspect) || self.has_isolated_recently();
-        let attempts = self.inherited.take();
-        let attempts =
-            attempts.unwrap_or_else(|| RetryState::new(&self.context.config, 0, is_suspect, Instant::now()));
-        self.deliver(request, attempts).await;
+        let retry_state = self.inherited_retry_state.take();
+        let retry_state = retry_state
+            .unwrap_or_else(|| RetryState::new(&self.context.config, 0, is_suspect, Instant::now()));
+        self.deliver(request, retry_state).await;
     }
 
     fn next_slice(&self, from: Position, end: Position) -> Option<Slice<R::Payload>> {
@@ -191,8 +191,8 @@ impl<R: Protocol> Shard<R> {
             }
             Outcome::Failed => return AttemptResult::Failed(response),
             Outcome::Renegotiated => true,
-            Outcome::Rejected => self.splits.split(slices, Cost::Budgeted, false, now),
-            Outcome::TooLarge if self.splits.split(slices, Cost::Free, false, now) => {
+            Outcome::Rejected => self.splits.split(slices, SplitCost::Budgeted, false, now),
+            Outcome::TooLarge if self.splits.split(slices, SplitCost::Free, false, now) => {
                 if context.size_limit.lower(built.bytes, request.max_bytes, now) {
                     context.main.report_too_large(built.bytes, &response.message);
                 }

@@ -76,11 +76,11 @@ pub(super) fn select<P: Payload>(
         }
     }
     // The cause often affects a whole source, so every second probe prefers the other sources.
-    let is_other = |slice: &Slice<P>| {
+    let is_from_other_source = |slice: &Slice<P>| {
         failing.first().is_some_and(|first| first.payload.source() != slice.payload.source())
     };
-    if probe_index.is_multiple_of(2) && candidates.iter().any(|(slice, _)| is_other(slice)) {
-        candidates.retain(|(slice, _)| is_other(slice));
+    if probe_index.is_multiple_of(2) && candidates.iter().any(|(slice, _)| is_from_other_source(slice)) {
+        candidates.retain(|(slice, _)| is_from_other_source(slice));
     }
     // The newest row is the least likely to share the cause, and the oldest one overtakes nothing. After
     // those, multiples of the golden ratio spread the probes evenly.

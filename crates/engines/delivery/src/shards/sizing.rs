@@ -8,9 +8,9 @@ use std::time::Duration;
 /// The interval at which the shard count is evaluated.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 /// The weight of the newest observation in the moving averages, as in Prometheus.
-const WEIGHT: f64 = 0.2;
+const EWMA_WEIGHT: f64 = 0.2;
 /// The target time for draining the backlog.
-const CATCH_UP: Duration = Duration::from_secs(60);
+const CATCH_UP_TIME: Duration = Duration::from_secs(60);
 /// The relative deviation above which the shard count changes. A change interrupts sending.
 const TOLERANCE: f64 = 0.3;
 
@@ -34,17 +34,17 @@ pub(crate) struct Observation {
 pub(crate) struct ShardSizer {
     min: usize,
     max: usize,
-    rows_in: Average,
-    rows_out: Average,
-    busy: Average,
+    rows_in: MovingAverage,
+    rows_out: MovingAverage,
+    busy: MovingAverage,
 }
 
 #[derive(Debug, Default)]
-struct Average(Option<f64>);
+struct MovingAverage(Option<f64>);
 
-impl Average {
+impl MovingAverage {
     fn update(&mut self, value: f64) -> f64 {
-        let next = self.0.map_or(value, |old| old + WEIGHT * (value - old));
+        let next = self.0.map_or(value, |old| old + EWMA_WEIGHT * (value - old));
         self.0 = Some(next);
         next
     }
@@ -62,7 +62,13 @@ pub(crate) struct Recommendation {
 impl ShardSizer {
     /// Creates a sizer that stays between `min` and `max` shards.
     pub fn new(min: usize, max: usize) -> Self {
-        Self { min, max, rows_in: Average::default(), rows_out: Average::default(), busy: Average::default() }
+        Self {
+            min,
+            max,
+            rows_in: MovingAverage::default(),
+            rows_out: MovingAverage::default(),
+            busy: MovingAverage::default(),
+        }
     }
 
     /// Evaluates the last [`INTERVAL`]. `current` is the current shard count.
@@ -74,7 +80,7 @@ impl ShardSizer {
         let (rows_out, busy) =
             (self.rows_out.update(observation.rows_out), self.busy.update(observation.busy.as_secs_f64()));
         let seconds_per_sample = busy / rows_out;
-        let rate = rows_in / INTERVAL.as_secs_f64() + observation.backlog / CATCH_UP.as_secs_f64();
+        let rate = rows_in / INTERVAL.as_secs_f64() + observation.backlog / CATCH_UP_TIME.as_secs_f64();
         let required = rate * seconds_per_sample;
         let desired = (required.ceil() as usize).clamp(self.min, self.max);
         let is_within_tolerance = (required - current as f64).abs() <= TOLERANCE * current as f64;

@@ -9,9 +9,9 @@ use crate::queue::{Position, Slice};
 
 /// How many splits inside payloads a shard may make in a burst. If most rows are invalid, finding each one
 /// would delay all other data.
-const BUDGET: u32 = 64;
+const MAX_BUDGET: u32 = 64;
 /// The budget regains one split in this time.
-const REFILL: Duration = Duration::from_millis(250);
+const REFILL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A part of a split request: all unresolved rows before `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) struct Part {
 
 /// Whether a split inside a payload needs budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cost {
+pub(super) enum SplitCost {
     /// The split searches for invalid rows.
     Budgeted,
     /// The split adapts to a limit on size or rate.
@@ -31,16 +31,16 @@ pub(super) enum Cost {
 }
 
 /// The parts that a shard has yet to send. Parts are sent in order, so splitting never reorders data.
-pub(super) struct Splits {
+pub(super) struct SplitStack {
     /// The next part is last. The depth is logarithmic in the rows of a request.
     parts: Vec<Part>,
     budget: u32,
     refilled_at: Instant,
 }
 
-impl Splits {
+impl SplitStack {
     pub const fn new(now: Instant) -> Self {
-        Self { parts: Vec::new(), budget: BUDGET, refilled_at: now }
+        Self { parts: Vec::new(), budget: MAX_BUDGET, refilled_at: now }
     }
 
     /// Returns the part to send next, if a split is in progress.
@@ -56,7 +56,7 @@ impl Splits {
     /// Refunds a split because a part was accepted. A search therefore costs about one split per invalid row.
     pub fn record_accepted(&mut self) {
         if !self.parts.is_empty() {
-            self.budget = BUDGET.min(self.budget + 1);
+            self.budget = MAX_BUDGET.min(self.budget + 1);
         }
     }
 
@@ -65,14 +65,14 @@ impl Splits {
     pub fn split<P: Payload>(
         &mut self,
         request: &[Slice<P>],
-        cost: Cost,
+        cost: SplitCost,
         is_suspect: bool,
         now: Instant,
     ) -> bool {
         let (middle, last) = match request {
             [] => return false,
             [only] => {
-                if only.rows.len() < 2 || cost == Cost::Budgeted && !self.spend(now) {
+                if only.rows.len() < 2 || cost == SplitCost::Budgeted && !self.try_spend_budget(now) {
                     return false;
                 }
                 (only.position(only.rows.start + only.rows.len() / 2), only)
@@ -84,10 +84,11 @@ impl Splits {
         true
     }
 
-    fn spend(&mut self, now: Instant) -> bool {
-        let refills = now.saturating_duration_since(self.refilled_at).as_millis() / REFILL.as_millis();
+    fn try_spend_budget(&mut self, now: Instant) -> bool {
+        let refills =
+            now.saturating_duration_since(self.refilled_at).as_millis() / REFILL_INTERVAL.as_millis();
         if refills > 0 {
-            self.budget = u128::from(BUDGET).min(u128::from(self.budget) + refills) as u32;
+            self.budget = u128::from(MAX_BUDGET).min(u128::from(self.budget) + refills) as u32;
             self.refilled_at = now;
         }
         let Some(remaining) = self.budget.checked_sub(1) else { return false };

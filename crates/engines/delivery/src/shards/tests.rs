@@ -56,7 +56,7 @@ async fn unrecognized_size_limit_is_found_by_probing() {
     let harness = Harness::start(|_| {}, |request| respond(if request.ids.len() > 300 { 429 } else { 200 }));
     harness.send(Items::new("", 0..1000));
     sleep(10 * MINUTE).await;
-    assert_eq!(harness.sorted(), (0..1000).collect::<Vec<_>>());
+    assert_eq!(harness.stored_sorted(), (0..1000).collect::<Vec<_>>());
     assert_eq!(harness.counters().isolated.get(), 0);
 }
 
@@ -66,7 +66,7 @@ async fn failing_row_is_isolated_and_delivered_after_recovery() {
         let harness = Harness::start(|_| {}, failing_on(0, status));
         harness.send(Items::new("", 0..500));
         sleep(10 * MINUTE).await;
-        assert_eq!(harness.sorted(), (1..500).collect::<Vec<_>>(), "{status}");
+        assert_eq!(harness.stored_sorted(), (1..500).collect::<Vec<_>>(), "{status}");
         assert_eq!(harness.counters().isolated.get(), 1, "{status}");
         assert!(harness.status().retrying.unwrap().message.starts_with("isolated data"), "{status}");
         harness.set_script(|_| respond(200));
@@ -92,7 +92,11 @@ async fn series_failing_in_every_scrape_causes_no_lag_or_reordering() {
             });
             sleep(SECOND).await;
         }
-        assert_eq!(harness.sorted(), (0..6000).filter(|id| !is_invalid(id)).collect::<Vec<_>>(), "{row}");
+        assert_eq!(
+            harness.stored_sorted(),
+            (0..6000).filter(|id| !is_invalid(id)).collect::<Vec<_>>(),
+            "{row}"
+        );
         assert!(is_ordered_by_series(&harness.stored(), 100), "{row}");
     }
 }
@@ -110,7 +114,7 @@ async fn mostly_invalid_target_still_delivers_valid_series() {
         sleep(MINUTE).await;
     }
     sleep(HOUR / 2).await;
-    assert_eq!(harness.sorted(), (0..200).filter(|id| !is_invalid(id)).collect::<Vec<_>>());
+    assert_eq!(harness.stored_sorted(), (0..200).filter(|id| !is_invalid(id)).collect::<Vec<_>>());
     assert!(is_ordered_by_series(&harness.stored(), 10));
 }
 
@@ -143,7 +147,7 @@ async fn flaky_receiver_gets_every_scrape_in_order() {
             });
         }
         sleep(2 * HOUR).await;
-        assert_eq!(harness.sorted(), (0..5000).collect::<Vec<_>>(), "{failure_rate}");
+        assert_eq!(harness.stored_sorted(), (0..5000).collect::<Vec<_>>(), "{failure_rate}");
         assert!(is_ordered_by_series(&harness.stored(), 50), "{failure_rate}");
     }
 }
@@ -211,7 +215,7 @@ async fn tenants_beyond_partition_limit_do_not_block_others() {
     assert_eq!(harness.stored(), [tenants]);
     harness.set_script(|_| respond(200));
     sleep(MINUTE).await;
-    assert_eq!(harness.sorted(), (0..=tenants).collect::<Vec<_>>());
+    assert_eq!(harness.stored_sorted(), (0..=tenants).collect::<Vec<_>>());
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,37 +15,38 @@ const MAGIC: &[u8; 8] = b"ack\0\0\0\0\x01";
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(super) struct AckSet {
     /// All records below are in the set.
-    below: u64,
-    /// The half-open ranges above `below`. They are not adjacent to each other or to `below`.
+    watermark: u64,
+    /// The half-open ranges above `watermark`. They are not adjacent to each other or to `watermark`.
     ranges: BTreeMap<u64, u64>,
 }
 
 impl AckSet {
     /// Returns the lowest record that is not in the set.
-    pub fn below(&self) -> u64 {
-        self.below
+    pub fn watermark(&self) -> u64 {
+        self.watermark
     }
 
     /// Returns one more than the highest record in the set.
     pub fn end(&self) -> u64 {
-        self.ranges.last_key_value().map_or(self.below, |(_, &end)| end)
+        self.ranges.last_key_value().map_or(self.watermark, |(_, &end)| end)
     }
 
     /// Whether `record` is in the set.
     pub fn contains(&self, record: u64) -> bool {
-        record < self.below || self.ranges.range(..=record).next_back().is_some_and(|(_, &end)| record < end)
+        record < self.watermark
+            || self.ranges.range(..=record).next_back().is_some_and(|(_, &end)| record < end)
     }
 
     /// Returns how many of the records from `start` to `end` (exclusive) are not in the set.
     pub fn count_missing(&self, start: u64, end: u64) -> u64 {
-        let start = start.max(self.below);
+        let start = start.max(self.watermark);
         let overlap = |(&first, &last): (&u64, &u64)| last.min(end).saturating_sub(first.max(start));
         end.saturating_sub(start) - self.ranges.range(..end).map(overlap).sum::<u64>()
     }
 
     /// Adds the records from `start` to `end` (exclusive).
     pub fn insert(&mut self, start: u64, end: u64) {
-        let mut start = start.max(self.below);
+        let mut start = start.max(self.watermark);
         let mut end = end;
         if start >= end {
             return;
@@ -56,8 +57,8 @@ impl AckSet {
             self.ranges.remove(&other);
             (start, end) = (start.min(other), end.max(other_end));
         }
-        if start == self.below {
-            self.below = end;
+        if start == self.watermark {
+            self.watermark = end;
         } else {
             self.ranges.insert(start, end);
         }
@@ -80,7 +81,7 @@ impl AckSet {
     fn encode(&self) -> Vec<u8> {
         let mut out = MAGIC.to_vec();
         let numbers = self.ranges.iter().flat_map(|(start, end)| [*start, *end]);
-        std::iter::once(self.below)
+        std::iter::once(self.watermark)
             .chain(numbers)
             .for_each(|number| out.extend_from_slice(&number.to_le_bytes()));
         out.extend_from_slice(&crc32fast::hash(&out).to_le_bytes());
@@ -97,8 +98,8 @@ impl AckSet {
             return None;
         }
         let number = |bytes: &[u8; 8]| u64::from_le_bytes(*bytes);
-        let (below, ranges) = numbers.split_first()?;
-        let mut set = Self { below: number(below), ranges: BTreeMap::new() };
+        let (watermark, ranges) = numbers.split_first()?;
+        let mut set = Self { watermark: number(watermark), ranges: BTreeMap::new() };
         ranges.as_chunks::<2>().0.iter().for_each(|[start, end]| set.insert(number(start), number(end)));
         Some(set)
     }
@@ -122,11 +123,14 @@ mod tests {
         let mut set = AckSet::default();
         set.insert(2, 4);
         set.insert(6, 7);
-        assert_eq!((set.below(), set.contains(2), set.contains(4), set.contains(6)), (0, true, false, true));
+        assert_eq!(
+            (set.watermark(), set.contains(2), set.contains(4), set.contains(6)),
+            (0, true, false, true)
+        );
         set.insert(0, 2);
-        assert_eq!((set.below(), set.ranges.len()), (4, 1));
+        assert_eq!((set.watermark(), set.ranges.len()), (4, 1));
         set.insert(4, 6);
-        assert_eq!((set.below(), set.ranges.len()), (7, 0));
+        assert_eq!((set.watermark(), set.ranges.len()), (7, 0));
     }
 
     #[test]
@@ -164,7 +168,7 @@ mod tests {
             }
             (0..120).for_each(|record| assert_eq!(set.contains(record), model.contains(&record)));
             prop_assert_eq!(set.count_missing(30, 70), 40 - model.range(30..70).count() as u64);
-            prop_assert_eq!(set.below(), (0..).find(|record| !model.contains(record)).unwrap());
+            prop_assert_eq!(set.watermark(), (0..).find(|record| !model.contains(record)).unwrap());
             prop_assert_eq!(AckSet::decode(&set.encode()), Some(set));
         }
     }

@@ -145,9 +145,9 @@ impl Inspection {
         let checkpoint = Checkpoint::load(directory)
             .map_err(|error| self.report_io(&directory.join(checkpoint::FILE), 0, error))
             .unwrap_or_default();
-        let next_record =
+        let segment_files =
             self.entries(directory).into_iter().filter_map(|path| Segment::<P>::from_path(path, 0));
-        let mut segments: Vec<_> = next_record.collect();
+        let mut segments: Vec<_> = segment_files.collect();
         segments.sort_unstable_by_key(|segment| segment.first);
         let acknowledged = AckSet::load(directory).unwrap_or_else(|error| {
             let is_corrupt = error.kind() == io::ErrorKind::InvalidData;
@@ -196,11 +196,11 @@ impl Inspection {
             self.records += 1;
             match codec.read(&content) {
                 Ok(None) => shared_bytes += bytes,
-                Ok(Some(head)) => {
-                    rows += u64::from(head.rows);
+                Ok(Some(header)) => {
+                    rows += u64::from(header.rows);
                     let size = bytes + std::mem::take(&mut shared_bytes);
                     match codec.decode(&content) {
-                        Ok(_) if acknowledged.contains(head.record) => {}
+                        Ok(_) if acknowledged.contains(header.record) => {}
                         Ok(payload) => self.add(&payload, size),
                         Err(_) => self.report(path, start, bytes, Cause::Undecodable),
                     }
@@ -209,7 +209,7 @@ impl Inspection {
             }
         }
         // Checksums cannot reveal a truncation at a record boundary or a deleted file.
-        if acknowledged.below() < end.next {
+        if acknowledged.watermark() < end.next {
             let missing = end.rows.saturating_sub(segment.rows_before.saturating_add(rows));
             if missing > 0 && self.problem_count == problems_before {
                 self.report(path, length, 0, Cause::Missing(missing));

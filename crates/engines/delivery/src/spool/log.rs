@@ -164,7 +164,8 @@ impl<P: Payload> Log<P> {
     /// Returns the size at which a new segment starts. Data is dropped one segment at a time, so a segment is
     /// a small part of the log's fair share.
     fn segment_bytes(&self) -> u64 {
-        let from_share = (self.account.guaranteed() / MIN_SEGMENTS).clamp(MIN_SEGMENT_BYTES, SEGMENT_BYTES);
+        let from_share =
+            (self.account.guaranteed_bytes() / MIN_SEGMENTS).clamp(MIN_SEGMENT_BYTES, SEGMENT_BYTES);
         from_share.min(self.quota().max_bytes() / MIN_SEGMENTS)
     }
 
@@ -330,7 +331,7 @@ impl<P: Payload> Log<P> {
         &mut self,
         max_bytes: usize,
         losses: &mut Losses,
-        wanted: impl Fn(u64) -> bool,
+        should_read: impl Fn(u64) -> bool,
     ) -> Vec<(u64, P)> {
         self.read_error = None;
         let mut read = Vec::new();
@@ -339,7 +340,7 @@ impl<P: Payload> Log<P> {
             let Some(index) = self.segments.iter().rposition(|segment| segment.first <= self.cursor) else {
                 break;
             };
-            match self.next_batch(index, losses, &wanted) {
+            match self.next_batch(index, losses, &should_read) {
                 Ok(Some((record, payload))) => {
                     bytes += payload.bytes();
                     read.push((record, payload));
@@ -365,7 +366,7 @@ impl<P: Payload> Log<P> {
         &mut self,
         index: usize,
         losses: &mut Losses,
-        wanted: &impl Fn(u64) -> bool,
+        should_read: &impl Fn(u64) -> bool,
     ) -> io::Result<Option<(u64, P)>> {
         let (end, end_rows) = self.end_of(index);
         let segment = &self.segments[index];
@@ -378,8 +379,8 @@ impl<P: Payload> Log<P> {
             reader => &mut reader.insert((segment.first, Reader::open(segment)?)).1,
         };
         let (entry, resumes_at) = match reader.next(segment)? {
-            SegmentEntry::Payload(head, content) if head.record < end => {
-                (SegmentEntry::Payload(head, content), head.record)
+            SegmentEntry::Payload(header, content) if header.record < end => {
+                (SegmentEntry::Payload(header, content), header.record)
             }
             SegmentEntry::Corrupt => (SegmentEntry::Corrupt, self.cursor),
             // A failed write can leave records behind whose numbers the next segment uses again.
@@ -392,21 +393,21 @@ impl<P: Payload> Log<P> {
             }
         }
         match entry {
-            SegmentEntry::Payload(head, content) if head.record >= self.cursor => {
-                let rows = u64::from(head.rows);
-                self.cursor = head.record + 1;
+            SegmentEntry::Payload(header, content) if header.record >= self.cursor => {
+                let rows = u64::from(header.rows);
+                self.cursor = header.record + 1;
                 self.cursor_samples = if self.cursor == end { end_rows } else { self.cursor_samples + rows };
-                if self.acknowledged.contains(head.record) || !wanted(head.record) {
+                if self.acknowledged.contains(header.record) || !should_read(header.record) {
                     return Ok(None);
                 }
                 if let Some(payload) = reader.decode(&content) {
-                    return Ok(Some((head.record, payload)));
+                    return Ok(Some((header.record, payload)));
                 }
                 losses.corrupt_records += 1;
                 let (file, cause, lost) =
                     (segment.path.clone(), DamageCause::Corrupt, LostRows::Exactly(rows));
                 losses.add(Damage { file, cause, bytes: content.len() as u64, lost }, rows);
-                self.acknowledge(&[head.record]);
+                self.acknowledge(&[header.record]);
             }
             SegmentEntry::Payload(..) | SegmentEntry::Corrupt => {}
             SegmentEntry::End => {
@@ -449,7 +450,7 @@ impl<P: Payload> Log<P> {
             let in_use = self.segments.len() == 1
                 && self.writer.is_some()
                 && first.bytes < REPLACE_BYTES.min(self.segment_bytes());
-            if end > self.acknowledged.below() || in_use {
+            if end > self.acknowledged.watermark() || in_use {
                 break;
             }
             self.remove_first()?;

@@ -44,13 +44,13 @@ const WRITE_BYTES: usize = 4 << 20;
 /// crash and the loss after a power failure.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a failed disk operation is retried.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How often a log that has segments checks that they still exist. Each write checks the newest one too.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
 /// How often the final write is retried, and the delay before each retry. A shutdown frees descriptors, and
 /// another log may be about to free space.
 const FINAL_RETRIES: u32 = 4;
-const FINAL_RETRY_AFTER: Duration = Duration::from_millis(100);
+const FINAL_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The state of the spool task.
 pub(crate) struct Spool<P: Payload> {
@@ -118,7 +118,7 @@ impl<P: Payload> Spool<P> {
             tokio::select! {
                 biased;
                 _ = &mut finish => finishing = true,
-                () = sleep(RETRY_AFTER) => {}
+                () = sleep(RETRY_DELAY) => {}
             }
         }
         while !finishing && let Some(account) = self.log.as_ref().map(|log| log.account().clone()) {
@@ -140,14 +140,14 @@ impl<P: Payload> Spool<P> {
             if self.retry_at.is_none() || retries == 0 {
                 break;
             }
-            sleep(FINAL_RETRY_AFTER).await;
+            sleep(FINAL_RETRY_DELAY).await;
         }
-        self.forget_missing_records(); // so that the shutdown does not count them as on disk
+        self.mark_missing_records_unwritten(); // so that the shutdown does not count them as on disk
         self.log
     }
 
     /// Marks the batches in memory whose records are no longer on disk as unwritten.
-    fn forget_missing_records(&self) {
+    fn mark_missing_records_unwritten(&self) {
         if let Some(log) = &self.log {
             self.endpoint.with_queue(|queue| queue.mark_unwritten(|record| !log.is_pending(record)));
         }
@@ -201,16 +201,16 @@ impl<P: Payload> Spool<P> {
 
     /// Performs one round of pending work. Returns false if nothing was written or read. With `is_final`, all
     /// data is due for writing and nothing is read.
-    async fn run_round(&mut self, last: bool) -> bool {
+    async fn run_round(&mut self, is_final: bool) -> bool {
         let now = Instant::now();
-        let may_write = last || self.retry_at.is_none_or(|at| at <= now);
+        let may_write = is_final || self.retry_at.is_none_or(|at| at <= now);
         let retries_read = self.read_retry_at.take_if(|at| *at <= now).is_some();
         let may_have_recovered = retries_read || self.retry_at.is_some() && may_write;
-        let verify = last || may_have_recovered || self.next_verify().is_some_and(|at| at <= now);
+        let verify = is_final || may_have_recovered || self.next_verify().is_some_and(|at| at <= now);
         if verify {
             self.verified_at = now;
         }
-        let save = last || may_have_recovered || now >= self.saved_at + SAVE_INTERVAL;
+        let save = is_final || may_have_recovered || now >= self.saved_at + SAVE_INTERVAL;
         if may_have_recovered && let Some(log) = &mut self.log {
             log.mark_dirty(); // tests the disk even if nothing is left to write
         }
@@ -218,9 +218,9 @@ impl<P: Payload> Spool<P> {
         let limit = self.log.as_ref().map_or(u64::MAX, |log| log.account().limit());
         let max_write_bytes = (limit / 2).min(WRITE_BYTES as u64) as usize;
         let work = self.endpoint.with_queue(|queue| RoundWork {
-            write: if may_write { queue.begin_write(now, last, max_write_bytes) } else { Vec::new() },
+            write: if may_write { queue.begin_write(now, is_final, max_write_bytes) } else { Vec::new() },
             acknowledged: queue.take_acknowledged(),
-            read: if last || self.read_retry_at.is_some() { 0 } else { queue.read_capacity() },
+            read: if is_final || self.read_retry_at.is_some() { 0 } else { queue.read_capacity() },
             save,
             may_write,
             verify,
@@ -278,7 +278,7 @@ impl<P: Payload> Spool<P> {
         };
         self.endpoint.update_queue(|queue| apply_to_queue(queue, write, written, read, behind, now));
         if rewrite {
-            self.forget_missing_records();
+            self.mark_missing_records_unwritten();
         }
         self.update_metrics();
         if saved {
@@ -290,11 +290,11 @@ impl<P: Payload> Spool<P> {
             self.endpoint.report_overflow(losses.dropped, Some(log.quota().limit()));
         }
         if let Some(error) = read_error {
-            self.read_retry_at = Some(now + RETRY_AFTER);
+            self.read_retry_at = Some(now + RETRY_DELAY);
             self.endpoint.report_disk_error(&error);
         }
         if let Some(error) = failure {
-            self.retry_at = Some(now + RETRY_AFTER);
+            self.retry_at = Some(now + RETRY_DELAY);
             self.endpoint.report_disk_error(&error);
         } else if wrote || was_unsaved {
             self.retry_at = None;
@@ -376,7 +376,7 @@ fn apply_to_queue<P: Payload>(
     if let Some(first) = written {
         queue.mark_written(write.into_iter().zip(first..));
     }
-    let feed_wake = queue.feed(read, now);
+    let feed_wake = queue.push_replayed(read, now);
     let finish_wake = queue.finish_write(behind, now);
     Wake { all_lanes: feed_wake.all_lanes || finish_wake.all_lanes, ..finish_wake }
 }

@@ -56,8 +56,8 @@ fn count_pending_in_log<P: Payload>(directory: &Path) -> io::Result<(u64, usize)
     loop {
         match reader.next(last)? {
             SegmentEntry::End => return Ok((samples, corrupt)),
-            SegmentEntry::Payload(head, _) if !acknowledged.contains(head.record) => {
-                samples += u64::from(head.rows)
+            SegmentEntry::Payload(header, _) if !acknowledged.contains(header.record) => {
+                samples += u64::from(header.rows)
             }
             SegmentEntry::Payload(..) => {}
             SegmentEntry::Corrupt => corrupt += 1,

@@ -12,20 +12,20 @@ use super::files::File;
 
 /// The marker that starts every record. The value is arbitrary, but it is not text and has no repeated byte.
 const MARKER: [u8; 4] = [0xd1, 0x7e, 0xc0, 0x9b];
-const HEADER: usize = 12;
+const HEADER_LEN: usize = 12;
 /// The buffer size for read-ahead and for the marker search.
-const WINDOW: usize = 64 << 10;
+const WINDOW_BYTES: usize = 64 << 10;
 
 /// Appends a record whose content is what `put` appends.
 pub(crate) fn put(out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {
     let start = out.len();
     out.extend_from_slice(&MARKER);
-    out.extend_from_slice(&[0; HEADER - 4]);
+    out.extend_from_slice(&[0; HEADER_LEN - 4]);
     put(out);
-    let length = ((out.len() - start - HEADER) as u32).to_le_bytes(); // batches are far below 4 GiB
-    let checksum = checksum(length, &out[start + HEADER..]).to_le_bytes();
+    let length = ((out.len() - start - HEADER_LEN) as u32).to_le_bytes(); // batches are far below 4 GiB
+    let checksum = checksum(length, &out[start + HEADER_LEN..]).to_le_bytes();
     out[start + 4..start + 8].copy_from_slice(&length);
-    out[start + 8..start + HEADER].copy_from_slice(&checksum);
+    out[start + 8..start + HEADER_LEN].copy_from_slice(&checksum);
 }
 
 impl crate::payload::Records {
@@ -35,7 +35,7 @@ impl crate::payload::Records {
         std::iter::from_fn(move || {
             let length = u32::from_le_bytes(*rest.get(MARKER.len()..)?.first_chunk()?) as usize;
             let content;
-            (content, rest) = rest.get(HEADER..)?.split_at_checked(length)?;
+            (content, rest) = rest.get(HEADER_LEN..)?.split_at_checked(length)?;
             Some(content)
         })
     }
@@ -68,7 +68,7 @@ pub(super) enum NextRecord {
 impl RecordReader {
     /// Opens a file from its beginning.
     pub fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { file: BufReader::with_capacity(WINDOW, File::open(path)?), position: 0 })
+        Ok(Self { file: BufReader::with_capacity(WINDOW_BYTES, File::open(path)?), position: 0 })
     }
 
     /// The offset at which the next record should start.
@@ -82,7 +82,7 @@ impl RecordReader {
             return Ok(NextRecord::End);
         }
         if let Some(content) = self.read_at(self.position, end)? {
-            self.position += (HEADER + content.len()) as u64;
+            self.position += (HEADER_LEN + content.len()) as u64;
             return Ok(NextRecord::Record(content));
         }
         self.position = self.find_next_record(self.position + 1, end)?;
@@ -92,16 +92,16 @@ impl RecordReader {
     /// Returns the content of the record at `position`, if it is intact.
     fn read_at(&mut self, position: u64, end: u64) -> io::Result<Option<Vec<u8>>> {
         let remaining = end.saturating_sub(position);
-        if remaining < HEADER as u64 {
+        if remaining < HEADER_LEN as u64 {
             return Ok(None);
         }
         self.seek(position)?;
-        let mut header = [0; HEADER];
+        let mut header = [0; HEADER_LEN];
         self.file.read_exact(&mut header)?;
         let [m0, m1, m2, m3, l0, l1, l2, l3, c0, c1, c2, c3] = header;
         let length = [l0, l1, l2, l3];
         let len = u32::from_le_bytes(length) as usize;
-        if [m0, m1, m2, m3] != MARKER || len as u64 > remaining - HEADER as u64 {
+        if [m0, m1, m2, m3] != MARKER || len as u64 > remaining - HEADER_LEN as u64 {
             return Ok(None);
         }
         let mut content = vec![0; len]; // not longer than the file
@@ -112,9 +112,9 @@ impl RecordReader {
     /// Returns the offset of the first intact record at or after `from`, or `end` if there is none.
     fn find_next_record(&mut self, from: u64, end: u64) -> io::Result<u64> {
         let mut start = from;
-        let mut window = vec![0; WINDOW];
+        let mut window = vec![0; WINDOW_BYTES];
         while start < end {
-            let len = (end - start).min(WINDOW as u64) as usize;
+            let len = (end - start).min(WINDOW_BYTES as u64) as usize;
             self.seek(start)?;
             self.file.read_exact(&mut window[..len])?;
             for (offset, _) in
@@ -125,7 +125,7 @@ impl RecordReader {
                     return Ok(position);
                 }
             }
-            if len < WINDOW {
+            if len < WINDOW_BYTES {
                 break;
             }
             start += (len - MARKER.len() + 1) as u64; // a marker may span two windows
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn records_round_trip_in_order() {
-        let large = vec![7; 3 * WINDOW];
+        let large = vec![7; 3 * WINDOW_BYTES];
         assert_eq!(
             read(&records(&[b"one", b"", &large, b"two"])),
             (vec![b"one".to_vec(), vec![], large, b"two".to_vec()], 0)
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn resync_handles_false_markers_and_window_boundaries() {
         let mut bytes = MARKER.repeat(50);
-        bytes.resize(WINDOW - 1, 0x55); // the next marker spans the end of the first window
+        bytes.resize(WINDOW_BYTES - 1, 0x55); // the next marker spans the end of the first window
         bytes.extend(records(&[b"found"]));
         assert_eq!(read(&bytes), (vec![b"found".to_vec()], 1));
     }

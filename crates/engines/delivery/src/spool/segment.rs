@@ -202,7 +202,7 @@ impl<P: Payload> Reader<P> {
             };
             match self.codec.read(&content) {
                 Ok(None) => {}
-                Ok(Some(head)) => return Ok(SegmentEntry::Payload(head, content)),
+                Ok(Some(header)) => return Ok(SegmentEntry::Payload(header, content)),
                 Err(_) => return Ok(self.record_corruption(start)),
             }
         }
@@ -222,8 +222,8 @@ mod tests {
     #[test]
     fn segment_is_parsed_from_its_file_name() {
         let segment = Segment::<Rows>::new(Path::new("/x"), 42, 1_000_000);
-        let found = Segment::<Rows>::from_path(segment.path.clone(), 7).unwrap();
-        assert_eq!((found.first, found.rows_before, found.bytes), (42, 1_000_000, 7));
+        let parsed = Segment::<Rows>::from_path(segment.path.clone(), 7).unwrap();
+        assert_eq!((parsed.first, parsed.rows_before, parsed.bytes), (42, 1_000_000, 7));
         for other in ["acknowledged", "lock", "1-2.v2", "a-b.v1", "1.v1", "x1-2.v1"] {
             assert!(Segment::<Rows>::from_path(Path::new("/x").join(other), 0).is_none(), "{other}");
         }

@@ -7,13 +7,13 @@ use hashbrown::HashMap;
 use model::{Batch, Chunk, Labels, Layout, LayoutBuilder};
 
 /// Adds external labels to batches and caches the result per chunk.
-pub(super) struct Labeler {
+pub(super) struct ExternalLabeler {
     external: Labels,
     /// Labelled chunks by the ID of the original chunk. A nearly full chunk may become two.
     cache: HashMap<u64, Vec<Arc<Chunk>>>,
 }
 
-impl Labeler {
+impl ExternalLabeler {
     pub fn new(external: Labels) -> Self {
         Self { external, cache: HashMap::new() }
     }
@@ -60,7 +60,7 @@ mod tests {
         builder.push([("__name__", "a"), ("job", "own")].into_iter()).unwrap();
         builder.push([("__name__", "b")].into_iter()).unwrap();
         let batch = Batch::new(1, Arc::new(builder.finish()), 5, vec![1.0, 2.0]);
-        let mut labeler = Labeler::new([("job", "external"), ("dc", "x")].into_iter().collect());
+        let mut labeler = ExternalLabeler::new([("job", "external"), ("dc", "x")].into_iter().collect());
         let labeled = labeler.label(batch.clone());
         let text = |batch: &Batch| -> Vec<String> {
             let format_series = |series: model::SeriesRef<'_>| {
@@ -70,6 +70,6 @@ mod tests {
         };
         assert_eq!(text(&labeled), ["__name__=a,dc=x,job=own", "__name__=b,dc=x,job=external"]);
         assert!(Arc::ptr_eq(&labeler.label(batch.clone()).layout.chunks()[0], &labeled.layout.chunks()[0]));
-        assert_eq!(text(&Labeler::new(Labels::empty()).label(batch.clone())), text(&batch));
+        assert_eq!(text(&ExternalLabeler::new(Labels::empty()).label(batch.clone())), text(&batch));
     }
 }

@@ -22,8 +22,8 @@ use tracing::{info, warn};
 use crate::batch::QueuedBatch;
 use crate::endpoint::MetricsGuard;
 use crate::frame::{FrameHeader, FrameWriter, MAX_UNCOMPRESSED_BYTES};
-use labels::Labeler;
-use order::Passes;
+use labels::ExternalLabeler;
+use order::PassPlan;
 
 /// Bytes of columns that are read and shipped as one window. Each frame repeats the series labels, so a
 /// window should contain several minutes of a source's batches.
@@ -82,7 +82,7 @@ pub struct Backlog {
     exposed_metrics: MetricsGuard,
     log: Option<Log<QueuedBatch>>,
     drained: DrainResult,
-    labeler: Labeler,
+    labeler: ExternalLabeler,
     /// The header of the next frame for each node.
     next_headers: HashMap<Arc<str>, FrameHeader>,
 }
@@ -95,7 +95,7 @@ impl Backlog {
         log: Option<Log<QueuedBatch>>,
         drained: DrainResult,
     ) -> Self {
-        let labeler = Labeler::new(external_labels);
+        let labeler = ExternalLabeler::new(external_labels);
         Self { endpoint, exposed_metrics, log, drained, labeler, next_headers: HashMap::new() }
     }
 
@@ -114,9 +114,9 @@ impl Backlog {
         let mut failed = BTreeSet::new();
         let mut samples = 0;
         loop {
-            let before = failed.len();
+            let failed_before = failed.len();
             samples += self.ship_to_all(successors, &mut failed, until).await;
-            if failed.len() == before || Instant::now() >= until {
+            if failed.len() == failed_before || Instant::now() >= until {
                 break;
             }
         }
@@ -149,16 +149,16 @@ impl Backlog {
             }
             None => return 0,
         };
-        let passes = Arc::new(Passes::plan(remaining));
+        let passes = Arc::new(PassPlan::plan(remaining));
         let mut samples = 0;
         for pass in 0..passes.count() {
             self.with_log_blocking(Log::rewind).await;
             while Instant::now() < until {
                 let passes = passes.clone();
-                let wanted = move |record| passes.contains(pass, record);
+                let is_in_pass = move |record| passes.contains(pass, record);
                 let read = self
                     .with_log_blocking(move |log| {
-                        log.read_remaining(WINDOW_BYTES, &mut Losses::default(), wanted)
+                        log.read_remaining(WINDOW_BYTES, &mut Losses::default(), is_in_pass)
                     })
                     .await;
                 let Some(batches) = read.filter(|batches| !batches.is_empty()) else { break };
@@ -190,9 +190,9 @@ impl Backlog {
                 .or_insert_with(|| FrameHeader { shipment: rand::random(), number: 0 });
             Transfer { node, header, batches }
         });
-        let sent = join_all(transfers.map(|transfer| transfer.send(successors, until))).await;
+        let results = join_all(transfers.map(|transfer| transfer.send(successors, until))).await;
         let mut samples = 0;
-        for TransferResult { node, header, records, samples: accepted, failure } in sent {
+        for TransferResult { node, header, records, samples: accepted, failure } in results {
             samples += accepted;
             self.exposed_metrics.0.backlog_shipped.inc_by(accepted);
             self.next_headers.insert(node.clone(), header);
@@ -247,7 +247,7 @@ struct TransferResult {
 
 impl Transfer {
     async fn send(self, successors: &impl Successors, until: Instant) -> TransferResult {
-        let mut sent = TransferResult {
+        let mut result = TransferResult {
             node: self.node,
             header: self.header,
             records: Vec::new(),
@@ -256,7 +256,7 @@ impl Transfer {
         };
         let mut batches = self.batches.into_iter().peekable();
         while batches.peek().is_some() {
-            let mut writer = FrameWriter::new(sent.header);
+            let mut writer = FrameWriter::new(result.header);
             let mut records = Vec::new();
             let mut samples = 0;
             let has_capacity = |writer: &FrameWriter| {
@@ -277,19 +277,19 @@ impl Transfer {
                 );
                 continue;
             }
-            match ship(successors, &sent.node, frame, until).await {
+            match ship(successors, &result.node, frame, until).await {
                 Ok(()) => {
-                    sent.header.number += 1;
-                    sent.records.append(&mut records);
-                    sent.samples += samples;
+                    result.header.number += 1;
+                    result.records.append(&mut records);
+                    result.samples += samples;
                 }
                 Err(reason) => {
-                    sent.failure = Some(reason);
+                    result.failure = Some(reason);
                     break;
                 }
             }
         }
-        sent
+        result
     }
 }
 

@@ -6,20 +6,20 @@ use hashbrown::HashMap;
 use delivery::RecordHeader;
 
 /// A plan of passes over the log that yields the batches of each source in time order.
-pub(super) struct Passes {
+pub(super) struct PassPlan {
     /// The pass of each record that is not in the first pass.
-    later: HashMap<u64, u32>,
+    later_passes: HashMap<u64, u32>,
     /// One more than the highest record number in the plan.
     end: u64,
     count: u32,
 }
 
-impl Passes {
+impl PassPlan {
     /// Plans the passes for these batches.
     pub fn plan(mut headers: Vec<RecordHeader>) -> Self {
         let end = headers.iter().map(|entry| entry.record + 1).max().unwrap_or(0);
         headers.sort_unstable_by_key(|entry| (entry.source, entry.time, entry.record));
-        let mut later = HashMap::new();
+        let mut later_passes = HashMap::new();
         let mut count = u32::from(!headers.is_empty());
         let mut pass = 0;
         let previous = std::iter::once(None).chain(headers.iter().map(Some));
@@ -29,11 +29,11 @@ impl Passes {
                 Some(previous) => pass += u32::from(previous.record > entry.record),
             }
             if pass > 0 {
-                later.insert(entry.record, pass);
+                later_passes.insert(entry.record, pass);
                 count = count.max(pass + 1);
             }
         }
-        Self { later, end, count }
+        Self { later_passes, end, count }
     }
 
     /// Returns the number of passes.
@@ -43,7 +43,7 @@ impl Passes {
 
     /// Returns whether a record belongs to this pass.
     pub fn contains(&self, pass: u32, record: u64) -> bool {
-        record < self.end && self.later.get(&record).copied().unwrap_or(0) == pass
+        record < self.end && self.later_passes.get(&record).copied().unwrap_or(0) == pass
     }
 }
 
@@ -57,7 +57,7 @@ mod tests {
     fn sent(log: &[(u64, i64)]) -> Vec<(u64, i64)> {
         let headers =
             |(record, (source, timestamp))| RecordHeader { source, time: timestamp, record, rows: 1 };
-        let passes = Passes::plan((0..).zip(log.iter().copied()).map(headers).collect());
+        let passes = PassPlan::plan((0..).zip(log.iter().copied()).map(headers).collect());
         let passes = &passes;
         let in_pass = |pass| {
             (0..).zip(log).filter(move |(record, _)| passes.contains(pass, *record)).map(|(_, entry)| *entry)
@@ -71,7 +71,7 @@ mod tests {
         // An old batch, a held batch, adopted batches and a new batch.
         let log = [(1, 1), (1, 10), (2, 5), (1, 4), (1, 5), (1, 11)];
         assert_eq!(sent(&log), [(1, 1), (2, 5), (1, 4), (1, 5), (1, 10), (1, 11)]);
-        assert_eq!(Passes::plan(Vec::new()).count(), 0);
+        assert_eq!(PassPlan::plan(Vec::new()).count(), 0);
     }
 
     proptest! {

@@ -14,7 +14,7 @@ use delivery::{Log, Losses};
 
 use crate::batch::QueuedBatch;
 
-const LARGE: u64 = 1 << 30;
+const LARGE_QUOTA: u64 = 1 << 30;
 
 fn layout(name: &str, series: usize) -> Arc<Layout> {
     let mut builder = LayoutBuilder::default();
@@ -75,7 +75,7 @@ fn corrupt_byte(directory: &TempDir, at: impl Fn(&[u8]) -> usize) {
 fn only_batches_not_in_memory_are_read_back() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 700);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     assert_eq!(append(&mut log, &batch(&layout, 1), true), 0);
     assert!(!log.is_behind());
     assert_eq!(append(&mut log, &batch(&layout, 2), false), 1);
@@ -104,7 +104,7 @@ fn only_batches_not_in_memory_are_read_back() {
 fn read_stops_at_size_limit_and_resumes() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     (0..5).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), false), at as u64));
     assert_eq!(log.read(400, &mut Losses::default()).len(), 2);
     assert_eq!(read(&mut log), [(2, 2), (3, 3), (4, 4)]);
@@ -114,14 +114,14 @@ fn read_stops_at_size_limit_and_resumes() {
 fn unacknowledged_batches_are_read_in_order_after_restart() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     (0..3).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     (3..6).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), false), at as u64));
     log.acknowledge(&[0, 2, 4]);
     log.save().unwrap();
     drop((log, layout));
 
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     assert!(log.is_behind());
     assert_eq!(read(&mut log), [(1, 1), (3, 3), (5, 5)]);
     let second_layout = self::layout("b", 10);
@@ -134,15 +134,15 @@ fn unacknowledged_batches_are_read_in_order_after_restart() {
     log.acknowledge(&[1, 3, 5, 6]);
     log.save().unwrap();
     drop(log);
-    let log = open(directory.path(), LARGE);
+    let log = open(directory.path(), LARGE_QUOTA);
     assert!(!log.is_behind());
     assert!(segments(&directory).is_empty(), "all segments are acknowledged and removed");
     drop(log);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     append(&mut log, &batch(&second_layout, 7), true);
     drop(log);
     assert_eq!(
-        read(&mut open(directory.path(), LARGE)),
+        read(&mut open(directory.path(), LARGE_QUOTA)),
         [(7, 7)],
         "old acknowledgments do not apply to new records"
     );
@@ -152,38 +152,38 @@ fn unacknowledged_batches_are_read_in_order_after_restart() {
 fn unsaved_acknowledgments_cause_only_resends() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     (0..3).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     log.acknowledge(&[0]);
     log.save().unwrap();
     log.acknowledge(&[1]);
     drop(log);
-    assert_eq!(read(&mut open(directory.path(), LARGE)), [(1, 1), (2, 2)]);
+    assert_eq!(read(&mut open(directory.path(), LARGE_QUOTA)), [(1, 1), (2, 2)]);
 }
 
 #[test]
 fn corrupt_acknowledgment_file_resends_everything() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     (0..2).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     log.acknowledge(&[0]);
     log.save().unwrap();
     drop(log);
     fs::write(directory.path().join("acknowledged"), b"nonsense").unwrap();
-    assert_eq!(read(&mut open(directory.path(), LARGE)), [(0, 0), (1, 1)]);
+    assert_eq!(read(&mut open(directory.path(), LARGE_QUOTA)), [(0, 0), (1, 1)]);
 }
 
 #[test]
 fn corrupt_batch_is_skipped_and_counted() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     (0..3).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     drop(log);
-    let third_from_end = |bytes: &[u8]| bytes.len() * 3 / 4;
-    corrupt_byte(&directory, third_from_end);
-    let mut log = open(directory.path(), LARGE);
+    let at_three_quarters = |bytes: &[u8]| bytes.len() * 3 / 4;
+    corrupt_byte(&directory, at_three_quarters);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     let mut losses = Losses::default();
     let remaining: Vec<u64> =
         log.read(usize::MAX, &mut losses).into_iter().map(|(record, _)| record).collect();
@@ -217,13 +217,13 @@ fn corrupt_chunk_loses_only_the_next_batch() {
     let directory = tempfile::tempdir().unwrap();
     let first = layout("first", 10);
     let second = layout("second", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     for at in 0..4 {
         append(&mut log, &batch(if at % 2 == 0 { &first } else { &second }, at), true);
     }
     drop((log, first));
     corrupt_byte(&directory, |bytes| bytes.windows(5).position(|text| text == b"first").unwrap());
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     let mut losses = Losses::default();
     let remaining: Vec<u64> =
         log.read(usize::MAX, &mut losses).into_iter().map(|(record, _)| record).collect();
@@ -235,7 +235,7 @@ fn corrupt_chunk_loses_only_the_next_batch() {
 fn count_losses(count: i64, change: impl FnOnce(&mut Vec<u8>)) -> (u64, u64) {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE, false).unwrap();
+    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA, false).unwrap();
     (0..count).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     log.save().unwrap();
     drop(log);
@@ -244,7 +244,7 @@ fn count_losses(count: i64, change: impl FnOnce(&mut Vec<u8>)) -> (u64, u64) {
     change(&mut bytes);
     fs::write(path, bytes).unwrap();
     let mut losses = Losses::default();
-    let read = open(directory.path(), LARGE).read(usize::MAX, &mut losses).len();
+    let read = open(directory.path(), LARGE_QUOTA).read(usize::MAX, &mut losses).len();
     (count as u64 - read as u64, losses.corrupt_samples)
 }
 
@@ -268,13 +268,13 @@ fn labels_are_repeated_after_their_first_copies_are_corrupt() {
 fn segment_truncated_by_crash_yields_complete_records() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     (0..3).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     drop(log);
     let path = segments(&directory).pop().unwrap();
     let bytes = fs::read(&path).unwrap();
     fs::write(&path, &bytes[..bytes.len() - 7]).unwrap();
-    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE, true).unwrap();
+    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA, true).unwrap();
     let mut losses = Losses::default();
     log.recover(&mut losses).unwrap();
     assert_eq!(losses.corrupt_records, 1);
@@ -332,7 +332,7 @@ fn batch_larger_than_limit_is_dropped_and_counted() {
 fn failed_write_can_be_retried() {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     let obstacle = directory.path().join(format!("{:020}-{:020}.v1", 0, 0));
     fs::create_dir(&obstacle).unwrap(); // blocks the first segment's path
     let failed = log.append(&[(&batch(&layout, 1), false)], &mut Losses::default());
@@ -348,31 +348,31 @@ fn later_writes_do_not_depend_on_failed_write() {
     let directory = tempfile::tempdir().unwrap();
     let first = layout("a", 10);
     let second = layout("b", 10);
-    let mut log = open(directory.path(), LARGE);
+    let mut log = open(directory.path(), LARGE_QUOTA);
     append(&mut log, &batch(&first, 1), false);
     log.break_writer();
     assert!(log.append(&[(&batch(&second, 2), false)], &mut Losses::default()).is_err());
     assert_eq!(append(&mut log, &batch(&second, 2), false), 1);
     assert_eq!(read(&mut log), [(0, 1), (1, 2)]);
     drop((log, first, second)); // drops all chunks from memory
-    assert_eq!(read(&mut open(directory.path(), LARGE)), [(0, 1), (1, 2)]);
+    assert_eq!(read(&mut open(directory.path(), LARGE_QUOTA)), [(0, 1), (1, 2)]);
 }
 
 #[test]
 fn directory_lock_is_exclusive() {
     let directory = tempfile::tempdir().unwrap();
-    let log = open(directory.path(), LARGE);
-    let error = Log::<QueuedBatch>::open(directory.path(), LARGE, true).err().unwrap();
+    let log = open(directory.path(), LARGE_QUOTA);
+    let error = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA, true).err().unwrap();
     assert_eq!(error.kind(), io::ErrorKind::ResourceBusy);
     drop(log);
-    assert!(Log::<QueuedBatch>::open(directory.path(), LARGE, true).is_ok());
+    assert!(Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA, true).is_ok());
 }
 
 #[test]
 fn unrelated_files_are_not_modified() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("notes.txt"), b"mine").unwrap();
-    drop(open(directory.path(), LARGE));
+    drop(open(directory.path(), LARGE_QUOTA));
     assert_eq!(fs::read(directory.path().join("notes.txt")).unwrap(), b"mine");
 }
 

@@ -30,9 +30,9 @@ const REVIEW_INTERVAL: RangeInclusive<u32> = 256..=8192;
 /// A row counts as constant if it has the same value as this many sends earlier.
 const REVIEW_SPAN: u32 = 8;
 /// The review interval doubles if there are fewer sends than this per widening.
-const WIDENED_OFTEN: u32 = 16;
+const FREQUENT_WIDENING_SENDS: u32 = 16;
 /// The review interval halves if there are at least this many sends per widening.
-const WIDENED_SELDOM: u32 = 128;
+const RARE_WIDENING_SENDS: u32 = 128;
 /// The minimum number of sends before a template may be discarded.
 pub(super) const MIN_SENDS: u32 = 16;
 
@@ -109,8 +109,8 @@ impl TemplateCache {
         if let Some(entry) = table.entries.get_mut(&(chunk.id(), timestamp_mode)) {
             let bytes = entry.bytes();
             let lookup = entry.state.lookup(values, full);
-            let grown = entry.bytes();
-            table.bytes = table.bytes + grown - bytes;
+            let bytes_after = entry.bytes();
+            table.bytes = table.bytes + bytes_after - bytes;
             return lookup;
         }
         if table.entries.len() >= table.sweep_at.max(MIN_SWEEP) {
@@ -217,11 +217,11 @@ impl Ready {
 
     fn lookup(&mut self, values: &[f64]) -> Lookup {
         self.sends = self.sends.wrapping_add(1);
-        let since = self.sends.wrapping_sub(self.reviewed_at);
-        if since == self.interval - REVIEW_SPAN {
+        let sends_since_review = self.sends.wrapping_sub(self.reviewed_at);
+        if sends_since_review == self.interval - REVIEW_SPAN {
             self.previous = Some(values.into());
         }
-        if since >= self.interval {
+        if sends_since_review >= self.interval {
             self.reviewed_at = self.sends;
             self.interval = self.next_interval();
             self.widenings = 0;
@@ -234,8 +234,8 @@ impl Ready {
 
     fn next_interval(&self) -> u32 {
         let next = match self.interval / self.widenings.max(1) {
-            ..WIDENED_OFTEN => 2 * self.interval,
-            WIDENED_SELDOM.. => self.interval / 2,
+            ..FREQUENT_WIDENING_SENDS => 2 * self.interval,
+            RARE_WIDENING_SENDS.. => self.interval / 2,
             _ => self.interval,
         };
         next.clamp(*REVIEW_INTERVAL.start(), *REVIEW_INTERVAL.end())
@@ -294,8 +294,8 @@ mod tests {
     fn template(chunk: &Chunk) -> Arc<Template> {
         let snapshots = ValueSnapshots { previous: &VALUE, current: &VALUE, extras: Extras::default() };
         let outgoing = OutgoingLabels::new(Labels::empty(), None);
-        let style = TemplateOptions { outgoing: &outgoing, message: Message::V1, step: 512 };
-        Arc::new(Template::build(chunk, style, TimestampMode::Shared, snapshots).unwrap())
+        let options = TemplateOptions { outgoing: &outgoing, message: Message::V1, step: 512 };
+        Arc::new(Template::build(chunk, options, TimestampMode::Shared, snapshots).unwrap())
     }
 
     #[test]

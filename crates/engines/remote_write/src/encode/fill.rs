@@ -35,7 +35,7 @@ const TIMESTAMP_KIND: u8 = KINDS as u8 - 1;
 /// The kind of a filler entry that spans a distance too large for one gap.
 const BRIDGE_KIND: u8 = KINDS as u8 - 2;
 /// The size of each write, regardless of the hole's size. This many bytes must follow the last hole.
-pub(super) const SLACK: usize = 8;
+pub(super) const PADDING_BYTES: usize = 8;
 /// The bit offset of a value's top byte.
 const TOP_SHIFT: u32 = 56;
 
@@ -44,20 +44,20 @@ const TOP_SHIFT: u32 = 56;
 struct Shape {
     shift: u32,
     /// The bits of a written word that belong to the hole.
-    open: u64,
+    open_mask: u64,
     /// The bits of a value that are fixed.
-    fixed: u64,
+    fixed_mask: u64,
 }
 
 /// The shapes by kind. Kinds other than value holes write nothing.
 const SHAPES: [Shape; KINDS] = {
-    let mut shapes = [Shape { shift: 0, open: 0, fixed: 0 }; KINDS];
+    let mut shapes = [Shape { shift: 0, open_mask: 0, fixed_mask: 0 }; KINDS];
     let mut kind = 0;
     while kind < Hole::NUMBERS {
         let hole = Hole::from_number(kind);
-        let open = !hole.fixed();
+        let open = !hole.fixed_mask();
         let shift = if open == 0 { 0 } else { open.trailing_zeros() };
-        shapes[kind] = Shape { shift, open: open >> shift, fixed: !open };
+        shapes[kind] = Shape { shift, open_mask: open >> shift, fixed_mask: !open };
         kind += 1;
     }
     shapes
@@ -66,7 +66,7 @@ const SHAPES: [Shape; KINDS] = {
 impl HoleEntry {
     /// Creates an entry for the open bytes of `hole`. `bits` supplies the fixed bytes.
     pub fn for_value(gap: u16, row: u16, hole: Hole, bits: u64) -> Self {
-        Self { gap, row, top: ((bits & hole.fixed()) >> TOP_SHIFT) as u8, kind: hole.number() }
+        Self { gap, row, top: ((bits & hole.fixed_mask()) >> TOP_SHIFT) as u8, kind: hole.number() }
     }
 
     /// Creates an entry for a timestamp.
@@ -101,7 +101,7 @@ impl HoleEntry {
 
     /// Returns whether `value` differs from the block's fixed bytes.
     pub fn conflicts_with(self, value: f64) -> bool {
-        self.hole().is_some_and(|hole| value.to_bits() & hole.fixed() != self.fixed_bits())
+        self.hole().is_some_and(|hole| value.to_bits() & hole.fixed_mask() != self.fixed_bits())
     }
 }
 
@@ -112,9 +112,9 @@ impl Constant {
 
     /// Adds `row` if it is adjacent and has the same value. Returns whether it was added.
     pub fn extend(&mut self, row: u16, bits: u64) -> bool {
-        let next = self.row + self.count == row && self.bits() == bits;
-        self.count += u16::from(next);
-        next
+        let is_adjacent = self.row + self.count == row && self.bits() == bits;
+        self.count += u16::from(is_adjacent);
+        is_adjacent
     }
 
     pub fn bits(&self) -> u64 {
@@ -128,11 +128,13 @@ impl Constant {
 
 /// Returns whether every row in `constants` still has its constant value.
 pub(super) fn are_constant(constants: &[Constant], values: &[f64]) -> bool {
-    let differs = constants.iter().fold(0, |differs, constant| {
+    let differing_bits = constants.iter().fold(0, |differing_bits, constant| {
         let bits = constant.bits();
-        values[constant.rows()].iter().fold(differs, |differs, value| differs | (value.to_bits() ^ bits))
+        values[constant.rows()]
+            .iter()
+            .fold(differing_bits, |differing_bits, value| differing_bits | (value.to_bits() ^ bits))
     });
-    differs == 0
+    differing_bits == 0
 }
 
 /// Writes the open bytes of `values`, and any `timestamps`, into `block`. Both are indexed by row, and
@@ -144,22 +146,22 @@ pub(super) fn fill(
     values: &[f64],
     timestamps: Option<&[i64]>,
 ) -> bool {
-    let (mut at, mut differs) = (0, 0);
+    let (mut offset, mut differing_bits) = (0, 0);
     for entry in entries {
-        at += entry.gap();
+        offset += entry.gap();
         let row = usize::from(entry.row);
-        let Some(word) = block.get_mut(at..).and_then(<[u8]>::first_chunk_mut) else { return false };
+        let Some(word) = block.get_mut(offset..).and_then(<[u8]>::first_chunk_mut) else { return false };
         if let (TIMESTAMP_KIND, Some(timestamps)) = (entry.kind, timestamps) {
             word[..TIMESTAMP_LEN].copy_from_slice(&wire::timestamp_varint(timestamps[row]));
             continue;
         }
         let shape = &SHAPES[usize::from(entry.kind) % KINDS];
         let bits = values[row].to_bits();
-        differs |= (bits & shape.fixed) ^ entry.fixed_bits();
-        let preserved = u64::from_le_bytes(*word) & !shape.open;
-        *word = (preserved | bits >> shape.shift & shape.open).to_le_bytes();
+        differing_bits |= (bits & shape.fixed_mask) ^ entry.fixed_bits();
+        let preserved = u64::from_le_bytes(*word) & !shape.open_mask;
+        *word = (preserved | bits >> shape.shift & shape.open_mask).to_le_bytes();
     }
-    differs == 0
+    differing_bits == 0
 }
 
 #[cfg(test)]
@@ -183,7 +185,7 @@ mod tests {
                 HoleEntry::for_value(hole.len() as u16 + 1, 1, hole, bits),
             ];
             let mut block = [0xee; 32];
-            let value = |open: u64| f64::from_bits(bits & hole.fixed() | open & !hole.fixed());
+            let value = |open: u64| f64::from_bits(bits & hole.fixed_mask() | open & !hole.fixed_mask());
             let (first, second) = (value(0x1122_3344_5566_7788), value(0x99aa_bbcc_ddee_ff10));
             assert!(fill(&mut block, &entries, &[first, second], None), "{hole:?}");
             let bytes = |value: f64| value.to_le_bytes()[hole.first()..hole.first() + hole.len()].to_vec();
@@ -219,11 +221,11 @@ mod tests {
     #[test]
     fn timestamps_are_written_at_their_offsets() {
         let hole = Hole::covering(1, 1);
-        let stamp = 1_763_637_480_123;
+        let timestamp = 1_763_637_480_123;
         let entries = [HoleEntry::for_value(0, 0, hole, 1), HoleEntry::for_timestamp(9, 0)];
         let mut block = [0; 24];
-        assert!(fill(&mut block, &entries, &[f64::from_bits(5)], Some(&[stamp])));
-        assert_eq!((block[0], &block[9..15]), (5, &wire::timestamp_varint(stamp)[..]));
+        assert!(fill(&mut block, &entries, &[f64::from_bits(5)], Some(&[timestamp])));
+        assert_eq!((block[0], &block[9..15]), (5, &wire::timestamp_varint(timestamp)[..]));
         assert!(block[15..].iter().all(|&byte| byte == 0));
     }
 

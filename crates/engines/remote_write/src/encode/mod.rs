@@ -45,7 +45,7 @@ const MAX_UNCOMPRESSED_BYTES: usize = 16 << 20;
 /// A template is rebuilt if more than one in this many rows differ from its fixed bytes.
 const REBUILD_DIVISOR: usize = 8;
 /// A review replaces a template if the new one has at most this many eighths of its open bytes.
-const BETTER_EIGHTHS: usize = 7;
+const REPLACE_THRESHOLD_EIGHTHS: usize = 7;
 
 /// The protobuf message of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -150,7 +150,7 @@ impl Encoder {
     /// if all rows fit. `from` must be 0 or a previously returned row.
     pub fn add(
         &self,
-        new_request: &mut Request,
+        request: &mut Request,
         batch: &Batch,
         from: usize,
         oldest: i64,
@@ -173,7 +173,7 @@ impl Encoder {
                     oldest,
                     exemplars_only,
                 };
-                let next_row = self.add_part(new_request, &part, from.saturating_sub(first), scratch);
+                let next_row = self.add_part(request, &part, from.saturating_sub(first), scratch);
                 if next_row < chunk.len() {
                     return first + next_row;
                 }
@@ -202,24 +202,23 @@ impl Encoder {
     /// Adds the rows of a part starting at `from`. Returns the first row that did not fit.
     fn add_part(
         &self,
-        new_request: &mut Request,
+        request: &mut Request,
         part: &ChunkView<'_>,
         from: usize,
         scratch: &mut Scratch,
     ) -> usize {
-        let step = self.step();
+        let rows_per_piece = self.rows_per_piece();
         let mut selected = self.select_template(part);
         let mut from = from;
         while from < part.chunk.len() {
-            let piece = from..part.chunk.len().min((from / step + 1) * step);
+            let piece = from..part.chunk.len().min((from / rows_per_piece + 1) * rows_per_piece);
             let next_row = match &mut selected {
-                Some(selected) if from.is_multiple_of(step) => {
-                    self.add_by_template(new_request, part, &piece, selected, scratch)
+                Some(selected) if from.is_multiple_of(rows_per_piece) => {
+                    self.add_by_template(request, part, &piece, selected, scratch)
                 }
                 _ => None,
             };
-            let next_row =
-                next_row.unwrap_or_else(|| self.add_row_by_row(new_request, part, &piece, scratch));
+            let next_row = next_row.unwrap_or_else(|| self.add_row_by_row(request, part, &piece, scratch));
             if next_row < piece.end {
                 return next_row;
             }
@@ -229,7 +228,7 @@ impl Encoder {
     }
 
     /// Returns the number of rows in a piece, the unit in which rows are added to a request.
-    fn step(&self) -> usize {
+    fn rows_per_piece(&self) -> usize {
         self.max_samples.min(MAX_CHUNK_SERIES)
     }
 
@@ -240,11 +239,14 @@ impl Encoder {
         }
         let timestamp_mode = part.timestamp_mode()?;
         let build = |previous: &[f64]| {
-            let style =
-                TemplateOptions { outgoing: &self.outgoing, message: self.message, step: self.step() };
+            let options = TemplateOptions {
+                outgoing: &self.outgoing,
+                message: self.message,
+                step: self.rows_per_piece(),
+            };
             Template::build(
                 part.chunk,
-                style,
+                options,
                 timestamp_mode,
                 ValueSnapshots { previous, current: part.values, extras: part.extras },
             )
@@ -269,9 +271,9 @@ impl Encoder {
             Lookup::Review(old, previous, sends) => {
                 let open = old.open_bytes_with(
                     ValueSnapshots { previous: &previous, current: part.values, extras: part.extras },
-                    self.step(),
+                    self.rows_per_piece(),
                 );
-                if open * 8 > old.open_bytes() * BETTER_EIGHTHS {
+                if open * 8 > old.open_bytes() * REPLACE_THRESHOLD_EIGHTHS {
                     return Some(SelectedTemplate { template: old, timestamp_mode, sends });
                 }
                 let template = build(&previous);
@@ -285,20 +287,20 @@ impl Encoder {
     /// cannot be used for this send.
     fn add_by_template(
         &self,
-        new_request: &mut Request,
+        request: &mut Request,
         part: &ChunkView<'_>,
         piece: &Range<usize>,
         selected: &mut SelectedTemplate,
         scratch: &mut Scratch,
     ) -> Option<usize> {
-        let nth = piece.start / self.step();
-        let mut fragment = selected.template.fragment(nth)?.clone();
+        let fragment_index = piece.start / self.rows_per_piece();
+        let mut fragment = selected.template.fragment(fragment_index)?.clone();
         let extras = part.extras.within(piece);
         if self.message == Message::V2 && self.content.exemplars && extras.has_sample_exemplars() {
             return None; // an exemplar must accompany its sample
         }
         let (symbol_count, string_bytes) = fragment.strings();
-        let mark = new_request.symbols.as_ref().map(symbols::SymbolTable::mark);
+        let mark = request.symbols.as_ref().map(symbols::SymbolTable::mark);
         let mut counts = RowCounts::default();
         scratch.uncompressed.clear();
         if !extras.is_empty() {
@@ -307,26 +309,26 @@ impl Encoder {
                 part,
                 piece.clone(),
                 EncodeScope::Details,
-                new_request.max_uncompressed,
+                request.max_uncompressed,
                 scratch,
-                new_request.symbols.as_mut(),
+                request.symbols.as_mut(),
             );
             if next_row < piece.end {
-                new_request.rewind(mark);
+                request.rewind(mark);
                 return None; // too large for one request
             }
         }
         counts.sent.samples = fragment.samples();
         counts.dropped.samples = piece.len() - extras.histograms().len() - fragment.samples();
         let uncompressed_len = fragment.uncompressed_len() + string_bytes + scratch.uncompressed.len();
-        let fits = uncompressed_len <= new_request.max_uncompressed
-            && new_request
+        let fits = uncompressed_len <= request.max_uncompressed
+            && request
                 .symbols
                 .as_ref()
                 .is_none_or(|symbols| symbols.len() + symbol_count <= MAX_TEMPLATE_SYMBOLS);
-        if !self.has_capacity(new_request, counts.sent, uncompressed_len) || !fits {
-            new_request.rewind(mark);
-            return if new_request.is_empty() { None } else { Some(piece.start) };
+        if !self.has_capacity(request, counts.sent, uncompressed_len) || !fits {
+            request.rewind(mark);
+            return if request.is_empty() { None } else { Some(piece.start) };
         }
         let fill_data = FillData {
             values: &part.values[piece.clone()],
@@ -334,22 +336,22 @@ impl Encoder {
             timestamps: part.timestamps.map(|timestamps| &timestamps[piece.clone()]),
         };
         while !fragment.put(
-            &mut new_request.bytes,
+            &mut request.bytes,
             &fill_data,
-            new_request.symbols.as_mut().map(|symbols| (&**part.chunk, symbols)),
+            request.symbols.as_mut().map(|symbols| (&**part.chunk, symbols)),
         ) {
-            let Some(wider) = self.widen_or_discard(part, nth, fill_data.values, selected) else {
-                new_request.rewind(mark);
+            let Some(wider) = self.widen_or_discard(part, fragment_index, fill_data.values, selected) else {
+                request.rewind(mark);
                 return None;
             };
             fragment = wider;
         }
-        new_request.add_uncompressed_len(fragment.uncompressed_len());
-        new_request.compress_and_append(scratch);
+        request.add_uncompressed_len(fragment.uncompressed_len());
+        request.compress_and_append(scratch);
         if fragment.samples() > 0 {
             counts.latest = counts.latest.max(fill_data.latest());
         }
-        new_request.counts += counts;
+        request.counts += counts;
         Some(piece.end)
     }
 
@@ -358,11 +360,11 @@ impl Encoder {
     fn widen_or_discard(
         &self,
         part: &ChunkView<'_>,
-        nth: usize,
+        fragment_index: usize,
         values: &[f64],
         selected: &mut SelectedTemplate,
     ) -> Option<Arc<template::Fragment>> {
-        let fragment = selected.template.fragment(nth)?;
+        let fragment = selected.template.fragment(fragment_index)?;
         let conflicting: Vec<usize> = fragment.conflicting_rows(values).collect();
         if conflicting.iter().any(|&row| stale::is_stale(values[row])) {
             return None; // staleness markers are transient, so keep the template
@@ -371,46 +373,47 @@ impl Encoder {
             self.templates.discard(part.chunk, selected.timestamp_mode, part.values);
             return None;
         }
-        let template =
-            fragment.widened(values).map(|wider| Arc::new(selected.template.with_fragment(nth, wider)));
+        let template = fragment
+            .widened(values)
+            .map(|wider| Arc::new(selected.template.with_fragment(fragment_index, wider)));
         self.templates.store_widened(part.chunk, selected.timestamp_mode, template.clone());
         selected.template = template?;
-        selected.template.fragment(nth).cloned()
+        selected.template.fragment(fragment_index).cloned()
     }
 
     /// Adds a piece, encoded row by row. A piece that is too large for any request is added in part.
     fn add_row_by_row(
         &self,
-        new_request: &mut Request,
+        request: &mut Request,
         part: &ChunkView<'_>,
         piece: &Range<usize>,
         scratch: &mut Scratch,
     ) -> usize {
-        let mark = new_request.symbols.as_ref().map(symbols::SymbolTable::mark);
+        let mark = request.symbols.as_ref().map(symbols::SymbolTable::mark);
         let (next_row, counts) = self.encode_rows(
             part,
             piece.clone(),
             EncodeScope::All,
-            new_request.max_uncompressed,
+            request.max_uncompressed,
             scratch,
-            new_request.symbols.as_mut(),
+            request.symbols.as_mut(),
         );
-        if !self.has_capacity(new_request, counts.sent, scratch.uncompressed.len()) {
-            new_request.rewind(mark);
+        if !self.has_capacity(request, counts.sent, scratch.uncompressed.len()) {
+            request.rewind(mark);
             return piece.start;
         }
-        new_request.compress_and_append(scratch);
-        new_request.counts += counts;
+        request.compress_and_append(scratch);
+        request.counts += counts;
         scratch.shrink();
         next_row
     }
 
     /// Returns whether the data fits into the request. An empty request accepts any amount.
-    fn has_capacity(&self, new_request: &Request, additional: Tally, uncompressed_len: usize) -> bool {
-        let sent = new_request.counts.sent.total() + additional.total();
-        new_request.is_empty()
+    fn has_capacity(&self, request: &Request, additional: Tally, uncompressed_len: usize) -> bool {
+        let sent = request.counts.sent.total() + additional.total();
+        request.is_empty()
             || sent <= self.max_samples
-                && new_request.uncompressed_len() + uncompressed_len <= new_request.max_uncompressed
+                && request.uncompressed_len() + uncompressed_len <= request.max_uncompressed
     }
 }
 

@@ -44,12 +44,12 @@ fn visit_all<'a>(
     labels: impl Iterator<Item = (&'a str, &'a str)>,
     mut visit: impl FnMut(&str, &str),
 ) -> bool {
-    let mut any = false;
+    let mut has_labels = false;
     for (name, value) in labels {
         visit(name, value);
-        any = true;
+        has_labels = true;
     }
-    any
+    has_labels
 }
 
 #[cfg(test)]

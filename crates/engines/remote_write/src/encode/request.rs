@@ -12,11 +12,11 @@ use super::wire::{self, put_varint};
 use super::{MAX_UNCOMPRESSED_BYTES, Message};
 
 /// The bytes reserved at the start of a request for the uncompressed length, which is far below 2³².
-const PREFIX: usize = 5;
+const PREFIX_LEN: usize = 5;
 
 /// A request under construction.
 pub struct Request {
-    /// [`PREFIX`] free bytes, then snappy elements of series.
+    /// [`PREFIX_LEN`] free bytes, then snappy elements of series.
     pub(super) bytes: Vec<u8>,
     /// The uncompressed size of the series.
     series_len: usize,
@@ -87,8 +87,8 @@ impl Request {
     /// Creates an empty request with `capacity` compressed bytes preallocated.
     #[must_use]
     pub fn new(message: Message, capacity: usize, scratch: &mut Scratch) -> Self {
-        let mut bytes = Vec::with_capacity(PREFIX + capacity);
-        bytes.resize(PREFIX, 0);
+        let mut bytes = Vec::with_capacity(PREFIX_LEN + capacity);
+        bytes.resize(PREFIX_LEN, 0);
         let symbols = (message == Message::V2).then(|| scratch.symbols.take().unwrap_or_default());
         Self {
             bytes,
@@ -129,19 +129,19 @@ impl Request {
     /// Returns the request body. Symbols precede the series that reference them, for single-pass receivers.
     #[must_use]
     pub fn finish(mut self, scratch: &mut Scratch) -> Bytes {
-        let mut prefix = Vec::with_capacity(PREFIX);
+        let mut prefix = Vec::with_capacity(PREFIX_LEN);
         put_varint(&mut prefix, self.uncompressed_len() as u64);
         if let Some(symbols) = self.symbols.take() {
             let compressed = scratch.compress(symbols.fields());
             let mut body = Vec::with_capacity(prefix.len() + compressed.len() + self.bytes.len());
-            [&prefix, compressed, &self.bytes[PREFIX..]]
+            [&prefix, compressed, &self.bytes[PREFIX_LEN..]]
                 .into_iter()
                 .for_each(|part| body.extend_from_slice(part));
             scratch.symbols = Some(symbols.cleared());
             return Bytes::from(body);
         }
-        let start = PREFIX - prefix.len();
-        self.bytes[start..PREFIX].copy_from_slice(&prefix);
+        let start = PREFIX_LEN - prefix.len();
+        self.bytes[start..PREFIX_LEN].copy_from_slice(&prefix);
         Bytes::from(self.bytes).slice(start..)
     }
 

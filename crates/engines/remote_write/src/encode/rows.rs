@@ -51,10 +51,11 @@ impl Encoder {
         scratch.uncompressed.clear();
         let mut counts = RowCounts::default();
         let mut next_row = rows.start;
-        let before = symbols.as_ref().map_or(0, |symbols| symbols.fields().len());
+        let initial_symbol_bytes = symbols.as_ref().map_or(0, |symbols| symbols.fields().len());
         for row in rows {
-            let strings = symbols.as_ref().map_or(0, |symbols| symbols.fields().len() - before);
-            if scratch.uncompressed.len() + strings >= max_bytes {
+            let added_symbol_bytes =
+                symbols.as_ref().map_or(0, |symbols| symbols.fields().len() - initial_symbol_bytes);
+            if scratch.uncompressed.len() + added_symbol_bytes >= max_bytes {
                 break;
             }
             next_row = row + 1;
@@ -178,18 +179,18 @@ impl Row<'_> {
     /// Appends the series in `scratch.labels` with `point`. As in Prometheus, exemplars go into a separate
     /// series entry, which allows the sample to come from a template.
     fn put_v1(&self, point: Option<Point<'_>>, scratch: &mut Scratch, counts: &mut RowCounts) {
-        let Scratch { uncompressed: plain, labels, .. } = scratch;
+        let Scratch { uncompressed, labels, .. } = scratch;
         match point {
             None => {}
-            Some(Point::Sample) => wire::put_series(plain, labels, self.value, self.timestamp),
+            Some(Point::Sample) => wire::put_series(uncompressed, labels, self.value, self.timestamp),
             Some(Point::Histogram(histogram)) => {
-                wire::put_series_with(plain, labels, |out| {
+                wire::put_series_with(uncompressed, labels, |out| {
                     wire::put_histogram_field(out, histogram, self.timestamp)
                 });
             }
         }
         if self.count_exemplars(counts) > 0 {
-            wire::put_series_with(plain, labels, |out| {
+            wire::put_series_with(uncompressed, labels, |out| {
                 self.recent_exemplars()
                     .for_each(|exemplar| wire::put_exemplar_field(out, exemplar, self.timestamp));
             });
@@ -206,14 +207,14 @@ impl Row<'_> {
         symbols: &mut SymbolTable,
         counts: &mut RowCounts,
     ) {
-        let Scratch { uncompressed: plain, labels, exemplar: refs, .. } = scratch;
+        let Scratch { uncompressed, labels, exemplar: refs, .. } = scratch;
         let metadata = self.series.metadata().map(|metadata| v2::MetadataRefs {
             kind: metadata.kind,
             help: symbols.intern(&metadata.help),
             unit: symbols.intern(&metadata.unit),
         });
         self.count_exemplars(counts);
-        v2::put_series(plain, labels, metadata, |out| {
+        v2::put_series(uncompressed, labels, metadata, |out| {
             match point {
                 None => {}
                 Some(Point::Sample) => v2::put_sample(out, self.value, self.timestamp, self.created),

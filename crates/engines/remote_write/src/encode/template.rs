@@ -18,7 +18,7 @@ use model::Chunk;
 
 use super::Message;
 use super::extras::Extras;
-use super::fill::{self, Constant, HoleEntry, SLACK};
+use super::fill::{self, Constant, HoleEntry, PADDING_BYTES};
 use super::outgoing::OutgoingLabels;
 use super::snappy::{self, Block, NUMBER_BYTES, OpenedRange};
 use super::symbols::SymbolTable;
@@ -87,7 +87,7 @@ pub(super) struct Fragment {
     /// Rows whose values are in the text.
     constants: Box<[Constant]>,
     /// Where bytes of a shared timestamp are: (position, index).
-    stamps: Box<[(u32, u8)]>,
+    timestamp_bytes: Box<[(u32, u8)]>,
     /// The positions of symbol indices: (offset from the previous one, string number).
     numbers: Box<[(u16, u16)]>,
     /// The strings that the fragment references.
@@ -119,7 +119,7 @@ struct Row {
     /// The row number, relative to the fragment.
     number: u16,
     /// The offset of the value in the text.
-    at: usize,
+    offset: usize,
     hole: Hole,
     /// The value; only the bytes that are not open matter.
     bits: u64,
@@ -128,15 +128,16 @@ struct Row {
 impl Row {
     /// Enlarges the row's hole, and appends the newly opened ranges to `opened`.
     fn open(&mut self, hole: Hole, opened: &mut Vec<OpenedRange>) {
-        let before = std::mem::replace(&mut self.hole, hole);
-        let is_newly_open = |index: &usize| hole.is_open(*index) && !before.is_open(*index);
+        let old_hole = std::mem::replace(&mut self.hole, hole);
+        let is_newly_open = |index: &usize| hole.is_open(*index) && !old_hole.is_open(*index);
         let bytes = self.bits.to_le_bytes();
         let mut index = 0;
         while let Some(start) = (index..bytes.len()).find(is_newly_open) {
             index = (start..bytes.len()).find(|index| !is_newly_open(index)).unwrap_or(bytes.len());
             let mut previous_bytes = [0; 8];
             previous_bytes[..index - start].copy_from_slice(&bytes[start..index]);
-            opened.push(OpenedRange { range: self.at + start..self.at + index, bytes: previous_bytes });
+            opened
+                .push(OpenedRange { range: self.offset + start..self.offset + index, bytes: previous_bytes });
         }
     }
 }
@@ -194,7 +195,7 @@ impl Template {
             .fragments
             .iter()
             .enumerate()
-            .flat_map(|(nth, fragment)| fragment.row_numbers().map(move |row| nth * step + row));
+            .flat_map(|(index, fragment)| fragment.row_numbers().map(move |row| index * step + row));
         rows.map(|row| snapshots.row_value(row).hole.len()).sum()
     }
 
@@ -227,10 +228,10 @@ impl Fragment {
         chunk: &Chunk,
         rows: Range<usize>,
         options: TemplateOptions<'_>,
-        stamps: TimestampMode,
+        timestamp_mode: TimestampMode,
         snapshots: ValueSnapshots<'_>,
     ) -> Option<Self> {
-        let mut text = TemplateText::new(chunk, options.outgoing, options.message, stamps);
+        let mut text = TemplateText::new(chunk, options.outgoing, options.message, timestamp_mode);
         let mut sent_rows = Vec::new();
         let (row_count, start) = (rows.len(), rows.start);
         for row in rows.filter(|row| snapshots.extras.histogram(*row).is_none()) {
@@ -238,7 +239,7 @@ impl Fragment {
             match text.push(chunk.series(row), value) {
                 Ok(Some(at)) => sent_rows.push(Row {
                     number: (row - start) as u16,
-                    at,
+                    offset: at,
                     hole: value.hole,
                     bits: value.bits,
                 }), // below MAX_CHUNK_SERIES
@@ -264,9 +265,10 @@ impl Fragment {
         row_count: usize,
         strings: Arc<Strings>,
     ) -> Option<Self> {
-        let mut before = 0;
-        let strides =
-            sent_rows.iter().map(|row| u16::try_from(row.at - std::mem::replace(&mut before, row.at)).ok());
+        let mut previous_value_offset = 0;
+        let strides = sent_rows.iter().map(|row| {
+            u16::try_from(row.offset - std::mem::replace(&mut previous_value_offset, row.offset)).ok()
+        });
         let mut entries = Vec::new();
         let mut constants = Vec::<Constant>::new();
         let mut end = 0;
@@ -280,7 +282,7 @@ impl Fragment {
             }
             Some(gap as u16)
         };
-        let own_stamps = block.stamps.is_empty();
+        let has_row_timestamps = block.timestamp_bytes.is_empty();
         for row in sent_rows {
             if !row.hole.is_none() {
                 let gap = gap(&mut entries)?;
@@ -288,16 +290,15 @@ impl Fragment {
             } else if !constants.last_mut().is_some_and(|constant| constant.extend(row.number, row.bits)) {
                 constants.push(Constant::new(row.number, row.bits));
             }
-            if own_stamps {
+            if has_row_timestamps {
                 let gap = gap(&mut entries)?;
                 entries.push(HoleEntry::for_timestamp(gap, row.number));
             }
         }
-        let mut last = 0;
-        let numbers = block
-            .numbers
-            .iter()
-            .map(|&(at, id)| Some((u16::try_from(at - std::mem::replace(&mut last, at)).ok()?, id)));
+        let mut previous_number_offset = 0;
+        let numbers = block.numbers.iter().map(|&(at, id)| {
+            Some((u16::try_from(at - std::mem::replace(&mut previous_number_offset, at)).ok()?, id))
+        });
         Some(Self {
             numbers: boxed(&numbers.collect::<Option<Vec<_>>>()?),
             strings,
@@ -305,7 +306,7 @@ impl Fragment {
             rows: (sent_rows.len() < row_count).then(|| sent_rows.iter().map(|row| row.number).collect()),
             entries: boxed(&entries),
             constants: boxed(&constants),
-            stamps: block.stamps.iter().map(|&(at, index)| (at as u32, index)).collect(),
+            timestamp_bytes: block.timestamp_bytes.iter().map(|&(at, index)| (at as u32, index)).collect(),
             uncompressed_len,
             block: boxed(&block.elements),
         })
@@ -339,11 +340,11 @@ impl Fragment {
         }
         let start = out.len();
         out.extend_from_slice(&self.block);
-        out.extend_from_slice(&[0; SLACK]);
+        out.extend_from_slice(&[0; PADDING_BYTES]);
         let block = &mut out[start..];
-        let stamp = wire::timestamp_varint(fill_data.timestamp);
-        for &(at, index) in &self.stamps {
-            block[at as usize] = stamp[usize::from(index)];
+        let timestamp_varint = wire::timestamp_varint(fill_data.timestamp);
+        for &(at, index) in &self.timestamp_bytes {
+            block[at as usize] = timestamp_varint[usize::from(index)];
         }
         let fits = fill::fill(block, &self.entries, fill_data.values, fill_data.timestamps);
         if fits && let Some((chunk, symbols)) = strings {
@@ -387,7 +388,7 @@ impl Fragment {
         let mut opened = Vec::new();
         for row in &mut rows {
             let bits = values[usize::from(row.number)].to_bits();
-            let difference = (bits ^ row.bits) & row.hole.fixed();
+            let difference = (bits ^ row.bits) & row.hole.fixed_mask();
             if difference != 0 {
                 let hole = Hole::covering(bits, difference).union(row.hole);
                 row.open(hole, &mut opened);
@@ -405,7 +406,7 @@ impl Fragment {
 
     /// Returns the sent rows, relative to the fragment.
     fn row_numbers(&self) -> impl Iterator<Item = usize> {
-        (0..self.samples()).map(|nth| self.rows.as_ref().map_or(nth, |rows| usize::from(rows[nth])))
+        (0..self.samples()).map(|index| self.rows.as_ref().map_or(index, |rows| usize::from(rows[index])))
     }
 
     /// Reconstructs the sent rows with the fixed bytes of their values.
@@ -421,7 +422,7 @@ impl Fragment {
                 Some((entry, hole)) => (hole, entry.fixed_bits()),
                 None => (Hole::NONE, constants.next().unwrap_or_default()),
             };
-            Row { number, at, hole, bits }
+            Row { number, offset: at, hole, bits }
         });
         rows.collect()
     }
@@ -435,7 +436,7 @@ impl Fragment {
         Block {
             elements: self.block.to_vec(),
             holes: holes.filter(|(_, len)| *len > 0).collect(),
-            stamps: self.stamps.iter().map(|&(at, index)| (at as usize, index)).collect(),
+            timestamp_bytes: self.timestamp_bytes.iter().map(|&(at, index)| (at as usize, index)).collect(),
             numbers: self
                 .numbers
                 .iter()
@@ -452,6 +453,6 @@ impl Fragment {
         let values =
             size_of_val(&*self.entries) + size_of_val(&*self.constants) + size_of_val(&*self.strides);
         let strings = size_of_val(&*self.numbers) + self.strings.heap_bytes();
-        self.block.len() + values + size_of_val(&*self.stamps) + rows + strings
+        self.block.len() + values + size_of_val(&*self.timestamp_bytes) + rows + strings
     }
 }

@@ -46,7 +46,7 @@ enum LabelEncoding<'a> {
 /// The strings of a version 2 text, numbered in order of first use.
 struct StringRefs<'a> {
     chunk: &'a Chunk,
-    in_chunk: HashMap<&'a str, u16>,
+    chunk_symbols: HashMap<&'a str, u16>,
     numbers: HashMap<Box<str>, u16>,
     strings: Strings,
     /// The string numbers of the current series.
@@ -94,17 +94,18 @@ impl<'a> TemplateText<'a> {
             LabelEncoding::Labels(_) => None,
             LabelEncoding::StringRefs(_) => v2::start(value.created),
         };
-        let sample =
-            wire::SAMPLE_FIXED + TIMESTAMP_LEN + start.map_or(0, |start| 1 + wire::varint_len(start as u64));
-        let at = match &mut self.label_encoding {
+        let sample_len = wire::SAMPLE_FIXED_LEN
+            + TIMESTAMP_LEN
+            + start.map_or(0, |start| 1 + wire::varint_len(start as u64));
+        let value_offset = match &mut self.label_encoding {
             LabelEncoding::Labels(labels) => {
                 labels.clear();
                 if !self.outgoing.labels(series, |name, value| wire::put_label(labels, name, value)) {
                     return Ok(None);
                 }
-                put_head(&mut self.symbols, wire::SERIES, labels.len() + 2 + sample);
+                put_field_header(&mut self.symbols, wire::SERIES, labels.len() + 2 + sample_len);
                 put_bytes(&mut self.symbols, labels);
-                put_sample(&mut self.symbols, sample, self.timestamp_mode, value, start)
+                put_sample(&mut self.symbols, sample_len, self.timestamp_mode, value, start)
             }
             LabelEncoding::StringRefs(string_refs) => {
                 if !string_refs.read(self.outgoing, series)? {
@@ -112,16 +113,21 @@ impl<'a> TemplateText<'a> {
                 }
                 let metadata = string_refs.metadata(series)?;
                 let refs = NUMBER_BYTES * string_refs.refs.len();
-                let head = 1 + wire::varint_len(refs as u64);
-                put_head(&mut self.symbols, v2::SERIES, head + refs + 2 + sample + metadata.len());
-                put_head(&mut self.symbols, v2::REFS, refs);
+                let header_len = 1 + wire::varint_len(refs as u64);
+                put_field_header(
+                    &mut self.symbols,
+                    v2::SERIES,
+                    header_len + refs + 2 + sample_len + metadata.len(),
+                );
+                put_field_header(&mut self.symbols, v2::REFS, refs);
                 string_refs.refs.iter().for_each(|&number| self.symbols.extend(Symbol::number(number)));
-                let at = put_sample(&mut self.symbols, sample, self.timestamp_mode, value, start);
+                let value_offset =
+                    put_sample(&mut self.symbols, sample_len, self.timestamp_mode, value, start);
                 self.symbols.extend(metadata);
-                at
+                value_offset
             }
         };
-        if self.symbols.len() > MAX_TEXT { Err(TemplateTooLarge) } else { Ok(Some(at)) }
+        if self.symbols.len() > MAX_TEXT { Err(TemplateTooLarge) } else { Ok(Some(value_offset)) }
     }
 
     /// The text, and the strings that its numbers stand for.
@@ -136,8 +142,8 @@ impl<'a> TemplateText<'a> {
 impl<'a> StringRefs<'a> {
     fn new(chunk: &'a Chunk) -> Self {
         let symbols = 0..chunk.symbol_count() as u16; // a chunk has at most 65 535
-        let in_chunk = symbols.map(|symbol| (chunk.symbol(symbol), symbol)).collect();
-        Self { chunk, in_chunk, numbers: HashMap::new(), strings: Strings::default(), refs: Vec::new() }
+        let chunk_symbols = symbols.map(|symbol| (chunk.symbol(symbol), symbol)).collect();
+        Self { chunk, chunk_symbols, numbers: HashMap::new(), strings: Strings::default(), refs: Vec::new() }
     }
 
     /// Reads the labels of a series into `refs`; false if it is not sent.
@@ -146,7 +152,7 @@ impl<'a> StringRefs<'a> {
         refs.clear();
         let sent = outgoing.labels(series, |name, value| {
             for text in [name, value] {
-                let source = self.in_chunk.get(text).map(|&symbol| StringSource::Symbol(symbol));
+                let source = self.chunk_symbols.get(text).map(|&symbol| StringSource::Symbol(symbol));
                 refs.push(self.number(text, source));
             }
         });
@@ -175,7 +181,7 @@ impl<'a> StringRefs<'a> {
             }
         }
         let mut field = Vec::new();
-        put_head(&mut field, v2::METADATA, content.len());
+        put_field_header(&mut field, v2::METADATA, content.len());
         field.extend(content);
         Ok(field)
     }
@@ -240,25 +246,25 @@ fn put_sample(
     value: RowValue,
     start: Option<i64>,
 ) -> usize {
-    put_head(text, wire::SAMPLE, len);
+    put_field_header(text, wire::SAMPLE, len);
     text.push(Symbol::byte(wire::VALUE));
-    let at = text.len();
+    let value_offset = text.len();
     let bytes = value.bits.to_le_bytes().into_iter().enumerate();
     text.extend(
         bytes.map(|(index, byte)| if value.hole.is_open(index) { Symbol::HOLE } else { Symbol::byte(byte) }),
     );
     text.push(Symbol::byte(wire::TIMESTAMP));
     text.extend((0..TIMESTAMP_LEN as u8).map(|index| {
-        if timestamp_mode == TimestampMode::PerSample { Symbol::HOLE } else { Symbol::stamp(index) }
+        if timestamp_mode == TimestampMode::PerSample { Symbol::HOLE } else { Symbol::timestamp_byte(index) }
     }));
     if let Some(start) = start {
-        put_head(text, v2::START, start as usize);
+        put_field_header(text, v2::START, start as usize);
     }
-    at
+    value_offset
 }
 
 /// Appends a key and a length, or another varint.
-fn put_head(text: &mut Vec<Symbol>, key: u8, number: usize) {
+fn put_field_header(text: &mut Vec<Symbol>, key: u8, number: usize) {
     let mut head = vec![key];
     wire::put_varint(&mut head, number as u64);
     put_bytes(text, &head);

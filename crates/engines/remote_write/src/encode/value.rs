@@ -3,7 +3,7 @@
 //! bytes.
 
 /// The little-endian byte range `first..end` of a value that may change. It can be empty. All lower bytes are
-/// zero. Above the range, at most the [`TOP`] byte is fixed, because other bytes rarely stay constant.
+/// zero. Above the range, at most the [`FIXED_TOP_BYTES`] byte is fixed, because other bytes rarely stay constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Hole {
     first: u8,
@@ -14,10 +14,10 @@ const BYTES: u8 = size_of::<f64>() as u8;
 /// The number of high bytes that may be fixed. The top byte holds the sign and most of the exponent, which
 /// are stable while a value grows. The next byte holds the first fraction bits, which a counter changes every
 /// few thousand scrapes. That is too often in a chunk with hundreds of counters.
-const TOP: u8 = 1;
+const FIXED_TOP_BYTES: u8 = 1;
 
 /// The margin in bits below the lowest observed set bit. Values rarely exceed it.
-const LOW_BITS: u32 = 3;
+const LOW_MARGIN_BITS: u32 = 3;
 
 impl Hole {
     /// The whole value.
@@ -35,7 +35,10 @@ impl Hole {
         }
         let lowest = (bits | difference).trailing_zeros();
         let end = BYTES - (difference.leading_zeros() / 8) as u8;
-        Self { first: (lowest.saturating_sub(LOW_BITS) / 8) as u8, end: (end + 1).clamp(BYTES - TOP, BYTES) }
+        Self {
+            first: (lowest.saturating_sub(LOW_MARGIN_BITS) / 8) as u8,
+            end: (end + 1).clamp(BYTES - FIXED_TOP_BYTES, BYTES),
+        }
     }
 
     /// Returns the smallest hole that covers both.
@@ -52,13 +55,13 @@ impl Hole {
 
     /// Encodes the hole as a number. Not valid for [`Hole::NONE`].
     pub fn number(self) -> u8 {
-        self.first * (TOP + 1) + self.end - (BYTES - TOP)
+        self.first * (FIXED_TOP_BYTES + 1) + self.end - (BYTES - FIXED_TOP_BYTES)
     }
 
     /// The hole with this number.
     pub const fn from_number(number: usize) -> Self {
-        let first = number as u8 / (TOP + 1);
-        let end = BYTES - TOP + number as u8 % (TOP + 1);
+        let first = number as u8 / (FIXED_TOP_BYTES + 1);
+        let end = BYTES - FIXED_TOP_BYTES + number as u8 % (FIXED_TOP_BYTES + 1);
         if first < end { Self { first, end } } else { Self::NONE }
     }
 
@@ -83,7 +86,7 @@ impl Hole {
     }
 
     /// The bits that are fixed.
-    pub const fn fixed(self) -> u64 {
+    pub const fn fixed_mask(self) -> u64 {
         if self.first == self.end {
             return u64::MAX;
         }
@@ -104,8 +107,8 @@ mod tests {
     #[test]
     fn unchanged_value_is_constant() {
         assert!(Hole::covering(1.5_f64.to_bits(), 0).is_none());
-        assert_eq!((Hole::NONE.len(), Hole::NONE.fixed()), (0, u64::MAX));
-        assert_eq!((Hole::FULL.len(), Hole::FULL.fixed()), (8, 0));
+        assert_eq!((Hole::NONE.len(), Hole::NONE.fixed_mask()), (0, u64::MAX));
+        assert_eq!((Hole::FULL.len(), Hole::FULL.fixed_mask()), (8, 0));
     }
 
     #[test]
@@ -147,6 +150,6 @@ mod tests {
         assert_eq!(low.union(high), Hole::FULL);
         assert_eq!(high.union(Hole::NONE), high);
         assert_eq!(Hole::NONE.union(high), high);
-        assert_eq!(low.fixed() & 0xffff_ffff_ffff, 0);
+        assert_eq!(low.fixed_mask() & 0xffff_ffff_ffff, 0);
     }
 }

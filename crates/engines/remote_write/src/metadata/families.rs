@@ -13,7 +13,7 @@ const MAX_FAMILIES: usize = 100_000;
 /// The maximum total size of their strings. See [`MAX_FAMILIES`].
 const MAX_BYTES: usize = 32 << 20;
 /// The minimum number of chunks before the table is swept.
-const MIN_SWEEP: usize = 1024;
+const MIN_SWEEP_ENTRIES: usize = 1024;
 
 /// The known families of an endpoint.
 #[derive(Default)]
@@ -65,7 +65,7 @@ impl Table {
         if self.chunks.contains_key(&chunk.id()) {
             return;
         }
-        if self.chunks.len() >= self.sweep_at.max(MIN_SWEEP) {
+        if self.chunks.len() >= self.sweep_at.max(MIN_SWEEP_ENTRIES) {
             self.sweep();
             self.sweep_at = 2 * self.chunks.len();
         }
@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn dropped_chunks_do_not_accumulate() {
         let families = FamilyTracker::default();
-        (0..5 * MIN_SWEEP).for_each(|_| families.record(&layout(&[("pushed", "Once.")])));
-        assert!(families.table.lock().chunks.len() <= MIN_SWEEP + 1);
+        (0..5 * MIN_SWEEP_ENTRIES).for_each(|_| families.record(&layout(&[("pushed", "Once.")])));
+        assert!(families.table.lock().chunks.len() <= MIN_SWEEP_ENTRIES + 1);
     }
 }

@@ -38,7 +38,7 @@ pub struct Metrics {
     histograms: KindFamilies,
     exemplars: KindFamilies,
     duration: HistogramVec,
-    times: [GaugeVec; TIMES.len()],
+    timestamp_gauges: [GaugeVec; TIMESTAMP_GAUGES.len()],
     highest: Gauge,
     gauges: [IntGaugeVec; GAUGES.len()],
     counters: [IntCounterVec; COUNTERS.len()],
@@ -51,11 +51,11 @@ pub struct Metrics {
 struct CarriedValues {
     labels: [Box<str>; 2],
     counters: Vec<IntCounter>,
-    times: [Gauge; TIMES.len()],
+    timestamp_gauges: [Gauge; TIMESTAMP_GAUGES.len()],
 }
 
 /// Times in seconds; the order is that of the fields of [`EndpointMetrics`].
-const TIMES: [(&str, &str); 2] = [
+const TIMESTAMP_GAUGES: [(&str, &str); 2] = [
     (
         "prometheus_remote_storage_queue_highest_sent_timestamp_seconds",
         "Highest timestamp that the receiver has acknowledged, in seconds since the epoch.",
@@ -165,8 +165,8 @@ pub(crate) struct EndpointMetrics {
     pub samples: KindMetrics,
     pub histograms: KindMetrics,
     pub exemplars: KindMetrics,
-    pub unsupported: IntCounter,
-    pub disabled: IntCounter,
+    pub unsupported_histograms: IntCounter,
+    pub disabled_histograms: IntCounter,
     pub disk_full: IntCounter,
     pub corrupt: IntCounter,
     pub duration: Histogram,
@@ -226,7 +226,9 @@ impl Metrics {
             histograms: KindFamilies::new("histograms")?,
             exemplars: KindFamilies::new("exemplars")?,
             duration: HistogramVec::new(duration, &LABELS)?,
-            times: families(TIMES, |name, help| GaugeVec::new(Opts::new(name, help), &LABELS))?,
+            timestamp_gauges: families(TIMESTAMP_GAUGES, |name, help| {
+                GaugeVec::new(Opts::new(name, help), &LABELS)
+            })?,
             highest: Gauge::new(
                 "prometheus_remote_storage_highest_timestamp_in_seconds",
                 "Highest timestamp received, in seconds since the epoch.",
@@ -243,7 +245,7 @@ impl Metrics {
         let mut all: Vec<Box<dyn Collector>> =
             vec![Box::new(self.duration.clone()), Box::new(self.highest.clone())];
         all.extend(self.kinds().into_iter().flat_map(KindFamilies::collectors));
-        all.extend(self.times.iter().map(|family| Box::new(family.clone()) as Box<dyn Collector>));
+        all.extend(self.timestamp_gauges.iter().map(|family| Box::new(family.clone()) as Box<dyn Collector>));
         all.extend(self.gauges.iter().map(|family| Box::new(family.clone()) as Box<dyn Collector>));
         all.extend(self.counters.iter().map(|family| Box::new(family.clone()) as Box<dyn Collector>));
         all
@@ -282,14 +284,14 @@ impl Metrics {
         let [backlog_shipped, backlog_received, backlog_malformed, unconfirmed, isolated, disabled] =
             counters;
         let [highest_sent, highest_in] =
-            self.times.each_ref().map(|family| family.with_label_values(&label_values));
+            self.timestamp_gauges.each_ref().map(|family| family.with_label_values(&label_values));
         EndpointMetrics {
             families: self.clone(),
             labels: label_values.map(Into::into),
             samples: self.samples.endpoint(label_values),
             histograms: self.histograms.endpoint(label_values),
             exemplars: self.exemplars.endpoint(label_values),
-            unsupported: self.histograms.dropped(label_values, kind::UNSUPPORTED),
+            unsupported_histograms: self.histograms.dropped(label_values, kind::UNSUPPORTED),
             disk_full: self.samples.dropped(label_values, kind::DISK_FULL),
             corrupt: self.samples.dropped(label_values, kind::CORRUPT),
             duration: self.duration.with_label_values(&label_values),
@@ -331,7 +333,7 @@ impl Metrics {
             backlog_malformed,
             unconfirmed,
             isolated,
-            disabled,
+            disabled_histograms: disabled,
         }
     }
 }
@@ -373,13 +375,13 @@ impl EndpointMetrics {
             let current = [&kind.total, &kind.failed, &kind.retried, &kind.dropped_series, &kind.too_old];
             counters.extend(current.into_iter().cloned());
         }
-        counters.extend([self.unsupported.clone(), self.disk_full.clone(), self.corrupt.clone()]);
-        let times = [self.highest_sent.clone(), self.highest_in.clone()];
-        CarriedValues { labels: self.labels.clone(), counters, times }
+        counters.extend([self.unsupported_histograms.clone(), self.disk_full.clone(), self.corrupt.clone()]);
+        let timestamp_gauges = [self.highest_sent.clone(), self.highest_in.clone()];
+        CarriedValues { labels: self.labels.clone(), counters, timestamp_gauges }
     }
 
     /// Continues from the values of a recently stopped endpoint with the same name and URL, if any.
-    pub fn resume(&self) {
+    pub fn restore_previous_values(&self) {
         let mut stopped = self.families.stopped.lock();
         stopped.retain(|(stopped_at, _)| stopped_at.elapsed() < STOPPED_RETENTION);
         let Some(at) = stopped.iter().position(|(_, previous)| previous.labels == self.labels) else {
@@ -392,7 +394,11 @@ impl EndpointMetrics {
             .iter()
             .zip(&previous.counters)
             .for_each(|(current, previous)| current.inc_by(previous.get()));
-        current.times.iter().zip(&previous.times).for_each(|(current, previous)| current.set(previous.get()));
+        current
+            .timestamp_gauges
+            .iter()
+            .zip(&previous.timestamp_gauges)
+            .for_each(|(current, previous)| current.set(previous.get()));
     }
 
     /// Removes the endpoint's series, so that a stopped endpoint is no longer exposed.
@@ -404,7 +410,7 @@ impl EndpointMetrics {
         // An error means that the series does not exist, which is the goal.
         families.counters.iter().for_each(|family| drop(family.remove_label_values(&label_values)));
         families.gauges.iter().for_each(|family| drop(family.remove_label_values(&label_values)));
-        families.times.iter().for_each(|family| drop(family.remove_label_values(&label_values)));
+        families.timestamp_gauges.iter().for_each(|family| drop(family.remove_label_values(&label_values)));
         families.kinds().into_iter().for_each(|kind| kind.remove(label_values));
         drop(families.duration.remove_label_values(&label_values));
     }
@@ -432,18 +438,18 @@ impl EndpointMetrics {
     }
 
     /// Counts the data that was omitted from a completed request.
-    pub fn count_omitted(&self, counted: &RowCounts) {
-        self.count(counted.dropped, |kind| &kind.dropped_series);
-        self.count(counted.too_old, |kind| &kind.too_old);
-        self.unsupported.inc_by(counted.unsupported as u64);
+    pub fn count_omitted(&self, counts: &RowCounts) {
+        self.count(counts.dropped, |kind| &kind.dropped_series);
+        self.count(counts.too_old, |kind| &kind.too_old);
+        self.unsupported_histograms.inc_by(counts.unsupported as u64);
     }
 }
 
 fn families<F, const N: usize>(
     all: [(&'static str, &'static str); N],
-    make: impl Fn(&'static str, &'static str) -> prometheus::Result<F>,
+    create: impl Fn(&'static str, &'static str) -> prometheus::Result<F>,
 ) -> prometheus::Result<[F; N]> {
-    let created: Vec<F> = all.into_iter().map(|(name, help)| make(name, help)).collect::<Result<_, _>>()?;
+    let created: Vec<F> = all.into_iter().map(|(name, help)| create(name, help)).collect::<Result<_, _>>()?;
     created.try_into().map_err(|_| {
         prometheus::Error::Msg("the number of metric families does not match the number of names".to_owned())
     })

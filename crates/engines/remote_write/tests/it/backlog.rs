@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{MockResponse, NOW, Receiver, Target, config, metric, start, with_disk};
+use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, metric, start, with_disk};
 use bytes::Bytes;
 use model::flow::Downstream as _;
 use parking_lot::Mutex;
@@ -21,8 +21,8 @@ const SHIPPED: &str = "collector_remote_write_backlog_shipped_samples_total";
 const RECEIVED: &str = "collector_remote_write_backlog_taken_samples_total";
 const MALFORMED: &str = "collector_remote_write_backlog_malformed_total";
 
-fn down() -> Receiver {
-    let receiver = Receiver::default();
+fn unavailable_receiver() -> MockReceiver {
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::Status(503));
     receiver
 }
@@ -33,7 +33,7 @@ async fn undelivered_backlog(
     targets: &[&Target],
     scrapes: std::ops::Range<i64>,
 ) -> Backlog {
-    let (delivery, _) = start(with_disk(directory, |_| {}), &down());
+    let (delivery, _) = start(with_disk(directory, |_| {}), &unavailable_receiver());
     enqueue_scrapes(&delivery, targets, scrapes).await;
     delivery.shutdown_for_handover(SECOND).await
 }
@@ -46,7 +46,7 @@ async fn enqueue_scrapes(delivery: &Delivery, targets: &[&Target], scrapes: std:
 }
 
 /// Asserts that `receiver` got these scrapes of every series, in order.
-fn assert_scrapes(receiver: &Receiver, series: usize, scrapes: impl IntoIterator<Item = i64>) {
+fn assert_scrapes(receiver: &MockReceiver, series: usize, scrapes: impl IntoIterator<Item = i64>) {
     let expected: Vec<i64> = scrapes.into_iter().map(|scrape| NOW + scrape).collect();
     let by_series = receiver.by_series();
     assert_eq!(by_series.len(), series);
@@ -69,7 +69,7 @@ enum Node {
 }
 
 impl MockCluster {
-    fn of(nodes: Vec<(&str, Node)>) -> Self {
+    fn with_nodes(nodes: Vec<(&str, Node)>) -> Self {
         Self { nodes: nodes.into_iter().map(|(name, node)| (name.into(), node)).collect(), ..Self::default() }
     }
 }
@@ -103,14 +103,14 @@ fn deadline() -> Instant {
 
 #[tokio::test(start_paused = true)]
 async fn successors_deliver_backlog_and_restart_does_not_resend() {
-    let (leaving, staying) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (departing_dir, successor_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (one, two) = (Target::new(1, 700), Target::new(2, 300));
-    let backlog = undelivered_backlog(leaving.path(), &[&one, &two], 0..10).await;
+    let backlog = undelivered_backlog(departing_dir.path(), &[&one, &two], 0..10).await;
     assert_eq!(backlog.drained().on_disk, 10_000);
-    let (receiver, other) = (Receiver::default(), Receiver::default());
-    let (a, a_metrics) = start(with_disk(staying.path(), |_| {}), &receiver);
+    let (receiver, other) = (MockReceiver::default(), MockReceiver::default());
+    let (a, a_metrics) = start(with_disk(successor_dir.path(), |_| {}), &receiver);
     let (b, b_metrics) = start(config(|_| {}), &other);
-    let cluster = MockCluster::of(vec![
+    let cluster = MockCluster::with_nodes(vec![
         ("a", Node::Accepts(a.backlog_receiver())),
         ("b", Node::Accepts(b.backlog_receiver())),
     ]);
@@ -125,8 +125,8 @@ async fn successors_deliver_backlog_and_restart_does_not_resend() {
     assert_scrapes(&receiver, 300, 0..10);
     assert_scrapes(&other, 700, 0..10);
 
-    let receiver = Receiver::default();
-    let (restarted, _) = start(with_disk(leaving.path(), |_| {}), &receiver);
+    let receiver = MockReceiver::default();
+    let (restarted, _) = start(with_disk(departing_dir.path(), |_| {}), &receiver);
     assert_eq!(restarted.shutdown(SECOND).await, remote_write::DrainResult::default());
     assert!(receiver.by_series().is_empty());
 }
@@ -141,13 +141,13 @@ async fn backlog_without_successor_stays_on_disk() {
         ShipResult { samples: 0, remaining: 1_400 }
     );
     let rejected = undelivered_backlog(directory.path(), &[&target], 2..3).await;
-    let cluster = MockCluster::of(vec![("a", Node::Rejects), ("b", Node::Rejects)]);
+    let cluster = MockCluster::with_nodes(vec![("a", Node::Rejects), ("b", Node::Rejects)]);
     assert_eq!(rejected.ship(&cluster, deadline()).await, ShipResult { samples: 0, remaining: 2_100 });
     assert_eq!(cluster.frames.lock().len(), 2, "each node received one frame");
     let late = undelivered_backlog(directory.path(), &[&target], 3..4).await;
     assert_eq!(late.ship(&cluster, Instant::now()).await, ShipResult { samples: 0, remaining: 2_800 });
 
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (restarted, _) = start(with_disk(directory.path(), |_| {}), &receiver);
     receiver.wait_for_samples(2_800).await;
     assert_scrapes(&receiver, 700, 0..4);
@@ -156,12 +156,13 @@ async fn backlog_without_successor_stays_on_disk() {
 
 #[tokio::test(start_paused = true)]
 async fn rejected_backlog_goes_to_another_node() {
-    let leaving = tempfile::tempdir().unwrap();
+    let departing_dir = tempfile::tempdir().unwrap();
     let target = Target::new(0, 700);
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (b, _) = start(config(|_| {}), &receiver);
-    let cluster = MockCluster::of(vec![("a", Node::Rejects), ("b", Node::Accepts(b.backlog_receiver()))]);
-    let backlog = undelivered_backlog(leaving.path(), &[&target], 0..3).await;
+    let cluster =
+        MockCluster::with_nodes(vec![("a", Node::Rejects), ("b", Node::Accepts(b.backlog_receiver()))]);
+    let backlog = undelivered_backlog(departing_dir.path(), &[&target], 0..3).await;
     assert_eq!(backlog.ship(&cluster, deadline()).await, ShipResult { samples: 2_100, remaining: 0 });
     b.shutdown(SECOND).await;
     assert_scrapes(&receiver, 700, 0..3);
@@ -169,15 +170,15 @@ async fn rejected_backlog_goes_to_another_node() {
 
 #[tokio::test(start_paused = true)]
 async fn frame_with_lost_response_is_not_accepted_twice() {
-    let leaving = tempfile::tempdir().unwrap();
+    let departing_dir = tempfile::tempdir().unwrap();
     let target = Target::new(1, 700);
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (a, metrics) = start(config(|_| {}), &receiver);
     let cluster = MockCluster {
         responses_to_drop: Mutex::new(1),
-        ..MockCluster::of(vec![("a", Node::Accepts(a.backlog_receiver()))])
+        ..MockCluster::with_nodes(vec![("a", Node::Accepts(a.backlog_receiver()))])
     };
-    let backlog = undelivered_backlog(leaving.path(), &[&target], 0..3).await;
+    let backlog = undelivered_backlog(departing_dir.path(), &[&target], 0..3).await;
     assert_eq!(backlog.ship(&cluster, deadline()).await, ShipResult { samples: 2_100, remaining: 0 });
     assert_eq!((cluster.frames.lock().len(), metric(&metrics, RECEIVED, "")), (2, 2_100.0));
     a.shutdown(SECOND).await;
@@ -186,19 +187,19 @@ async fn frame_with_lost_response_is_not_accepted_twice() {
 
 #[tokio::test(start_paused = true)]
 async fn shipping_waits_for_successor_capacity() {
-    let leaving = tempfile::tempdir().unwrap();
+    let departing_dir = tempfile::tempdir().unwrap();
     let target = Target::new(1, 1000);
-    let receiver = down();
-    let backlog = undelivered_backlog(leaving.path(), &[&target], 0..3).await;
-    let memory = |config: &mut Config| {
+    let receiver = unavailable_receiver();
+    let backlog = undelivered_backlog(departing_dir.path(), &[&target], 0..3).await;
+    let limit_memory = |config: &mut Config| {
         (config.queue.capacity, config.queue.max_shards, config.buffer.memory_bytes) = (1000, 1, 8 * 3000);
         config.queue.max_backoff = SECOND;
     };
-    let (full, _) = start(config(memory), &receiver);
+    let (full, _) = start(config(limit_memory), &receiver);
     let other = Target::new(2, 1000);
     full.consumer().consume(other.batch(0));
     full.flush();
-    let cluster = MockCluster::of(vec![("a", Node::Accepts(full.backlog_receiver()))]);
+    let cluster = MockCluster::with_nodes(vec![("a", Node::Accepts(full.backlog_receiver()))]);
     let recovery = async {
         sleep(2 * SECOND).await;
         receiver.set_default_response(MockResponse::Status(200));
@@ -214,22 +215,22 @@ async fn held_data_is_transferred_ahead_of_successors_held_data() {
     let target = Target::new(1, 50);
     // The first node has scrapes 0 to 2, hands over and leaves. The second has scraped 3 to 5 by then, and
     // also leaves.
-    let (a, _) = start(with_disk(first.path(), |_| {}), &down());
+    let (a, _) = start(with_disk(first.path(), |_| {}), &unavailable_receiver());
     enqueue_scrapes(&a, &[&target], 0..3).await;
-    let (b, _) = start(with_disk(second.path(), |_| {}), &down());
+    let (b, _) = start(with_disk(second.path(), |_| {}), &unavailable_receiver());
     b.consumer().for_each_queue((), |queue| queue.pause(target.source));
     enqueue_scrapes(&b, &[&target], 3..6).await;
     sleep(SECOND).await;
-    let to_b = MockCluster::of(vec![("b", Node::Accepts(b.backlog_receiver()))]);
+    let to_b = MockCluster::with_nodes(vec![("b", Node::Accepts(b.backlog_receiver()))]);
     assert_eq!(
         a.shutdown_for_handover(SECOND).await.ship(&to_b, deadline()).await,
         ShipResult { samples: 150, remaining: 0 }
     );
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (c, _) = start(config(|_| {}), &receiver);
     c.consumer().for_each_queue((), |queue| queue.pause(target.source));
     enqueue_scrapes(&c, &[&target], 6..8).await;
-    let to_c = MockCluster::of(vec![("c", Node::Accepts(c.backlog_receiver()))]);
+    let to_c = MockCluster::with_nodes(vec![("c", Node::Accepts(c.backlog_receiver()))]);
     assert_eq!(
         b.shutdown_for_handover(SECOND).await.ship(&to_c, deadline()).await,
         ShipResult { samples: 300, remaining: 0 }
@@ -243,15 +244,15 @@ async fn held_data_is_transferred_ahead_of_successors_held_data() {
 async fn request_in_flight_at_shutdown_is_not_transferred() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 1000);
-    let slow = Receiver::default();
+    let slow = MockReceiver::default();
     slow.set_default_response(MockResponse::Slow(3 * SECOND / 2));
     let (delivery, _) =
         start(with_disk(directory.path(), |config| config.queue.max_samples_per_send = 1000), &slow);
     (0..4).for_each(|scrape| delivery.consumer().consume(target.batch(scrape)));
     let backlog = delivery.shutdown_for_handover(2 * SECOND).await;
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (a, _) = start(config(|_| {}), &receiver);
-    let cluster = MockCluster::of(vec![("a", Node::Accepts(a.backlog_receiver()))]);
+    let cluster = MockCluster::with_nodes(vec![("a", Node::Accepts(a.backlog_receiver()))]);
     assert_eq!(backlog.ship(&cluster, deadline()).await, ShipResult { samples: 2_000, remaining: 0 });
     a.shutdown(SECOND).await;
     assert_scrapes(&slow, 1000, 0..2);
@@ -260,17 +261,17 @@ async fn request_in_flight_at_shutdown_is_not_transferred() {
 
 #[tokio::test(start_paused = true)]
 async fn series_keep_external_labels_of_departed_endpoint() {
-    let leaving = tempfile::tempdir().unwrap();
+    let departing_dir = tempfile::tempdir().unwrap();
     let target = Target::new(1, 1);
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let replica = |name: &'static str| {
         move |config: &mut Config| config.external_labels = [("replica", name)].into_iter().collect()
     };
-    let (delivery, metrics) = start(with_disk(leaving.path(), replica("a")), &down());
+    let (delivery, metrics) = start(with_disk(departing_dir.path(), replica("a")), &unavailable_receiver());
     enqueue_scrapes(&delivery, &[&target], 0..1).await;
     let backlog = delivery.shutdown_for_handover(SECOND).await;
     let (b, _) = start(config(replica("b")), &receiver);
-    let cluster = MockCluster::of(vec![("b", Node::Accepts(b.backlog_receiver()))]);
+    let cluster = MockCluster::with_nodes(vec![("b", Node::Accepts(b.backlog_receiver()))]);
     b.consumer().consume(target.batch(5));
     assert_eq!(backlog.ship(&cluster, deadline()).await.samples, 1);
     b.shutdown(SECOND).await;
@@ -288,7 +289,7 @@ async fn series_keep_external_labels_of_departed_endpoint() {
 
 #[tokio::test]
 async fn malformed_frame_is_rejected_and_counted() {
-    let (a, metrics) = start(config(|_| {}), &Receiver::default());
+    let (a, metrics) = start(config(|_| {}), &MockReceiver::default());
     for garbage in ["", "\u{1}", "garbage that is as long as the head of a frame and longer"] {
         assert_eq!(a.backlog_receiver().receive(Bytes::from(garbage)).await, Err(ReceiveError::Malformed));
     }

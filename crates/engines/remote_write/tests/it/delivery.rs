@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::receiver::{MockResponse, Receiver, Target, config, decode, metric, start};
+use crate::receiver::{MockReceiver, MockResponse, Target, config, decode, metric, start};
 use model::flow::{Capacity, Downstream as _};
 use remote_write::Delivery;
 use tokio::time::Instant;
@@ -16,7 +16,7 @@ const DROPPED: &str = "prometheus_remote_storage_samples_dropped_total";
 
 #[tokio::test(start_paused = true)]
 async fn enqueued_samples_arrive_with_protocol_headers() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 1000);
     let (delivery, registry) = start(config(|_| {}), &receiver);
     for scrape in 0..4 {
@@ -47,7 +47,7 @@ async fn enqueued_samples_arrive_with_protocol_headers() {
 
 #[tokio::test(start_paused = true)]
 async fn request_is_sent_at_deadline_or_when_full() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 1000);
     let started = Instant::now();
     let (delivery, _) = start(config(|_| {}), &receiver);
@@ -61,7 +61,7 @@ async fn request_is_sent_at_deadline_or_when_full() {
 
 #[tokio::test(start_paused = true)]
 async fn flush_sends_queued_data_immediately() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     let started = Instant::now();
     let (delivery, _) = start(config(|_| {}), &receiver);
@@ -73,7 +73,7 @@ async fn flush_sends_queued_data_immediately() {
 
 #[tokio::test(start_paused = true)]
 async fn large_batch_is_split_across_requests() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 5000);
     let (delivery, _) = start(config(|_| {}), &receiver);
     for scrape in 0..3 {
@@ -95,7 +95,7 @@ async fn failed_request_is_retried_unchanged_with_backoff() {
         MockResponse::Status(500),
         MockResponse::Status(429),
     ];
-    let receiver = Receiver::with_script(failures);
+    let receiver = MockReceiver::with_script(failures);
     let target = Target::new(1, 2000);
     let (delivery, registry) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(target.batch(0));
@@ -119,7 +119,7 @@ async fn failed_request_is_retried_unchanged_with_backoff() {
 
 #[tokio::test(start_paused = true)]
 async fn backoff_is_capped_at_max_backoff() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::Status(503));
     let (delivery, _) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(Target::new(1, 2000).batch(0));
@@ -133,7 +133,7 @@ async fn backoff_is_capped_at_max_backoff() {
 #[tokio::test(start_paused = true)]
 async fn retry_after_is_honored() {
     for status in [429, 503] {
-        let receiver = Receiver::with_script([MockResponse::RetryAfter(status, "7")]);
+        let receiver = MockReceiver::with_script([MockResponse::RetryAfter(status, "7")]);
         let (delivery, _) = start(config(|_| {}), &receiver);
         delivery.consumer().consume(Target::new(1, 2000).batch(0));
         let requests = receiver.wait_for_requests(2).await;
@@ -144,7 +144,7 @@ async fn retry_after_is_honored() {
 
 #[tokio::test(start_paused = true)]
 async fn timed_out_request_is_retried() {
-    let receiver = Receiver::with_script([MockResponse::NoResponse]);
+    let receiver = MockReceiver::with_script([MockResponse::NoResponse]);
     let (delivery, _) = start(config(|config| config.remote_timeout = 3 * SECOND), &receiver);
     delivery.consumer().consume(Target::new(1, 2000).batch(0));
     let requests = receiver.wait_for_requests(2).await;
@@ -159,7 +159,7 @@ async fn only_the_rejected_request_is_dropped() {
         MockResponse::Text(400, "user=1: out of order sample"),
         MockResponse::Status(200),
     ];
-    let receiver = Receiver::with_script(script);
+    let receiver = MockReceiver::with_script(script);
     let target = Target::new(1, 2000);
     let (delivery, registry) = start(config(|_| {}), &receiver);
     for scrape in 0..3 {
@@ -184,7 +184,7 @@ async fn only_the_rejected_request_is_dropped() {
 
 #[tokio::test(start_paused = true)]
 async fn rejected_sample_does_not_drop_other_samples() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::RejectSeries("metric_1234_total"));
     let target = Target::new(1, 2000);
     let (delivery, registry) = start(config(|_| {}), &receiver);
@@ -199,7 +199,7 @@ async fn rejected_sample_does_not_drop_other_samples() {
 
 #[tokio::test(start_paused = true)]
 async fn status_429_drops_request_when_retry_is_disabled() {
-    let receiver = Receiver::with_script([MockResponse::Status(429)]);
+    let receiver = MockReceiver::with_script([MockResponse::Status(429)]);
     let (delivery, registry) = start(config(|config| config.queue.retry_on_http_429 = false), &receiver);
     delivery.consumer().consume(Target::new(1, 100).batch(0));
     delivery.flush();
@@ -216,7 +216,7 @@ async fn series_order_is_kept_across_shards_and_failures() {
         2 => MockResponse::ConnectionReset,
         _ => MockResponse::Status(200),
     });
-    let receiver = Receiver::with_script(failures);
+    let receiver = MockReceiver::with_script(failures);
     let (delivery, _) = start(
         config(|config| (config.queue.min_shards, config.queue.max_samples_per_send) = (4, 50)),
         &receiver,
@@ -239,7 +239,7 @@ async fn series_order_is_kept_across_shards_and_failures() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_receiver_increases_shards_and_keeps_order() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::Slow(Duration::from_millis(500)));
     let (delivery, registry) = start(config(|config| config.queue.max_samples_per_send = 100), &receiver);
     let targets: Vec<Target> = (0..30).map(|source| Target::new(source * 7919, 50)).collect();
@@ -262,7 +262,7 @@ async fn slow_receiver_increases_shards_and_keeps_order() {
 
 #[tokio::test(start_paused = true)]
 async fn full_queue_drops_counts_and_recovers() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::Status(503));
     let small = config(|config| {
         (config.queue.capacity, config.queue.max_shards) = (100, 1);
@@ -284,7 +284,7 @@ async fn full_queue_drops_counts_and_recovers() {
 
 #[tokio::test(start_paused = true)]
 async fn shutdown_flushes_queue_and_rejects_new_data() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     let started = Instant::now();
     let (delivery, registry) = start(config(|_| {}), &receiver);
@@ -306,7 +306,7 @@ async fn shutdown_flushes_queue_and_rejects_new_data() {
 
 #[tokio::test(start_paused = true)]
 async fn counters_continue_after_endpoint_restart() {
-    let (receiver, registry) = (Receiver::default(), prometheus::Registry::new());
+    let (receiver, registry) = (MockReceiver::default(), prometheus::Registry::new());
     let metrics = remote_write::Metrics::register(&registry).unwrap();
     let target = Target::new(1, 10);
     for (scrape, delay, before) in [(0, 0, 0.0), (1, 0, 10.0), (2, 1, 20.0), (3, 60, 0.0)] {
@@ -321,7 +321,7 @@ async fn counters_continue_after_endpoint_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn shutdown_stops_at_deadline_and_reports_lost_samples() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     let started = Instant::now();
     receiver.set_default_response(MockResponse::Status(503));
@@ -339,7 +339,7 @@ fn wall_clock() -> i64 {
 
 #[tokio::test(start_paused = true)]
 async fn samples_over_age_limit_are_dropped() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     let now = wall_clock();
     let (delivery, registry) =
@@ -358,7 +358,7 @@ async fn samples_over_age_limit_are_dropped() {
 
 #[tokio::test(start_paused = true)]
 async fn samples_that_expire_between_attempts_are_omitted() {
-    let receiver = Receiver::with_script([MockResponse::UnavailableAfter(Duration::from_millis(60))]);
+    let receiver = MockReceiver::with_script([MockResponse::UnavailableAfter(Duration::from_millis(60))]);
     let (delivery, registry) =
         start(config(|config| config.queue.sample_age_limit = Duration::from_millis(50)), &receiver);
     let target = Target::new(1, 10);
@@ -377,7 +377,7 @@ async fn samples_that_expire_between_attempts_are_omitted() {
 
 #[tokio::test(start_paused = true)]
 async fn write_relabeling_and_external_labels_are_applied() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, registry) = start(
         config(|config| {
             config.external_labels = [("cluster", "eu")].into_iter().collect();
@@ -402,7 +402,7 @@ async fn write_relabeling_and_external_labels_are_applied() {
 
 #[tokio::test(start_paused = true)]
 async fn fully_dropped_batch_completes_without_request() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, _) = start(config(|config| config.relabel = Some(Arc::new(|_| false))), &receiver);
     delivery.consumer().consume(Target::new(1, 10).batch(0));
     assert_eq!(delivery.shutdown(SECOND).await.lost, 0);
@@ -411,14 +411,14 @@ async fn fully_dropped_batch_completes_without_request() {
 
 #[tokio::test(start_paused = true)]
 async fn held_source_is_sent_and_acknowledged_after_release() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let held = Target::new(1, 5);
-    let free = Target::new(2, 5);
+    let unheld = Target::new(2, 5);
     let (delivery, registry) = start(config(|_| {}), &receiver);
     delivery.consumer().for_each_queue((), |queue| queue.pause(1));
     delivery.consumer().consume(held.batch(0));
-    delivery.consumer().consume(free.batch(0));
-    assert_eq!(receiver.wait_for_samples(5).await, free.samples(0));
+    delivery.consumer().consume(unheld.batch(0));
+    assert_eq!(receiver.wait_for_samples(5).await, unheld.samples(0));
     assert_eq!(metric(&registry, "collector_remote_write_held_samples", ""), 5.0);
     tokio::time::sleep(SECOND).await;
     assert!(
@@ -436,7 +436,7 @@ async fn held_source_is_sent_and_acknowledged_after_release() {
 
 #[tokio::test(start_paused = true)]
 async fn metrics_omit_credentials_and_are_removed_with_endpoint() {
-    let (delivery, registry) = start(config(|_| {}), &Receiver::default());
+    let (delivery, registry) = start(config(|_| {}), &MockReceiver::default());
     assert_eq!(
         metric(&registry, "prometheus_remote_storage_shards_max", "url=http://receiver:9009/api/v1/push"),
         50.0
@@ -449,7 +449,7 @@ async fn metrics_omit_credentials_and_are_removed_with_endpoint() {
 
 #[tokio::test(start_paused = true)]
 async fn batch_with_mismatched_columns_is_dropped() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     let (delivery, _) = start(config(|_| {}), &receiver);
     let mut broken = target.batch(0);
@@ -464,8 +464,9 @@ async fn batch_with_mismatched_columns_is_dropped() {
 async fn invalid_configuration_is_rejected_at_start() {
     let metrics = remote_write::Metrics::register(&prometheus::Registry::new()).unwrap();
     let invalid = config(|config| config.queue.min_shards = 100);
-    let error = Delivery::start(invalid, Receiver::default(), &metrics, &tokio::runtime::Handle::current())
-        .err()
-        .unwrap();
+    let error =
+        Delivery::start(invalid, MockReceiver::default(), &metrics, &tokio::runtime::Handle::current())
+            .err()
+            .unwrap();
     assert_eq!(error.to_string(), "min_shards (100) must not be greater than max_shards (50)");
 }

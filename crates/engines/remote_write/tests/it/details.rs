@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{MockResponse, NOW, Receiver, Target, config, message, metric, start};
+use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, message, metric, start};
 use model::{Batch, Counts, Details, Exemplar, Histogram};
 use prometheus::Registry;
 use remote_write::{Config, Content, DiskConfig, DrainResult};
@@ -34,12 +34,12 @@ fn batch(target: &Target, scrape: i64) -> Batch {
 }
 
 /// Returns the numbers of samples, histograms and exemplars that a receiver accepted.
-fn accepted_counts(receiver: &Receiver) -> [usize; 3] {
-    let request = receiver.received();
-    let series = request
+fn accepted_counts(receiver: &MockReceiver) -> [usize; 3] {
+    let requests = receiver.received();
+    let series = requests
         .iter()
-        .filter(|request| request.status == 200)
-        .flat_map(|request| message(&request.body).timeseries);
+        .filter(|requests| requests.status == 200)
+        .flat_map(|requests| message(&requests.body).timeseries);
     series.fold([0; 3], |[samples, histograms, exemplars], series| {
         [
             samples + series.samples.len(),
@@ -51,7 +51,7 @@ fn accepted_counts(receiver: &Receiver) -> [usize; 3] {
 
 #[tokio::test(start_paused = true)]
 async fn samples_histograms_and_exemplars_are_counted_separately() {
-    let receiver = Receiver::with_script([MockResponse::Status(503), MockResponse::Status(429)]);
+    let receiver = MockReceiver::with_script([MockResponse::Status(503), MockResponse::Status(429)]);
     let target = Target::new(1, 10);
     let mut config = config(enable_all_content);
     config.queue.retry_on_http_429 = false;
@@ -72,7 +72,7 @@ async fn samples_histograms_and_exemplars_are_counted_separately() {
 
 #[tokio::test(start_paused = true)]
 async fn disabled_content_is_neither_sent_nor_counted() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     let (delivery, registry) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(batch(&target, 0));
@@ -97,14 +97,14 @@ async fn details_on_disk_survive_restart() {
             });
         })
     };
-    let down = Receiver::default();
+    let down = MockReceiver::default();
     down.set_default_response(MockResponse::Status(503));
     let (delivery, _) = start(with_disk(), &down);
     for scrape in 0..3 {
         delivery.consumer().consume(batch(&target, scrape));
     }
     assert_eq!(delivery.shutdown(SECOND).await, DrainResult { lost: 0, on_disk: 30 });
-    let up = Receiver::default();
+    let up = MockReceiver::default();
     let (delivery, _) = start(with_disk(), &up);
     up.wait_for_samples(24).await;
     assert_eq!(accepted_counts(&up), [24, 6, 9]);
@@ -121,7 +121,7 @@ async fn details_on_disk_survive_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn details_count_against_memory_limit() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     receiver.set_default_response(MockResponse::Status(503));
     let small = config(|config| {
@@ -146,7 +146,7 @@ async fn details_count_against_memory_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn batch_with_mismatched_details_is_dropped() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     let (delivery, _) = start(config(enable_all_content), &receiver);
     let created: [Box<[(u32, i64)]>; 3] =

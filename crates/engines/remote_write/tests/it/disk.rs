@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::receiver::{MockResponse, NOW, Receiver, Target, metric, start, with_disk};
+use crate::receiver::{MockReceiver, MockResponse, NOW, Target, metric, start, with_disk};
 use model::Batch;
 use model::flow::{Capacity, Downstream as _};
 use prometheus::Registry;
@@ -19,7 +19,7 @@ const REPLAYED: &str = "collector_remote_write_replayed_samples_total";
 const PENDING: &str = "prometheus_remote_storage_samples_pending";
 
 /// Limits memory to about eight outgoing batches of 1,000 samples, plus seven times that for disk failures.
-fn little_memory(config: &mut Config) {
+fn limit_memory(config: &mut Config) {
     (config.queue.capacity, config.queue.max_shards) = (1000, 1);
     config.buffer.memory_bytes = 8 * 8 * 8400;
 }
@@ -32,14 +32,14 @@ fn segments(directory: &Path) -> Vec<PathBuf> {
     segments
 }
 
-fn down() -> Receiver {
-    let receiver = Receiver::default();
+fn unavailable_receiver() -> MockReceiver {
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::Status(503));
     receiver
 }
 
 /// Asserts that `receiver` got these scrapes of every series, in order.
-fn assert_scrapes(receiver: &Receiver, series: usize, scrapes: impl IntoIterator<Item = i64>) {
+fn assert_scrapes(receiver: &MockReceiver, series: usize, scrapes: impl IntoIterator<Item = i64>) {
     let expected: Vec<i64> = scrapes.into_iter().map(|scrape| NOW + scrape).collect();
     let by_series = receiver.by_series();
     assert_eq!(by_series.len(), series);
@@ -53,7 +53,7 @@ async fn consume(delivery: &Delivery, batch: Batch) {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_written_while_receiver_keeps_up() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 2000);
     let (delivery, registry) = start(with_disk(directory.path(), |_| {}), &receiver);
     for scrape in 0..20 {
@@ -70,7 +70,7 @@ async fn nothing_is_written_while_receiver_keeps_up() {
 #[tokio::test(start_paused = true)]
 async fn unacknowledged_data_is_written_after_half_a_second() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = down();
+    let receiver = unavailable_receiver();
     let target = Target::new(1, 2000);
     let (delivery, registry) = start(with_disk(directory.path(), |_| {}), &receiver);
     consume(&delivery, target.batch(0)).await;
@@ -93,7 +93,8 @@ async fn backlog_survives_restart_and_precedes_new_data() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 700);
     let other = Target::new(2, 300);
-    let (delivery, _) = start(with_disk(directory.path(), |config| config.queue.min_shards = 3), &down());
+    let (delivery, _) =
+        start(with_disk(directory.path(), |config| config.queue.min_shards = 3), &unavailable_receiver());
     for scrape in 0..10 {
         consume(&delivery, target.batch(scrape)).await;
         consume(&delivery, other.batch(scrape)).await;
@@ -101,7 +102,7 @@ async fn backlog_survives_restart_and_precedes_new_data() {
     }
     assert_eq!(delivery.shutdown(2 * SECOND).await, DrainResult { lost: 0, on_disk: 10_000 });
 
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, registry) =
         start(with_disk(directory.path(), |config| config.queue.min_shards = 2), &receiver);
     for scrape in 10..13 {
@@ -119,14 +120,14 @@ async fn backlog_survives_restart_and_precedes_new_data() {
 async fn crash_loses_at_most_the_last_half_second() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 100);
-    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &down());
+    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &unavailable_receiver());
     for scrape in 0..20 {
         consume(&delivery, target.batch(scrape)).await;
         sleep(Duration::from_millis(240)).await;
     }
     drop(delivery);
     tokio::task::yield_now().await; // lets the spool task exit
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &receiver);
     assert_eq!(delivery.shutdown(10 * SECOND).await.lost, 0);
     assert_scrapes(&receiver, 100, 0..18);
@@ -135,7 +136,7 @@ async fn crash_loses_at_most_the_last_half_second() {
 #[tokio::test(start_paused = true)]
 async fn acknowledged_data_is_not_resent_after_restart() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = down();
+    let receiver = unavailable_receiver();
     let target = Target::new(1, 1000);
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &receiver);
     for scrape in 0..6 {
@@ -159,7 +160,7 @@ async fn acknowledged_data_is_not_resent_after_restart() {
 #[tokio::test(start_paused = true)]
 async fn successor_does_not_resend_request_in_flight_at_shutdown() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 1000);
     receiver.set_default_response(MockResponse::Slow(SECOND));
     let endpoint = || {
@@ -181,9 +182,9 @@ async fn successor_does_not_resend_request_in_flight_at_shutdown() {
 #[tokio::test(start_paused = true)]
 async fn long_outage_spills_to_disk_and_loses_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = down();
+    let receiver = unavailable_receiver();
     let target = Target::new(1, 1000);
-    let (delivery, registry) = start(with_disk(directory.path(), little_memory), &receiver);
+    let (delivery, registry) = start(with_disk(directory.path(), limit_memory), &receiver);
     for scrape in 0..40 {
         consume(&delivery, target.batch(scrape)).await;
         sleep(SECOND).await;
@@ -211,7 +212,7 @@ async fn long_outage_spills_to_disk_and_loses_nothing() {
 
 fn small_disk(directory: &Path) -> Config {
     with_disk(directory, |config| {
-        little_memory(config);
+        limit_memory(config);
         if let Some(disk) = &mut config.buffer.disk {
             disk.max_bytes = Some(1 << 20);
         }
@@ -230,14 +231,14 @@ fn incompressible_batch(target: &Target, scrape: i64) -> Batch {
 async fn samples_that_do_not_fit_on_disk_at_shutdown_are_counted() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 1000);
-    let (delivery, _) = start(small_disk(directory.path()), &down());
+    let (delivery, _) = start(small_disk(directory.path()), &unavailable_receiver());
     for scrape in 0..300 {
         consume(&delivery, incompressible_batch(&target, scrape)).await;
         sleep(SECOND / 20).await;
     }
     let drained = delivery.shutdown(SECOND).await;
     assert!(drained.lost > 0, "the oldest samples were in memory and evicted from disk");
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (restarted, _) = start(small_disk(directory.path()), &receiver);
     assert_eq!(receiver.wait_for_samples(drained.on_disk as usize).await.len() as u64, drained.on_disk);
     assert_eq!(restarted.shutdown(SECOND).await, DrainResult::default());
@@ -246,7 +247,7 @@ async fn samples_that_do_not_fit_on_disk_at_shutdown_are_counted() {
 #[tokio::test(start_paused = true)]
 async fn size_limit_drops_and_counts_oldest_samples() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = down();
+    let receiver = unavailable_receiver();
     let target = Target::new(1, 1000);
     let (delivery, registry) = start(small_disk(directory.path()), &receiver);
     for scrape in 0..300 {
@@ -284,11 +285,11 @@ async fn size_limit_drops_and_counts_oldest_samples() {
 #[tokio::test(start_paused = true)]
 async fn disk_failure_is_reported_and_buffered_in_memory() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = down();
+    let receiver = unavailable_receiver();
     let target = Target::new(1, 1000);
-    let (delivery, registry) = start(with_disk(directory.path(), little_memory), &receiver);
-    let obstacle = directory.path().join("endpoint").join(format!("{:020}-{:020}.v1", 0, 0));
-    fs::create_dir(&obstacle).unwrap(); // blocks the first segment's path
+    let (delivery, registry) = start(with_disk(directory.path(), limit_memory), &receiver);
+    let blocking_dir = directory.path().join("endpoint").join(format!("{:020}-{:020}.v1", 0, 0));
+    fs::create_dir(&blocking_dir).unwrap(); // blocks the first segment's path
     for scrape in 0..20 {
         consume(&delivery, target.batch(scrape)).await;
         sleep(SECOND).await;
@@ -297,7 +298,7 @@ async fn disk_failure_is_reported_and_buffered_in_memory() {
     assert!(delivery.status().disk.is_some());
     assert_eq!(metric(&registry, PENDING, ""), 20_000.0, "all samples stay in memory");
 
-    fs::remove_dir(&obstacle).unwrap();
+    fs::remove_dir(&blocking_dir).unwrap();
     sleep(3 * SECOND).await;
     assert!(delivery.status().disk.is_none());
     assert!(metric(&registry, PENDING, "") <= 9000.0);
@@ -309,11 +310,11 @@ async fn disk_failure_is_reported_and_buffered_in_memory() {
 #[tokio::test(start_paused = true)]
 async fn drops_are_reported_until_capacity_is_available() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = down();
+    let receiver = unavailable_receiver();
     let target = Target::new(1, 1000);
-    let (delivery, registry) = start(with_disk(directory.path(), little_memory), &receiver);
-    let obstacle = directory.path().join("endpoint").join(format!("{:020}-{:020}.v1", 0, 0));
-    fs::create_dir(&obstacle).unwrap();
+    let (delivery, registry) = start(with_disk(directory.path(), limit_memory), &receiver);
+    let blocking_dir = directory.path().join("endpoint").join(format!("{:020}-{:020}.v1", 0, 0));
+    fs::create_dir(&blocking_dir).unwrap();
     for scrape in 0..100 {
         delivery.consumer().consume(target.batch(scrape));
         sleep(SECOND).await;
@@ -329,7 +330,7 @@ async fn drops_are_reported_until_capacity_is_available() {
         message.ends_with(&format!(": {rejected} so far")),
         "expected {rejected} dropped samples in: {message}"
     );
-    fs::remove_dir(&obstacle).unwrap();
+    fs::remove_dir(&blocking_dir).unwrap();
     sleep(3 * SECOND).await;
     assert!(delivery.status().dropping.is_none() && delivery.status().disk.is_none());
 }
@@ -337,9 +338,9 @@ async fn drops_are_reported_until_capacity_is_available() {
 #[tokio::test(start_paused = true)]
 async fn disk_error_clears_when_no_writes_are_pending() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = down();
+    let receiver = unavailable_receiver();
     let target = Target::new(1, 1000);
-    let (delivery, _) = start(with_disk(directory.path(), little_memory), &receiver);
+    let (delivery, _) = start(with_disk(directory.path(), limit_memory), &receiver);
     fs::create_dir(directory.path().join("endpoint").join(format!("{:020}-{:020}.v1", 0, 0))).unwrap();
     consume(&delivery, target.batch(0)).await;
     sleep(3 * SECOND).await;
@@ -359,7 +360,7 @@ async fn queue_directory_can_be_inspected_without_endpoint() {
         (delivery::rows_on_disk::<remote_write::QueuedBatch>(&dir).unwrap(), delivery::is_in_use(&dir)),
         (0, false)
     );
-    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &down());
+    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &unavailable_receiver());
     (0..7).for_each(|scrape| delivery.consumer().consume(target.batch(scrape)));
     sleep(SECOND).await;
     assert!(delivery::is_in_use(&dir));
@@ -373,9 +374,9 @@ async fn queue_directory_can_be_inspected_without_endpoint() {
 #[tokio::test(start_paused = true)]
 async fn data_is_delivered_from_memory_while_disk_fails() {
     let directory = tempfile::tempdir().unwrap();
-    let receiver = down();
+    let receiver = unavailable_receiver();
     let target = Target::new(1, 1000);
-    let (delivery, _) = start(with_disk(directory.path(), little_memory), &receiver);
+    let (delivery, _) = start(with_disk(directory.path(), limit_memory), &receiver);
     fs::create_dir(directory.path().join("endpoint").join(format!("{:020}-{:020}.v1", 0, 0))).unwrap();
     for scrape in 0..20 {
         consume(&delivery, target.batch(scrape)).await;
@@ -390,7 +391,7 @@ async fn data_is_delivered_from_memory_while_disk_fails() {
 async fn corruption_loses_and_counts_only_the_damaged_record() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 100);
-    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &down());
+    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &unavailable_receiver());
     for scrape in 0..10 {
         consume(&delivery, target.batch(scrape)).await;
     }
@@ -401,7 +402,7 @@ async fn corruption_loses_and_counts_only_the_damaged_record() {
     bytes[middle] ^= 0x20;
     fs::write(path, bytes).unwrap();
 
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, registry) = start(with_disk(directory.path(), |_| {}), &receiver);
     receiver.wait_for_samples(900).await;
     sleep(5 * SECOND).await;
@@ -418,13 +419,13 @@ async fn corruption_loses_and_counts_only_the_damaged_record() {
 async fn row_timestamps_and_staleness_markers_survive_disk() {
     let directory = tempfile::tempdir().unwrap();
     let target = Target::new(1, 3);
-    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &down());
+    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &unavailable_receiver());
     let mut batch = target.batch(0);
     batch.values = vec![1.5, model::stale::STALE_NAN, f64::INFINITY].into();
     batch.timestamps = Some(vec![NOW - 7, NOW - 8, -9].into());
     consume(&delivery, batch).await;
     assert_eq!(delivery.shutdown(SECOND).await.on_disk, 3);
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &receiver);
     assert_eq!(delivery.shutdown(10 * SECOND).await, DrainResult::default());
     let samples: Vec<(i64, u64)> =
@@ -442,10 +443,11 @@ async fn row_timestamps_and_staleness_markers_survive_disk() {
 #[tokio::test]
 async fn unusable_directory_error_includes_remedy() {
     let directory = tempfile::tempdir().unwrap();
-    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &Receiver::default());
+    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &MockReceiver::default());
     let metrics = Metrics::register(&Registry::new()).unwrap();
-    let restarted =
-        |config| Delivery::start(config, Receiver::default(), &metrics, &Handle::current()).err().unwrap();
+    let restarted = |config| {
+        Delivery::start(config, MockReceiver::default(), &metrics, &Handle::current()).err().unwrap()
+    };
     let error = restarted(with_disk(directory.path(), |_| {}));
     assert!(matches!(error, StartError::Disk { .. }));
     assert!(

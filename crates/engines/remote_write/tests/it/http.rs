@@ -21,12 +21,12 @@ use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 
 /// A client without authentication.
-struct Http {
+struct HttpClient {
     client: Client<HttpConnector, Full<Bytes>>,
     url: String,
 }
 
-impl Post for Http {
+impl Post for HttpClient {
     async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Response, PostError> {
         let error = |error: &dyn std::error::Error| PostError(error.to_string().into());
         let mut request = Request::new(Full::new(body));
@@ -59,7 +59,7 @@ async fn respond(
     request: Request<Incoming>,
     received: ReceivedRequests,
 ) -> Result<http::Response<Full<Bytes>>, Infallible> {
-    let (head, body) = request.into_parts();
+    let (parts, body) = request.into_parts();
     let body = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
     let mut received = received.lock();
     let (status, text) = match received.len() + 1 {
@@ -67,7 +67,7 @@ async fn respond(
         n if n % 5 == 0 => (StatusCode::BAD_REQUEST, "err-mimir-sample-out-of-order"),
         _ => (StatusCode::NO_CONTENT, ""),
     };
-    received.push((status, head.headers, body));
+    received.push((status, parts.headers, body));
     let mut response = http::Response::new(Full::from(text));
     *response.status_mut() = status;
     Ok(response)
@@ -93,7 +93,7 @@ async fn serve(received: ReceivedRequests) -> SocketAddr {
 async fn only_rejected_requests_are_lost_over_real_connection() {
     let received = ReceivedRequests::default();
     let address = serve(received.clone()).await;
-    let post = Http {
+    let post = HttpClient {
         client: Client::builder(TokioExecutor::new()).build_http(),
         url: format!("http://{address}/api/v1/push"),
     };
@@ -132,7 +132,7 @@ async fn only_rejected_requests_are_lost_over_real_connection() {
 #[tokio::test]
 async fn unreachable_receiver_is_retried_until_deadline() {
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port(); // closed again at once
-    let post = Http {
+    let post = HttpClient {
         client: Client::builder(TokioExecutor::new()).build_http(),
         url: format!("http://127.0.0.1:{port}/"),
     };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{MockResponse, NOW, Receiver, config, metric, start};
+use crate::receiver::{MockReceiver, MockResponse, NOW, config, metric, start};
 use model::{Batch, Layout, LayoutBuilder, Metadata, MetricType};
 use prometheus::Registry;
 use remote_write::{Compression, Config, Message, MetadataConfig};
@@ -41,7 +41,7 @@ fn batch(layout: &Arc<Layout>, scrape: i64) -> Batch {
 }
 
 /// Returns the arrival time and the families of each metadata request.
-fn metadata(receiver: &Receiver) -> Vec<(Instant, Vec<String>)> {
+fn metadata(receiver: &MockReceiver) -> Vec<(Instant, Vec<String>)> {
     let request = receiver.received();
     let all = request
         .iter()
@@ -61,7 +61,7 @@ fn metadata_counters(registry: &Registry) -> [f64; 3] {
 
 #[tokio::test(start_paused = true)]
 async fn metadata_is_sent_every_minute_while_series_exist() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let started = Instant::now();
     let (delivery, registry) = start(with_metadata(|_| {}), &receiver);
     let layout = layout(3);
@@ -88,7 +88,7 @@ async fn metadata_is_sent_every_minute_while_series_exist() {
 
 #[tokio::test(start_paused = true)]
 async fn many_families_are_split_into_sequential_requests() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, _) =
         start(with_metadata(|config| config.metadata.as_mut().unwrap().max_per_send = 400), &receiver);
     let layout = layout(1000);
@@ -102,7 +102,7 @@ async fn many_families_are_split_into_sequential_requests() {
 
 #[tokio::test(start_paused = true)]
 async fn metadata_is_retried_until_accepted_or_rejected() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, registry) = start(with_metadata(|_| {}), &receiver);
     let layout = layout(2);
     delivery.consumer().consume(batch(&layout, 0));
@@ -115,13 +115,13 @@ async fn metadata_is_retried_until_accepted_or_rejected() {
         MockResponse::Status(200),
     ]);
     sleep(3 * MINUTE).await;
-    let request = &receiver.received()[1..];
-    assert!(request[..3].iter().all(|query| query.body == request[0].body));
+    let requests = &receiver.received()[1..];
+    assert!(requests[..3].iter().all(|attempt| attempt.body == requests[0].body));
     assert_eq!(
-        request[..3].iter().map(|query| query.header("retry-attempt")).collect::<Vec<_>>(),
+        requests[..3].iter().map(|attempt| attempt.header("retry-attempt")).collect::<Vec<_>>(),
         ["", "1", "2"]
     );
-    assert!(request[2].at - request[1].at >= Duration::from_secs(7));
+    assert!(requests[2].at - requests[1].at >= Duration::from_secs(7));
     assert_eq!(
         metadata_counters(&registry),
         [2.0, 4.0, 2.0],
@@ -132,7 +132,7 @@ async fn metadata_is_retried_until_accepted_or_rejected() {
 
 #[tokio::test(start_paused = true)]
 async fn v2_sends_no_metadata_requests_until_fallback_to_v1() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::AllWritten);
     let v2 = || with_metadata(|config| config.encoding.message = Message::V2);
     let (delivery, _) = start(v2(), &receiver);
@@ -140,17 +140,17 @@ async fn v2_sends_no_metadata_requests_until_fallback_to_v1() {
     delivery.consumer().consume(batch(&layout, 0));
     sleep(2 * MINUTE).await;
     assert!(metadata(&receiver).is_empty() && receiver.received().len() == 1);
-    let old = Receiver::default();
-    old.set_default_response(MockResponse::OnlyV1);
-    let (delivery, _) = start(v2(), &old);
+    let v1_receiver = MockReceiver::default();
+    v1_receiver.set_default_response(MockResponse::OnlyV1);
+    let (delivery, _) = start(v2(), &v1_receiver);
     delivery.consumer().consume(batch(&layout, 0));
     sleep(MINUTE + MINUTE / 2).await;
-    assert_eq!(metadata(&old).len(), 1);
+    assert_eq!(metadata(&v1_receiver).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn metadata_uses_the_same_compression_as_samples() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, _) =
         start(with_metadata(|config| config.encoding.compression = Compression::Zstd), &receiver);
     let layout = layout(2);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::receiver::{MockResponse, NOW, ReceivedRequest, Receiver, Target, config, metric, start};
+use crate::receiver::{MockReceiver, MockResponse, NOW, ReceivedRequest, Target, config, metric, start};
 use model::{Details, Exemplar};
 use prometheus::Registry;
 use remote_write::{Compression, Config, Content, Delivery, Encoding, Message};
@@ -33,7 +33,7 @@ fn encodings(requests: &[ReceivedRequest]) -> Vec<&'static str> {
 }
 
 /// Sends scrapes, one after the other.
-async fn send(delivery: &Delivery, receiver: &Receiver, target: &Target, scrapes: std::ops::Range<i64>) {
+async fn send(delivery: &Delivery, receiver: &MockReceiver, target: &Target, scrapes: std::ops::Range<i64>) {
     for scrape in scrapes {
         let before = receiver.samples().len();
         delivery.consumer().consume(target.batch(scrape));
@@ -50,7 +50,7 @@ fn metrics_by_kind(registry: &Registry, suffix: &str) -> [f64; 3] {
 
 #[tokio::test(start_paused = true)]
 async fn v2_receiver_gets_v2_with_its_headers() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 100);
     receiver.set_default_response(MockResponse::AllWritten);
     let (delivery, registry) = start(v2(), &receiver);
@@ -73,18 +73,18 @@ async fn v2_receiver_gets_v2_with_its_headers() {
 
 #[tokio::test(start_paused = true)]
 async fn status_415_falls_back_to_v1_without_loss() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 100);
     receiver.set_default_response(MockResponse::OnlyV1);
     let (delivery, registry) = start(v2(), &receiver);
     send(&delivery, &receiver, &target, 0..20).await;
     assert_eq!(receiver.samples(), (0..20).flat_map(|scrape| target.samples(scrape)).collect::<Vec<_>>());
-    let request = receiver.received();
-    assert_eq!(encodings(&request)[..3], ["2.0", "1.0", "1.0"]);
-    assert!(encodings(&request)[1..].iter().all(|encoding| *encoding == "1.0"), "the fallback persists");
-    assert_eq!(request[1].header("x-prometheus-remote-write-version"), "0.1.0");
-    assert_eq!(request[0].at, request[1].at, "the fallback is immediate");
-    assert_eq!(request[1].header("retry-attempt"), "", "the fallback is a new request");
+    let requests = receiver.received();
+    assert_eq!(encodings(&requests)[..3], ["2.0", "1.0", "1.0"]);
+    assert!(encodings(&requests)[1..].iter().all(|encoding| *encoding == "1.0"), "the fallback persists");
+    assert_eq!(requests[1].header("x-prometheus-remote-write-version"), "0.1.0");
+    assert_eq!(requests[0].at, requests[1].at, "the fallback is immediate");
+    assert_eq!(requests[1].header("retry-attempt"), "", "the fallback is a new request");
     assert_eq!((metric(&registry, FALLBACKS, ""), metric(&registry, VERSION, "")), (1.0, 1.0));
     assert_eq!(metrics_by_kind(&registry, "retried_total")[0], 100.0);
     assert_eq!(metrics_by_kind(&registry, "failed_total"), [0.0; 3]);
@@ -92,7 +92,7 @@ async fn status_415_falls_back_to_v1_without_loss() {
 
 #[tokio::test(start_paused = true)]
 async fn status_400_for_v2_falls_back_to_v1() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 100);
     receiver.set_default_response(MockResponse::RejectV2AsMalformed);
     let (delivery, registry) = start(v2(), &receiver);
@@ -103,7 +103,7 @@ async fn status_400_for_v2_falls_back_to_v1() {
 
 #[tokio::test(start_paused = true)]
 async fn written_headers_are_ignored_with_v1() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 100);
     receiver.set_default_response(MockResponse::Written(200, [0, 0, 0]));
     let (delivery, registry) = start(config(|_| {}), &receiver);
@@ -114,7 +114,7 @@ async fn written_headers_are_ignored_with_v1() {
 
 #[tokio::test(start_paused = true)]
 async fn success_without_written_headers_falls_back_to_v1() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 100);
     receiver.set_default_response(MockResponse::Status(204)); // as if 2.0 were decoded as empty 1.0
     let (delivery, _) = start(v2(), &receiver);
@@ -127,7 +127,7 @@ async fn success_without_written_headers_falls_back_to_v1() {
 
 #[tokio::test(start_paused = true)]
 async fn upgraded_receiver_gets_v2_after_an_hour() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 100);
     receiver.set_default_response(MockResponse::OnlyV1);
     let (delivery, registry) = start(v2(), &receiver);
@@ -157,7 +157,7 @@ async fn unwritten_samples_are_counted_as_failed_and_not_retried() {
         (200, [9, 0, 0], [1.0, 0.0, 2.0]),
         (400, [0, 0, 0], [10.0, 0.0, 2.0]),
     ] {
-        let receiver = Receiver::with_script([MockResponse::Written(status, written)]);
+        let receiver = MockReceiver::with_script([MockResponse::Written(status, written)]);
         let target = Target::new(1, 10);
         let (delivery, registry) = start(Config { content, ..v2() }, &receiver);
         let exemplar = |value| Exemplar { labels: model::Labels::empty(), value, timestamp: Some(NOW) };
@@ -179,7 +179,7 @@ async fn unwritten_samples_are_counted_as_failed_and_not_retried() {
 
 #[tokio::test(start_paused = true)]
 async fn v2_request_is_retried_unchanged() {
-    let receiver = Receiver::with_script([
+    let receiver = MockReceiver::with_script([
         MockResponse::Status(503),
         MockResponse::ConnectionReset,
         MockResponse::Status(429),
@@ -188,11 +188,11 @@ async fn v2_request_is_retried_unchanged() {
     receiver.set_default_response(MockResponse::AllWritten);
     let (delivery, _) = start(v2(), &receiver);
     send(&delivery, &receiver, &target, 0..1).await;
-    let request = receiver.received();
-    assert_eq!(encodings(&request), ["2.0"; 4]);
-    assert!(request.iter().all(|query| query.body == request[0].body));
+    let requests = receiver.received();
+    assert_eq!(encodings(&requests), ["2.0"; 4]);
+    assert!(requests.iter().all(|attempt| attempt.body == requests[0].body));
     assert_eq!(
-        request.iter().map(|query| query.header("retry-attempt")).collect::<Vec<_>>(),
+        requests.iter().map(|attempt| attempt.header("retry-attempt")).collect::<Vec<_>>(),
         ["", "1", "2", "3"]
     );
 }
@@ -202,7 +202,7 @@ async fn zstd_is_smaller_and_uses_victoriametrics_header() {
     let target = Target::new(1, 500);
     let mut bytes = Vec::new();
     for compression in [Compression::Snappy, Compression::Zstd] {
-        let receiver = Receiver::default();
+        let receiver = MockReceiver::default();
         let (delivery, _) = start(config(with_encoding(Message::V1, compression)), &receiver);
         send(&delivery, &receiver, &target, 0..3).await;
         assert_eq!(receiver.samples(), (0..3).flat_map(|scrape| target.samples(scrape)).collect::<Vec<_>>());
@@ -220,7 +220,7 @@ async fn zstd_is_smaller_and_uses_victoriametrics_header() {
 #[tokio::test(start_paused = true)]
 async fn receiver_without_zstd_gets_snappy() {
     for rejection in [MockResponse::Status(415), MockResponse::Status(400)] {
-        let receiver = Receiver::with_script([rejection]);
+        let receiver = MockReceiver::with_script([rejection]);
         let target = Target::new(1, 100);
         let (delivery, registry) = start(config(with_encoding(Message::V1, Compression::Zstd)), &receiver);
         send(&delivery, &receiver, &target, 0..3).await;
@@ -232,7 +232,7 @@ async fn receiver_without_zstd_gets_snappy() {
 
 #[tokio::test(start_paused = true)]
 async fn status_400_is_a_rejection_once_zstd_is_confirmed() {
-    let receiver = Receiver::with_script([
+    let receiver = MockReceiver::with_script([
         MockResponse::Status(200),
         MockResponse::Status(400),
         MockResponse::Status(200),
@@ -252,7 +252,7 @@ async fn status_400_is_a_rejection_once_zstd_is_confirmed() {
 #[tokio::test(start_paused = true)]
 async fn single_400_does_not_trigger_fallback_from_v2() {
     for text in ["<html>Bad Request</html>", "bad request", ""] {
-        let receiver = Receiver::with_script([MockResponse::AllWritten, MockResponse::Text(400, text)]);
+        let receiver = MockReceiver::with_script([MockResponse::AllWritten, MockResponse::Text(400, text)]);
         receiver.set_default_response(MockResponse::AllWritten);
         let (delivery, registry) = start(v2(), &receiver);
         send(&delivery, &receiver, &Target::new(1, 100), 0..3).await;
@@ -263,7 +263,7 @@ async fn single_400_does_not_trigger_fallback_from_v2() {
 
 #[tokio::test(start_paused = true)]
 async fn downgraded_receiver_gets_v1() {
-    let receiver = Receiver::with_script([MockResponse::AllWritten]);
+    let receiver = MockReceiver::with_script([MockResponse::AllWritten]);
     receiver.set_default_response(MockResponse::RejectV2AsMalformed);
     let (delivery, _) = start(v2(), &receiver);
     send(&delivery, &receiver, &Target::new(1, 100), 0..3).await;
@@ -279,7 +279,7 @@ async fn v2_zstd_falls_back_only_in_the_unsupported_part() {
         (MockResponse::Status(200), &["2.0 zstd", "1.0 zstd", "1.0 zstd"]), // 2.0 decodes as empty
         (MockResponse::OnlyV1, &["2.0 zstd", "2.0", "1.0 zstd", "1.0 zstd"]),
     ] {
-        let receiver = Receiver::default();
+        let receiver = MockReceiver::default();
         let target = Target::new(1, 100);
         receiver.set_default_response(response.clone());
         let (delivery, _) = start(v2_zstd(), &receiver);
@@ -294,13 +294,13 @@ async fn v2_zstd_falls_back_only_in_the_unsupported_part() {
 
 #[tokio::test(start_paused = true)]
 async fn series_order_is_kept_when_many_shards_fall_back() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::OnlyV1);
-    let many = |config: &mut Config| {
+    let use_many_shards = |config: &mut Config| {
         (config.queue.min_shards, config.queue.max_samples_per_send) = (8, 50);
         config.encoding.message = Message::V2;
     };
-    let (delivery, registry) = start(config(many), &receiver);
+    let (delivery, registry) = start(config(use_many_shards), &receiver);
     let targets: Vec<Target> = (0..20).map(|source| Target::new(source * 7919, 30)).collect();
     for scrape in 0..20 {
         for target in &targets {

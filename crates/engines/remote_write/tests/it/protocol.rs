@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{MockResponse, NOW, Receiver, config, metric, start};
+use crate::receiver::{MockReceiver, MockResponse, NOW, config, metric, start};
 use model::{Batch, LayoutBuilder, stale};
 use remote_write::{Config, Message, Relabel};
 
-const BOTH: [Message; 2] = [Message::V1, Message::V2];
+const MESSAGE_VERSIONS: [Message; 2] = [Message::V1, Message::V2];
 
 fn config_for(message: Message, change: impl FnOnce(&mut Config)) -> Config {
     config(|config| {
@@ -22,7 +22,7 @@ type Labels = Vec<(String, String)>;
 type Samples = Vec<(i64, u64)>;
 
 /// Every series that a receiver got, with its samples.
-fn series(receiver: &Receiver) -> Vec<(Labels, Samples)> {
+fn series(receiver: &MockReceiver) -> Vec<(Labels, Samples)> {
     let messages = receiver.received().into_iter().flat_map(|request| request.message().timeseries);
     messages
         .map(|series| {
@@ -34,8 +34,8 @@ fn series(receiver: &Receiver) -> Vec<(Labels, Samples)> {
 
 #[tokio::test(start_paused = true)]
 async fn labels_are_sorted_unique_and_non_empty() {
-    for message in BOTH {
-        let receiver = Receiver::default();
+    for message in MESSAGE_VERSIONS {
+        let receiver = MockReceiver::default();
         receiver.set_default_response(MockResponse::AllWritten);
         let relabel: Relabel = Arc::new(|labels| {
             labels.set("aaa", "first").set("zzz", "last").set("job", "").set("region", "renamed");
@@ -82,8 +82,8 @@ async fn labels_are_sorted_unique_and_non_empty() {
 
 #[tokio::test(start_paused = true)]
 async fn staleness_markers_keep_their_bits() {
-    for message in BOTH {
-        let receiver = Receiver::default();
+    for message in MESSAGE_VERSIONS {
+        let receiver = MockReceiver::default();
         receiver.set_default_response(MockResponse::AllWritten);
         let (delivery, _) = start(config_for(message, |_| {}), &receiver);
         let mut builder = LayoutBuilder::default();
@@ -110,8 +110,8 @@ async fn staleness_markers_keep_their_bits() {
 
 #[tokio::test(start_paused = true)]
 async fn requests_respect_max_samples_per_send() {
-    for message in BOTH {
-        let receiver = Receiver::default();
+    for message in MESSAGE_VERSIONS {
+        let receiver = MockReceiver::default();
         receiver.set_default_response(MockResponse::AllWritten);
         let (delivery, _) =
             start(config_for(message, |config| config.queue.max_samples_per_send = 300), &receiver);
@@ -137,7 +137,7 @@ async fn flaky_receiver_gets_every_sample_once() {
         MockResponse::Status(502),
         MockResponse::RetryAfter(504, "soon"),
     ];
-    let receiver = Receiver::with_script(responses.iter().cycle().take(70).cloned());
+    let receiver = MockReceiver::with_script(responses.iter().cycle().take(70).cloned());
     let (delivery, registry) = start(config(|config| config.queue.min_shards = 3), &receiver);
     let targets: Vec<crate::receiver::Target> =
         (0..7).map(|source| crate::receiver::Target::new(source * 31, 40)).collect();
@@ -155,7 +155,7 @@ async fn flaky_receiver_gets_every_sample_once() {
 }
 
 /// The names in Prometheus' `storage/remote/queue_manager.go` and `write.go`, without their common prefix.
-const PROMETHEUS: [&str; 35] = [
+const PROMETHEUS_METRIC_NAMES: [&str; 35] = [
     "samples_total",
     "exemplars_total",
     "histograms_total",
@@ -195,12 +195,12 @@ const PROMETHEUS: [&str; 35] = [
 
 #[tokio::test(start_paused = true)]
 async fn metrics_use_prometheus_names_and_endpoint_labels() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, registry) = start(config(|_| {}), &receiver);
     let global =
         ["samples_in_total", "exemplars_in_total", "histograms_in_total", "highest_timestamp_in_seconds"];
     let families = registry.gather();
-    for name in PROMETHEUS {
+    for name in PROMETHEUS_METRIC_NAMES {
         let family =
             families.iter().find(|family| family.name() == format!("prometheus_remote_storage_{name}"));
         let family = family.unwrap_or_else(|| panic!("metric {name} is missing before the first request"));

@@ -9,7 +9,7 @@ use model::LayoutBuilder;
 use remote_write::{BacklogReceiver, Delivery, ShipError, Successors};
 use tokio::time::Instant;
 
-use crate::receiver::{MockResponse, NOW, Receiver, Target, config, decode, start, with_disk};
+use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, decode, start, with_disk};
 
 const SECOND: Duration = Duration::from_secs(1);
 const SOURCES: u64 = 30;
@@ -35,7 +35,7 @@ fn enqueue(delivery: &Delivery, label: &str) {
     }
 }
 
-async fn assert_separated(receiver: &Receiver) {
+async fn assert_separated(receiver: &MockReceiver) {
     receiver.wait_for_samples(SOURCES as usize * SCRAPES as usize).await;
     for request in receiver.received() {
         let samples = decode(&request.body);
@@ -46,8 +46,8 @@ async fn assert_separated(receiver: &Receiver) {
     assert!(receiver.by_series().values().all(|timestamps| *timestamps == expected));
 }
 
-fn unavailable() -> Receiver {
-    let receiver = Receiver::default();
+fn unavailable() -> MockReceiver {
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::Status(503));
     receiver
 }
@@ -55,7 +55,7 @@ fn unavailable() -> Receiver {
 #[tokio::test(start_paused = true)]
 async fn interleaved_replicas_get_one_request_each() {
     for label in ["__replica__", "copy"] {
-        let receiver = Receiver::default();
+        let receiver = MockReceiver::default();
         let (delivery, _) = start(config(|_| {}), &receiver);
         enqueue(&delivery, label);
         assert_separated(&receiver).await;
@@ -69,7 +69,7 @@ async fn replicas_stay_separate_after_a_restart() {
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &unavailable());
     enqueue(&delivery, "copy");
     delivery.shutdown(SECOND).await;
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let _restarted = start(with_disk(directory.path(), |_| {}), &receiver);
     assert_separated(&receiver).await;
 }
@@ -93,7 +93,7 @@ async fn replicas_stay_separate_in_adopted_backlog() {
     let (leaving, _) = start(with_disk(directory.path(), |_| {}), &unavailable());
     enqueue(&leaving, "copy");
     let backlog = leaving.shutdown_for_handover(SECOND).await;
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (staying, _) = start(config(|_| {}), &receiver);
     backlog.ship(&Successor(staying.backlog_receiver()), Instant::now() + 10 * SECOND).await;
     assert_separated(&receiver).await;
@@ -101,7 +101,7 @@ async fn replicas_stay_separate_in_adopted_backlog() {
 
 #[tokio::test(start_paused = true)]
 async fn batch_does_not_overtake_skipped_batch_of_its_source() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let (delivery, _) = start(config(|_| {}), &receiver);
     for (scrape, replica) in (0..).zip(["r0", "r1", "r0"]) {
         delivery.consumer().consume(target(1, "copy", Some(replica)).batch(scrape));

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::receiver::{MockResponse, NOW, Receiver, Target, config, metric, start};
+use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, metric, start};
 use model::{Batch, Layout, LayoutBuilder};
 use remote_write::{DiskConfig, DrainResult};
 use tokio::time::{Instant, sleep};
@@ -20,7 +20,7 @@ async fn non_final_responses_keep_samples_until_accepted() {
     for response in
         responses.into_iter().chain([MockResponse::Text(200, page), MockResponse::Text(400, page)])
     {
-        let receiver = Receiver::default();
+        let receiver = MockReceiver::default();
         let target = Target::new(1, 100);
         let directory = tempfile::tempdir().unwrap();
         receiver.set_default_response(response.clone());
@@ -68,7 +68,7 @@ fn layout(bytes: &[usize]) -> Arc<Layout> {
 #[tokio::test(start_paused = true)]
 async fn too_large_request_is_split_and_later_requests_are_smaller() {
     for limit in [1_000_000, 30_000] {
-        let receiver = Receiver::default();
+        let receiver = MockReceiver::default();
         receiver.set_default_response(MockResponse::SizeLimit(limit));
         let (delivery, registry) = start(config(|_| {}), &receiver);
         let layout = layout(&[900; 1900]);
@@ -101,7 +101,7 @@ async fn too_large_request_is_split_and_later_requests_are_smaller() {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_oversized_series_is_dropped() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::SizeLimit(50_000));
     let (delivery, registry) = start(config(|_| {}), &receiver);
     let layout = layout(&[100, 100, 60_000, 100, 100]);
@@ -116,7 +116,7 @@ async fn only_the_oversized_series_is_dropped() {
 
 #[tokio::test(start_paused = true)]
 async fn small_request_is_retried_after_413() {
-    let receiver = Receiver::with_script([
+    let receiver = MockReceiver::with_script([
         MockResponse::Status(413),
         MockResponse::Status(413),
         MockResponse::Status(413),
@@ -131,7 +131,7 @@ async fn small_request_is_retried_after_413() {
 
 #[tokio::test(start_paused = true)]
 async fn rejection_stays_in_status_until_next_success() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     receiver.set_default_response(MockResponse::Text(400, "user=1: out of order sample"));
     let (delivery, _) = start(config(|_| {}), &receiver);
@@ -149,7 +149,7 @@ async fn rejection_stays_in_status_until_next_success() {
 
 #[tokio::test(start_paused = true)]
 async fn shutdown_is_immediate_when_receiver_is_down() {
-    let receiver = Receiver::default();
+    let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
     let directory = tempfile::tempdir().unwrap();
     receiver.set_default_response(MockResponse::Status(503));

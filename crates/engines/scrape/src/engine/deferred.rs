@@ -11,14 +11,14 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::engine::Shared;
-use crate::engine::work::consume;
+use crate::engine::task::forward_batches;
 use crate::slots::NetworkState;
 
 /// The maximum number of failures held per key. Beyond that, the oldest one is forwarded.
 const MAX_FAILURES: usize = 256;
 
 /// A scrape that got no response.
-pub(super) struct Failure {
+pub(super) struct DeferredFailure {
     pub(super) start: Instant,
     pub(super) end: Instant,
     /// Its staleness markers and its report.
@@ -28,7 +28,7 @@ pub(super) struct Failure {
 /// The held failures by key, oldest first. They are forwarded under the lock, so that a later scrape cannot
 /// overtake them.
 #[derive(Default)]
-pub(super) struct DeferredFailures(Mutex<HashMap<u64, VecDeque<Failure>>>);
+pub(super) struct DeferredFailures(Mutex<HashMap<u64, VecDeque<DeferredFailure>>>);
 
 impl DeferredFailures {
     pub(super) fn is_empty(&self) -> bool {
@@ -36,7 +36,7 @@ impl DeferredFailures {
     }
 
     /// Adds a failure, or forwards it at once if the network is known to work.
-    pub(super) fn push(&self, shared: &Shared, key: u64, failure: Failure) {
+    pub(super) fn push(&self, shared: &Shared, key: u64, failure: DeferredFailure) {
         let mut keys = self.0.lock();
         let failures = keys.entry(key).or_default();
         failures.push_back(failure);
@@ -75,17 +75,17 @@ impl DeferredFailures {
 }
 
 /// Forwards or drops failures from the front. With `is_final`, none is left.
-fn resolve(shared: &Shared, failures: &mut VecDeque<Failure>, is_final: bool) {
+fn resolve(shared: &Shared, failures: &mut VecDeque<DeferredFailure>, is_final: bool) {
     while let Some(failure) = failures.pop_front() {
         let may_wait = !is_final && failures.len() < MAX_FAILURES;
-        match shared.deps.slots.network(failure.start, failure.end) {
+        match shared.deps.slots.network_state(failure.start, failure.end) {
             NetworkState::Unconfirmed | NetworkState::Isolated if may_wait => {
                 return failures.push_front(failure);
             }
             NetworkState::Isolated if is_final => shared.deps.metrics.failures_discarded.inc(),
             NetworkState::Restored => shared.deps.metrics.failures_discarded.inc(),
             NetworkState::Working | NetworkState::Unconfirmed | NetworkState::Isolated => {
-                consume(shared, failure.batches);
+                forward_batches(shared, failure.batches);
             }
         }
     }

@@ -10,15 +10,15 @@ use model::flow::Downstream as _;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
-use crate::engine::entry::{Entry, PendingStale, ScrapeState, apply_handovers};
+use crate::engine::entry::{PendingStale, ScheduleEntry, ScrapeState, apply_handovers};
 use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
 use crate::engine::job::Job;
 use crate::engine::leaving::LeavingTargets;
 use crate::engine::owned::OwnedTargets;
-use crate::engine::release::{Release, Releases};
+use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
 use crate::engine::set::targets_of_key;
-use crate::engine::work::{ScrapeTask, consume};
+use crate::engine::task::{ScrapeTask, forward_batches};
 use crate::engine::{Ownership, Shared, StopReason};
 use crate::handover::Handover;
 use crate::target::Target;
@@ -41,7 +41,7 @@ const MAX_LEAVING_MS: i64 = 60_000;
 const MAX_AHEAD_MS: i64 = 60_000;
 
 /// How often the driver tries to resolve deferred failures.
-const REVIEW_INTERVAL: Duration = Duration::from_millis(200);
+const RESOLVE_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct Driver {
     shared: Arc<Shared>,
@@ -49,13 +49,13 @@ pub(super) struct Driver {
     /// The target set, sorted by key. It excludes leaving targets.
     targets: Arc<[Arc<Target>]>,
     /// The entries by target ID.
-    entries: HashMap<u64, Entry>,
+    entries: HashMap<u64, ScheduleEntry>,
     /// The keys that this node owns, even those without targets in the set, each with its first unscraped
     /// slot.
-    held_keys: HashMap<u64, u64>,
+    owned_keys: HashMap<u64, u64>,
     owned: OwnedTargets,
     leaving: LeavingTargets,
-    releases: Releases,
+    releases: PendingReleases,
     schedule: Schedule,
     running: JoinSet<Box<ScrapeState>>,
     /// The IDs and keys of the targets that are being scraped.
@@ -68,7 +68,7 @@ pub(super) struct Driver {
     latest_ms: Cell<i64>,
     /// Whether the clock has gone back since the targets were last rescheduled.
     has_jumped_back: Cell<bool>,
-    next_review: Instant,
+    next_resolve: Instant,
 }
 
 impl Driver {
@@ -78,10 +78,10 @@ impl Driver {
             job,
             targets: Arc::default(),
             entries: HashMap::new(),
-            held_keys: HashMap::new(),
+            owned_keys: HashMap::new(),
             owned: OwnedTargets::default(),
             leaving: LeavingTargets::default(),
-            releases: Releases::default(),
+            releases: PendingReleases::default(),
             schedule: Schedule::default(),
             running: JoinSet::new(),
             tasks: HashMap::new(),
@@ -90,7 +90,7 @@ impl Driver {
             stopping: None,
             latest_ms: Cell::new(i64::MIN),
             has_jumped_back: Cell::new(false),
-            next_review: Instant::now(),
+            next_resolve: Instant::now(),
         }
     }
 
@@ -100,14 +100,14 @@ impl Driver {
         while self.stopping.is_none() || !self.running.is_empty() {
             let wakeup = self.next_wakeup();
             tokio::select! {
-                () = shared.inbox.notified() => self.take_commands(),
+                () = shared.inbox.notified() => self.process_commands(),
                 Some(result) = self.running.join_next_with_id(), if !self.running.is_empty() => {
                                     self.on_scrape_finished(result);
                                 }
                 () = tokio::time::sleep_until(wakeup) => {}
             }
-            self.review_deferred();
-            self.start_due();
+            self.resolve_deferred();
+            self.start_due_scrapes();
         }
         self.finish();
     }
@@ -122,44 +122,55 @@ impl Driver {
 
     /// Reschedules everything after the clock has jumped back.
     fn rewind(&mut self, now: i64) {
-        self.held_keys.values_mut().for_each(|first_slot| *first_slot = 0);
+        self.owned_keys.values_mut().for_each(|first_slot| *first_slot = 0);
         self.schedule.clear();
         for id in self.entries.keys().copied().collect::<Vec<_>>() {
             let Some(entry) = self.entries.get_mut(&id) else { continue };
             (entry.last_started_slot, entry.delayed_slot) = (None, None);
-            if let Some(leave) = entry.leaving {
-                let due = leave.due.min(now + MAX_LEAVING_MS);
-                self.schedule_end(id, PendingStale { timestamp: leave.timestamp.min(now), due });
+            if let Some(pending_stale) = entry.leaving {
+                let due = pending_stale.due.min(now + MAX_LEAVING_MS);
+                self.schedule_stale_markers(
+                    id,
+                    PendingStale { timestamp: pending_stale.timestamp.min(now), due },
+                );
             } else if entry.owned {
                 self.start_scraping(id, None);
             }
         }
     }
 
-    fn review_deferred(&mut self) {
+    fn resolve_deferred(&mut self) {
         let now = Instant::now();
-        if now >= self.next_review {
-            self.next_review = now + REVIEW_INTERVAL;
+        if now >= self.next_resolve {
+            self.next_resolve = now + RESOLVE_INTERVAL;
             self.shared.deferred.resolve_pending(&self.shared);
         }
     }
 
     fn next_wakeup(&self) -> Instant {
-        let wait = self.schedule.next().map_or(MAX_SLEEP_MS, |due| (due - self.now()).clamp(0, MAX_SLEEP_MS));
+        let wait =
+            self.schedule.next_due().map_or(MAX_SLEEP_MS, |due| (due - self.now()).clamp(0, MAX_SLEEP_MS));
         let next_wakeup = Instant::now() + Duration::from_millis(wait.unsigned_abs());
-        if self.shared.deferred.is_empty() { next_wakeup } else { next_wakeup.min(self.next_review) }
+        if self.shared.deferred.is_empty() { next_wakeup } else { next_wakeup.min(self.next_resolve) }
     }
 
-    fn take_commands(&mut self) {
+    fn process_commands(&mut self) {
         let pending = self.shared.inbox.take();
-        let PendingCommands { set: update, disown_all, commands, releases_before, releases, stop, .. } =
-            pending;
+        let PendingCommands {
+            target_update: update,
+            disown_all,
+            commands,
+            releases_before,
+            releases,
+            stop,
+            ..
+        } = pending;
         let is_new_set = update.is_some();
         if let Some(update) = update {
             self.apply_targets(update.job, update.targets);
         }
         if disown_all {
-            let keys: Vec<u64> = self.held_keys.keys().copied().collect();
+            let keys: Vec<u64> = self.owned_keys.keys().copied().collect();
             keys.into_iter().for_each(|key| self.disown(key));
         }
         for (key, release) in releases_before {
@@ -189,11 +200,11 @@ impl Driver {
         self.syncs += 1;
         self.job = job;
         self.targets = targets.clone();
-        let mut lost = 0;
+        let mut stopped_count = 0;
         for target in targets.iter() {
-            lost += usize::from(self.add(target));
+            stopped_count += usize::from(self.add_target(target));
         }
-        self.flush_after(lost);
+        self.flush_if_stopped(stopped_count);
         for key in self.leaving.orphaned_keys() {
             // A target that has returned continues with its previous state.
             if let returned @ [_, ..] = targets_of_key(&targets, key) {
@@ -205,9 +216,13 @@ impl Driver {
                 );
             }
         }
-        let removed: Vec<u64> =
-            self.entries.iter().filter(|(_, entry)| entry.sync != self.syncs).map(|(id, _)| *id).collect();
-        removed.into_iter().for_each(|id| self.remove(id));
+        let removed: Vec<u64> = self
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.last_sync != self.syncs)
+            .map(|(id, _)| *id)
+            .collect();
+        removed.into_iter().for_each(|id| self.remove_target(id));
         let entries = &self.entries;
         self.schedule.compact(entries.len(), |id, generation| {
             entries.get(&id).is_some_and(|entry| entry.generation == generation)
@@ -215,21 +230,21 @@ impl Driver {
     }
 
     /// Adds or updates a target. Returns whether this node stopped scraping it as a result.
-    fn add(&mut self, target: &Arc<Target>) -> bool {
+    fn add_target(&mut self, target: &Arc<Target>) -> bool {
         let id = target.id;
         let slots = &*self.shared.deps.slots;
-        let entry = self.entries.entry(id).or_insert_with(|| Entry::new(target.clone(), slots));
-        entry.sync = self.syncs;
+        let entry = self.entries.entry(id).or_insert_with(|| ScheduleEntry::new(target.clone(), slots));
+        entry.last_sync = self.syncs;
         let key = entry.target.key;
-        let moved = entry.update(target.clone(), slots);
+        let slots_changed = entry.update(target.clone(), slots);
         let returned = entry.leaving.take().is_some();
         if returned {
             self.leaving.remove(key, id);
         }
-        let first_slot = self.held_keys.get(&target.key).copied();
+        let first_slot = self.owned_keys.get(&target.key).copied();
         let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
         match (entry.owned, should_own) {
-            (true, true) if moved || returned => self.start_scraping(id, None),
+            (true, true) if slots_changed || returned => self.start_scraping(id, None),
             (true, true) => target.status.lock().owned = true,
             (false, true) => self.start_scraping(id, first_slot),
             (true, false) => return self.stop_scraping(id),
@@ -241,7 +256,7 @@ impl Driver {
     }
 
     /// Removes a target that has left the set.
-    fn remove(&mut self, id: u64) {
+    fn remove_target(&mut self, id: u64) {
         let now = self.now();
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if entry.leaving.is_some() {
@@ -262,25 +277,25 @@ impl Driver {
         (entry.owned, entry.delayed_slot) = (false, None);
         let key = entry.target.key;
         let latest = now + MAX_LEAVING_MS;
-        let timestamp = entry.timetable.instant(entry.timetable.next_after(now)).min(latest);
+        let timestamp = entry.timetable.slot_start_ms(entry.timetable.next_after(now)).min(latest);
         // If the key remains, no other node will take over the removed target.
         let awaits_takeover =
             self.job.config.ownership == Ownership::Assigned && targets_of_key(&self.targets, key).is_empty();
         if awaits_takeover {
             self.leaving.add(key, id);
         }
-        self.schedule_end(
+        self.schedule_stale_markers(
             id,
             PendingStale { timestamp, due: if awaits_takeover { latest } else { timestamp } },
         );
     }
 
-    fn schedule_end(&mut self, id: u64, leave: PendingStale) {
+    fn schedule_stale_markers(&mut self, id: u64, pending_stale: PendingStale) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        entry.leaving = Some(leave);
+        entry.leaving = Some(pending_stale);
         self.generations += 1;
         entry.generation = self.generations;
-        self.schedule.add(leave.due, id, entry.generation);
+        self.schedule.add(pending_stale.due, id, entry.generation);
     }
 
     /// Starts scraping a target at the slot `first`, or at the next slot.
@@ -294,19 +309,19 @@ impl Driver {
         entry.target.status.lock().owned = true;
         let next = match first {
             // If the first slot has already begun, scrape the current slot immediately.
-            Some(first) if entry.timetable.instant(first) <= now => entry.timetable.slot_at(now),
+            Some(first) if entry.timetable.slot_start_ms(first) <= now => entry.timetable.slot_at(now),
             Some(first) => first,
             None => entry.timetable.next_after(now),
         };
         // Never scrape a slot twice, even if the target is removed and added again.
-        entry.next = entry.last_started_slot.map_or(next, |begun| next.max(begun + 1));
+        entry.next_slot = entry.last_started_slot.map_or(next, |started_slot| next.max(started_slot + 1));
         self.generations += 1;
         entry.generation = self.generations;
-        self.schedule.add(entry.timetable.instant(entry.next), id, entry.generation);
+        self.schedule.add(entry.timetable.slot_start_ms(entry.next_slot), id, entry.generation);
     }
 
     fn own(&mut self, key: u64, first_slot: u64, state: Option<&[u8]>) {
-        self.held_keys.insert(key, first_slot);
+        self.owned_keys.insert(key, first_slot);
         let handovers = state.map_or(Ok(Vec::new()), Handover::decode).unwrap_or_else(|error| {
             tracing::warn!(%error, key, "failed to decode the handover state; starting the target without it");
             Vec::new()
@@ -322,7 +337,7 @@ impl Driver {
 
     fn disown(&mut self, key: u64) {
         self.shared.deferred.discard(&self.shared, key);
-        self.held_keys.remove(&key);
+        self.owned_keys.remove(&key);
         self.leaving.take_entries(key, &mut self.entries);
         self.leaving.take_orphans(key);
         if self.job.config.ownership == Ownership::Assigned {
@@ -340,49 +355,49 @@ impl Driver {
             if let Some(PendingStale { timestamp, .. }) =
                 self.entries.get(&id).and_then(|entry| entry.leaving)
             {
-                self.schedule_end(id, PendingStale { timestamp, due: timestamp });
+                self.schedule_stale_markers(id, PendingStale { timestamp, due: timestamp });
             }
         }
     }
 
     fn end_orphans(&mut self, key: u64) {
         for orphan in self.leaving.take_orphans(key) {
-            consume(&self.shared, orphan.end(key, self.now(), &self.job));
+            forward_batches(&self.shared, orphan.end(key, self.now(), &self.job));
         }
     }
 
     fn stop_scraping_key(&mut self, key: u64) {
         let targets = self.targets.clone();
-        let mut lost = 0;
+        let mut stopped_count = 0;
         for target in targets_of_key(&targets, key) {
-            lost += usize::from(self.stop_scraping(target.id));
+            stopped_count += usize::from(self.stop_scraping(target.id));
         }
-        self.flush_after(lost);
+        self.flush_if_stopped(stopped_count);
     }
 
     /// Stops scraping an owned target without staleness markers. The caller must then call
-    /// [`Self::flush_after`].
+    /// [`Self::flush_if_stopped`].
     fn stop_scraping(&mut self, id: u64) -> bool {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.owned) else { return false };
         entry.reset();
         entry.target.status.lock().owned = false;
         self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
-        self.shared.deps.metrics.moved.inc();
+        self.shared.deps.metrics.targets_moved.inc();
         true
     }
 
     /// Flushes the downstream queues if any targets were given up.
-    fn flush_after(&self, lost: usize) {
-        if lost > 0 {
+    fn flush_if_stopped(&self, stopped_count: usize) {
+        if stopped_count > 0 {
             self.shared.deps.sink.for_each_queue((), |queue| queue.flush());
         }
     }
 
     fn release(&mut self, key: u64, request: ReleaseRequest) {
-        self.held_keys.remove(&key);
+        self.owned_keys.remove(&key);
         self.shared.deferred.flush(&self.shared, key);
-        let mut release = Release::new(request);
+        let mut release = PendingRelease::new(request);
         // A node that owns all targets releases none.
         let assigned = self.job.config.ownership == Ownership::Assigned;
         if assigned {
@@ -402,7 +417,7 @@ impl Driver {
         }
     }
 
-    fn start_due(&mut self) {
+    fn start_due_scrapes(&mut self) {
         loop {
             let now = self.now();
             if self.has_jumped_back.take() && self.stopping.is_none() {
@@ -413,7 +428,7 @@ impl Driver {
                 continue;
             };
             if entry.leaving.is_some() {
-                self.end(id);
+                self.end_series(id);
             } else {
                 self.on_slot(id, now);
             }
@@ -421,11 +436,13 @@ impl Driver {
     }
 
     /// Ends the series of a target that has left the set.
-    fn end(&mut self, id: u64) {
-        let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running.is_none()) else { return };
-        let Some(leave) = entry.leaving else { return };
+    fn end_series(&mut self, id: u64) {
+        let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running_task.is_none()) else {
+            return;
+        };
+        let Some(pending_stale) = entry.leaving else { return };
         self.shared.deferred.flush(&self.shared, entry.target.key);
-        consume(&self.shared, entry.end(leave.timestamp, &self.job));
+        forward_batches(&self.shared, entry.end(pending_stale.timestamp, &self.job));
         self.leaving.remove(entry.target.key, id);
         self.entries.remove(&id);
     }
@@ -433,15 +450,15 @@ impl Driver {
     /// Handles the start of a slot.
     fn on_slot(&mut self, id: u64, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        let slot = entry.timetable.slot_at(now).max(entry.next);
-        let mut skipped = slot - entry.next;
-        entry.next = slot + 1;
-        self.schedule.add(entry.timetable.instant(entry.next), id, entry.generation);
-        if entry.running.is_some() {
+        let slot = entry.timetable.slot_at(now).max(entry.next_slot);
+        let mut skipped = slot - entry.next_slot;
+        entry.next_slot = slot + 1;
+        self.schedule.add(entry.timetable.slot_start_ms(entry.next_slot), id, entry.generation);
+        if entry.running_task.is_some() {
             skipped += u64::from(entry.delayed_slot.replace(slot).is_some());
-            self.shared.deps.metrics.skipped.inc_by(skipped);
+            self.shared.deps.metrics.slots_skipped.inc_by(skipped);
         } else {
-            self.shared.deps.metrics.skipped.inc_by(skipped);
+            self.shared.deps.metrics.slots_skipped.inc_by(skipped);
             self.scrape(id, slot, now);
         }
     }
@@ -453,35 +470,35 @@ impl Driver {
             self.shared.deps.metrics.slots_denied.inc();
             return;
         }
-        let mut active = entry.active.take().unwrap_or_else(|| {
+        let mut scrape_state = entry.scrape_state.take().unwrap_or_else(|| {
             Box::new(ScrapeState::new(entry.target.clone(), self.job.clone(), entry.handover.take()))
         });
-        let nominal = entry.timetable.instant(slot);
+        let nominal = entry.timetable.slot_start_ms(slot);
         let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
         let timestamp = if now - nominal <= tolerance { nominal } else { now };
-        if active.last_timestamp > timestamp.saturating_add(MAX_AHEAD_MS) {
-            active.rewind(nominal);
+        if scrape_state.last_timestamp > timestamp.saturating_add(MAX_AHEAD_MS) {
+            scrape_state.rewind(nominal);
         }
-        if nominal <= active.last_timestamp {
+        if nominal <= scrape_state.last_timestamp {
             // The previous owner has scraped this slot, or its clock was ahead.
-            entry.active = Some(active);
-            self.shared.deps.metrics.skipped.inc();
+            entry.scrape_state = Some(scrape_state);
+            self.shared.deps.metrics.slots_skipped.inc();
             return;
         }
-        active.apply_changes(&entry.target, &self.job);
-        let forced_error = self.job.target_limit(self.owned.count);
-        let work = ScrapeTask { shared: self.shared.clone(), active, timestamp, forced_error };
-        let task = self.running.spawn(work.run()).id();
-        (entry.last_started_slot, entry.running) = (Some(slot), Some(task));
+        scrape_state.apply_changes(&entry.target, &self.job);
+        let forced_error = self.job.target_limit_error(self.owned.count);
+        let scrape_task = ScrapeTask { shared: self.shared.clone(), scrape_state, timestamp, forced_error };
+        let task = self.running.spawn(scrape_task.run()).id();
+        (entry.last_started_slot, entry.running_task) = (Some(slot), Some(task));
         self.tasks.insert(task, (id, key));
-        if let Some(first) = self.held_keys.get_mut(&key) {
+        if let Some(first) = self.owned_keys.get_mut(&key) {
             *first = slot.saturating_add(1).max(*first);
         }
     }
 
     fn on_scrape_finished(&mut self, result: Result<(Id, Box<ScrapeState>), JoinError>) {
-        let (task, active) = match result {
-            Ok((task, active)) => (task, Some(active)),
+        let (task, scrape_state) = match result {
+            Ok((task, scrape_state)) => (task, Some(scrape_state)),
             Err(error) => {
                 tracing::error!(%error, "scrape task failed; resetting the target's state");
                 (error.id(), None)
@@ -499,32 +516,33 @@ impl Driver {
         {
             entry.target.status.lock().is_releasing = false;
         }
-        self.releases.finished(key, task, active.as_deref());
-        let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running == Some(task)) else {
-            return self.flush_after(1);
+        self.releases.on_scrape_finished(key, task, scrape_state.as_deref());
+        let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running_task == Some(task)) else {
+            return self.flush_if_stopped(1);
         };
-        entry.running = None;
+        entry.running_task = None;
         if !entry.owned && entry.leaving.is_none() {
             // The target was given up during the scrape, so its batches were forwarded after the flush.
-            return self.flush_after(1);
+            return self.flush_if_stopped(1);
         }
-        entry.active = active;
-        let waiting = entry.delayed_slot.take();
-        if entry.leaving.is_some_and(|leave| leave.due <= now) {
+        entry.scrape_state = scrape_state;
+        let delayed_slot = entry.delayed_slot.take();
+        if entry.leaving.is_some_and(|pending_stale| pending_stale.due <= now) {
             // Its staleness markers became due during the scrape.
-            self.end(id);
-        } else if let Some(slot) = waiting {
+            self.end_series(id);
+        } else if let Some(slot) = delayed_slot {
             self.scrape_delayed(id, slot, now);
         }
     }
 
     /// Scrapes a slot that was delayed by the previous scrape, unless the slot has ended.
     fn scrape_delayed(&mut self, id: u64, slot: u64, now: i64) {
-        let is_current = self.entries.get(&id).is_some_and(|entry| now < entry.timetable.instant(slot + 1));
+        let is_current =
+            self.entries.get(&id).is_some_and(|entry| now < entry.timetable.slot_start_ms(slot + 1));
         if is_current && self.stopping.is_none() {
             self.scrape(id, slot, now);
         } else {
-            self.shared.deps.metrics.skipped.inc();
+            self.shared.deps.metrics.slots_skipped.inc();
         }
     }
 
@@ -536,8 +554,8 @@ impl Driver {
             let now = self.now();
             for entry in self.entries.values_mut() {
                 // A target that left earlier is marked stale at its missed slot.
-                let timestamp = entry.leaving.map_or(now, |leave| leave.timestamp.min(now));
-                consume(&self.shared, entry.end(timestamp, &self.job));
+                let timestamp = entry.leaving.map_or(now, |pending_stale| pending_stale.timestamp.min(now));
+                forward_batches(&self.shared, entry.end(timestamp, &self.job));
             }
             for key in self.leaving.orphaned_keys() {
                 self.end_orphans(key);

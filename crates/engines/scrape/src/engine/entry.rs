@@ -17,7 +17,7 @@ use crate::slots::{Slots, Timetable};
 use crate::target::Target;
 
 /// A target of the set, or one that has left it and still has to end its series.
-pub(super) struct Entry {
+pub(super) struct ScheduleEntry {
     pub(super) target: Arc<Target>,
     pub(super) timetable: Timetable,
     /// Whether this node scrapes the target.
@@ -27,19 +27,19 @@ pub(super) struct Entry {
     /// Schedule items of other generations are ignored. Generation 0 has no items.
     pub(super) generation: u64,
     /// The next slot.
-    pub(super) next: u64,
+    pub(super) next_slot: u64,
     /// The last slot of this timetable in which a scrape started.
     pub(super) last_started_slot: Option<u64>,
     /// Present if this node has scraped the target and no scrape is running.
-    pub(super) active: Option<Box<ScrapeState>>,
+    pub(super) scrape_state: Option<Box<ScrapeState>>,
     /// The running scrape.
-    pub(super) running: Option<Id>,
+    pub(super) running_task: Option<Id>,
     /// A slot that began during a running scrape.
     pub(super) delayed_slot: Option<u64>,
     /// The state from the previous owner, kept until the first scrape.
     pub(super) handover: Option<Handover>,
     /// The last sync that included the target.
-    pub(super) sync: u64,
+    pub(super) last_sync: u64,
 }
 
 /// The timing of a removed target's staleness markers, in milliseconds since the epoch.
@@ -51,7 +51,7 @@ pub(super) struct PendingStale {
     pub(super) due: i64,
 }
 
-impl Entry {
+impl ScheduleEntry {
     pub(super) fn new(target: Arc<Target>, slots: &dyn Slots) -> Self {
         Self {
             timetable: timetable(&target, slots),
@@ -59,13 +59,13 @@ impl Entry {
             owned: false,
             leaving: None,
             generation: 0,
-            next: 0,
+            next_slot: 0,
             last_started_slot: None,
-            active: None,
-            running: None,
+            scrape_state: None,
+            running_task: None,
             delayed_slot: None,
             handover: None,
-            sync: 0,
+            last_sync: 0,
         }
     }
 
@@ -73,16 +73,16 @@ impl Entry {
     pub(super) fn update(&mut self, target: Arc<Target>, slots: &dyn Slots) -> bool {
         let timetable = timetable(&target, slots);
         self.target = target;
-        let moved = std::mem::replace(&mut self.timetable, timetable) != timetable;
-        if moved {
+        let slots_changed = std::mem::replace(&mut self.timetable, timetable) != timetable;
+        if slots_changed {
             self.last_started_slot = None;
         }
-        moved
+        slots_changed
     }
 
     /// Returns whether the target has no local scrape state.
     pub(super) fn is_fresh(&self) -> bool {
-        self.active.is_none() && self.running.is_none()
+        self.scrape_state.is_none() && self.running_task.is_none()
     }
 
     /// Returns whether the target has no series that need staleness markers.
@@ -93,17 +93,16 @@ impl Entry {
     /// Returns staleness markers for all series, including inherited ones that were never scraped here.
     pub(super) fn end(&mut self, timestamp: i64, job: &Arc<Job>) -> Vec<Batch> {
         let inherited = self.handover.take().map(|handover| handover.end(self.target.key, timestamp, job));
-        let own = self
-            .active
-            .take()
-            .map(|mut active| active.end(timestamp.max(active.last_timestamp.saturating_add(1))));
+        let own = self.scrape_state.take().map(|mut scrape_state| {
+            scrape_state.end(timestamp.max(scrape_state.last_timestamp.saturating_add(1)))
+        });
         own.or(inherited).unwrap_or_default()
     }
 
     /// Clears all state except the target.
     pub(super) fn reset(&mut self) {
         self.generation = 0;
-        (self.owned, self.delayed_slot, self.active, self.handover) = (false, None, None, None);
+        (self.owned, self.delayed_slot, self.scrape_state, self.handover) = (false, None, None, None);
     }
 }
 
@@ -162,7 +161,7 @@ impl ScrapeState {
         }
         let same_target = self.target.labels == target.labels && self.target.histograms == target.histograms;
         let same_job = Arc::ptr_eq(&self.job, job);
-        if same_target && (same_job || self.job.config.keeps_series(&job.config)) {
+        if same_target && (same_job || self.job.config.preserves_series_state(&job.config)) {
             self.series.set_rules(rules(target, job));
         } else {
             let mut chunks = self.series.live().chunks().to_vec();
@@ -211,7 +210,7 @@ impl ScrapeState {
 pub(super) fn apply_handovers(
     handovers: Vec<Handover>,
     targets: &[Arc<Target>],
-    entries: &mut HashMap<u64, Entry>,
+    entries: &mut HashMap<u64, ScheduleEntry>,
     extra_metrics: bool,
 ) {
     let mut orphans: Vec<Handover> = Vec::new();
@@ -227,7 +226,7 @@ pub(super) fn apply_handovers(
             None => orphans.push(handover),
         }
     }
-    let fresh = targets.iter().find(|target| entries.get(&target.id).is_some_and(Entry::is_fresh));
+    let fresh = targets.iter().find(|target| entries.get(&target.id).is_some_and(ScheduleEntry::is_fresh));
     if orphans.is_empty() {
         return;
     }

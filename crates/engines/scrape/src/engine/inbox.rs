@@ -35,7 +35,7 @@ pub(super) struct TargetUpdate {
 
 #[derive(Default)]
 pub(super) struct PendingCommands {
-    pub(super) set: Option<TargetUpdate>,
+    pub(super) target_update: Option<TargetUpdate>,
     /// Applied before [`PendingCommands::commands`].
     pub(super) disown_all: bool,
     pub(super) commands: HashMap<u64, Command>,
@@ -56,17 +56,17 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    pub(super) fn set(&self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
-        self.update(|pending| pending.set = Some(TargetUpdate { job, targets }));
+    pub(super) fn set_targets(&self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
+        self.update(|pending| pending.target_update = Some(TargetUpdate { job, targets }));
     }
 
-    pub(super) fn command(&self, key: u64, command: Command) {
+    pub(super) fn push_command(&self, key: u64, push_command: Command) {
         self.update(|pending| {
             let (before, after) =
                 std::mem::take(&mut pending.releases).into_iter().partition(|(released, _)| *released == key);
             pending.releases = after;
             pending.releases_before.extend::<Vec<_>>(before);
-            pending.commands.insert(key, command);
+            pending.commands.insert(key, push_command);
         });
     }
 

@@ -18,7 +18,7 @@ pub(super) struct Job {
     pub(super) transport: Arc<dyn Transport>,
     pub(super) headers: Arc<HeaderMap>,
     pub(super) rules: Arc<Rules>,
-    pub(super) failures: Option<Arc<FailureLog>>,
+    pub(super) failure_log: Option<Arc<FailureLog>>,
 }
 
 impl Job {
@@ -34,14 +34,17 @@ impl Job {
     ) -> Result<Self, ConfigError> {
         config.check()?;
         let (headers, rules) = (Arc::new(shared_headers(&config)), Arc::new(config.rules.clone()));
-        let current_log = previous.and_then(|previous| previous.failures.as_ref());
-        let failures =
-            FailureLog::configured(config.failure_log.as_deref(), current_log, &metrics.failures_lost);
-        let failures = failures.map_err(|error| ConfigError::FailureLog {
+        let current_log = previous.and_then(|previous| previous.failure_log.as_ref());
+        let failure_log = FailureLog::open_or_reuse(
+            config.failure_log.as_deref(),
+            current_log,
+            &metrics.failure_log_lines_lost,
+        );
+        let failure_log = failure_log.map_err(|error| ConfigError::FailureLog {
             path: config.failure_log.clone().unwrap_or_default(),
             error: error.to_string().into(),
         })?;
-        Ok(Self { config, transport, headers, rules, failures })
+        Ok(Self { config, transport, headers, rules, failure_log })
     }
 
     /// Returns the limits for the scrapes of a target.
@@ -55,7 +58,7 @@ impl Job {
     }
 
     /// The error of all scrapes if this node scrapes too many targets.
-    pub(super) fn target_limit(&self, targets: usize) -> Option<ScrapeError> {
+    pub(super) fn target_limit_error(&self, targets: usize) -> Option<ScrapeError> {
         let limit = self.config.target_limit;
         (limit > 0 && targets > limit).then_some(ScrapeError::TargetLimit { targets, limit })
     }
@@ -64,11 +67,11 @@ impl Job {
         metrics.target_limit.with_label_values(&[&self.config.job_name]).set(self.config.target_limit as f64);
     }
 
-    pub(super) fn record_sync(&self, metrics: &Metrics, synced: &SyncResult, elapsed: Duration) {
+    pub(super) fn record_sync(&self, metrics: &Metrics, sync_result: &SyncResult, elapsed: Duration) {
         let job: &[&str] = &[&self.config.job_name];
         metrics.syncs.with_label_values(job).inc();
-        metrics.sync_failed.with_label_values(job).inc_by(synced.failures.len() as f64);
-        metrics.discovered.with_label_values(job).set(synced.targets as f64);
+        metrics.sync_failed.with_label_values(job).inc_by(sync_result.failures.len() as f64);
+        metrics.discovered.with_label_values(job).set(sync_result.targets as f64);
         // The scheduler sets this gauge later. The series must exist as soon as the job does.
         metrics.targets.with_label_values(job);
         metrics.sync_length.observe(&self.config.job_name, elapsed.as_secs_f64());

@@ -3,7 +3,7 @@
 
 use hashbrown::HashMap;
 
-use crate::engine::entry::Entry;
+use crate::engine::entry::ScheduleEntry;
 use crate::handover::Handover;
 
 #[derive(Default)]
@@ -51,7 +51,11 @@ impl LeavingTargets {
     }
 
     /// Removes the targets of a key, and also takes their schedule entries.
-    pub(super) fn take_entries(&mut self, key: u64, entries: &mut HashMap<u64, Entry>) -> Vec<Entry> {
+    pub(super) fn take_entries(
+        &mut self,
+        key: u64,
+        entries: &mut HashMap<u64, ScheduleEntry>,
+    ) -> Vec<ScheduleEntry> {
         self.take(key).into_iter().filter_map(|id| entries.remove(&id)).collect()
     }
 }

@@ -19,7 +19,7 @@ impl OwnedTargets {
     /// Updates the metrics after the target set, the job or the ownership has changed.
     pub(super) fn report(&mut self, job: &Job, metrics: &Metrics, is_new_set: bool) {
         if is_new_set {
-            self.withdraw();
+            self.clear_gauge();
         }
         let (gauge, reported) = self
             .reported
@@ -27,13 +27,13 @@ impl OwnedTargets {
         gauge.add(self.count as f64 - *reported as f64);
         *reported = self.count;
         let exceeded_before =
-            std::mem::replace(&mut self.exceeds_limit, job.target_limit(self.count).is_some());
+            std::mem::replace(&mut self.exceeds_limit, job.target_limit_error(self.count).is_some());
         if self.exceeds_limit && (is_new_set || !exceeded_before) {
             metrics.exceeded_target_limit.inc();
         }
     }
 
-    fn withdraw(&mut self) {
+    fn clear_gauge(&mut self) {
         if let Some((gauge, count)) = self.reported.take() {
             gauge.sub(count as f64);
         }
@@ -42,6 +42,6 @@ impl OwnedTargets {
 
 impl Drop for OwnedTargets {
     fn drop(&mut self) {
-        self.withdraw();
+        self.clear_gauge();
     }
 }

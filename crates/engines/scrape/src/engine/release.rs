@@ -4,12 +4,12 @@ use hashbrown::HashMap;
 use tokio::task::Id;
 
 use crate::engine::ReleasedState as State;
-use crate::engine::entry::{Entry, ScrapeState};
+use crate::engine::entry::{ScheduleEntry, ScrapeState};
 use crate::engine::inbox::ReleaseRequest;
 use crate::handover::Handover;
 
 /// The state collected from the targets of a key.
-pub(super) struct Release {
+pub(super) struct PendingRelease {
     request: ReleaseRequest,
     last_slot: Option<u64>,
     pub(super) handovers: Vec<Handover>,
@@ -18,31 +18,35 @@ pub(super) struct Release {
     is_interrupted: bool,
 }
 
-impl Release {
+impl PendingRelease {
     pub(super) fn new(request: ReleaseRequest) -> Self {
         Self { request, last_slot: None, handovers: Vec::new(), running: Vec::new(), is_interrupted: false }
     }
 
     /// Collects the state of a target, immediately or after its running scrape.
-    pub(super) fn add(&mut self, entry: &mut Entry) {
+    pub(super) fn add(&mut self, entry: &mut ScheduleEntry) {
         self.last_slot = self.last_slot.max(entry.last_started_slot);
-        match entry.running {
+        match entry.running_task {
             Some(task) => {
                 entry.target.status.lock().is_releasing = true;
                 self.running.push(task);
             }
             None => self.handovers.extend(
-                entry.active.as_ref().map(|active| active.handover()).or_else(|| entry.handover.take()),
+                entry
+                    .scrape_state
+                    .as_ref()
+                    .map(|scrape_state| scrape_state.handover())
+                    .or_else(|| entry.handover.take()),
             ),
         }
     }
 
     /// Collects the state from a finished scrape. Returns whether all scrapes have finished.
-    fn finished(&mut self, task: Id, active: Option<&ScrapeState>) -> bool {
+    fn on_scrape_finished(&mut self, task: Id, scrape_state: Option<&ScrapeState>) -> bool {
         if let Some(index) = self.running.iter().position(|running| *running == task) {
             self.running.swap_remove(index);
-            self.handovers.extend(active.map(ScrapeState::handover));
-            self.is_interrupted |= active.is_some_and(|active| active.is_interrupted);
+            self.handovers.extend(scrape_state.map(ScrapeState::handover));
+            self.is_interrupted |= scrape_state.is_some_and(|scrape_state| scrape_state.is_interrupted);
         }
         self.running.is_empty()
     }
@@ -64,11 +68,11 @@ impl Release {
 
 /// Releases that wait for scrapes, by key.
 #[derive(Default)]
-pub(super) struct Releases(HashMap<u64, Vec<Release>>);
+pub(super) struct PendingReleases(HashMap<u64, Vec<PendingRelease>>);
 
-impl Releases {
+impl PendingReleases {
     /// Completes a release, or keeps it until its last scrape has finished.
-    pub(super) fn submit(&mut self, key: u64, release: Release) {
+    pub(super) fn submit(&mut self, key: u64, release: PendingRelease) {
         if release.running.is_empty() {
             release.respond();
         } else {
@@ -82,9 +86,11 @@ impl Releases {
     }
 
     /// Handles a finished scrape of the key. The state is `None` if the scrape ended abnormally.
-    pub(super) fn finished(&mut self, key: u64, task: Id, active: Option<&ScrapeState>) {
+    pub(super) fn on_scrape_finished(&mut self, key: u64, task: Id, scrape_state: Option<&ScrapeState>) {
         let Some(waiting) = self.0.get_mut(&key) else { return };
-        waiting.extract_if(.., |release| release.finished(task, active)).for_each(Release::respond);
+        waiting
+            .extract_if(.., |release| release.on_scrape_finished(task, scrape_state))
+            .for_each(PendingRelease::respond);
         if waiting.is_empty() {
             self.0.remove(&key);
         }

@@ -16,13 +16,13 @@ impl Schedule {
     }
 
     /// The earliest instant.
-    pub(super) fn next(&self) -> Option<i64> {
+    pub(super) fn next_due(&self) -> Option<i64> {
         self.heap.peek().map(|Reverse((due, ..))| *due)
     }
 
     /// Removes and returns the earliest key and generation that is due.
     pub(super) fn pop_due(&mut self, now: i64) -> Option<(u64, u64)> {
-        self.next().filter(|due| *due <= now)?;
+        self.next_due().filter(|due| *due <= now)?;
         self.heap.pop().map(|Reverse((_, key, generation))| (key, generation))
     }
 
@@ -48,7 +48,7 @@ mod tests {
         schedule.add(30, 3, 0);
         schedule.add(10, 1, 0);
         schedule.add(20, 2, 7);
-        assert_eq!(schedule.next(), Some(10));
+        assert_eq!(schedule.next_due(), Some(10));
         assert_eq!(schedule.pop_due(9), None);
         assert_eq!(
             [schedule.pop_due(20), schedule.pop_due(20), schedule.pop_due(20)],

@@ -22,7 +22,7 @@ pub(super) struct TargetSet {
     pub(super) dropped: Vec<DroppedTarget>,
     /// Targets with the same labels.
     pub(super) collision: Option<LabelCollision>,
-    pub(super) synced: SyncResult,
+    pub(super) sync_result: SyncResult,
 }
 
 /// Builds the targets. Existing targets keep their scrape status.
@@ -32,49 +32,49 @@ pub(super) fn build(
     previous: &[Arc<Target>],
     slots: &dyn Slots,
 ) -> TargetSet {
-    let mut built = Vec::with_capacity(discovered.len());
-    let mut synced = SyncResult::default();
+    let mut targets = Vec::with_capacity(discovered.len());
+    let mut sync_result = SyncResult::default();
     let mut dropped = Vec::new();
-    let mut drop = |labels: &Labels, reason| {
+    let mut record_dropped = |labels: &Labels, reason| {
         if dropped.len() < MAX_DROPPED {
             dropped.push(DroppedTarget { discovered: labels.clone(), reason });
         }
     };
     for (index, labels) in discovered.iter().enumerate() {
         match Target::new(labels, config) {
-            Ok(target) => built.push(target),
+            Ok(target) => targets.push(target),
             Err(error) => {
-                drop(labels, DropReason::Invalid(error.clone()));
-                synced.failures.push((index, error));
+                record_dropped(labels, DropReason::Invalid(error.clone()));
+                sync_result.failures.push((index, error));
             }
         }
     }
-    apply_aliases(&mut built, config, slots);
+    apply_aliases(&mut targets, config, slots);
     // Among duplicates, keep the target with the smallest key, so that all nodes choose the same one
     // regardless of discovery order.
-    built.sort_by(|a, b| (a.key, a.id, a.request_url()).cmp(&(b.key, b.id, b.request_url())));
-    let mut id_allocator = IdAllocator::with_capacity(built.len());
-    built.retain_mut(|target| match id_allocator.allocate(target.id, target.request_url()) {
+    targets.sort_by(|a, b| (a.key, a.id, a.request_url()).cmp(&(b.key, b.id, b.request_url())));
+    let mut id_allocator = IdAllocator::with_capacity(targets.len());
+    targets.retain_mut(|target| match id_allocator.allocate(target.id, target.request_url()) {
         Some(id) => {
             target.id = id;
             true
         }
         None => {
-            drop(&target.discovered, DropReason::Duplicate);
-            synced.duplicates += 1;
+            record_dropped(&target.discovered, DropReason::Duplicate);
+            sync_result.duplicates += 1;
             false
         }
     });
-    let collision = id_allocator.collision(&built);
-    built.sort_by_key(|target| (target.key, target.id));
-    synced.targets = built.len();
-    synced.keys = built.iter().map(|target| (target.key, target.interval_ms())).collect();
-    synced.keys.dedup_by_key(|(key, _)| *key);
+    let collision = id_allocator.collision(&targets);
+    targets.sort_by_key(|target| (target.key, target.id));
+    sync_result.targets = targets.len();
+    sync_result.keys = targets.iter().map(|target| (target.key, target.interval_ms())).collect();
+    sync_result.keys.dedup_by_key(|(key, _)| *key);
     TargetSet {
-        targets: built.into_iter().map(|target| reuse_existing(target, previous)).collect(),
+        targets: targets.into_iter().map(|target| reuse_existing(target, previous)).collect(),
         dropped,
         collision,
-        synced,
+        sync_result,
     }
 }
 
@@ -104,7 +104,7 @@ struct IdAllocator {
     /// The number of targets per label hash.
     label_counts: HashMap<u64, u64>,
     /// The number of targets that repeat the labels of an earlier target.
-    repeated: usize,
+    collision_count: usize,
 }
 
 impl IdAllocator {
@@ -112,7 +112,7 @@ impl IdAllocator {
         Self {
             seen: HashSet::with_capacity(targets),
             label_counts: HashMap::with_capacity(targets),
-            repeated: 0,
+            collision_count: 0,
         }
     }
 
@@ -123,13 +123,13 @@ impl IdAllocator {
         }
         let number = self.label_counts.entry(labels).or_default();
         *number += 1;
-        self.repeated += usize::from(*number > 1);
+        self.collision_count += usize::from(*number > 1);
         Some(if *number == 1 { labels } else { xxh3_64_with_seed(&number.to_le_bytes(), labels) })
     }
 
     /// Describes the targets with identical labels, using the first two in label order as examples.
     fn collision(&self, targets: &[Target]) -> Option<LabelCollision> {
-        if self.repeated == 0 {
+        if self.collision_count == 0 {
             return None;
         }
         // The first target of each group has the label hash as its ID.
@@ -139,7 +139,7 @@ impl IdAllocator {
         let mut urls =
             targets.iter().filter(|target| target.labels == *labels).map(|target| target.url.clone());
         Some(LabelCollision {
-            targets: self.repeated,
+            targets: self.collision_count,
             labels: crate::redact_labels(labels),
             urls: [urls.next()?, urls.next()?],
         })
@@ -177,9 +177,12 @@ mod tests {
             labels(&[("no", "address")]),
         ];
         let set = build(&discovered, &config(), &[]);
-        assert_eq!((set.targets.len(), set.synced.targets, set.synced.keys.len()), (2, 2, 2));
+        assert_eq!((set.targets.len(), set.sync_result.targets, set.sync_result.keys.len()), (2, 2, 2));
         assert!(set.targets[0].key < set.targets[1].key);
-        assert_eq!((set.synced.duplicates, set.synced.failures.len(), set.synced.failures[0].0), (2, 1, 4));
+        assert_eq!(
+            (set.sync_result.duplicates, set.sync_result.failures.len(), set.sync_result.failures[0].0),
+            (2, 1, 4)
+        );
         let reasons: Vec<String> = set.dropped.iter().map(|dropped| dropped.reason.to_string()).collect();
         assert_eq!(
             reasons,
@@ -187,8 +190,8 @@ mod tests {
         );
         let reversed: Vec<Labels> = discovered.iter().rev().cloned().collect();
         assert_eq!(
-            build(&reversed, &config(), &[]).synced.keys,
-            set.synced.keys,
+            build(&reversed, &config(), &[]).sync_result.keys,
+            set.sync_result.keys,
             "keys do not depend on discovery order"
         );
     }
@@ -197,15 +200,15 @@ mod tests {
     fn same_url_with_different_labels_shares_one_key() {
         let discovered = ["1", "2", "3"].map(|shard| labels(&[("__address__", "a"), ("shard", shard)]));
         let set = build(&discovered, &config(), &[]);
-        assert_eq!((set.targets.len(), set.synced.targets, set.synced.duplicates), (3, 3, 0));
+        assert_eq!((set.targets.len(), set.sync_result.targets, set.sync_result.duplicates), (3, 3, 0));
         assert!(set.collision.is_none());
-        let [(key, interval)] = set.synced.keys[..] else { panic!("{:?}", set.synced.keys) };
+        let [(key, interval)] = set.sync_result.keys[..] else { panic!("{:?}", set.sync_result.keys) };
         assert_eq!((targets_of_key(&set.targets, key).len(), interval), (3, 60_000));
         let spread = Config {
             key_labels: KeyLabels { included: vec!["shard".to_owned()], ..KeyLabels::default() },
             ..config()
         };
-        assert_eq!(build(&discovered, &spread, &[]).synced.keys.len(), 3);
+        assert_eq!(build(&discovered, &spread, &[]).sync_result.keys.len(), 3);
     }
 
     #[test]
@@ -214,7 +217,7 @@ mod tests {
             ["/a", "/b", "/c"].map(|path| labels(&[("__address__", "a"), ("__metrics_path__", path)]));
         let set = build(&discovered, &config(), &[]);
         let ids: HashSet<u64> = set.targets.iter().map(|target| target.id).collect();
-        assert_eq!((ids.len(), set.synced.keys.len()), (3, 3));
+        assert_eq!((ids.len(), set.sync_result.keys.len()), (3, 3));
         assert!(ids.contains(&set.targets[0].labels.stable_hash()), "the first ID is the label hash");
         let collision = set.collision.unwrap().to_string();
         assert!(
@@ -227,7 +230,7 @@ mod tests {
             ..config()
         };
         let set = build(&discovered, &one_key, &[]);
-        assert_eq!((set.targets.len(), set.synced.keys.len()), (3, 1));
+        assert_eq!((set.targets.len(), set.sync_result.keys.len()), (3, 1));
     }
 
     #[test]

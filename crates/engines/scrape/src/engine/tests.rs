@@ -38,7 +38,7 @@ use crate::testing::{BodyEnd, ChunkedBody, text};
 const EPOCH: i64 = 1_700_000_000_000;
 
 /// Makes the transport panic.
-const PANIC: u16 = 599;
+const PANIC_STATUS: u16 = 599;
 
 /// How a target responds to a request.
 #[derive(Clone)]
@@ -74,7 +74,7 @@ impl MockTargets {
             MockResponse::Delayed(delay, body) => (delay, body),
             MockResponse::Panic => {
                 return Ok(Response::builder()
-                    .status(PANIC)
+                    .status(PANIC_STATUS)
                     .body(ChunkedBody::new([], BodyEnd::End))
                     .unwrap());
             }
@@ -110,7 +110,7 @@ impl Transport for MockTransport {
                 .send_request(request)
                 .await
                 .map_err(|error| TransportError::new(&error.to_string()))?;
-            assert_ne!(response.status(), PANIC, "intentional panic");
+            assert_ne!(response.status(), PANIC_STATUS, "intentional panic");
             Ok(response.map(Into::into))
         })
     }
@@ -130,13 +130,13 @@ impl Clock for TestClock {
 
 /// Slots at a quarter of the interval, which may be denied.
 #[derive(Default)]
-struct QuarterSlots {
+struct QuarterPhaseSlots {
     denied: AtomicBool,
     requested: Mutex<Vec<(u64, u64)>>,
     network: Mutex<NetworkState>,
 }
 
-impl Slots for QuarterSlots {
+impl Slots for QuarterPhaseSlots {
     fn phase_ms(&self, _key: u64, interval_ms: u64) -> u64 {
         interval_ms / 4
     }
@@ -146,7 +146,7 @@ impl Slots for QuarterSlots {
         !self.denied.load(Ordering::Relaxed)
     }
 
-    fn network(&self, _start: Instant, _end: Instant) -> NetworkState {
+    fn network_state(&self, _start: Instant, _end: Instant) -> NetworkState {
         *self.network.lock()
     }
 }
@@ -156,7 +156,7 @@ struct Harness {
     engine: Engine,
     sink: Arc<MockQueue>,
     clock: Arc<TestClock>,
-    slots: Arc<QuarterSlots>,
+    slots: Arc<QuarterPhaseSlots>,
     deps: Dependencies,
 }
 
@@ -173,7 +173,7 @@ impl Harness {
     fn new(config: Config, handler: impl FnMut(&Request<Incoming>) -> MockResponse + Send + 'static) -> Self {
         let sink = Arc::new(MockQueue::default());
         let clock = Arc::new(TestClock { start: Instant::now(), offset: AtomicI64::new(0) });
-        let slots = Arc::new(QuarterSlots::default());
+        let slots = Arc::new(QuarterPhaseSlots::default());
         let deps = Dependencies {
             sink: sink.clone(),
             transport: Arc::new(MockTransport(Arc::new(MockTargets(Mutex::new(Box::new(handler)))))),
@@ -198,7 +198,7 @@ impl Harness {
 
     /// Returns the samples since the last call, one per line: name, labels except `instance` and `job`,
     /// seconds after the epoch, and value. Of the report series, only `up` is included.
-    fn take(&self) -> Vec<String> {
+    fn take_samples(&self) -> Vec<String> {
         let batches = self.sink.take();
         let mut lines = Vec::new();
         for (series, timestamp, value) in batches.iter().flat_map(Batch::iter) {
@@ -221,7 +221,7 @@ impl Harness {
         lines
     }
 
-    fn status(&self) -> crate::target::Status {
+    fn status(&self) -> crate::target::TargetStatus {
         self.engine.targets()[0].status()
     }
 }

@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn unusual_bodies_fall_back_to_streaming() {
         let (a, b) = (plain(b"a 1\n"), plain(b"b 2\n"));
-        let damaged = |offset: usize| {
+        let corrupted = |offset: usize| {
             let mut body = a.clone();
             body[offset] ^= 1;
             body
@@ -109,9 +109,9 @@ mod tests {
             [plain(b""), a.clone(), plain(b"")].concat(),
             [a.clone(), plain(b"longer 1\n")].concat(),
             [a.clone(), b"x".to_vec()].concat(),
-            damaged(0),
-            damaged(checksum),
-            damaged(checksum + 4),
+            corrupted(0),
+            corrupted(checksum),
+            corrupted(checksum + 4),
             a[..a.len() - 1].to_vec(),
             a[..5].to_vec(),
             plain(b""),

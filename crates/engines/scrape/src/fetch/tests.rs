@@ -34,7 +34,7 @@ impl Scraper {
         Self { series, pool: BufferPool::new(1), options, now: 0 }
     }
 
-    async fn scrape_with(&mut self, transport: &dyn Transport, server: &Server) -> Outcome {
+    async fn scrape_with(&mut self, transport: &dyn Transport, server: &Server) -> FetchOutcome {
         self.now += 1000;
         let uri: Uri = format!("http://{}/metrics?a=b", server.address).parse().unwrap();
         let request =
@@ -42,16 +42,16 @@ impl Scraper {
         scrape(transport, &request, self.options, (&mut self.series, self.now), &self.pool).await
     }
 
-    async fn scrape(&mut self, server: &Server) -> Outcome {
+    async fn scrape(&mut self, server: &Server) -> FetchOutcome {
         self.scrape_with(&SimpleTransport, server).await
     }
 
-    async fn error(&mut self, server: &Server) -> String {
+    async fn scrape_error(&mut self, server: &Server) -> String {
         self.scrape(server).await.result.expect_err("the scrape must fail").to_string()
     }
 }
 
-fn values(outcome: &Outcome) -> Vec<f64> {
+fn values(outcome: &FetchOutcome) -> Vec<f64> {
     let scraped = outcome.result.as_ref().unwrap_or_else(|error| panic!("{error}"));
     scraped.batches.iter().flat_map(|batch| batch.values.to_vec()).collect()
 }
@@ -123,10 +123,10 @@ async fn corrupt_gzip_fails_only_that_scrape() {
     let truncated = compressed.slice(..compressed.len() - 3);
     let server = Server::start(move |_| gzipped(ChunkedBody::new([truncated.clone()], BodyEnd::End))).await;
     let mut scraper = Scraper::new();
-    assert_eq!(scraper.error(&server).await, "gzip: unexpected end of the body");
+    assert_eq!(scraper.scrape_error(&server).await, "gzip: unexpected end of the body");
     let plain =
         Server::start(|_| gzipped(ChunkedBody::new([Bytes::from_static(b"a 1\n")], BodyEnd::End))).await;
-    assert_eq!(scraper.error(&plain).await, "gzip: invalid header");
+    assert_eq!(scraper.scrape_error(&plain).await, "gzip: invalid header");
     let good = Server::start(|_| gzipped(ChunkedBody::new([gzip(b"a 1\n")], BodyEnd::End))).await;
     assert_eq!(values(&scraper.scrape(&good).await), [1.0]);
 }
@@ -150,7 +150,7 @@ async fn non_200_status_fails_scrape() {
             outcome.result.unwrap_err().to_string(),
             format!("server returned HTTP status {status_text}")
         );
-        assert_eq!((outcome.body_size, outcome.counts), (0, Counts::default()));
+        assert_eq!((outcome.body_size, outcome.counts), (0, SampleCounts::default()));
     }
 }
 
@@ -173,7 +173,7 @@ async fn invalid_body_fails_scrape_and_keeps_series_cache() {
 #[tokio::test]
 async fn non_http_response_fails_scrape() {
     let server = Server::raw(b"SSH-2.0-OpenSSH_9.6\r\n").await;
-    assert!(!Scraper::new().error(&server).await.is_empty());
+    assert!(!Scraper::new().scrape_error(&server).await.is_empty());
 }
 
 #[tokio::test]
@@ -188,7 +188,7 @@ async fn content_type_is_ignored_for_empty_body() {
     let mut scraper = Scraper::new();
     assert_eq!(values(&scraper.scrape(&html("a 1\n").await).await), [1.0], "the fallback format applies");
     scraper.options.fallback = None;
-    let error = scraper.error(&html("a 1\n").await).await;
+    let error = scraper.scrape_error(&html("a 1\n").await).await;
     assert_eq!(
         error,
         "received unsupported Content-Type \"text/html\" and no fallback_scrape_protocol specified for target"
@@ -205,7 +205,7 @@ async fn content_type_is_ignored_for_empty_body() {
         })
     };
     assert_eq!(values(&scraper.scrape(&open_metrics("a 1\n# EOF\n").await).await), [1.0]);
-    let error = scraper.error(&open_metrics("a 1\n").await).await;
+    let error = scraper.scrape_error(&open_metrics("a 1\n").await).await;
     assert!(error.contains("failed to parse"), "{error}");
 }
 
@@ -227,7 +227,7 @@ async fn unsupported_encoding_is_reported_on_parse_error() {
         );
     }
     for encoding in ["zstd", "GZIP", "gzip, zstd"] {
-        let error = Scraper::new().error(&encoded(encoding, b"\x28\xb5\x2f\xfd\x00").await).await;
+        let error = Scraper::new().scrape_error(&encoded(encoding, b"\x28\xb5\x2f\xfd\x00").await).await;
         assert_eq!(error, format!("unsupported Content-Encoding {encoding:?}"));
     }
 }
@@ -272,10 +272,10 @@ async fn endless_bodies_and_gzip_bombs_stop_at_limit() {
     })
     .await;
     for server in [&endless, &bomb, &no_output] {
-        let error = Scraper::new().error(server).await;
+        let error = Scraper::new().scrape_error(server).await;
         assert_eq!(error, "body size limit exceeded: 131072 bytes or more (--scrape.max-body-size)");
     }
-    assert!(Scraper::new().error(&one_line).await.contains("body size limit exceeded"));
+    assert!(Scraper::new().scrape_error(&one_line).await.contains("body size limit exceeded"));
 }
 
 #[tokio::test]
@@ -287,7 +287,7 @@ async fn timeout_covers_whole_scrape() {
     scraper.options.timeout = Duration::from_millis(40);
     for server in [hanging_server(vec![]).await, hanging_server(vec![Bytes::from_static(b"a 1\n")]).await] {
         let start = Instant::now();
-        assert_eq!(scraper.error(&server).await, "scrape timed out after 40ms (scrape_timeout)");
+        assert_eq!(scraper.scrape_error(&server).await, "scrape timed out after 40ms (scrape_timeout)");
         assert!(start.elapsed() >= Duration::from_millis(40));
     }
     // The timeout also applies to a response that never ends.
@@ -296,14 +296,14 @@ async fn timeout_covers_whole_scrape() {
     })
     .await;
     scraper.options.limit = BodyLimit::new(0, u64::MAX);
-    assert_eq!(scraper.error(&slow_endless).await, "scrape timed out after 40ms (scrape_timeout)");
+    assert_eq!(scraper.scrape_error(&slow_endless).await, "scrape timed out after 40ms (scrape_timeout)");
 }
 
 #[tokio::test]
 async fn broken_connection_fails_scrape() {
     let server =
         Server::raw(b"HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 100\r\n\r\na 1\n").await;
-    let error = Scraper::new().error(&server).await;
+    let error = Scraper::new().scrape_error(&server).await;
     assert!(error.starts_with("failed to read the response body: "), "{error}");
 }
 
@@ -313,6 +313,6 @@ async fn refused_connection_fails_scrape() {
     let mut scraper = Scraper::new();
     scraper.scrape(&server).await.result.unwrap();
     server.stop().await;
-    let error = scraper.error(&server).await;
+    let error = scraper.scrape_error(&server).await;
     assert!(error.contains("refused"), "{error}");
 }

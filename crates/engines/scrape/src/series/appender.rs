@@ -13,10 +13,10 @@ use super::comments::CommentRun;
 use super::error::{SeriesError, truncate};
 use super::exemplars;
 use super::format::Format;
-use super::labels::{self, Schema};
+use super::labels::{self, TypeAndUnit};
 use super::layouts::RowFinder;
 use super::rules::Rules;
-use super::session::{Counts, DroppedCounts};
+use super::session::{DroppedCounts, SampleCounts};
 use super::state::TargetSeries;
 use super::timestamps;
 
@@ -47,12 +47,12 @@ pub(super) struct Appender<'a> {
     last_metadata_at: usize,
     /// Rows of the layout that have a value.
     pub(super) seen: usize,
-    pub(super) counts: Counts,
+    pub(super) counts: SampleCounts,
     pub(super) dropped: DroppedCounts,
     /// The memory limit for new series, histograms and exemplars, in bytes.
     pub(super) max_memory: usize,
     /// The first breach of the bucket limit.
-    pub(super) bucket_limit: Option<SeriesError>,
+    pub(super) bucket_limit_error: Option<SeriesError>,
     /// The row of the first dropped sample, and the reason.
     pub(super) first_dropped: Option<(u32, Cow<'static, str>)>,
 }
@@ -71,10 +71,10 @@ impl<'a> Appender<'a> {
             wants_families,
             last_metadata_at: usize::MAX,
             seen: 0,
-            counts: Counts::default(),
+            counts: SampleCounts::default(),
             dropped: DroppedCounts::default(),
             max_memory: usize::MAX,
-            bucket_limit: None,
+            bucket_limit_error: None,
             first_dropped: None,
         }
     }
@@ -110,21 +110,21 @@ impl Visitor for Appender<'_> {
         let texts = &self.target.rows.texts;
         let ahead = &texts[self.next.min(self.rows)..self.rows.min(self.next + LOOK_AHEAD)];
         if let Some(position) = ahead.iter().position(|text| *text == hash) {
-            return Some(self.jump((self.next + position) as u32));
+            return Some(self.jump_to_row((self.next + position) as u32));
         }
         if let Some(row) = self.target.aliases.as_ref().and_then(|aliases| aliases.get(&hash)).copied() {
-            return Some(if row >= RELABEL_DROPPED { row } else { self.jump(row) });
+            return Some(if row >= RELABEL_DROPPED { row } else { self.jump_to_row(row) });
         }
         if self.rows > 0
             && let Some(row) = self.target.index.find(hash, texts)
         {
-            return Some(self.jump(row));
+            return Some(self.jump_to_row(row));
         }
         self.columns.new_series.find(hash).map(|number| self.rows as u32 + number)
     }
 
     fn learn(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {
-        let Rules { sample_limit, relabelling, .. } = &*self.target.rules;
+        let Rules { sample_limit, relabeling: relabelling, .. } = &*self.target.rules;
         // A series that relabelling drops does not count towards the limit.
         if *sample_limit > 0 && self.counts.accepted >= *sample_limit && relabelling.is_empty() {
             return Ok(OVER_LIMIT);
@@ -137,7 +137,7 @@ impl Visitor for Appender<'_> {
 
     #[inline]
     fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) -> Result<(), SeriesError> {
-        self.put(row, value, value.to_bits(), timestamp);
+        self.put_sample(row, value, value.to_bits(), timestamp);
         Ok(())
     }
 
@@ -152,18 +152,18 @@ impl Visitor for Appender<'_> {
             histogram.sum = f64::from_bits(NORMAL_NAN_BITS);
         }
         if row == REJECTED || row == RELABEL_DROPPED {
-            self.put(row, histogram.sum, 0, timestamp);
+            self.put_sample(row, histogram.sum, 0, timestamp);
             return Ok(());
         }
         if !self.validate_histogram(row, &mut histogram) {
             return Ok(());
         }
         let previous_bits = self.columns.values.get(row as usize).map(|value| value.to_bits());
-        let extras = self.columns.extras.len();
-        self.put(row, histogram.sum, timestamps::fingerprint(&histogram), timestamp);
+        let extras = self.columns.extra_samples.len();
+        self.put_sample(row, histogram.sum, timestamps::fingerprint(&histogram), timestamp);
         if previous_bits == Some(UNSEEN_BITS) {
             self.columns.details.push_histogram(row, histogram);
-        } else if let Some(extra) = self.columns.extras.get_mut(extras) {
+        } else if let Some(extra) = self.columns.extra_samples.get_mut(extras) {
             self.columns.details.bytes += size_of::<Histogram>() + histogram.heap_bytes();
             extra.histogram = Some(Box::new(histogram));
         }
@@ -197,14 +197,14 @@ impl Visitor for Appender<'_> {
     #[inline]
     fn expected_comments(&mut self, rest: &[u8]) -> Option<Comments> {
         if !self.wants_families {
-            return self.target.runs.expect(self.next as u32, rest, &mut self.next_run);
+            return self.target.comment_runs.lookup(self.next as u32, rest, &mut self.next_run);
         }
         // The rest of a partly parsed run belongs to the same metadata, so it must be parsed too.
         let is_run_start = self.last_metadata_at != self.counts.scraped;
         if !is_run_start {
             return None;
         }
-        let cached = self.target.runs.expect(self.next as u32, rest, &mut self.next_run)?;
+        let cached = self.target.comment_runs.lookup(self.next as u32, rest, &mut self.next_run)?;
         if self.columns.families.continues_family(&self.target.layout, self.next) {
             return None;
         }
@@ -221,7 +221,7 @@ impl Visitor for Appender<'_> {
             || (!self.target.rules.type_and_unit_labels
                 && self.columns.families.matches_row(&self.target.layout, self.next));
         if is_cacheable {
-            self.columns.runs.extend(CommentRun::new(self.next as u32, text, comments));
+            self.columns.comment_runs.extend(CommentRun::new(self.next as u32, text, comments));
         }
     }
 }
@@ -229,7 +229,7 @@ impl Visitor for Appender<'_> {
 impl Appender<'_> {
     /// Stores a value in its row. `bits` distinguishes it from other values of the series.
     #[inline]
-    fn put(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
+    fn put_sample(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
         self.counts.scraped += 1;
         let timestamp = timestamp.filter(|_| self.target.rules.honor_timestamps);
         let position = row as usize;
@@ -242,7 +242,7 @@ impl Appender<'_> {
             return;
         };
         if slot.to_bits() != UNSEEN_BITS {
-            return self.put_repeated(row, value, bits, timestamp);
+            return self.put_repeated_sample(row, value, bits, timestamp);
         }
         *slot = value;
         self.counts.accepted += 1;
@@ -256,9 +256,9 @@ impl Appender<'_> {
     }
 
     /// Moves to a row of the layout that may differ from the expected one.
-    fn jump(&mut self, row: u32) -> u32 {
+    fn jump_to_row(&mut self, row: u32) -> u32 {
         if self.wants_families && row as usize != self.next {
-            self.columns.families.jump(&self.target.layout, self.next, row as usize);
+            self.columns.families.record_jump(&self.target.layout, self.next, row as usize);
         }
         row
     }
@@ -279,8 +279,8 @@ impl Appender<'_> {
             }
             Err(BucketLimitError::Exceeded { buckets, limit }) => {
                 self.counts.scraped += 1;
-                if self.bucket_limit.is_none() {
-                    self.bucket_limit =
+                if self.bucket_limit_error.is_none() {
+                    self.bucket_limit_error =
                         Some(SeriesError::BucketLimit { series: self.describe_row(row), buckets, limit });
                 }
                 false
@@ -296,7 +296,7 @@ impl Appender<'_> {
         if !is_first {
             self.counts.scraped += 1;
         } else {
-            self.put(row, sum, 0, None);
+            self.put_sample(row, sum, 0, None);
             self.columns.omitted.push(row);
         }
         if (row as usize) < self.columns.values.len() {
@@ -337,16 +337,16 @@ impl Appender<'_> {
         let rules = &self.target.rules;
         let exposed_labels = series.labels(exposed);
         let schema = if rules.type_and_unit_labels {
-            Schema::new(series.kind(), families.unit())
+            TypeAndUnit::new(series.kind(), families.unit())
         } else {
-            Schema::default()
+            TypeAndUnit::default()
         };
         labels::merge(exposed, schema, &self.target.labels, rules.honor_labels, merged);
         exposed_labels.map_err(|error| SeriesError::DuplicateLabel {
             series: truncate(&String::from_utf8_lossy(series.display_text())),
             name: error.name,
         })?;
-        if !rules.relabelling.is_empty() && !labels::relabel(merged, &rules.relabelling) {
+        if !rules.relabeling.is_empty() && !labels::relabel(merged, &rules.relabeling) {
             let aliases = self.target.aliases.get_or_insert_default();
             aliases.insert(xxh3_64(series.text()), RELABEL_DROPPED);
             return Ok(RELABEL_DROPPED);
@@ -360,8 +360,8 @@ impl Appender<'_> {
         let metadata = metadata_name.and_then(|name| families.metadata_for(name, &self.target.layout));
         let text = series.text();
         // Line-based parsers cannot match an expected text that spans several lines.
-        let expectable = self.target.format == Format::Protobuf || !text.contains(&b'\n');
-        let len = if expectable { u16::try_from(text.len()).unwrap_or(0) } else { 0 };
+        let is_matchable = self.target.format == Format::Protobuf || !text.contains(&b'\n');
+        let len = if is_matchable { u16::try_from(text.len()).unwrap_or(0) } else { 0 };
         new_series.push((text, len), merged, self.next as u32, metadata.as_ref())?;
         values.push(UNSEEN);
         Ok(row)

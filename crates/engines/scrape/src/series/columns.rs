@@ -10,7 +10,7 @@ use super::details::DetailColumns;
 use super::families::MetadataTracker;
 use super::format::Format;
 use super::new_series::NewSeries;
-use super::timestamps::Stamp;
+use super::timestamps::SampleStamp;
 
 /// The bit pattern of a missing value. Parsers never produce this NaN, because they normalize all scraped
 /// NaNs.
@@ -25,7 +25,7 @@ const MAX_RETAINED_ROWS: usize = 1 << 16;
 #[derive(Debug)]
 pub(super) struct ExtraSample {
     pub(super) row: u32,
-    pub(super) stamp: Stamp,
+    pub(super) stamp: SampleStamp,
     pub(super) value: f64,
     /// The histogram, if the sample is not a float.
     pub(super) histogram: Option<Box<Histogram>>,
@@ -34,17 +34,17 @@ pub(super) struct ExtraSample {
 #[derive(Default)]
 pub(super) struct Columns {
     pub(super) values: Vec<f64>,
-    /// The explicit timestamps, with [`Stamp::NONE`] for rows without one. Empty if no row has one.
-    pub(super) stamps: Vec<Stamp>,
+    /// The explicit timestamps, with [`SampleStamp::NONE`] for rows without one. Empty if no row has one.
+    pub(super) stamps: Vec<SampleStamp>,
     pub(super) new_series: NewSeries,
     pub(super) details: DetailColumns,
     pub(super) families: MetadataTracker,
     /// The rows whose sample is not forwarded.
     pub(super) omitted: Vec<u32>,
-    pub(super) extras: Vec<ExtraSample>,
+    pub(super) extra_samples: Vec<ExtraSample>,
     /// The last timestamp of each row with additional samples.
-    pub(super) last_extra_stamps: HashMap<u32, Stamp>,
-    pub(super) runs: Vec<CommentRun>,
+    pub(super) last_extra_stamps: HashMap<u32, SampleStamp>,
+    pub(super) comment_runs: Vec<CommentRun>,
     pub(super) exposed: LabelBuffer,
     pub(super) merged: LabelBuffer,
 }
@@ -63,9 +63,9 @@ impl Columns {
         self.details.clear();
         self.families.reset(keep_families, format);
         self.omitted.clear();
-        self.extras.clear();
+        self.extra_samples.clear();
         self.last_extra_stamps.clear();
-        self.runs.clear();
+        self.comment_runs.clear();
     }
 
     pub(super) fn is_seen(&self, row: usize) -> bool {
@@ -75,6 +75,6 @@ impl Columns {
     /// Returns whether the most recent sample is a histogram of this row.
     pub(super) fn is_histogram(&self, row: u32) -> bool {
         let first = self.details.histograms.last().is_some_and(|(last_row, _)| *last_row == row);
-        first || self.extras.last().is_some_and(|extra| extra.row == row && extra.histogram.is_some())
+        first || self.extra_samples.last().is_some_and(|extra| extra.row == row && extra.histogram.is_some())
     }
 }

@@ -26,7 +26,7 @@ impl CommentCache {
     /// Returns the run before `row` if `rest` starts with it. `next` is a search hint, which this method
     /// advances.
     #[inline]
-    pub(super) fn expect(&self, row: u32, rest: &[u8], next: &mut usize) -> Option<Comments> {
+    pub(super) fn lookup(&self, row: u32, rest: &[u8], next: &mut usize) -> Option<Comments> {
         let mut run = self.runs.get(*next)?;
         if run.row != row {
             *next = self.runs.binary_search_by_key(&row, |run| run.row).ok()?;
@@ -110,9 +110,9 @@ mod tests {
             (0, "# a\n", true),
             (6, "# a\n", false),
         ] {
-            assert_eq!(runs.expect(row, text.as_bytes(), &mut next).is_some(), is_cached, "{row}");
+            assert_eq!(runs.lookup(row, text.as_bytes(), &mut next).is_some(), is_cached, "{row}");
         }
-        assert!(runs.expect(7, b"# c", &mut next).is_none(), "an incomplete run must not match");
+        assert!(runs.lookup(7, b"# c", &mut next).is_none(), "an incomplete run must not match");
     }
 
     #[test]
@@ -136,7 +136,7 @@ mod tests {
             (4, "# c\n", false),
             (5, "# e\n", false),
         ] {
-            assert_eq!(runs.expect(row, text.as_bytes(), &mut next).is_some(), is_cached, "{text}");
+            assert_eq!(runs.lookup(row, text.as_bytes(), &mut next).is_some(), is_cached, "{text}");
         }
         assert_eq!(runs.runs.len(), 3);
     }
@@ -147,8 +147,8 @@ mod tests {
         runs.learn(&mut vec![run(5, "# b\n"), run(0, "# a\n")]);
         runs.learn(&mut vec![run(5, "# new\n"), run(9, "# d\n")]);
         let mut next = 0;
-        assert!(runs.expect(5, b"# b\n", &mut next).is_none());
-        assert_eq!(runs.expect(5, b"# new\n", &mut next).unwrap().len, 6);
+        assert!(runs.lookup(5, b"# b\n", &mut next).is_none());
+        assert_eq!(runs.lookup(5, b"# new\n", &mut next).unwrap().len, 6);
         assert_eq!(runs.runs.len(), 3);
         assert_eq!(size_of::<CommentRun>(), 16);
     }

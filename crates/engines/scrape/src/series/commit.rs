@@ -16,30 +16,30 @@ use super::new_series;
 use super::plan::LayoutPlan;
 use super::session::ScrapeOutput;
 use super::state::Rows;
-use super::timestamps::{self, MAX_AGE_MS, Stamp};
+use super::timestamps::{self, MAX_AGE_MS, SampleStamp};
 
 /// Applies a scrape to the target's state, and returns its batches.
 pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     let mut stale = LayoutBuilder::default();
-    let mut scraped = ScrapeOutput::default();
+    let mut output = ScrapeOutput::default();
     appender.columns.new_series.finish();
     let is_known = if appender.columns.new_series.is_empty() { Vec::new() } else { appender.reconcile() };
     let added = is_known.iter().filter(|is_known| !**is_known).count();
     appender.drop_outdated_implicit();
-    scraped.dropped_samples = appender.dropped_samples();
+    output.dropped_samples = appender.dropped_samples();
     appender.update_metadata();
-    let extras = appender.extras();
+    let extras = appender.extra_samples_batch();
     let unchanged = appender.seen == appender.rows && added == 0;
     if unchanged {
         appender.columns.values.truncate(appender.rows);
         appender.columns.stamps.truncate(appender.rows);
         appender.target.index.end();
-        appender.target.rows.unchanged();
-        appender.target.runs.learn(&mut appender.columns.runs);
+        appender.target.rows.record_unchanged_scrape();
+        appender.target.comment_runs.learn(&mut appender.columns.comment_runs);
     } else {
         appender.mark_vanished(&mut stale);
         let plan = LayoutPlan::new(&appender, &is_known);
-        appender.apply(plan);
+        appender.apply_plan(plan);
     }
     appender.mark_inherited_stale(&mut stale);
     let forwarded_until = appender.import_exemplars();
@@ -48,14 +48,14 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     appender.store_timestamps();
     (appender.target.alive, appender.target.last_time) = (true, appender.timestamp);
     let main = (!main.is_empty()).then_some(main);
-    scraped.batches.extend([zeros, main, extras].into_iter().flatten().flat_map(timestamps::separate_late));
+    output.batches.extend([zeros, main, extras].into_iter().flatten().flat_map(timestamps::separate_late));
     let stale = stale.finish();
     if !stale.is_empty() {
-        scraped.batches.push(Batch::markers(appender.target.source, Arc::new(stale), appender.timestamp));
+        output.batches.push(Batch::markers(appender.target.source, Arc::new(stale), appender.timestamp));
     }
-    (scraped.counts, scraped.dropped) = (appender.counts, appender.dropped);
-    scraped.counts.added = added;
-    scraped
+    (output.counts, output.dropped) = (appender.counts, appender.dropped);
+    output.counts.added = added;
+    output
 }
 
 impl Appender<'_> {
@@ -79,7 +79,7 @@ impl Appender<'_> {
         changed.dedup_by_key(|(row, _)| *row);
         self.target.layout = Arc::new(layouts::with_metadata(&self.target.layout, changed));
         // Invalidate the cached runs, which contain the old metadata.
-        self.target.runs.clear();
+        self.target.comment_runs.clear();
     }
 
     /// Adds a staleness marker for each missing series, unless it already has one or is not tracked.
@@ -99,48 +99,49 @@ impl Appender<'_> {
     }
 
     /// Installs the planned layout, and reorders the columns to match it.
-    fn apply(&mut self, plan: LayoutPlan) {
-        let (known, new_series) = (&self.target.rows, &self.columns.new_series);
+    fn apply_plan(&mut self, plan: LayoutPlan) {
+        let (old_rows, new_series) = (&self.target.rows, &self.columns.new_series);
         let mut rows = Rows::with_capacity(plan.order.len());
-        for from in &plan.order {
-            match (*from as usize).checked_sub(self.rows) {
+        for old_row in &plan.order {
+            match (*old_row as usize).checked_sub(self.rows) {
                 Some(number) => rows.push(new_series.texts[number], new_series.lens[number]),
-                None => rows.push(known.texts[*from as usize], known.lens[*from as usize]),
+                None => rows.push(old_rows.texts[*old_row as usize], old_rows.lens[*old_row as usize]),
             }
         }
-        if let Some(ids) = &known.ids {
-            let id = |from: &u32| match (*from as usize).checked_sub(self.rows) {
+        if let Some(ids) = &old_rows.ids {
+            let id = |old_row: &u32| match (*old_row as usize).checked_sub(self.rows) {
                 Some(number) => new_series.ids[number],
-                None => ids[*from as usize],
+                None => ids[*old_row as usize],
             };
             rows.ids = Some(plan.order.iter().map(id).collect());
         }
         let columns = &mut *self.columns;
-        columns.values = plan.order.iter().map(|from| columns.values[*from as usize]).collect();
+        columns.values = plan.order.iter().map(|old_row| columns.values[*old_row as usize]).collect();
         if !columns.stamps.is_empty() {
             columns.stamps = plan
                 .order
                 .iter()
-                .map(|from| columns.stamps.get(*from as usize).copied().unwrap_or(Stamp::NONE))
+                .map(|old_row| columns.stamps.get(*old_row as usize).copied().unwrap_or(SampleStamp::NONE))
                 .collect();
         }
         if let Some(last) = &mut self.target.stamps {
             *last = plan
                 .order
                 .iter()
-                .map(|from| last.get(*from as usize).copied().unwrap_or(Stamp::NONE))
+                .map(|old_row| last.get(*old_row as usize).copied().unwrap_or(SampleStamp::NONE))
                 .collect();
         }
         let exemplar_cache = &mut self.target.exemplars;
         if !(columns.omitted.is_empty()
-            && columns.extras.is_empty()
+            && columns.extra_samples.is_empty()
             && columns.details.is_empty()
             && exemplar_cache.is_none())
         {
             let new_rows: HashMap<u32, u32> =
-                plan.order.iter().enumerate().map(|(row, from)| (*from, row as u32)).collect();
-            columns.omitted = columns.omitted.iter().filter_map(|from| new_rows.get(from).copied()).collect();
-            columns.extras.retain_mut(|extra| {
+                plan.order.iter().enumerate().map(|(row, old_row)| (*old_row, row as u32)).collect();
+            columns.omitted =
+                columns.omitted.iter().filter_map(|old_row| new_rows.get(old_row).copied()).collect();
+            columns.extra_samples.retain_mut(|extra| {
                 let Some(row) = new_rows.get(&extra.row) else { return false };
                 extra.row = *row;
                 true
@@ -175,15 +176,15 @@ impl Appender<'_> {
         if target.rules.wants_families() {
             // A run that implies a row's metadata must precede exactly that row, so it cannot be moved by
             // guessing.
-            target.runs.clear();
+            target.comment_runs.clear();
             return;
         }
-        target.runs.learn(&mut columns.runs);
+        target.comment_runs.learn(&mut columns.comment_runs);
         let old_row = |row: usize| match (order[row] as usize).checked_sub(*rows) {
-            Some(number) => columns.new_series.before[number],
+            Some(number) => columns.new_series.insert_before[number],
             None => order[row],
         };
-        target.runs.renumber(order.len(), old_row);
+        target.comment_runs.renumber(order.len(), old_row);
     }
 
     /// Marks the inherited series that the scrape did not contain as stale.
@@ -222,8 +223,8 @@ impl Appender<'_> {
         if details.is_empty() {
             return (Details::default(), None);
         }
-        let rank = |row: u32| omitted.binary_search(&row).err().map(|before| row - before as u32);
-        details.renumber(|row| rank(row).map(|_| row));
+        let batch_row = |row: u32| omitted.binary_search(&row).err().map(|before| row - before as u32);
+        details.renumber(|row| batch_row(row).map(|_| row));
         details.sort();
         let time_of = |row: u32| {
             stamps
@@ -242,7 +243,7 @@ impl Appender<'_> {
                 details.exemplars.retain(|(_, exemplar)| exemplar.timestamp.is_none_or(|at| at > until));
             }
         }
-        let zeros = if target.rules.start_zeros {
+        let zeros = if target.rules.ingest_start_zeros {
             let last = |row: u32| {
                 target
                     .stamps
@@ -259,29 +260,35 @@ impl Appender<'_> {
         } else {
             None
         };
-        details.renumber(rank);
+        details.renumber(batch_row);
         (details.take(), zeros)
     }
 
     fn main_batch(&mut self) -> Batch {
         let columns = &mut *self.columns;
         let layout = self.target.layout_without(&columns.omitted);
-        let kept = |row: usize| columns.omitted.binary_search(&(row as u32)).is_err();
+        let is_forwarded = |row: usize| columns.omitted.binary_search(&(row as u32)).is_err();
         let values: Arc<[f64]> = if columns.omitted.is_empty() {
             Arc::from(columns.values.as_slice())
         } else {
-            columns.values.iter().enumerate().filter(|(row, _)| kept(*row)).map(|(_, value)| *value).collect()
+            columns
+                .values
+                .iter()
+                .enumerate()
+                .filter(|(row, _)| is_forwarded(*row))
+                .map(|(_, value)| *value)
+                .collect()
         };
         let mut batch = Batch::new(self.target.source, layout, self.timestamp, values);
         if !columns.stamps.is_empty() {
-            columns.stamps.resize(self.rows, Stamp::NONE);
+            columns.stamps.resize(self.rows, SampleStamp::NONE);
             let timestamp_of =
-                |stamp: &Stamp| if stamp.is_explicit() { stamp.timestamp } else { self.timestamp };
+                |stamp: &SampleStamp| if stamp.is_explicit() { stamp.timestamp } else { self.timestamp };
             let stamps = columns
                 .stamps
                 .iter()
                 .enumerate()
-                .filter(|(row, _)| kept(*row))
+                .filter(|(row, _)| is_forwarded(*row))
                 .map(|(_, stamp)| timestamp_of(stamp));
             batch.timestamps = Some(stamps.collect());
         }
@@ -291,30 +298,30 @@ impl Appender<'_> {
     /// Stores the latest explicit timestamps for comparison in the next scrape.
     fn store_timestamps(&mut self) {
         let columns = &mut *self.columns;
-        for extra in &columns.extras {
+        for extra in &columns.extra_samples {
             if let Some(last) = columns.stamps.get_mut(extra.row as usize).filter(|last| last.is_explicit()) {
                 *last = extra.stamp;
             }
         }
-        let has_explicit = columns.stamps.iter().any(Stamp::is_explicit);
+        let has_explicit = columns.stamps.iter().any(SampleStamp::is_explicit);
         self.target.stamps = has_explicit.then(|| columns.stamps.as_slice().into());
     }
 
     /// Returns the additional samples in body order, as one batch in which a series may repeat.
-    fn extras(&mut self) -> Option<Batch> {
-        if self.columns.extras.is_empty() {
+    fn extra_samples_batch(&mut self) -> Option<Batch> {
+        if self.columns.extra_samples.is_empty() {
             return None;
         }
-        let mut extras = std::mem::take(&mut self.columns.extras);
+        let mut extra_samples_batch = std::mem::take(&mut self.columns.extra_samples);
         let mut builder = LayoutBuilder::default();
         let finder = RowFinder::new(&self.target.layout);
-        extras.iter().for_each(|extra| builder.push_existing(self.series(&finder, extra.row)));
-        let values: Arc<[f64]> = extras.iter().map(|extra| extra.value).collect();
+        extra_samples_batch.iter().for_each(|extra| builder.push_existing(self.series(&finder, extra.row)));
+        let values: Arc<[f64]> = extra_samples_batch.iter().map(|extra| extra.value).collect();
         let mut batch = Batch::new(self.target.source, Arc::new(builder.finish()), self.timestamp, values);
-        batch.timestamps = Some(extras.iter().map(|extra| extra.stamp.timestamp).collect());
+        batch.timestamps = Some(extra_samples_batch.iter().map(|extra| extra.stamp.timestamp).collect());
         let histogram = |(at, extra): (usize, &mut ExtraSample)| Some((at as u32, *extra.histogram.take()?));
-        let histograms = extras.iter_mut().enumerate().filter_map(histogram).collect();
-        self.columns.extras = extras;
+        let histograms = extra_samples_batch.iter_mut().enumerate().filter_map(histogram).collect();
+        self.columns.extra_samples = extra_samples_batch;
         Some(batch.with_details(Details { histograms, ..Details::default() }))
     }
 }

@@ -49,7 +49,7 @@ impl Appender<'_> {
             aliases.insert(xxh3_64(text), REJECTED);
         }
         if self.counts.invalid == 0 {
-            self.target.rejection = Some(error.to_string().into());
+            self.target.rejection_reason = Some(error.to_string().into());
         }
         REJECTED
     }
@@ -62,7 +62,7 @@ impl Appender<'_> {
             let finder = RowFinder::new(&self.target.layout);
             format!("series {}: {reason}", labels::describe(self.series(&finder, row).iter())).into()
         });
-        let first = described.or_else(|| self.target.rejection.clone()).unwrap_or_default();
+        let first = described.or_else(|| self.target.rejection_reason.clone()).unwrap_or_default();
         (count > 0).then_some(DroppedSamples { count, first })
     }
 }

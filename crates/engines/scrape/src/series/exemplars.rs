@@ -100,29 +100,29 @@ pub(super) fn deduplicate(
     let mut candidates: Vec<(u32, LatestExemplar, Exemplar)> = exemplars.into_iter().map(candidate).collect();
     candidates.sort_by(|one, other| one.0.cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
     let mut result = Deduplicated::default();
-    let (mut series, mut count, mut late) = (None, 0, 0);
+    let (mut series, mut count, mut out_of_order_count) = (None, 0, 0);
     for (row, candidate, exemplar) in candidates {
         if series != Some(row) {
-            result.end_series(count, late);
-            (series, count, late) = (Some(row), 0, 0);
+            result.end_series(count, out_of_order_count);
+            (series, count, out_of_order_count) = (Some(row), 0, 0);
         }
         count += 1;
         match cache.get(&row) {
             Some(latest) if latest.is_same(&candidate) => {}
-            Some(latest) if candidate.cmp(latest) == Ordering::Less => late += 1,
+            Some(latest) if candidate.cmp(latest) == Ordering::Less => out_of_order_count += 1,
             _ => {
                 cache.insert(row, candidate);
                 result.new.push((row, exemplar));
             }
         }
     }
-    result.end_series(count, late);
+    result.end_series(count, out_of_order_count);
     result
 }
 
 impl Deduplicated {
-    fn end_series(&mut self, count: usize, late: usize) {
-        self.out_of_order += if late == count { late } else { 0 };
+    fn end_series(&mut self, count: usize, out_of_order_count: usize) {
+        self.out_of_order += if out_of_order_count == count { out_of_order_count } else { 0 };
     }
 }
 

@@ -12,11 +12,11 @@ use exposition::Entry;
 use model::{Layout, Metadata, MetricType};
 
 use super::format::Format;
-use super::layouts::Cursor;
+use super::layouts::RowCursor;
 
 /// The source of the metadata for the following series.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum Source {
+enum MetadataSource {
     /// No metadata has been seen yet.
     #[default]
     Unset,
@@ -31,7 +31,7 @@ enum Source {
 pub(super) struct MetadataTracker {
     keep_metadata: bool,
     format: Format,
-    source: Source,
+    source: MetadataSource,
     /// Whether series interrupted the current family's metadata, so that the latest comments are only part of
     /// it.
     interrupted: bool,
@@ -42,8 +42,8 @@ pub(super) struct MetadataTracker {
     /// The current metadata as a shared value, created on demand.
     shared: Option<Arc<Metadata>>,
     /// The first row that has not been compared with the current metadata.
-    since: usize,
-    cursor: Cursor,
+    first_uncompared_row: usize,
+    cursor: RowCursor,
     /// The known series whose metadata has changed.
     pub(super) changed: Vec<(u32, Arc<Metadata>)>,
 }
@@ -52,7 +52,8 @@ impl MetadataTracker {
     /// Prepares for a body in `format`. `keep_metadata` selects whether series keep their metadata.
     pub(super) fn reset(&mut self, keep_metadata: bool, format: Format) {
         (self.keep_metadata, self.format) = (keep_metadata, format);
-        (self.source, self.interrupted, self.shared, self.since) = (Source::Unset, false, None, 0);
+        (self.source, self.interrupted, self.shared, self.first_uncompared_row) =
+            (MetadataSource::Unset, false, None, 0);
         self.cursor.reset();
         self.changed.clear();
     }
@@ -62,7 +63,7 @@ impl MetadataTracker {
     pub(super) fn record(&mut self, entry: Entry<'_>, layout: &Layout, next: usize, is_first: bool) {
         self.compare(layout, next);
         let (Entry::Help { family, .. } | Entry::Type { family, .. } | Entry::Unit { family, .. }) = entry;
-        let continues = self.begin(family, layout);
+        let continues = self.begin_family(family, layout);
         self.interrupted = continues && (is_first || self.interrupted);
         self.shared = None;
         match entry {
@@ -79,21 +80,21 @@ impl MetadataTracker {
     }
 
     /// Switches to `family` unless it is the current family. Returns whether it already was.
-    fn begin(&mut self, family: &str, layout: &Layout) -> bool {
+    fn begin_family(&mut self, family: &str, layout: &Layout) -> bool {
         let existing = match self.source {
-            Source::Row(row) => {
+            MetadataSource::Row(row) => {
                 self.cursor.series(layout, row as usize).and_then(|series| series.metadata().cloned())
             }
             _ => None,
         };
-        let source = std::mem::replace(&mut self.source, Source::Parsed);
+        let source = std::mem::replace(&mut self.source, MetadataSource::Parsed);
         if let Some(existing) = existing.filter(|existing| &*existing.family == family) {
             (self.kind, self.help, self.unit) =
                 (existing.kind, existing.help.to_string(), existing.unit.to_string());
             self.family = family.to_owned();
             return true;
         }
-        if source == Source::Parsed && self.family == family {
+        if source == MetadataSource::Parsed && self.family == family {
             return true;
         }
         self.kind = MetricType::Unknown;
@@ -105,7 +106,7 @@ impl MetadataTracker {
     /// Returns whether the comments before `row` continue a family that appeared earlier in this body, with
     /// series in between. They must then be parsed even if they are cached.
     pub(super) fn continues_family(&mut self, layout: &Layout, row: usize) -> bool {
-        self.source == Source::Parsed
+        self.source == MetadataSource::Parsed
             && self
                 .cursor
                 .series(layout, row)
@@ -116,24 +117,24 @@ impl MetadataTracker {
     /// Records that a cached run matched before `row`, so the known metadata of that row applies.
     pub(super) fn record_cached_run(&mut self, layout: &Layout, row: usize) {
         self.compare(layout, row);
-        self.source = Source::Row(row as u32);
+        self.source = MetadataSource::Row(row as u32);
     }
 
     /// Records that the next series is at `row` instead of `next`.
-    pub(super) fn jump(&mut self, layout: &Layout, next: usize, row: usize) {
+    pub(super) fn record_jump(&mut self, layout: &Layout, next: usize, row: usize) {
         self.compare(layout, next);
-        self.since = row;
+        self.first_uncompared_row = row;
     }
 
     /// Records a series that does not advance the expected row, `next`.
-    pub(super) fn stay(&mut self, next: usize) {
-        self.since = self.since.min(next);
+    pub(super) fn record_repeated_series(&mut self, next: usize) {
+        self.first_uncompared_row = self.first_uncompared_row.min(next);
     }
 
     /// Compares the rows up to `next` with the metadata that preceded them.
     pub(super) fn compare(&mut self, layout: &Layout, next: usize) {
-        let rows = std::mem::replace(&mut self.since, next)..next;
-        if self.keep_metadata && self.source == Source::Parsed {
+        let rows = std::mem::replace(&mut self.first_uncompared_row, next)..next;
+        if self.keep_metadata && self.source == MetadataSource::Parsed {
             self.compare_rows(layout, rows);
         }
     }
@@ -178,9 +179,11 @@ impl MetadataTracker {
     pub(super) fn matches_row(&mut self, layout: &Layout, row: usize) -> bool {
         let existing = self.cursor.series(layout, row).and_then(|series| series.metadata());
         match self.source {
-            Source::Unset => existing.is_none(),
-            Source::Parsed => !self.interrupted && existing.is_some_and(|existing| self.matches(existing)),
-            Source::Row(_) => self.current(layout).as_ref() == existing,
+            MetadataSource::Unset => existing.is_none(),
+            MetadataSource::Parsed => {
+                !self.interrupted && existing.is_some_and(|existing| self.matches(existing))
+            }
+            MetadataSource::Row(_) => self.current(layout).as_ref() == existing,
         }
     }
 
@@ -192,15 +195,15 @@ impl MetadataTracker {
     /// Returns the metadata for the following series.
     fn current(&mut self, layout: &Layout) -> Option<Arc<Metadata>> {
         match self.source {
-            Source::Unset => None,
-            Source::Parsed => Some(self.shared()),
-            Source::Row(row) => self.cursor.series(layout, row as usize)?.metadata().cloned(),
+            MetadataSource::Unset => None,
+            MetadataSource::Parsed => Some(self.shared()),
+            MetadataSource::Row(row) => self.cursor.series(layout, row as usize)?.metadata().cloned(),
         }
     }
 
     /// Returns the most recently parsed unit.
     pub(super) fn unit(&self) -> &str {
-        if self.source == Source::Parsed { &self.unit } else { "" }
+        if self.source == MetadataSource::Parsed { &self.unit } else { "" }
     }
 }
 

@@ -46,9 +46,9 @@ impl Parsers {
         match format {
             Format::PrometheusText => self.text.reset(),
             // As in Prometheus, `_created` series are dropped only if they are converted to zero samples.
-            Format::OpenMetrics => {
-                self.text.reset_for(exposition::Format::OpenMetrics { skip_created: rules.start_zeros })
-            }
+            Format::OpenMetrics => self
+                .text
+                .reset_for(exposition::Format::OpenMetrics { skip_created: rules.ingest_start_zeros }),
             Format::Protobuf => {
                 self.protobuf.reset();
                 self.protobuf.set_histograms(rules.histograms);

@@ -4,7 +4,7 @@
 use hashbrown::HashTable;
 
 /// Scrapes in a row without a miss after which the index is dropped.
-const MAX_IDLE: u8 = 8;
+const MAX_IDLE_SCRAPES: u8 = 8;
 
 /// The number of linear searches per scrape before an index is built, which costs about twenty searches. Most
 /// changes affect only a few series.
@@ -13,7 +13,7 @@ const MAX_LINEAR_SEARCHES: u8 = 8;
 /// Finds rows that are not where they are expected.
 #[derive(Debug, Default)]
 pub(super) struct SeriesIndex {
-    index: Option<Index>,
+    index: Option<HashIndex>,
     /// The number of linear searches in this scrape.
     linear_searches: u8,
 }
@@ -25,7 +25,7 @@ impl SeriesIndex {
             self.linear_searches += 1;
             return linear_search(text, texts);
         }
-        self.index.get_or_insert_with(|| Index::new(texts)).find(text, texts)
+        self.index.get_or_insert_with(|| HashIndex::new(texts)).find(text, texts)
     }
 
     /// Returns whether an index has been built.
@@ -40,7 +40,7 @@ impl SeriesIndex {
 
     /// Records the end of a scrape that did not change the rows.
     pub(super) fn end(&mut self) {
-        if self.index.as_mut().is_some_and(|index| !index.keep()) {
+        if self.index.as_mut().is_some_and(|index| !index.record_scrape()) {
             self.index = None;
         }
     }
@@ -53,37 +53,37 @@ impl SeriesIndex {
 /// Searches linearly. Blocks are compared without branches, so that the compiler can vectorize the loop.
 fn linear_search(text: u64, texts: &[u64]) -> Option<u32> {
     const BLOCK: usize = 64;
-    let has = |block: &&[u64]| block.iter().fold(false, |found, other| found | (*other == text));
-    let nth = texts.chunks(BLOCK).position(|block| has(&block))?;
+    let contains_text = |block: &&[u64]| block.iter().fold(false, |found, other| found | (*other == text));
+    let nth = texts.chunks(BLOCK).position(|block| contains_text(&block))?;
     let at = texts[nth * BLOCK..].iter().position(|other| *other == text)?;
     Some((nth * BLOCK + at) as u32)
 }
 
 /// From the hash of a text to its row.
 #[derive(Debug)]
-struct Index {
+struct HashIndex {
     rows: HashTable<u32>,
-    idle: u8,
+    idle_scrapes: u8,
 }
 
-impl Index {
+impl HashIndex {
     fn new(texts: &[u64]) -> Self {
         let mut rows = HashTable::with_capacity(texts.len());
         for (row, text) in texts.iter().enumerate() {
             rows.insert_unique(*text, row as u32, |row| texts[*row as usize]);
         }
-        Self { rows, idle: 0 }
+        Self { rows, idle_scrapes: 0 }
     }
 
     fn find(&mut self, text: u64, texts: &[u64]) -> Option<u32> {
-        self.idle = 0;
+        self.idle_scrapes = 0;
         self.rows.find(text, |row| texts[*row as usize] == text).copied()
     }
 
     /// Counts a scrape, and returns whether the index was used recently enough to keep.
-    fn keep(&mut self) -> bool {
-        self.idle += 1;
-        self.idle <= MAX_IDLE
+    fn record_scrape(&mut self) -> bool {
+        self.idle_scrapes += 1;
+        self.idle_scrapes <= MAX_IDLE_SCRAPES
     }
 }
 
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn index_finds_only_known_texts() {
         let texts: Vec<u64> = (0..1000_u64).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15)).collect();
-        let mut index = Index::new(&texts);
+        let mut index = HashIndex::new(&texts);
         for (row, text) in texts.iter().enumerate() {
             assert_eq!(index.find(*text, &texts), Some(row as u32));
         }
@@ -121,15 +121,15 @@ mod tests {
 
     #[test]
     fn idle_index_is_dropped() {
-        let mut index = Index::new(&[1]);
-        for _ in 0..MAX_IDLE {
-            assert!(index.keep());
+        let mut index = HashIndex::new(&[1]);
+        for _ in 0..MAX_IDLE_SCRAPES {
+            assert!(index.record_scrape());
         }
         index.find(1, &[1]);
-        assert!(index.keep());
-        for _ in 1..MAX_IDLE {
-            assert!(index.keep());
+        assert!(index.record_scrape());
+        for _ in 1..MAX_IDLE_SCRAPES {
+            assert!(index.record_scrape());
         }
-        assert!(!index.keep());
+        assert!(!index.record_scrape());
     }
 }

@@ -15,7 +15,7 @@ const EXPORTED: &str = "exported_";
 
 /// The type and unit labels of a series, for `enable_type_and_unit_labels`.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Schema<'a> {
+pub(super) struct TypeAndUnit<'a> {
     /// The metric type, or empty if it is unknown.
     kind: &'static str,
     /// The unit, or empty if there is none.
@@ -25,7 +25,7 @@ pub(super) struct Schema<'a> {
 const TYPE: &str = "__type__";
 const UNIT: &str = "__unit__";
 
-impl<'a> Schema<'a> {
+impl<'a> TypeAndUnit<'a> {
     pub(super) fn new(kind: MetricType, unit: &'a str) -> Self {
         Self { kind: if kind == MetricType::Unknown { "" } else { kind.name() }, unit }
     }
@@ -39,9 +39,9 @@ impl<'a> Schema<'a> {
 /// overrides exposed labels of the same names.
 pub(super) fn merge(
     exposed: &LabelBuffer,
-    schema: Schema<'_>,
+    schema: TypeAndUnit<'_>,
     target: &Labels,
-    honor: bool,
+    honor_labels: bool,
     into: &mut LabelBuffer,
 ) {
     into.clear();
@@ -49,7 +49,7 @@ pub(super) fn merge(
         |name: &str| (name == TYPE && !schema.kind.is_empty()) || (name == UNIT && !schema.unit.is_empty());
     let exposed_labels = || exposed.iter().filter(|(name, value)| !value.is_empty() && !is_overridden(name));
     schema.labels().for_each(|(name, value)| into.push(name, value));
-    if honor {
+    if honor_labels {
         // An empty exposed label also takes precedence, which lets a target suppress a label.
         target
             .iter()
@@ -95,8 +95,8 @@ pub(super) fn relabel(labels: &mut LabelBuffer, rules: &relabel::Rules) -> bool 
 /// Validates the labels of a series, which must be in name order.
 pub(super) fn check(labels: &LabelBuffer, rules: &Rules) -> Result<(), SeriesError> {
     let metric = labels.get(METRIC_NAME).ok_or(SeriesError::NoName)?;
-    let valid = labels.iter().all(|(name, _)| is_valid(name, false, rules.names))
-        && is_valid(metric, true, rules.names);
+    let valid = labels.iter().all(|(name, _)| is_valid_name(name, false, rules.name_validation))
+        && is_valid_name(metric, true, rules.name_validation);
     if !valid {
         return Err(SeriesError::InvalidName { series: describe(labels.iter()) });
     }
@@ -143,13 +143,13 @@ fn check_limits(labels: &LabelBuffer, metric: &str, rules: &Rules) -> Result<(),
     Ok(())
 }
 
-fn is_valid(name: &str, metric: bool, scheme: NameValidation) -> bool {
+fn is_valid_name(name: &str, is_metric_name: bool, scheme: NameValidation) -> bool {
     if scheme == NameValidation::Utf8 {
         return !name.is_empty();
     }
     let allowed = |byte: u8, first: bool| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'_' => true,
-        b':' => metric,
+        b':' => is_metric_name,
         b'0'..=b'9' => !first,
         _ => false,
     };
@@ -171,28 +171,28 @@ mod tests {
         assert_eq!(&*describe([("instance", "a/?token=S")].into_iter()), "{instance=\"a/?token=x\"}");
     }
 
-    fn merged(exposed: &[(&str, &str)], target: &[(&str, &str)], honor: bool) -> String {
-        merged_with(Schema::default(), exposed, target, honor)
+    fn merged(exposed: &[(&str, &str)], target: &[(&str, &str)], honor_labels: bool) -> String {
+        merged_with(TypeAndUnit::default(), exposed, target, honor_labels)
     }
 
     fn merged_with(
-        schema: Schema<'_>,
+        schema: TypeAndUnit<'_>,
         exposed: &[(&str, &str)],
         target: &[(&str, &str)],
-        honor: bool,
+        honor_labels: bool,
     ) -> String {
         let (mut from, mut into) = (LabelBuffer::default(), LabelBuffer::default());
         exposed.iter().for_each(|(name, value)| from.push(name, value));
         from.sort().unwrap();
-        merge(&from, schema, &target.iter().copied().collect(), honor, &mut into);
+        merge(&from, schema, &target.iter().copied().collect(), honor_labels, &mut into);
         into.iter().map(|(name, value)| format!("{name}={value} ")).collect()
     }
 
     #[test]
     fn target_labels_are_added() {
         let exposed = [("__name__", "m"), ("a", "1"), ("z", "")];
-        for honor in [false, true] {
-            assert_eq!(merged(&exposed, &[("b", "2")], honor), "__name__=m a=1 b=2 ");
+        for honor_labels in [false, true] {
+            assert_eq!(merged(&exposed, &[("b", "2")], honor_labels), "__name__=m a=1 b=2 ");
         }
     }
 
@@ -213,9 +213,10 @@ mod tests {
     #[test]
     fn type_and_unit_labels_override_exposed_labels() {
         let exposed = [("__name__", "m"), ("__type__", "x"), ("__unit__", "y"), ("a", "1")];
-        for honor in [false, true] {
-            let merge_schema =
-                |kind, unit| merged_with(Schema::new(kind, unit), &exposed, &[("job", "j")], honor);
+        for honor_labels in [false, true] {
+            let merge_schema = |kind, unit| {
+                merged_with(TypeAndUnit::new(kind, unit), &exposed, &[("job", "j")], honor_labels)
+            };
             assert_eq!(
                 merge_schema(MetricType::Counter, "bytes"),
                 "__name__=m __type__=counter __unit__=bytes a=1 job=j "
@@ -276,7 +277,7 @@ mod tests {
     #[test]
     fn names_are_validated_by_scheme() {
         let legacy = Rules::default();
-        let utf8 = Rules { names: NameValidation::Utf8, ..Rules::default() };
+        let utf8 = Rules { name_validation: NameValidation::Utf8, ..Rules::default() };
         type Pairs<'a> = &'a [(&'a str, &'a str)];
         let cases: [(Pairs<'_>, bool, bool); 7] = [
             (&[("__name__", "a:b_1"), ("l_1", "ü")], true, true),

@@ -31,14 +31,14 @@ impl<'a> RowFinder<'a> {
 
 /// Finds series by row, optimized for ascending access. Its state is valid for only one layout.
 #[derive(Debug, Default)]
-pub(super) struct Cursor {
+pub(super) struct RowCursor {
     /// The first row of each chunk; empty before the first use.
     starts: Vec<usize>,
     /// The most recently accessed chunk.
     chunk: usize,
 }
 
-impl Cursor {
+impl RowCursor {
     /// Resets the cursor for another layout.
     pub(super) fn reset(&mut self) {
         self.starts.clear();
@@ -154,7 +154,7 @@ mod tests {
         let layout = layout(&[&["a", "b"], &["c"]]);
         let finder = RowFinder::new(&layout);
         assert_eq!([0, 1, 2].map(|row| finder.series(row).metric_name()), ["a", "b", "c"]);
-        let mut cursor = Cursor::default();
+        let mut cursor = RowCursor::default();
         let mut named = |row| cursor.series(&layout, row).map(|series| series.metric_name());
         assert_eq!([0, 2, 1, 2, 3].map(&mut named), [Some("a"), Some("c"), Some("b"), Some("c"), None]);
         assert!(cursor.series(&Layout::default(), 0).is_none());

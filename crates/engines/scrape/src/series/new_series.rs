@@ -16,7 +16,7 @@ const SERIES_BYTES: usize = 40;
 /// New series, stored in chunks so that the first scrape of a target can use those chunks directly.
 #[derive(Default)]
 pub(super) struct NewSeries {
-    open: ChunkBuilder,
+    open_chunk: ChunkBuilder,
     chunks: Vec<Arc<Chunk>>,
     /// The number of the first series of each chunk.
     starts: Vec<u32>,
@@ -28,7 +28,7 @@ pub(super) struct NewSeries {
     pub(super) lens: Vec<u16>,
     pub(super) ids: Vec<u32>,
     /// The row of the target's layout before which the series was found.
-    pub(super) before: Vec<u32>,
+    pub(super) insert_before: Vec<u32>,
 }
 
 impl NewSeries {
@@ -44,20 +44,22 @@ impl NewSeries {
         self.by_text.find(text, |number| self.texts[*number as usize] == text).copied()
     }
 
-    /// Adds a series that was found before row `before`, with its family's metadata. `len` is the text length
+    /// Adds a series that was found before row `insert_before`, with its family's metadata. `len` is the text length
     /// for matching at the expected position, or 0 to disable that.
     pub(super) fn push(
         &mut self,
         (text, len): (&[u8], u16),
         labels: &LabelBuffer,
-        before: u32,
+        insert_before: u32,
         family: Option<&Arc<Metadata>>,
     ) -> Result<(), SeriesError> {
         let number = self.len() as u32;
-        if self.open.push_with_metadata(labels.iter(), family).is_err() {
-            self.cut();
+        if self.open_chunk.push_with_metadata(labels.iter(), family).is_err() {
+            self.finish_chunk();
             // Label counts are bounded, so any series fits into an empty chunk.
-            self.open.push_with_metadata(labels.iter(), family).map_err(|_| SeriesError::TooManySeries)?;
+            self.open_chunk
+                .push_with_metadata(labels.iter(), family)
+                .map_err(|_| SeriesError::TooManySeries)?;
         }
         let hash = xxh3_64(text);
         self.texts.push(hash);
@@ -65,13 +67,13 @@ impl NewSeries {
         self.by_text.insert_unique(hash, number, |number| texts[*number as usize]);
         self.lens.push(len);
         self.ids.push(id(labels.iter()));
-        self.before.push(before);
+        self.insert_before.push(insert_before);
         Ok(())
     }
 
     /// Closes the last chunk, so that all series can be read.
     pub(super) fn finish(&mut self) {
-        self.cut();
+        self.finish_chunk();
     }
 
     /// The chunks; only after [`NewSeries::finish`].
@@ -86,7 +88,7 @@ impl NewSeries {
     }
 
     pub(super) fn clear(&mut self) {
-        self.cut();
+        self.finish_chunk();
         self.chunks.clear();
         self.chunk_bytes = 0;
         self.starts.clear();
@@ -94,13 +96,13 @@ impl NewSeries {
         self.texts.clear();
         self.lens.clear();
         self.ids.clear();
-        self.before.clear();
+        self.insert_before.clear();
     }
 
-    fn cut(&mut self) {
-        if !self.open.is_empty() {
-            self.starts.push((self.len() - self.open.len()) as u32);
-            let chunk = self.open.finish();
+    fn finish_chunk(&mut self) {
+        if !self.open_chunk.is_empty() {
+            self.starts.push((self.len() - self.open_chunk.len()) as u32);
+            let chunk = self.open_chunk.finish();
             self.chunk_bytes += chunk.heap_bytes();
             self.chunks.push(Arc::new(chunk));
         }

@@ -34,12 +34,12 @@ impl LayoutPlan {
             return Self { layout: Layout::new(new_series.chunks().to_vec()), order: inserted };
         }
         // The sort is stable, so series found before the same row keep their body order.
-        inserted.sort_by_key(|number| new_series.before[*number as usize]);
+        inserted.sort_by_key(|number| new_series.insert_before[*number as usize]);
         let mut builder = PlanBuilder::new(appender, &inserted);
         let mut start = 0;
         for chunk in appender.target.layout.chunks() {
             let end = start + chunk.len();
-            builder.chunk(chunk, start..end);
+            builder.add_chunk(chunk, start..end);
             start = end;
         }
         builder.finish()
@@ -76,7 +76,7 @@ impl<'a, 'b> PlanBuilder<'a, 'b> {
     }
 
     /// Processes the unchanged runs of a chunk, and the new series before each of its rows.
-    fn chunk(&mut self, chunk: &Arc<Chunk>, rows: Range<usize>) {
+    fn add_chunk(&mut self, chunk: &Arc<Chunk>, rows: Range<usize>) {
         self.insert_before(rows.start);
         let mut from = rows.start;
         while from < rows.end {
@@ -104,7 +104,7 @@ impl<'a, 'b> PlanBuilder<'a, 'b> {
 
     /// The row before which a new series was found.
     fn insert_position(&self, number: u32) -> usize {
-        self.appender.columns.new_series.before[number as usize] as usize
+        self.appender.columns.new_series.insert_before[number as usize] as usize
     }
 
     fn insert_before(&mut self, row: usize) {

@@ -8,7 +8,7 @@ use super::appender::Appender;
 use super::columns::UNSEEN;
 use super::index::SeriesIndex;
 use super::new_series::NewSeries;
-use super::timestamps::Stamp;
+use super::timestamps::SampleStamp;
 
 /// An index of new series by labels. It keeps the first of several with the same labels.
 struct LabelIndex<'a> {
@@ -30,7 +30,7 @@ impl<'a> LabelIndex<'a> {
         let same = |other: &u32| {
             new_series.ids[*other as usize] == id && new_series.series(*other).iter().eq(labels.iter())
         };
-        match numbers.entry(spread(id), same, |other| spread(new_series.ids[*other as usize])) {
+        match numbers.entry(spread_hash(id), same, |other| spread_hash(new_series.ids[*other as usize])) {
             Entry::Occupied(first) => Some(*first.get()),
             Entry::Vacant(vacant) => {
                 vacant.insert(number);
@@ -50,12 +50,12 @@ impl<'a> LabelIndex<'a> {
         let same = |number: &u32| {
             new_series.ids[*number as usize] == id && new_series.series(*number).iter().eq(labels.iter())
         };
-        numbers.find(spread(id), same).copied()
+        numbers.find(spread_hash(id), same).copied()
     }
 }
 
 /// Spreads a 32-bit ID over 64 bits, because the hash table uses the highest bits.
-fn spread(id: u32) -> u64 {
+fn spread_hash(id: u32) -> u64 {
     u64::from(id).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
@@ -81,12 +81,12 @@ impl Appender<'_> {
     pub(super) fn reconcile(&mut self) -> Vec<bool> {
         let mut reconciled =
             Reconciled { is_known: vec![false; self.columns.new_series.len()], moved_rows: HashMap::new() };
-        let same = self.find_label_matches();
-        for (number, row) in same.duplicates {
+        let label_matches = self.find_label_matches();
+        for (number, row) in label_matches.duplicates {
             self.record_duplicate(number, row);
             reconciled.is_known[number as usize] = true;
         }
-        for (number, row) in same.rows {
+        for (number, row) in label_matches.rows {
             if self.columns.is_seen(row as usize) {
                 self.record_duplicate(number, row);
             } else {
@@ -107,13 +107,13 @@ impl Appender<'_> {
         let duplicates = (0..new_series.len() as u32)
             .filter_map(|number| Some((number, rows + by_labels.add(number)?)))
             .collect();
-        let mut same = LabelMatches { duplicates, rows: Vec::new() };
+        let mut label_matches = LabelMatches { duplicates, rows: Vec::new() };
         let mut row = 0;
         let ids = self.target.rows.ids.as_deref().unwrap_or_default();
         for chunk in self.target.layout.chunks() {
             for at in 0..chunk.len() {
                 if let Some(number) = by_labels.find(ids[row], chunk, at) {
-                    same.rows.push((number, row as u32));
+                    label_matches.rows.push((number, row as u32));
                     let metadata = new_series
                         .series(number)
                         .metadata()
@@ -126,7 +126,7 @@ impl Appender<'_> {
                 row += 1;
             }
         }
-        same
+        label_matches
     }
 
     /// Handles a new series that duplicates `row` under another text.
@@ -148,14 +148,14 @@ impl Appender<'_> {
         let columns = &mut *self.columns;
         columns.values[at] = std::mem::replace(&mut columns.values[new_row], UNSEEN);
         if !columns.stamps.is_empty() {
-            columns.stamps.resize(columns.values.len(), Stamp::NONE);
+            columns.stamps.resize(columns.values.len(), SampleStamp::NONE);
             columns.stamps[at] = columns.stamps[new_row];
         }
         self.seen += 1;
         self.target.rows.texts[at] = columns.new_series.texts[number as usize];
         self.target.rows.lens[at] = columns.new_series.lens[number as usize];
         self.target.index = SeriesIndex::default();
-        self.target.runs.clear();
+        self.target.comment_runs.clear();
     }
 
     /// Moves the details of respelled series to their rows, and drops those of duplicates.
@@ -174,6 +174,6 @@ impl Appender<'_> {
             true
         };
         columns.omitted.retain_mut(renumber);
-        columns.extras.retain_mut(|extra| renumber(&mut extra.row));
+        columns.extra_samples.retain_mut(|extra| renumber(&mut extra.row));
     }
 }

@@ -6,7 +6,7 @@ use model::{
     Batch, Chunk, Labels, Layout, LayoutBuilder, Metadata, MetricType, SeriesRef, labels::METRIC_NAME,
 };
 
-/// Name, help and unit, in the order of [`Report`]'s fields. The last three only with `extra_metrics`.
+/// Name, help and unit, in the order of [`ReportValues`]'s fields. The last three only with `extra_metrics`.
 const SERIES: [(&str, &str, &str); 8] = [
     ("up", "Whether the last scrape of the target succeeded (1) or failed (0).", "targets"),
     ("scrape_duration_seconds", "Duration of the last scrape.", "seconds"),
@@ -35,8 +35,8 @@ pub(super) struct GeneratedSeries {
 }
 
 impl GeneratedSeries {
-    pub(super) fn new(extra: bool) -> Self {
-        Self { count: if extra { SERIES.len() } else { BASIC_SERIES } }
+    pub(super) fn new(extra_metrics: bool) -> Self {
+        Self { count: if extra_metrics { SERIES.len() } else { BASIC_SERIES } }
     }
 
     /// Whether the series `name` with `labels`, in name order, is generated for a target with the labels
@@ -55,7 +55,7 @@ impl GeneratedSeries {
 
 /// The values reported for one scrape.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Report {
+pub struct ReportValues {
     /// Whether the scrape succeeded.
     pub up: bool,
     /// The duration in seconds.
@@ -83,12 +83,12 @@ pub struct ReportSeries {
 }
 
 impl ReportSeries {
-    /// Creates the report series with the target's labels: five, or eight with `extra`. With `metadata`, they
+    /// Creates the report series with the target's labels: five, or eight with `extra_metrics`. With `metadata`, they
     /// carry family metadata.
     #[must_use]
-    pub fn new(source: u64, labels: &Labels, extra: bool, metadata: bool) -> Self {
+    pub fn new(source: u64, labels: &Labels, extra_metrics: bool, metadata: bool) -> Self {
         let mut builder = LayoutBuilder::default();
-        for (name, help, unit) in SERIES.into_iter().take(GeneratedSeries::new(extra).count) {
+        for (name, help, unit) in SERIES.into_iter().take(GeneratedSeries::new(extra_metrics).count) {
             let mut set = labels.to_builder();
             set.set(METRIC_NAME, name);
             let build_metadata = || {
@@ -108,7 +108,7 @@ impl ReportSeries {
     }
 
     /// Returns the batch for a report.
-    pub fn batch(&mut self, timestamp: i64, report: &Report) -> Batch {
+    pub fn batch(&mut self, timestamp: i64, report: &ReportValues) -> Batch {
         let all = [
             f64::from(u8::from(report.up)),
             report.duration,
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
     use model::stale::is_stale;
 
-    const REPORT: Report = Report {
+    const REPORT: ReportValues = ReportValues {
         up: true,
         duration: 0.25,
         scraped: 7,
@@ -168,8 +168,8 @@ mod tests {
 
     #[test]
     fn report_has_five_series_or_eight_with_extra_metrics() {
-        let report_for = |extra| {
-            let batch = ReportSeries::new(1, &labels(), extra, false).batch(1000, &REPORT);
+        let report_for = |extra_metrics| {
+            let batch = ReportSeries::new(1, &labels(), extra_metrics, false).batch(1000, &REPORT);
             batch
                 .iter()
                 .map(|(series, timestamp, value)| (series.metric_name().to_owned(), timestamp, value))

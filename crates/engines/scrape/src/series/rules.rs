@@ -31,7 +31,7 @@ pub struct Rules {
     /// A longer label value (in bytes) fails the scrape.
     pub label_value_length_limit: usize,
     /// The name validation scheme. Series with invalid names are dropped.
-    pub names: NameValidation,
+    pub name_validation: NameValidation,
     /// The histogram forms to ingest.
     pub histograms: HistogramForms,
     /// Native histograms with more buckets are reduced in resolution. If that is not enough, the scrape
@@ -44,9 +44,9 @@ pub struct Rules {
     /// Series get their type and unit as labels `__type__` and `__unit__`.
     pub type_and_unit_labels: bool,
     /// Whether to write a zero sample at the start time of a series.
-    pub start_zeros: bool,
+    pub ingest_start_zeros: bool,
     /// Relabels and drops series before the limits apply. It does not affect the report series.
-    pub relabelling: relabel::Rules,
+    pub relabeling: relabel::Rules,
 }
 
 impl Rules {
@@ -67,14 +67,14 @@ impl Default for Rules {
             label_limit: 0,
             label_name_length_limit: 0,
             label_value_length_limit: 0,
-            names: NameValidation::Legacy,
+            name_validation: NameValidation::Legacy,
             histograms: HistogramForms::default(),
             bucket_limit: 0,
             max_schema: model::max_schema(0.0),
             honor_metadata: false,
             type_and_unit_labels: false,
-            start_zeros: false,
-            relabelling: relabel::Rules::default(),
+            ingest_start_zeros: false,
+            relabeling: relabel::Rules::default(),
         }
     }
 }

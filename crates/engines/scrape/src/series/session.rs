@@ -13,7 +13,7 @@ use super::state::TargetSeries;
 
 /// The sample counts of a scrape.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct SampleCounts {
     /// Sample lines of the body, `scrape_samples_scraped`.
     pub scraped: usize,
     /// Series that the scrape before didn't have, `scrape_series_added`. 0 if the scrape failed.
@@ -51,7 +51,7 @@ pub struct ScrapeOutput {
     /// hour old precede the rest in separate batches.
     pub batches: Vec<Batch>,
     /// The sample counts.
-    pub counts: Counts,
+    pub counts: SampleCounts,
     /// The dropped histograms and exemplars.
     pub dropped: DroppedCounts,
     /// The dropped samples, if any.
@@ -106,7 +106,7 @@ impl<'a> Session<'a> {
     /// # Errors
     /// Returns a [`SeriesError`] with the counts so far. The target's state is then unchanged, and the caller
     /// must end its series with [`TargetSeries::end`].
-    pub fn finish(mut self) -> Result<ScrapeOutput, (SeriesError, Counts)> {
+    pub fn finish(mut self) -> Result<ScrapeOutput, (SeriesError, SampleCounts)> {
         let finished = self.parsers.finish(&mut self.appender);
         self.appender.end();
         let (counts, limit) = (self.appender.counts, self.appender.target.rules.sample_limit);
@@ -116,7 +116,7 @@ impl<'a> Session<'a> {
         if limit > 0 && counts.accepted > limit {
             return Err((SeriesError::SampleLimit { samples: counts.accepted, limit }, counts));
         }
-        match self.appender.bucket_limit {
+        match self.appender.bucket_limit_error {
             Some(error) => Err((error, counts)),
             None => Ok(commit::commit(self.appender)),
         }
@@ -130,7 +130,7 @@ impl<'a> Session<'a> {
 
     /// Returns the counts so far.
     #[must_use]
-    pub fn counts(&self) -> Counts {
+    pub fn counts(&self) -> SampleCounts {
         self.appender.counts
     }
 }

@@ -14,7 +14,7 @@ use super::new_series;
 use super::report::GeneratedSeries;
 use super::rules::Rules;
 use super::session::{Scratch, Session};
-use super::timestamps::Stamp;
+use super::timestamps::SampleStamp;
 
 /// The columns that identify the rows of a layout, with one entry per series.
 #[derive(Debug, Default)]
@@ -27,15 +27,15 @@ pub(super) struct Rows {
     /// most targets need them just once.
     pub(super) ids: Option<Vec<u32>>,
     /// The number of consecutive scrapes that did not need `ids`.
-    idle: u8,
+    idle_scrapes: u8,
 }
 
 /// The number of unchanged scrapes after which the label hashes are freed.
-const MAX_IDLE: u8 = 8;
+const MAX_IDLE_SCRAPES: u8 = 8;
 
 impl Rows {
     pub(super) fn with_capacity(rows: usize) -> Self {
-        Self { texts: Vec::with_capacity(rows), lens: Vec::with_capacity(rows), ids: None, idle: 0 }
+        Self { texts: Vec::with_capacity(rows), lens: Vec::with_capacity(rows), ids: None, idle_scrapes: 0 }
     }
 
     pub(super) fn push(&mut self, text: u64, len: u16) {
@@ -45,7 +45,7 @@ impl Rows {
 
     /// Computes the label hashes if they are missing. `layout` must be the layout of these rows.
     pub(super) fn ensure_ids(&mut self, layout: &Layout) {
-        self.idle = 0;
+        self.idle_scrapes = 0;
         if self.ids.is_none() && !self.texts.is_empty() {
             let mut ids = Vec::with_capacity(self.texts.len());
             ids.extend(layout.iter().map(|series| new_series::id(series.iter())));
@@ -54,9 +54,9 @@ impl Rows {
     }
 
     /// Records a scrape without changes.
-    pub(super) fn unchanged(&mut self) {
-        self.idle = self.idle.saturating_add(1);
-        if self.idle > MAX_IDLE {
+    pub(super) fn record_unchanged_scrape(&mut self) {
+        self.idle_scrapes = self.idle_scrapes.saturating_add(1);
+        if self.idle_scrapes > MAX_IDLE_SCRAPES {
             self.ids = None;
         }
     }
@@ -78,8 +78,8 @@ pub struct TargetSeries {
     pub(super) generated: GeneratedSeries,
     pub(super) layout: Arc<Layout>,
     pub(super) rows: Rows,
-    /// The last explicit timestamp of each row, or [`Stamp::NONE`]. Present only if any series has one.
-    pub(super) stamps: Option<Box<[Stamp]>>,
+    /// The last explicit timestamp of each row, or [`SampleStamp::NONE`]. Present only if any series has one.
+    pub(super) stamps: Option<Box<[SampleStamp]>>,
     /// The format of the last body.
     pub(super) format: Format,
     pub(super) index: SeriesIndex,
@@ -87,11 +87,11 @@ pub struct TargetSeries {
     /// [`super::appender::REJECTED`]. It is valid only for the current layout.
     pub(super) aliases: Option<Box<HashMap<u64, u32>>>,
     /// The reason for one of the rejected series.
-    pub(super) rejection: Option<Box<str>>,
+    pub(super) rejection_reason: Option<Box<str>>,
     /// Caches the layout without the last omitted rows, because a persistently invalid series omits the same
     /// rows each time.
-    pub(super) partial: Option<FilteredLayout>,
-    pub(super) runs: CommentCache,
+    pub(super) filtered_layout: Option<FilteredLayout>,
+    pub(super) comment_runs: CommentCache,
     /// The conversion state of classic histograms, if their parser does not convert them itself.
     pub(super) classic: Option<Box<ClassicHistograms>>,
     /// Whether the series have samples that no staleness marker has ended.
@@ -123,9 +123,9 @@ impl TargetSeries {
             format: Format::default(),
             index: SeriesIndex::default(),
             aliases: None,
-            rejection: None,
-            partial: None,
-            runs: CommentCache::default(),
+            rejection_reason: None,
+            filtered_layout: None,
+            comment_runs: CommentCache::default(),
             classic: None,
             alive: false,
             exemplars: None,
@@ -187,7 +187,7 @@ impl TargetSeries {
     pub fn rewind(&mut self, now: i64) {
         self.last_time = self.last_time.min(now - 1);
         let future = self.stamps.iter_mut().flatten().filter(|stamp| stamp.timestamp >= now);
-        future.for_each(|stamp| *stamp = Stamp::REJECTED);
+        future.for_each(|stamp| *stamp = SampleStamp::REJECTED);
         self.exemplars.iter_mut().for_each(|cache| exemplars::rewind(cache, now));
         self.inherited_exemplars = None;
     }
@@ -216,7 +216,7 @@ impl TargetSeries {
         rows.lens.fill(0);
         self.index = SeriesIndex::default();
         (self.aliases, self.classic) = (None, None);
-        self.runs.clear();
+        self.comment_runs.clear();
     }
 
     /// Returns staleness markers for all live series, after a failed or final scrape. The series remain
@@ -229,7 +229,7 @@ impl TargetSeries {
             }
         };
         if self.alive {
-            mark(self.tracked());
+            mark(self.tracked_layout());
             if self.rules.track_timestamps_staleness {
                 // Later samples must follow the marker.
                 let explicit = self
@@ -237,7 +237,7 @@ impl TargetSeries {
                     .iter_mut()
                     .flatten()
                     .filter(|stamp| stamp.is_explicit() && stamp.timestamp < timestamp);
-                explicit.for_each(|stamp| *stamp = Stamp { timestamp, bits: STALE_NAN_BITS });
+                explicit.for_each(|stamp| *stamp = SampleStamp { timestamp, bits: STALE_NAN_BITS });
             }
         }
         if let Some(inherited) = self.inherited.take() {
@@ -254,7 +254,7 @@ impl TargetSeries {
         match &self.inherited {
             Some(inherited) if !self.alive => inherited.clone(),
             // A successful scrape always resolves the inherited series.
-            _ if self.alive => self.tracked(),
+            _ if self.alive => self.tracked_layout(),
             _ => Arc::default(),
         }
     }
@@ -283,7 +283,7 @@ impl TargetSeries {
             + self.aliases.as_ref().map_or(0, |aliases| aliases.allocation_size())
             + self.exemplars.as_ref().map_or(0, |cache| cache.allocation_size())
             + self.classic.as_ref().map_or(0, |classic| size_of::<ClassicHistograms>() + classic.heap_bytes())
-            + self.runs.heap_bytes()
+            + self.comment_runs.heap_bytes()
     }
 
     /// Whether a row gets a staleness marker when its series ends.
@@ -295,16 +295,17 @@ impl TargetSeries {
     /// The layout without some rows (ascending).
     pub(super) fn layout_without(&mut self, rows: &[u32]) -> Arc<Layout> {
         if rows.is_empty() {
-            self.partial = None;
+            self.filtered_layout = None;
             return self.layout.clone();
         }
-        let is_cached =
-            |partial: &&FilteredLayout| Arc::ptr_eq(&partial.source, &self.layout) && *partial.rows == *rows;
-        if let Some(partial) = self.partial.as_ref().filter(is_cached) {
-            return partial.filtered.clone();
+        let is_cached = |filtered_layout: &&FilteredLayout| {
+            Arc::ptr_eq(&filtered_layout.source, &self.layout) && *filtered_layout.rows == *rows
+        };
+        if let Some(filtered_layout) = self.filtered_layout.as_ref().filter(is_cached) {
+            return filtered_layout.filtered.clone();
         }
         let filtered = self.layout.without_rows(rows);
-        self.partial = Some(FilteredLayout {
+        self.filtered_layout = Some(FilteredLayout {
             source: self.layout.clone(),
             rows: rows.into(),
             filtered: filtered.clone(),
@@ -312,7 +313,7 @@ impl TargetSeries {
         filtered
     }
 
-    fn tracked(&self) -> Arc<Layout> {
+    fn tracked_layout(&self) -> Arc<Layout> {
         let untracked: Vec<u32> =
             (0..self.rows.texts.len() as u32).filter(|row| !self.is_tracked(*row as usize)).collect();
         self.layout.without_rows(&untracked)

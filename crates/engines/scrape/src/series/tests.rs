@@ -8,7 +8,7 @@ mod families;
 mod open_metrics;
 mod protobuf;
 mod random;
-mod relabelling;
+mod relabeling;
 mod steady;
 mod timestamps;
 
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use model::{Batch, Labels, stale::is_stale};
 
-use super::{Counts, Format, Rules, ScrapeOutput, Scratch, SeriesError, TargetSeries};
+use super::{Format, Rules, SampleCounts, ScrapeOutput, Scratch, SeriesError, TargetSeries};
 
 /// A target with `job="j"`, and a scratch that is reused between scrapes.
 struct Target {
@@ -36,11 +36,15 @@ impl Target {
     }
 
     /// A scrape one second after the last one.
-    fn try_scrape(&mut self, body: &str) -> Result<ScrapeOutput, (SeriesError, Counts)> {
-        self.try_read(Format::PrometheusText, body.as_bytes())
+    fn try_scrape(&mut self, body: &str) -> Result<ScrapeOutput, (SeriesError, SampleCounts)> {
+        self.try_scrape_as(Format::PrometheusText, body.as_bytes())
     }
 
-    fn try_read(&mut self, format: Format, body: &[u8]) -> Result<ScrapeOutput, (SeriesError, Counts)> {
+    fn try_scrape_as(
+        &mut self,
+        format: Format,
+        body: &[u8],
+    ) -> Result<ScrapeOutput, (SeriesError, SampleCounts)> {
         self.now += 1000;
         let mut session = self.series.begin(self.now, format, &mut self.scratch);
         // Feed two pieces, so that nothing can depend on having the whole body.
@@ -58,7 +62,7 @@ impl Target {
     }
 
     /// A scrape that must fail, and the markers that it causes.
-    fn fail(&mut self, body: &str) -> (SeriesError, Vec<String>) {
+    fn scrape_failing(&mut self, body: &str) -> (SeriesError, Vec<String>) {
         let (error, _) = self.try_scrape(body).expect_err("the scrape must fail");
         (error, lines(&self.series.end(self.now)))
     }

@@ -42,14 +42,14 @@ pub(super) fn separate_late(batch: Batch) -> impl Iterator<Item = Batch> {
 
 /// The last sample of a series with an explicit timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Stamp {
+pub(super) struct SampleStamp {
     /// Milliseconds since the epoch.
     pub(super) timestamp: i64,
-    /// Identifies the value; see [`Appender::put`].
+    /// Identifies the value; see [`Appender::put_sample`].
     pub(super) bits: u64,
 }
 
-impl Stamp {
+impl SampleStamp {
     /// The series has no explicit timestamp.
     pub(super) const NONE: Self = Self { timestamp: i64::MIN, bits: 0 };
     /// The series has had only rejected timestamps.
@@ -76,7 +76,7 @@ impl Appender<'_> {
         let index = row as usize;
         let last = self.last_stamp(index);
         let columns = &mut *self.columns;
-        columns.stamps.resize(columns.values.len(), Stamp::NONE);
+        columns.stamps.resize(columns.values.len(), SampleStamp::NONE);
         let (counter, reason) = if let Some(reason) = out_of_bounds(timestamp, self.timestamp) {
             (&mut self.counts.out_of_bounds, reason)
         } else if timestamp < last.timestamp {
@@ -84,7 +84,7 @@ impl Appender<'_> {
         } else if timestamp == last.timestamp && bits != last.bits {
             (&mut self.counts.duplicates, "duplicate timestamp with a different value")
         } else {
-            columns.stamps[index] = Stamp { timestamp, bits };
+            columns.stamps[index] = SampleStamp { timestamp, bits };
             // This sample was already forwarded. Repeating it once it is late would only cause rejections.
             if timestamp == last.timestamp && timestamp < self.timestamp.saturating_sub(LATE_AFTER_MS) {
                 columns.omitted.push(row);
@@ -92,23 +92,27 @@ impl Appender<'_> {
             return;
         };
         *counter += 1;
-        columns.stamps[index] = if last.is_explicit() { last } else { Stamp::REJECTED };
+        columns.stamps[index] = if last.is_explicit() { last } else { SampleStamp::REJECTED };
         columns.omitted.push(row);
         self.record_dropped(row, reason);
     }
 
     /// Returns the last timestamp of a row. A known series without an explicit one has the time of the last
     /// scrape.
-    fn last_stamp(&self, index: usize) -> Stamp {
+    fn last_stamp(&self, index: usize) -> SampleStamp {
         let explicit = self
             .target
             .stamps
             .as_ref()
             .and_then(|stamps| stamps.get(index))
             .copied()
-            .filter(Stamp::is_explicit);
+            .filter(SampleStamp::is_explicit);
         let scraped = || {
-            if index < self.rows { Stamp { timestamp: self.target.last_time, bits: 0 } } else { Stamp::NONE }
+            if index < self.rows {
+                SampleStamp { timestamp: self.target.last_time, bits: 0 }
+            } else {
+                SampleStamp::NONE
+            }
         };
         explicit.unwrap_or_else(scraped)
     }
@@ -116,8 +120,8 @@ impl Appender<'_> {
     /// Handles an additional sample of a series. As in Prometheus, it is kept only if it has a later
     /// timestamp.
     #[cold]
-    pub(super) fn put_repeated(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
-        self.columns.families.stay(self.next);
+    pub(super) fn put_repeated_sample(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
+        self.columns.families.record_repeated_series(self.next);
         let Some(timestamp) = timestamp else {
             self.counts.duplicates += 1;
             return self.record_dropped(row, "exposed more than once by the target");
@@ -125,17 +129,17 @@ impl Appender<'_> {
         self.counts.accepted += 1;
         let index = row as usize;
         let columns = &mut *self.columns;
-        let first = columns.stamps.get(index).copied().filter(Stamp::is_explicit);
+        let first = columns.stamps.get(index).copied().filter(SampleStamp::is_explicit);
         let first =
-            first.unwrap_or(Stamp { timestamp: self.timestamp, bits: columns.values[index].to_bits() });
+            first.unwrap_or(SampleStamp { timestamp: self.timestamp, bits: columns.values[index].to_bits() });
         let last = columns.last_extra_stamps.get(&row).copied().unwrap_or(first);
         let (counter, reason) = if let Some(reason) = out_of_bounds(timestamp, self.timestamp) {
             (&mut self.counts.out_of_bounds, reason)
         } else if timestamp < last.timestamp {
             (&mut self.counts.out_of_order, "timestamp is out of order")
         } else if timestamp > last.timestamp {
-            let stamp = Stamp { timestamp, bits };
-            columns.extras.push(ExtraSample { row, stamp, value, histogram: None });
+            let stamp = SampleStamp { timestamp, bits };
+            columns.extra_samples.push(ExtraSample { row, stamp, value, histogram: None });
             columns.last_extra_stamps.insert(row, stamp);
             return;
         } else if bits != last.bits {
@@ -156,8 +160,8 @@ impl Appender<'_> {
             previous.iter().enumerate().filter(|(_, last)| last.is_explicit() && last.timestamp >= now)
         {
             let columns = &mut *self.columns;
-            if columns.is_seen(row) && !columns.stamps.get(row).is_some_and(Stamp::is_explicit) {
-                columns.stamps.resize(columns.values.len(), Stamp::NONE);
+            if columns.is_seen(row) && !columns.stamps.get(row).is_some_and(SampleStamp::is_explicit) {
+                columns.stamps.resize(columns.values.len(), SampleStamp::NONE);
                 columns.stamps[row] = *last;
                 columns.omitted.push(row as u32);
                 self.counts.out_of_order += 1;

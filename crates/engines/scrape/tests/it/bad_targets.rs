@@ -11,7 +11,7 @@ use scrape::series::Rules;
 use scrape::{Health, StopReason};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::support::{Harness, PROTOBUF, TEXT, fixed, target};
+use crate::support::{Harness, PROTOBUF, TEXT, fixed_target, target};
 
 #[tokio::test]
 async fn hanging_targets_do_not_block_others() {
@@ -43,12 +43,12 @@ async fn hanging_targets_do_not_block_others() {
 async fn megabyte_labels_obey_length_limit() {
     let value = "x".repeat(1_000_000);
     let body = format!("m{{a=\"{value}\"}} 1\nm{{a=\"y\"}} 2\n");
-    let address = fixed(TEXT, body).await;
+    let address = fixed_target(TEXT, body).await;
     let harness = Harness::start(&address, Rules::default()).await;
     harness.wait_until("a successful scrape", |bad, _| bad.health == Health::Up).await;
     assert_eq!(harness.statuses().0.samples, 2);
     let harness = Harness::start(&address, Rules { label_value_length_limit: 100, ..Rules::default() }).await;
-    let error = harness.error().await;
+    let error = harness.wait_for_error().await;
     let text = "label_value_length_limit exceeded (metric: m, label name: a, value: \"xxxxx";
     assert!(error.starts_with(text) && error.len() < 300, "{error}");
     assert_eq!(harness.counter_value("prometheus_target_scrape_pool_exceeded_label_limits_total"), 1.0);
@@ -59,7 +59,7 @@ async fn megabyte_labels_obey_length_limit() {
 async fn duplicates_and_out_of_bounds_samples_are_counted() {
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let body = format!("a 1\na 2\nb 1 9223372036854775807\nc 3\nd 4 {now}\nd 5 {now}\ne 6 1\n");
-    let harness = Harness::start(&fixed(TEXT, body).await, Rules::default()).await;
+    let harness = Harness::start(&fixed_target(TEXT, body).await, Rules::default()).await;
     harness.wait_until("a successful scrape", |bad, _| bad.health == Health::Up).await;
     let batch = harness.sink.0.lock()[0].clone();
     let accepted: Vec<_> =
@@ -67,8 +67,9 @@ async fn duplicates_and_out_of_bounds_samples_are_counted() {
     assert_eq!(accepted, [("a".to_owned(), 1.0), ("c".to_owned(), 3.0), ("d".to_owned(), 4.0)]);
     assert_eq!(harness.counter_value("prometheus_target_scrapes_sample_duplicate_timestamp_total"), 2.0);
     assert_eq!(harness.counter_value("prometheus_target_scrapes_sample_out_of_bounds_total"), 2.0);
-    let harness = Harness::start(&fixed(TEXT, "a 1 9223372036854775808\n").await, Rules::default()).await;
-    assert!(harness.error().await.contains("line 1: timestamp out of range"));
+    let harness =
+        Harness::start(&fixed_target(TEXT, "a 1 9223372036854775808\n").await, Rules::default()).await;
+    assert!(harness.wait_for_error().await.contains("line 1: timestamp out of range"));
 }
 
 #[tokio::test]
@@ -87,7 +88,7 @@ async fn exposed_nans_are_never_stale_markers() {
         .enumerate()
         .flat_map(|(n, bits)| gauge(&format!("g{n}"), *bits).encode_length_delimited_to_vec())
         .collect();
-    let harness = Harness::start(&fixed(PROTOBUF, body).await, Rules::default()).await;
+    let harness = Harness::start(&fixed_target(PROTOBUF, body).await, Rules::default()).await;
     harness.wait_until("a successful scrape", |bad, _| bad.health == Health::Up).await;
     let batch = harness.sink.0.lock()[0].clone();
     assert_eq!(batch.values.iter().map(|value| value.to_bits()).collect::<Vec<_>>(), [NORMAL_NAN_BITS; 4]);

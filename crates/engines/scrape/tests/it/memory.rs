@@ -4,10 +4,10 @@
 use scrape::StopReason;
 use scrape::series::Rules;
 
-use crate::support::{Harness, LIMIT, OPEN_METRICS, PROTOBUF, TEXT, endless, fixed, gzip};
+use crate::support::{Harness, LIMIT, OPEN_METRICS, PROTOBUF, TEXT, endless_target, fixed_target, gzip};
 
 /// The highest resident memory of the process since the last reset, in bytes.
-fn peak() -> u64 {
+fn peak_rss() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
     1024 * line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap()
@@ -27,40 +27,44 @@ async fn oversized_bodies_stop_at_limit_with_bounded_memory() {
     // A message that declares a length of 200 MiB.
     let message = vec![0x80, 0x80, 0x80, 0x64];
     let too_large = format!("body size limit exceeded: {LIMIT} bytes or more (--scrape.max-body-size)");
-    let bad = [
-        ("gzip bomb", fixed(gzipped, bomb).await, too_large.clone()),
+    let cases = [
+        ("gzip bomb", fixed_target(gzipped, bomb).await, too_large.clone()),
         (
             "gzip bomb of series",
-            fixed(gzipped, gzip(&series)).await,
+            fixed_target(gzipped, gzip(&series)).await,
             format!("new series, histograms and exemplars exceed the memory limit of {LIMIT} bytes"),
         ),
-        ("endless text", endless(TEXT, Vec::new(), line.clone()).await, too_large.clone()),
-        ("endless OpenMetrics", endless(OPEN_METRICS, Vec::new(), line).await, too_large.clone()),
-        ("an endless message", endless(PROTOBUF, message, vec![0x0a; 10_000]).await, too_large.clone()),
-        ("endless comments", endless(TEXT, b"# ".to_vec(), b"\n# ".repeat(10_000)).await, too_large),
+        ("endless text", endless_target(TEXT, Vec::new(), line.clone()).await, too_large.clone()),
+        ("endless OpenMetrics", endless_target(OPEN_METRICS, Vec::new(), line).await, too_large.clone()),
+        (
+            "an endless message",
+            endless_target(PROTOBUF, message, vec![0x0a; 10_000]).await,
+            too_large.clone(),
+        ),
+        ("endless comments", endless_target(TEXT, b"# ".to_vec(), b"\n# ".repeat(10_000)).await, too_large),
         (
             "an endless line",
-            endless(TEXT, b"m{a=\"".to_vec(), vec![b'x'; 10_000]).await,
+            endless_target(TEXT, b"m{a=\"".to_vec(), vec![b'x'; 10_000]).await,
             "line is longer than".to_owned(),
         ),
     ];
     // Warm up, so that fixed allocations are not measured.
-    let warm = Harness::start(&fixed(TEXT, "a 1\n").await, Rules::default()).await;
+    let warm = Harness::start(&fixed_target(TEXT, "a 1\n").await, Rules::default()).await;
     warm.wait_for_healthy_scrapes(2).await;
     warm.engine.stop(StopReason::Continued).await;
-    for (name, address, message) in &bad {
+    for (name, address, message) in &cases {
         std::fs::write("/proc/self/clear_refs", "5").unwrap();
-        let before = peak();
+        let before = peak_rss();
         let harness = Harness::start(address, Rules::default()).await;
-        let error = harness.error().await;
+        let error = harness.wait_for_error().await;
         assert!(error.contains(message), "{name}: {error}");
         harness.wait_for_healthy_scrapes(2).await;
         harness.engine.stop(StopReason::Continued).await;
-        let grown = peak().saturating_sub(before);
+        let growth = peak_rss().saturating_sub(before);
         assert!(
-            grown <= 2 * LIMIT + OVERHEAD,
+            growth <= 2 * LIMIT + OVERHEAD,
             "{name}: used {} KiB with a limit of {} KiB",
-            grown >> 10,
+            growth >> 10,
             LIMIT >> 10
         );
     }

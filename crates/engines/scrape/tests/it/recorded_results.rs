@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use model::Labels;
-use scrape::series::{Counts, Format, Rules, Scratch, TargetSeries};
+use scrape::series::{Format, Rules, SampleCounts, Scratch, TargetSeries};
 
 const RECORDED_RESULTS: &str = include_str!("../prometheus-2.42-verdicts.tsv");
 
@@ -25,7 +25,7 @@ fn scrape(
     scratch: &mut Scratch,
     body: &[u8],
     chunk_size: usize,
-) -> (bool, Counts) {
+) -> (bool, SampleCounts) {
     let mut session = target.begin(1_795_180_000_000, Format::PrometheusText, scratch);
     for bytes in body.chunks(chunk_size) {
         if session.feed(bytes).is_err() {

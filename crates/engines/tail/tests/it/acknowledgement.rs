@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use model::flow::{Consume, QueueControl};
 use model::logs::{Lines, Logs};
 use model::{Labels, PauseGuard, Receipt};
-use tail::{Files, Options, Target};
+use tail::{Options, TailedFiles, Target};
 
 use crate::support::{MockSink, NoopObserver};
 
@@ -32,10 +32,10 @@ impl Consume<Logs> for Stage {
 }
 
 /// Starts to follow `job.log` and `web.log` at their saved positions.
-fn open(directory: &Path, now: Instant) -> Files {
+fn open(directory: &Path, now: Instant) -> TailedFiles {
     let target =
         |name| Target { path: directory.join(name).to_str().unwrap().into(), labels: Labels::empty() };
-    let mut files = Files::open(&directory.join("data"), Options::default()).unwrap();
+    let mut files = TailedFiles::open(&directory.join("data"), Options::default()).unwrap();
     files.follow(["job.log", "web.log"].map(target), now);
     files
 }

@@ -7,16 +7,16 @@ use std::time::Duration;
 use crate::support::{Fixture, header};
 
 /// Reads the new lines and stores the position.
-fn read(fixture: &mut Fixture) {
-    fixture.round();
+fn read_and_acknowledge(fixture: &mut Fixture) {
+    fixture.poll_until_idle();
     fixture.sink.acknowledge();
-    fixture.round();
-    fixture.tick();
+    fixture.poll_until_idle();
+    fixture.wait_for_mtime_change();
 }
 
 /// Checks that each numbered line and each of `headers` headers has arrived once, and nothing else.
-fn check(fixture: &Fixture, headers: usize) {
-    fixture.check();
+fn assert_delivered_once(fixture: &Fixture, headers: usize) {
+    fixture.assert_all_received();
     let (lines, unique) = (fixture.sink.lines(), fixture.sink.unique());
     assert!(unique.keys().all(|line| line.starts_with("line ")), "{unique:?}");
     assert_eq!((fixture.sink.headers(), lines.len()), (headers, unique.len() + 20 * headers));
@@ -28,11 +28,11 @@ fn a_file_with_a_new_inode_resumes_after_a_restart() {
         let mut fixture = Fixture::new();
         for _ in 0..3 {
             fixture.write(lines);
-            read(&mut fixture);
+            read_and_acknowledge(&mut fixture);
             fixture.kill();
             fixture.restore();
         }
-        check(&fixture, 0);
+        assert_delivered_once(&fixture, 0);
     }
 }
 
@@ -41,12 +41,12 @@ fn overwriting_a_footer_does_not_repeat_a_large_file() {
     let mut fixture = Fixture::new();
     let mut records: String = (0..2000).map(|number| format!("{number:050}\n")).collect();
     fs::write(fixture.log(), format!("{records}]\n")).unwrap();
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     let before = fixture.sink.lines().len();
     records.push_str("  one more\n");
     let mut file = fs::OpenOptions::new().write(true).open(fixture.log()).unwrap();
     std::io::Write::write_all(&mut file, format!("{records}]\n").as_bytes()).unwrap();
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     assert_eq!((before, fixture.sink.lines().len()), (2001, 2003));
 }
 
@@ -55,30 +55,30 @@ fn rotated_targets_with_new_inodes_are_not_reread() {
     let mut fixture = Fixture::new();
     (fixture.includes_rotated, fixture.header) = (true, header());
     for _ in 0..3 {
-        fixture.rename();
+        fixture.rotate_by_rename();
         fixture.write(5);
-        read(&mut fixture);
-        fixture.wait(Duration::from_secs(10));
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
+        fixture.advance_time(Duration::from_secs(10));
+        read_and_acknowledge(&mut fixture);
     }
     fixture.kill();
     fixture.restore();
     fixture.write(5);
-    read(&mut fixture);
-    check(&fixture, 3);
+    read_and_acknowledge(&mut fixture);
+    assert_delivered_once(&fixture, 3);
 }
 
 #[test]
 fn a_new_file_with_the_same_header_is_read_from_its_start() {
     let rotations: [fn(&mut Fixture); 4] = [
-        Fixture::rename,
+        Fixture::rotate_by_rename,
         Fixture::copy_and_truncate,
         |fixture| {
-            fixture.rename();
+            fixture.rotate_by_rename();
             fixture.compress(1);
         },
         |fixture| {
-            fixture.rename();
+            fixture.rotate_by_rename();
             fs::rename(fixture.file("app.log.1"), fixture.file("previous")).unwrap();
         },
     ];
@@ -92,15 +92,15 @@ fn a_new_file_with_the_same_header_is_read_from_its_start() {
             let mut fixture = Fixture::new();
             fixture.header = header();
             fixture.write(read_lines);
-            read(&mut fixture);
+            read_and_acknowledge(&mut fixture);
             if is_stopped {
                 fixture.kill();
             }
             fixture.write(2);
             rotate(&mut fixture);
             fixture.write(50);
-            read(&mut fixture);
-            check(&fixture, 2);
+            read_and_acknowledge(&mut fixture);
+            assert_delivered_once(&fixture, 2);
         }
     }
 }
@@ -111,17 +111,17 @@ fn same_header_files_rotated_while_stopped_are_read() {
         let mut fixture = Fixture::new();
         fixture.header = header();
         fixture.write(read_lines);
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         fixture.kill();
         for _ in 0..3 {
             fixture.write(10);
-            fixture.rename();
+            fixture.rotate_by_rename();
             fixture.compress(1);
-            fixture.tick();
+            fixture.wait_for_mtime_change();
         }
         fixture.write(10);
-        read(&mut fixture);
-        check(&fixture, 4);
+        read_and_acknowledge(&mut fixture);
+        assert_delivered_once(&fixture, 4);
     }
 }
 
@@ -131,39 +131,39 @@ fn a_truncation_is_detected_under_backpressure() {
     fixture.header = header();
     fixture.sink.set_full(true);
     fixture.write(5);
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     fixture.copy_and_truncate();
     fixture.write(50);
     fixture.sink.set_full(false);
-    read(&mut fixture);
-    check(&fixture, 2);
+    read_and_acknowledge(&mut fixture);
+    assert_delivered_once(&fixture, 2);
 }
 
 #[test]
 fn short_file_recreated_with_same_content_is_reread() {
     let mut fixture = Fixture::new();
     fixture.append("done\n");
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     fixture.delete();
     fixture.append("done\n");
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     assert_eq!(fixture.sink.lines(), ["done", "done"]);
 }
 
 #[test]
 fn a_numbered_target_with_the_same_header_is_read() {
     let mut fixture = Fixture::new();
-    (fixture.others, fixture.header) = (vec!["app-2.log", "app-3.log"], header());
+    (fixture.extra_targets, fixture.header) = (vec!["app-2.log", "app-3.log"], header());
     fixture.write(5);
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     fixture.append_to("app-2.log", &(header() + "second\n"));
     fixture.append_to("app-3.log", &header());
     fixture.discover();
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     assert!(fixture.sink.unique().contains_key("second"));
     assert_eq!(fixture.sink.lines().len(), 46, "app-3.log may still be a copy that is being written");
-    fixture.wait(Duration::from_secs(10));
-    read(&mut fixture);
+    fixture.advance_time(Duration::from_secs(10));
+    read_and_acknowledge(&mut fixture);
     assert_eq!(fixture.sink.lines().len(), 66);
 }
 
@@ -174,19 +174,19 @@ fn copy_found_before_truncation_is_not_reread() {
         let mut fixture = Fixture::new();
         fixture.includes_rotated = true;
         fixture.write(lines);
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         fs::copy(fixture.log(), fixture.file("app.log.1")).unwrap();
         fixture.write(late_lines);
         fixture.discover();
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         fs::write(fixture.log(), "").unwrap();
         fixture.write(2);
         for _ in 0..3 {
-            read(&mut fixture);
-            fixture.wait(Duration::from_secs(10));
+            read_and_acknowledge(&mut fixture);
+            fixture.advance_time(Duration::from_secs(10));
             fixture.discover();
         }
-        check(&fixture, 0);
+        assert_delivered_once(&fixture, 0);
     }
 }
 
@@ -196,16 +196,16 @@ fn neighbor_is_not_read_when_target_is_recreated() {
         let mut fixture = Fixture::new();
         if is_older {
             fixture.append_to(name, "foreign\n");
-            fixture.tick();
+            fixture.wait_for_mtime_change();
         }
         fixture.write(1);
-        read(&mut fixture);
-        fixture.tick();
+        read_and_acknowledge(&mut fixture);
+        fixture.wait_for_mtime_change();
         fixture.append_to(name, "foreign\n");
         fixture.delete();
         fixture.write(1);
-        read(&mut fixture);
-        check(&fixture, 0);
+        read_and_acknowledge(&mut fixture);
+        assert_delivered_once(&fixture, 0);
     }
 }
 
@@ -215,31 +215,31 @@ fn same_header_neighbor_is_not_read_when_target_is_truncated() {
         let mut fixture = Fixture::new();
         fixture.header = header();
         fixture.append_to("app-2.log", &header());
-        fixture.tick();
+        fixture.wait_for_mtime_change();
         fixture.write(read_lines);
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         fixture.append_to("app-2.log", &"foreign\n".repeat(50));
         fs::write(fixture.log(), "").unwrap();
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         fixture.write(2);
-        read(&mut fixture);
-        check(&fixture, 2);
+        read_and_acknowledge(&mut fixture);
+        assert_delivered_once(&fixture, 2);
     }
 }
 
 #[test]
 fn the_rest_of_a_file_is_found_in_its_xz_archive() {
     let mut fixture = Fixture::new();
-    fixture.others = vec!["app.log.1.xz"];
+    fixture.extra_targets = vec!["app.log.1.xz"];
     fixture.write(30);
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     fixture.kill();
     fixture.write(30);
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.compress_xz(1);
     fixture.write(30);
-    read(&mut fixture);
-    check(&fixture, 0);
+    read_and_acknowledge(&mut fixture);
+    assert_delivered_once(&fixture, 0);
 }
 
 #[test]
@@ -247,12 +247,12 @@ fn compressed_bytes_are_not_sent_as_lines() {
     let signatures: [&[u8]; 3] = [b"\xfd7zXZ\0", b"PK\x03\x04", b"\x04\x22\x4d\x18"];
     for signature in signatures {
         let mut fixture = Fixture::new();
-        fixture.others = vec!["app.log.1.xz"];
+        fixture.extra_targets = vec!["app.log.1.xz"];
         // The compressor has not written anything yet.
         fixture.append_to("app.log.1.xz", "");
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         fs::write(fixture.file("app.log.1.xz"), [signature, b"bytes\n"].concat()).unwrap();
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         assert_eq!(fixture.sink.lines().len(), 0);
         assert!(fixture.problem().unwrap().contains("compressed"));
     }
@@ -273,7 +273,7 @@ fn a_position_without_a_checkpoint_resumes() {
         if is_restored {
             fixture.restore();
         }
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         assert_eq!(fixture.sink.unique().into_iter().collect::<Vec<_>>(), [("new".to_owned(), 5)]);
     }
 }
@@ -284,19 +284,19 @@ fn rotate_between_polls(rotate: impl Fn(&mut Fixture)) {
         let mut fixture = Fixture::new();
         fixture.header = header;
         fixture.write(30);
-        read(&mut fixture);
+        read_and_acknowledge(&mut fixture);
         for lines in [0, 40, 1, 40] {
             fixture.write(lines);
             rotate(&mut fixture);
-            read(&mut fixture);
-            fixture.wait(Duration::from_secs(6));
+            read_and_acknowledge(&mut fixture);
+            fixture.advance_time(Duration::from_secs(6));
         }
         fixture.write(30);
-        read(&mut fixture);
-        check(&fixture, fixture.headers_written);
+        read_and_acknowledge(&mut fixture);
+        assert_delivered_once(&fixture, fixture.headers_written);
         fixture.kill();
-        read(&mut fixture);
-        check(&fixture, fixture.headers_written);
+        read_and_acknowledge(&mut fixture);
+        assert_delivered_once(&fixture, fixture.headers_written);
     }
 }
 
@@ -313,21 +313,21 @@ fn the_copy_of_a_file_that_was_empty_at_the_last_poll_is_read() {
 fn copy_of_previously_empty_file_waits_for_truncation() {
     let mut fixture = Fixture::new();
     fixture.append("");
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     fixture.write(30);
     fs::copy(fixture.log(), fixture.file("app.log.1")).unwrap();
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     fs::write(fixture.log(), "").unwrap();
-    read(&mut fixture);
+    read_and_acknowledge(&mut fixture);
     fixture.write(30);
-    read(&mut fixture);
-    check(&fixture, 0);
+    read_and_acknowledge(&mut fixture);
+    assert_delivered_once(&fixture, 0);
 }
 
 #[test]
 fn archive_of_previously_empty_open_file_is_not_read() {
     rotate_between_polls(|fixture| {
-        fixture.rename();
+        fixture.rotate_by_rename();
         fixture.append("");
         fixture.compress(1);
     });

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use model::Labels;
-use tail::{Files, Options, Target};
+use tail::{Options, TailedFiles, Target};
 
 use crate::support::{MockSink, NoopObserver};
 
@@ -17,7 +17,7 @@ fn poll_delay_grows_with_active_files_up_to_one_second() {
             Target { path: path.to_str().unwrap().into(), labels: Labels::empty() }
         };
         let (sink, now) = (MockSink::default(), Instant::now());
-        let mut files = Files::open(&dir.path().join("data"), Options::default()).unwrap();
+        let mut files = TailedFiles::open(&dir.path().join("data"), Options::default()).unwrap();
         files.follow((0..count).map(target), now);
         let delay = files.poll_round(now, &sink, &mut NoopObserver);
         assert_eq!((delay, sink.lines().len()), (Duration::from_millis(millis), count));

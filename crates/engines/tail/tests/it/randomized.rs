@@ -15,20 +15,20 @@ fn run_seed(seed: u64) {
     // Separate logs with similar names and the same header. They are not targets.
     let neighbors = ["app.log_8443", "app.log.8443", "app-2.log"];
     neighbors.iter().for_each(|name| fixture.append_to(name, &fixture.header));
-    fixture.tick();
+    fixture.wait_for_mtime_change();
     fixture.write(30);
-    fixture.round();
+    fixture.poll_until_idle();
     for _ in 0..50 {
         let event = random.random_range(0..16);
         print!("{event} ");
         match event {
             0 => {
                 fixture.write(random.random_range(20..60));
-                fixture.rename();
-                fixture.tick();
+                fixture.rotate_by_rename();
+                fixture.wait_for_mtime_change();
                 if random.random() {
                     fixture.discover();
-                    fixture.round();
+                    fixture.poll_until_idle();
                 }
                 fixture.write(random.random_range(20..60));
                 fixture.discover();
@@ -37,48 +37,48 @@ fn run_seed(seed: u64) {
                 fixture.write(random.random_range(20..60));
                 // Poll first, because data that is written and truncated between two polls is undetectable if
                 // its copy is overwritten.
-                fixture.round();
+                fixture.poll_until_idle();
                 fixture.write(random.random_range(1..60));
                 fixture.copy_and_truncate();
-                fixture.tick();
+                fixture.wait_for_mtime_change();
                 fixture.write(random.random_range(20..60));
-                fixture.round();
+                fixture.poll_until_idle();
             }
             2 => fixture.compress(random.random_range(2..4)),
             3 => fixture.kill(),
-            4 => fixture.sink.lose(),
+            4 => fixture.sink.drop_receipts(),
             5 | 6 => fixture.sink.acknowledge(),
             7 => fixture.sink.set_full(random.random()),
-            8 => fixture.wait(std::time::Duration::from_secs(10)),
-            9 => fixture.round(),
+            8 => fixture.advance_time(std::time::Duration::from_secs(10)),
+            9 => fixture.poll_until_idle(),
             10 => fixture.compress_xz(random.random_range(2..4)),
             11 => neighbors.iter().for_each(|name| fixture.append_to(name, "foreign\n")),
             12 => {
                 fixture.kill();
                 // A restored file keeps only its modification time, which must then distinguish the files.
-                fixture.tick();
+                fixture.wait_for_mtime_change();
                 fixture.restore();
-                fixture.round();
+                fixture.poll_until_idle();
             }
             13 => {
                 // Lines that are not yet acknowledged cannot be read again from a deleted file.
                 fixture.sink.set_full(false);
-                fixture.round();
+                fixture.poll_until_idle();
                 fixture.sink.acknowledge();
-                fixture.round();
+                fixture.poll_until_idle();
                 fixture.delete();
-                fixture.tick();
+                fixture.wait_for_mtime_change();
                 fixture.write(random.random_range(20..60));
-                fixture.round();
+                fixture.poll_until_idle();
             }
             _ => fixture.write(random.random_range(1..40)),
         }
     }
     fixture.sink.set_full(false);
-    fixture.sink.lose();
-    fixture.round();
-    fixture.round();
-    fixture.check();
+    fixture.sink.drop_receipts();
+    fixture.poll_until_idle();
+    fixture.poll_until_idle();
+    fixture.assert_all_received();
     assert_eq!(fixture.sink.headers(), fixture.headers_written);
     assert!(!fixture.sink.unique().contains_key("foreign"), "received a line from another file");
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::support::Fixture;
 
 /// Checks that each line arrived once and in order.
-fn check_once(fixture: &Fixture) {
-    fixture.check();
+fn assert_delivered_once(fixture: &Fixture) {
+    fixture.assert_all_received();
     let lines = fixture.sink.lines();
     assert!(lines.is_sorted(), "out of order or duplicated: {lines:?}");
     assert_eq!(lines.len(), fixture.sink.unique().len());
@@ -16,10 +16,10 @@ fn check_once(fixture: &Fixture) {
 fn line_is_forwarded_once_it_is_terminated() {
     let mut fixture = Fixture::new();
     fixture.append("a\nb");
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["a"]);
     fixture.append("c\n\n");
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["a", "bc", ""]);
 }
 
@@ -27,12 +27,12 @@ fn line_is_forwarded_once_it_is_terminated() {
 fn unterminated_last_line_of_deleted_file_is_forwarded() {
     let mut fixture = Fixture::new();
     fixture.append("a\nb");
-    fixture.round();
+    fixture.poll_until_idle();
     std::fs::remove_file(fixture.log()).unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["a"]);
-    fixture.wait(Duration::from_secs(10));
-    fixture.round();
+    fixture.advance_time(Duration::from_secs(10));
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["a", "b"]);
 }
 
@@ -40,78 +40,78 @@ fn unterminated_last_line_of_deleted_file_is_forwarded() {
 fn lines_around_a_rotation_arrive_once() {
     let mut fixture = Fixture::new();
     fixture.write(100);
-    fixture.round();
+    fixture.poll_until_idle();
     for _ in 0..3 {
         fixture.write(50);
-        fixture.rename();
+        fixture.rotate_by_rename();
         fixture.write(50);
-        fixture.round();
+        fixture.poll_until_idle();
     }
-    check_once(&fixture);
+    assert_delivered_once(&fixture);
 }
 
 #[test]
 fn files_created_and_rotated_between_polls_are_read() {
     let mut fixture = Fixture::new();
     fixture.write(100);
-    fixture.round();
+    fixture.poll_until_idle();
     for _ in 0..3 {
         fixture.write(30);
-        fixture.rename();
+        fixture.rotate_by_rename();
     }
     fixture.compress(2);
     fixture.write(30);
-    fixture.round();
-    check_once(&fixture);
+    fixture.poll_until_idle();
+    assert_delivered_once(&fixture);
 }
 
 #[test]
 fn rotations_while_stopped_lose_nothing() {
     let mut fixture = Fixture::new();
     fixture.write(100);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.sink.acknowledge();
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.kill();
     fixture.write(30);
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.write(30);
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.compress(2);
     fixture.write(30);
-    fixture.round();
-    check_once(&fixture);
+    fixture.poll_until_idle();
+    assert_delivered_once(&fixture);
 }
 
 #[test]
 fn copytruncate_remainder_is_read_from_the_copy() {
     let mut fixture = Fixture::new();
     fixture.write(100);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.write(30);
     fixture.copy_and_truncate();
     fixture.write(5);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.write(300);
     fixture.copy_and_truncate();
     fixture.write(600);
-    fixture.round();
-    check_once(&fixture);
+    fixture.poll_until_idle();
+    assert_delivered_once(&fixture);
 }
 
 #[test]
 fn file_truncated_and_rewritten_to_same_length_is_new() {
     let mut fixture = Fixture::new();
     fixture.write(100);
-    fixture.round();
+    fixture.poll_until_idle();
     let length = std::fs::metadata(fixture.log()).unwrap().len();
     fixture.write(10);
     fixture.copy_and_truncate();
     while std::fs::metadata(fixture.log()).unwrap().len() <= length {
         fixture.write(1);
     }
-    fixture.round();
-    check_once(&fixture);
+    fixture.poll_until_idle();
+    assert_delivered_once(&fixture);
 }
 
 #[test]
@@ -119,12 +119,12 @@ fn file_replaced_by_a_longer_one_is_read_immediately() {
     let mut fixture = Fixture::new();
     fixture.write(100);
     fixture.append("no end");
-    fixture.round();
-    fixture.round();
+    fixture.poll_until_idle();
+    fixture.poll_until_idle();
     let new = fixture.dir.path().join("new");
     std::fs::write(&new, std::fs::read_to_string(fixture.log()).unwrap() + " yet\nmore\n").unwrap();
     std::fs::rename(new, fixture.log()).unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     let lines = fixture.sink.unique();
     assert!(lines.len() == 102 && lines.contains_key("no end yet") && lines.contains_key("more"));
 }
@@ -133,9 +133,9 @@ fn file_replaced_by_a_longer_one_is_read_immediately() {
 fn files_rotated_before_first_start_are_ignored() {
     let mut fixture = Fixture::new();
     fixture.append("old\n");
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.append("new\n");
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["new"]);
 }
 
@@ -145,11 +145,11 @@ fn from_end_skips_only_existing_lines() {
     fixture.append("old\npart");
     fixture.options.from_end = true;
     fixture.options.started_at = std::time::SystemTime::now() + Duration::from_secs(1);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.append(" of a line\n");
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.append("new\n");
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["part of a line", "new"]);
 }
 
@@ -157,13 +157,13 @@ fn from_end_skips_only_existing_lines() {
 fn lost_lines_are_resent() {
     let mut fixture = Fixture::new();
     fixture.write(10);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.sink.acknowledge();
     fixture.write(10);
-    fixture.round();
-    fixture.sink.lose();
-    fixture.round();
-    fixture.check();
+    fixture.poll_until_idle();
+    fixture.sink.drop_receipts();
+    fixture.poll_until_idle();
+    fixture.assert_all_received();
     assert_eq!(fixture.sink.lines().len(), 30);
 }
 
@@ -172,14 +172,14 @@ fn nothing_is_read_under_backpressure() {
     let mut fixture = Fixture::new();
     fixture.sink.set_full(true);
     fixture.write(10);
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines().len(), 0);
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.write(10);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.sink.set_full(false);
-    fixture.round();
-    check_once(&fixture);
+    fixture.poll_until_idle();
+    assert_delivered_once(&fixture);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn overlong_line_is_split() {
     let mut fixture = Fixture::new();
     let long = "ü".repeat(1_300_000);
     fixture.append(&format!("a\n{long}\nb\n"));
-    fixture.round();
+    fixture.poll_until_idle();
     let lines = fixture.sink.lines();
     assert_eq!((lines.len(), lines[1].len()), (5, 1 << 20));
     assert_eq!(lines[1..4].concat(), long);
@@ -197,7 +197,7 @@ fn overlong_line_is_split() {
 fn line_of_maximum_length_is_not_split() {
     let mut fixture = Fixture::new();
     fixture.append(&format!("{}\r\nb\n", "x".repeat(1 << 20)));
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines().iter().map(String::len).collect::<Vec<_>>(), [1 << 20, 1]);
 }
 
@@ -208,15 +208,15 @@ fn copy_made_while_stopped_is_not_reread_as_a_new_target() {
     // Repeat, because the result once depended on the polling order of the paths.
     for _ in 0..12 {
         fixture.write(50);
-        fixture.round();
+        fixture.poll_until_idle();
         fixture.sink.acknowledge();
-        fixture.round();
+        fixture.poll_until_idle();
         fixture.kill();
         fixture.write(5);
         fixture.copy_and_truncate();
     }
-    fixture.round();
-    fixture.check();
+    fixture.poll_until_idle();
+    fixture.assert_all_received();
     assert_eq!(fixture.sink.lines().len(), 12 * 55);
 }
 
@@ -224,40 +224,40 @@ fn copy_made_while_stopped_is_not_reread_as_a_new_target() {
 fn unreadable_paths_are_reported() {
     let mut fixture = Fixture::new();
     std::fs::create_dir(fixture.log()).unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.problem().unwrap(), "the path is a directory");
     std::fs::remove_dir(fixture.log()).unwrap();
     std::os::unix::fs::symlink(fixture.log(), fixture.log()).unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     assert!(fixture.problem().unwrap().contains("symbolic links"));
     std::fs::remove_file(fixture.log()).unwrap();
     std::fs::write(fixture.log(), [0x1f, 0x8b, 8, 0, 1, 2, 3]).unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     assert!(fixture.problem().unwrap().contains("compressed"));
     std::fs::remove_file(fixture.log()).unwrap();
     fixture.write(1);
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.problem(), None);
-    check_once(&fixture);
+    assert_delivered_once(&fixture);
 }
 
 #[test]
 fn compressed_files_are_read_once() {
     let mut fixture = Fixture::new();
     fixture.append("a\nb");
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.compress(1);
     std::fs::rename(fixture.log().with_extension("log.1.gz"), fixture.log()).unwrap();
     fixture.options.format = Some(tail::Format::Gzip);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.sink.acknowledge();
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.kill();
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["a", "b"]);
-    let whole = std::fs::read(fixture.log()).unwrap();
-    std::fs::write(fixture.log(), &whole[..whole.len() - 9]).unwrap();
-    fixture.round();
+    let archive = std::fs::read(fixture.log()).unwrap();
+    std::fs::write(fixture.log(), &archive[..archive.len() - 9]).unwrap();
+    fixture.poll_until_idle();
     assert!(fixture.problem().is_some());
 }
 
@@ -265,16 +265,16 @@ fn compressed_files_are_read_once() {
 fn valid_prefix_of_corrupt_archive_is_read_once() {
     let mut fixture = Fixture::new();
     fixture.write(20_000);
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.compress(1);
-    let whole = std::fs::read(fixture.log().with_extension("log.1.gz")).unwrap();
-    std::fs::write(fixture.log(), &whole[..whole.len() / 2]).unwrap();
+    let archive = std::fs::read(fixture.log().with_extension("log.1.gz")).unwrap();
+    std::fs::write(fixture.log(), &archive[..archive.len() / 2]).unwrap();
     fixture.options.format = Some(tail::Format::Gzip);
     for is_restarted in [false, false, false, true, false] {
-        fixture.round();
+        fixture.poll_until_idle();
         fixture.sink.acknowledge();
         fixture.discover();
-        fixture.round();
+        fixture.poll_until_idle();
         assert!(fixture.problem().is_some());
         if is_restarted {
             fixture.kill();
@@ -290,12 +290,12 @@ fn copy_of_short_file_is_not_reread_as_a_new_target() {
     fixture.includes_rotated = true;
     for _ in 0..12 {
         fixture.write(5);
-        fixture.round();
+        fixture.poll_until_idle();
         fixture.copy_and_truncate();
         fixture.discover();
-        fixture.round();
+        fixture.poll_until_idle();
     }
-    fixture.check();
+    fixture.assert_all_received();
     assert_eq!(fixture.sink.lines().len(), 12 * 5);
 }
 
@@ -303,66 +303,66 @@ fn copy_of_short_file_is_not_reread_as_a_new_target() {
 fn briefly_missing_path_continues_as_the_same_log() {
     let mut fixture = Fixture::new();
     fixture.write(100);
-    fixture.round();
+    fixture.poll_until_idle();
     for _ in 0..3 {
         fixture.write(50);
-        fixture.rename();
+        fixture.rotate_by_rename();
         fixture.discover();
-        fixture.round();
+        fixture.poll_until_idle();
         fixture.write(50);
-        fixture.round();
+        fixture.poll_until_idle();
         fixture.discover();
         fixture.write(10);
-        fixture.round();
-        fixture.round();
+        fixture.poll_until_idle();
+        fixture.poll_until_idle();
         fixture.sink.acknowledge();
         fixture.write(10);
-        fixture.round();
+        fixture.poll_until_idle();
     }
-    check_once(&fixture);
+    assert_delivered_once(&fixture);
 }
 
 #[test]
 fn file_rotated_after_previous_one_finished_is_read() {
     let mut fixture = Fixture::new();
     fixture.write(100);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.sink.acknowledge();
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.discover();
-    fixture.round();
-    fixture.wait(Duration::from_secs(10));
-    fixture.round();
+    fixture.poll_until_idle();
+    fixture.advance_time(Duration::from_secs(10));
+    fixture.poll_until_idle();
     fixture.write(50);
-    fixture.rename();
+    fixture.rotate_by_rename();
     fixture.write(10);
     fixture.discover();
-    fixture.round();
-    check_once(&fixture);
+    fixture.poll_until_idle();
+    assert_delivered_once(&fixture);
 }
 
 #[test]
 fn path_missing_at_startup_is_followed_later() {
     let mut fixture = Fixture::new();
     fixture.write(100);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.sink.acknowledge();
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.write(10);
     fixture.kill();
-    fixture.rename();
-    fixture.round();
+    fixture.rotate_by_rename();
+    fixture.poll_until_idle();
     for _ in 0..3 {
         fixture.write(10);
-        fixture.rename();
+        fixture.rotate_by_rename();
         fixture.discover();
-        fixture.round();
+        fixture.poll_until_idle();
     }
     fixture.write(10);
     fixture.discover();
-    fixture.round();
-    fixture.round();
-    fixture.check();
+    fixture.poll_until_idle();
+    fixture.poll_until_idle();
+    fixture.assert_all_received();
 }
 
 #[test]
@@ -374,18 +374,18 @@ fn symlinked_log_is_rotated_in_its_target_directory() {
     let file = |name: &str| real.join(name);
     std::fs::write(file("0.log"), "a\n").unwrap();
     std::os::unix::fs::symlink(file("0.log"), &log).unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.kill();
     std::fs::write(file("0.log"), "a\nb\n").unwrap();
     std::fs::rename(file("0.log"), file("0.log.20261222-140500")).unwrap();
     std::fs::write(file("0.log"), "c\n").unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.kill();
     std::fs::write(file("0.log"), "c\nd\n").unwrap();
     std::fs::write(file("next"), "e\n").unwrap();
     std::fs::remove_file(&log).unwrap();
     std::os::unix::fs::symlink(file("next"), &log).unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.unique().into_keys().collect::<String>(), "abcde");
 }
 
@@ -393,15 +393,15 @@ fn symlinked_log_is_rotated_in_its_target_directory() {
 fn renamed_file_is_read_until_a_new_file_appears() {
     let mut fixture = Fixture::new();
     fixture.write(10);
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.sink.acknowledge();
     let older = fixture.dir.path().join("logs/app.log.1");
     std::fs::rename(fixture.log(), &older).unwrap();
-    fixture.round();
-    fixture.wait(Duration::from_secs(12));
-    fixture.round();
+    fixture.poll_until_idle();
+    fixture.advance_time(Duration::from_secs(12));
+    fixture.poll_until_idle();
     fixture.write(5);
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines().len(), 15);
 }
 
@@ -409,11 +409,11 @@ fn renamed_file_is_read_until_a_new_file_appears() {
 fn last_line_of_deleted_file_arrives_after_target_removal() {
     let mut fixture = Fixture::new();
     fixture.append("a\npanic");
-    fixture.round();
+    fixture.poll_until_idle();
     std::fs::remove_file(fixture.log()).unwrap();
     fixture.discover();
-    fixture.round();
-    fixture.wait(Duration::from_secs(3));
-    fixture.round();
+    fixture.poll_until_idle();
+    fixture.advance_time(Duration::from_secs(3));
+    fixture.poll_until_idle();
     assert_eq!(fixture.sink.lines(), ["a", "panic"]);
 }

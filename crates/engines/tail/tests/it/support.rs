@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use model::flow::{Capacity, Consume, QueueControl};
 use model::logs::{Lines, Logs};
 use model::{Labels, Receipt};
-use tail::{Files, Observer, Options, Target, TextProblem};
+use tail::{Observer, Options, TailedFiles, Target, TextProblem};
 
 /// Collects lines, and acknowledges them on request.
 #[derive(Clone, Default)]
@@ -66,7 +66,7 @@ impl MockSink {
     }
 
     /// Reports the unacknowledged lines as lost.
-    pub fn lose(&self) {
+    pub fn drop_receipts(&self) {
         let receipts = std::mem::take(&mut self.0.lock().unwrap().receipts);
         drop(receipts);
     }
@@ -110,9 +110,9 @@ pub fn header() -> String {
 pub struct NoopObserver;
 
 impl Observer for NoopObserver {
-    fn read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}
+    fn on_read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}
 
-    fn removed(&mut self, _: &str) {}
+    fn on_removed(&mut self, _: &str) {}
 }
 
 /// An `app.log` in its own directory, and a reader that can be stopped and restarted.
@@ -126,8 +126,8 @@ pub struct Fixture {
     pub header: String,
     pub headers_written: usize,
     /// The names of further targets in the log's directory.
-    pub others: Vec<&'static str>,
-    files: Option<Files>,
+    pub extra_targets: Vec<&'static str>,
+    files: Option<TailedFiles>,
     writer: Option<File>,
     now: Instant,
     written: usize,
@@ -139,7 +139,7 @@ impl Fixture {
         fs::create_dir(dir.path().join("logs")).unwrap();
         let options = Options::default();
         let (sink, now) = (MockSink::default(), Instant::now());
-        let (header, others) = (String::new(), Vec::new());
+        let (header, extra_targets) = (String::new(), Vec::new());
         Self {
             dir,
             sink,
@@ -147,7 +147,7 @@ impl Fixture {
             includes_rotated: false,
             header,
             headers_written: 0,
-            others,
+            extra_targets,
             files: None,
             writer: None,
             now,
@@ -171,7 +171,7 @@ impl Fixture {
     }
 
     /// Waits until the file system's clock, which advances in steps of milliseconds, has a new value.
-    pub fn tick(&self) {
+    pub fn wait_for_mtime_change(&self) {
         let now = || tempfile::tempfile_in(self.dir.path()).unwrap().metadata().unwrap().modified().unwrap();
         let before = now();
         while now() == before {
@@ -228,11 +228,11 @@ impl Fixture {
     }
 
     /// Rotates the log by renaming it, and increments the numbers of older files.
-    pub fn rename(&mut self) {
+    pub fn rotate_by_rename(&mut self) {
         for number in (1..20).rev() {
-            for end in ["", ".gz", ".xz"] {
-                let from = format!("{}{end}", self.rotated(number).display());
-                let to = format!("{}{end}", self.rotated(number + 1).display());
+            for extension in ["", ".gz", ".xz"] {
+                let from = format!("{}{extension}", self.rotated(number).display());
+                let to = format!("{}{extension}", self.rotated(number + 1).display());
                 if Path::new(&from).exists() {
                     fs::rename(from, to).unwrap();
                 }
@@ -260,10 +260,10 @@ impl Fixture {
 
     fn shift_rotated(&mut self) {
         let log = self.log();
-        let aside = self.dir.path().join("logs/aside");
-        fs::rename(&log, &aside).unwrap();
-        self.rename();
-        fs::rename(aside, log).unwrap();
+        let temp_path = self.dir.path().join("logs/aside");
+        fs::rename(&log, &temp_path).unwrap();
+        self.rotate_by_rename();
+        fs::rename(temp_path, log).unwrap();
     }
 
     /// Compresses a rotated file, as `logrotate` does with `delaycompress`.
@@ -295,7 +295,7 @@ impl Fixture {
         let rotated_paths = (1..20).filter(|_| self.includes_rotated).map(|number| self.rotated(number));
         let paths = rotated_paths
             .chain([self.log()])
-            .chain(self.others.iter().map(|name| self.file(name)))
+            .chain(self.extra_targets.iter().map(|name| self.file(name)))
             .filter(|path| path.exists());
         paths.map(|path| Target { path: path.to_str().unwrap().into(), labels: labels.clone() }).collect()
     }
@@ -309,12 +309,12 @@ impl Fixture {
     }
 
     /// Runs rounds until no data is left.
-    pub fn round(&mut self) {
-        let log = self.targets();
+    pub fn poll_until_idle(&mut self) {
+        let targets = self.targets();
         let now = self.now;
         let files = self.files.get_or_insert_with(|| {
-            let mut files = Files::open(&self.dir.path().join("data"), self.options.clone()).unwrap();
-            files.follow(log, now);
+            let mut files = TailedFiles::open(&self.dir.path().join("data"), self.options.clone()).unwrap();
+            files.follow(targets, now);
             files
         });
         for _ in 0..1000 {
@@ -326,7 +326,7 @@ impl Fixture {
         self.now += Duration::from_secs(2);
     }
 
-    pub fn wait(&mut self, time: Duration) {
+    pub fn advance_time(&mut self, time: Duration) {
         self.now += time;
     }
 
@@ -336,11 +336,11 @@ impl Fixture {
     }
 
     pub fn problem(&self) -> Option<String> {
-        self.files.as_ref()?.states().next()?.error.map(|problem| problem.text.clone())
+        self.files.as_ref()?.states().next()?.error.map(|problem| problem.message.clone())
     }
 
     /// Checks that all written lines have arrived, and no others.
-    pub fn check(&self) {
+    pub fn assert_all_received(&self) {
         let numbers = |line: &String| line.split(' ').nth(1)?.parse::<usize>().ok();
         let received: Vec<usize> = self.sink.unique().keys().filter_map(numbers).collect();
         let missing: Vec<usize> = (0..self.written).filter(|number| !received.contains(number)).collect();

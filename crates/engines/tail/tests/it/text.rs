@@ -18,7 +18,7 @@ fn unexpected_line_endings_and_encodings_are_reported() {
     ] {
         let mut fixture = Fixture::new();
         std::fs::write(fixture.log(), bytes).unwrap();
-        fixture.round();
+        fixture.poll_until_idle();
         assert_eq!(fixture.text_problem(), expected, "{}", bytes.escape_ascii());
     }
 }
@@ -28,7 +28,7 @@ fn the_configured_encoding_is_not_a_problem() {
     let mut fixture = Fixture::new();
     fixture.options.encoding = encoding_rs::WINDOWS_1252;
     std::fs::write(fixture.log(), b"gr\xfc\xdfe\n").unwrap();
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!((fixture.sink.lines(), fixture.text_problem()), (vec!["grüße".to_owned()], None));
 }
 
@@ -36,8 +36,8 @@ fn the_configured_encoding_is_not_a_problem() {
 fn progress_bar_problem_clears_when_its_line_ends() {
     let mut fixture = Fixture::new();
     fixture.append("10%\r20%");
-    fixture.round();
+    fixture.poll_until_idle();
     fixture.append("\n");
-    fixture.round();
+    fixture.poll_until_idle();
     assert_eq!(fixture.text_problem(), None);
 }

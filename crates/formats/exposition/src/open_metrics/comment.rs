@@ -186,25 +186,19 @@ mod tests {
             ("# UNIT _s s\n", unit("_s", "s"), 2),
         ];
         for (line, entry, family_len) in cases {
-            let Ok(Comment::Metadata(parse_metadata)) = read_line(line.as_bytes()) else {
-                panic!("{line:?}")
-            };
-            assert_eq!(parse_metadata.entry, Some(entry), "{line:?}");
+            let Ok(Comment::Metadata(metadata)) = read_line(line.as_bytes()) else { panic!("{line:?}") };
+            assert_eq!(metadata.entry, Some(entry), "{line:?}");
             assert_eq!(
-                parse_metadata.kind,
+                metadata.kind,
                 if let Entry::Type { kind, .. } = entry { Some(kind) } else { None },
                 "{line:?}"
             );
-            assert_eq!(
-                (parse_metadata.family_len, parse_metadata.end),
-                (family_len, line.len() - 1),
-                "{line:?}"
-            );
+            assert_eq!((metadata.family_len, metadata.end), (family_len, line.len() - 1), "{line:?}");
             let Ok(Comment::Metadata(without_entry)) = read(line.as_bytes(), line.find('\n').unwrap(), false)
             else {
                 panic!("{line:?}")
             };
-            assert_eq!(without_entry, Metadata { entry: None, ..parse_metadata }, "{line:?}");
+            assert_eq!(without_entry, Metadata { entry: None, ..metadata }, "{line:?}");
         }
     }
 
@@ -218,10 +212,10 @@ mod tests {
     #[test]
     fn invalid_utf8_yields_no_entry() {
         for line in [&b"# TYPE \"\xff\" gauge\n"[..], b"# UNIT \"a_\xff\" \xff\n"] {
-            let Ok(Comment::Metadata(parse_metadata)) = read_line(line) else {
+            let Ok(Comment::Metadata(metadata)) = read_line(line) else {
                 panic!("{:?}", String::from_utf8_lossy(line))
             };
-            assert_eq!(parse_metadata.entry, None);
+            assert_eq!(metadata.entry, None);
         }
     }
 

@@ -164,10 +164,10 @@ mod tests {
             (b"m{a=\"b\\\0\"c\"}", &[("__name__", "m"), ("a", "b\\\0\"c")]),
         ];
         for (text, expected) in cases {
-            let got = labels_of(text, MetricType::Unknown).unwrap();
-            let got: Vec<(&str, &str)> =
-                got.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-            assert_eq!(got, expected, "{:?}", String::from_utf8_lossy(text));
+            let actual = labels_of(text, MetricType::Unknown).unwrap();
+            let actual: Vec<(&str, &str)> =
+                actual.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+            assert_eq!(actual, expected, "{:?}", String::from_utf8_lossy(text));
         }
     }
 
@@ -217,10 +217,10 @@ mod tests {
             (b"{a=\"b\"}", Reason::NoName.into()),
             (b"m{\"n\"}", Reason::SecondName.into()),
         ];
-        for (text, stop) in cases {
+        for (text, error) in cases {
             assert_eq!(
                 Spans::default().lex_open_metrics(text),
-                Err(stop),
+                Err(error),
                 "{:?}",
                 String::from_utf8_lossy(text)
             );
@@ -242,10 +242,10 @@ mod tests {
             (b"a=\"b\"\0}", Reason::Comma.into()),
             (b"a=\"\xff\"}", Reason::ValueUtf8.into()),
         ];
-        for (text, stop) in cases {
+        for (text, error) in cases {
             assert_eq!(
                 exemplar_labels(text, 0, &mut labels),
-                Err(stop),
+                Err(error),
                 "{:?}",
                 String::from_utf8_lossy(text)
             );

@@ -79,10 +79,10 @@ pub(crate) fn read_exemplar(
 impl ExemplarTail {
     /// Builds the exemplar from the label spans in `text`. As in Prometheus, escapes are not resolved.
     pub(crate) fn build(&self, text: &[u8], labels: &LabelSpans) -> Result<Exemplar, RejectedExemplar> {
-        let at =
+        let span_text =
             |span: &std::ops::Range<u32>| std::str::from_utf8(&text[span.start as usize..span.end as usize]);
         let pairs: Result<Vec<_>, _> =
-            labels.iter().map(|(name, value)| Ok((at(name)?, at(value)?))).collect();
+            labels.iter().map(|(name, value)| Ok((span_text(name)?, span_text(value)?))).collect();
         build_exemplar(
             pairs.map_err(|_: std::str::Utf8Error| RejectedExemplar::NotUtf8)?,
             self.value,
@@ -125,7 +125,8 @@ mod tests {
 
     fn read_all(text: &str) -> (Tail, LabelSpans) {
         let mut labels = LabelSpans::new();
-        let tail = read(text.as_bytes(), 0, &mut labels).unwrap_or_else(|stop| panic!("{text:?}: {stop:?}"));
+        let tail =
+            read(text.as_bytes(), 0, &mut labels).unwrap_or_else(|error| panic!("{text:?}: {error:?}"));
         assert_eq!(tail.end, text.len() - 1, "{text:?}");
         (tail, labels)
     }

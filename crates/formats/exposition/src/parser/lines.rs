@@ -70,7 +70,7 @@ impl Parser {
         }
         self.start_timestamps.copy_pending(text);
         if self.ended {
-            self.after_end(&text[at..])?;
+            self.check_after_end(&text[at..])?;
             at = text.len();
         }
         Ok(at)
@@ -95,7 +95,7 @@ impl Parser {
             let used = if self.is_open_metrics() {
                 self.parse_metadata_line(rest, visitor)?
             } else {
-                self.text_line(rest, visitor)?
+                self.parse_text_line(rest, visitor)?
             };
             let Some(used) = used else { return Ok(len) };
             len += used;
@@ -137,7 +137,14 @@ impl Parser {
                 end += 1 + used;
             }
             if rest[end] != b'\n' || self.skip_created {
-                return self.expected_tail(line, KnownSeries { row, len }, value, timestamp, end, visitor);
+                return self.parse_expected_tail(
+                    line,
+                    KnownSeries { row, len },
+                    value,
+                    timestamp,
+                    end,
+                    visitor,
+                );
             }
         } else if rest.get(end) == Some(&b' ') {
             let Some((millis, used)) = scan_timestamp(&rest[end + 1..]) else { return Ok(None) };
@@ -159,7 +166,7 @@ impl Parser {
         if self.is_open_metrics() {
             self.parse_sample_line(line, visitor)
         } else {
-            self.text_line(line.rest(), visitor)
+            self.parse_text_line(line.rest(), visitor)
         }
     }
 

@@ -26,7 +26,7 @@ impl Parser {
                 self.ended = true;
                 return self.complete(rest, Ok(end));
             }
-            Err(stop) => return self.complete(rest, Err(stop)),
+            Err(error) => return self.complete(rest, Err(error)),
         };
         let used = self.complete_at(rest, newline, metadata.end)?;
         self.kind = metadata.kind.unwrap_or(self.kind);
@@ -40,7 +40,7 @@ impl Parser {
     }
 
     /// Parses the rest of the line after the expected series and its value and timestamp.
-    pub(super) fn expected_tail<V: Visitor>(
+    pub(super) fn parse_expected_tail<V: Visitor>(
         &mut self,
         line: Line<'_>,
         series: KnownSeries,
@@ -77,9 +77,9 @@ impl Parser {
         }
         let Some(newline) = self.newline(rest)? else { return Ok(None) };
         let view = self.view(rest);
-        let skips = self.skip_created && has_start_timestamp(self.kind);
+        let skips_created = self.skip_created && has_start_timestamp(self.kind);
         let guess = guess_end(&rest[..newline]);
-        let (known_end, row) = if skips && guess.is_some_and(|end| is_created(&rest[..end])) {
+        let (known_end, row) = if skips_created && guess.is_some_and(|end| is_created(&rest[..end])) {
             (self.start_timestamps.known_end(line.text, view), None)
         } else {
             let row = guess.and_then(|end| visitor.find(&rest[..end]));
@@ -90,10 +90,10 @@ impl Parser {
         let (end, tail) = match parts {
             Ok((end, tail)) if tail.end <= self.max_line => (end, tail),
             Ok((_, tail)) => return self.complete(rest, Ok(tail.end)),
-            Err(stop) => return self.complete(rest, Err(stop)),
+            Err(error) => return self.complete(rest, Err(error)),
         };
         let series = &view[..end];
-        if skips && is_created(series) {
+        if skips_created && is_created(series) {
             self.start_timestamps
                 .created(line.text, series, self.kind, tail.value, |row, at| visitor.created(row, at));
             return self.complete_at(rest, newline, tail.end);

@@ -15,8 +15,8 @@ type Outcome = (Vec<(String, u64, Option<i64>)>, Vec<String>, Vec<String>, Resul
 fn run<'a>(chunks: impl IntoIterator<Item = &'a [u8]>, max_line: usize) -> Outcome {
     let mut parser = Parser::new(max_line);
     let mut record = RecordingVisitor::default();
-    let fed = chunks.into_iter().try_for_each(|fragment| parser.feed(fragment, &mut record));
-    let result = fed.and_then(|()| parser.finish(&mut record));
+    let feed_result = chunks.into_iter().try_for_each(|fragment| parser.feed(fragment, &mut record));
+    let result = feed_result.and_then(|()| parser.finish(&mut record));
     (record.samples, record.entries, record.learned, result)
 }
 
@@ -36,7 +36,7 @@ fn reason(body: &[u8]) -> (Reason, u64) {
 #[test]
 fn parses_body_line_by_line() {
     let body = "# HELP a Some help.\n# TYPE a counter\na{b=\"c\"} 1.5 1700000000123\n\n  \n# a comment\na 2\n\tx  3 \t\nlast{} +Inf";
-    let (got, entries, _, result) = run([body.as_bytes()], DEFAULT_MAX_LINE);
+    let (actual, entries, _, result) = run([body.as_bytes()], DEFAULT_MAX_LINE);
     assert_eq!(result, Ok(()));
     let expected = [
         ("a{b=\"c\"}", 1.5, Some(1_700_000_000_123)),
@@ -44,7 +44,10 @@ fn parses_body_line_by_line() {
         ("\tx", 3.0, None),
         ("last{}", f64::INFINITY, None),
     ];
-    assert_eq!(got, expected.map(|(text, value, timestamp)| (text.to_owned(), value.to_bits(), timestamp)));
+    assert_eq!(
+        actual,
+        expected.map(|(text, value, timestamp)| (text.to_owned(), value.to_bits(), timestamp))
+    );
     assert_eq!(
         entries,
         [r#"Help { family: "a", text: "Some help." }"#, r#"Type { family: "a", kind: Counter }"#]

@@ -11,7 +11,7 @@ use crate::visitor::Visitor;
 
 impl Parser {
     /// Parses any line. Returns the number of bytes consumed, or `None` if the line is incomplete.
-    pub(super) fn text_line<V: Visitor>(
+    pub(super) fn parse_text_line<V: Visitor>(
         &mut self,
         rest: &[u8],
         visitor: &mut V,
@@ -26,9 +26,9 @@ impl Parser {
                 self.ended = true;
                 Ok(newline)
             }
-            _ => match self.known_series(rest, newline, visitor)? {
+            _ => match self.parse_known_series(rest, newline, visitor)? {
                 Some(end) => Ok(end),
-                None => return self.new_series(rest, visitor),
+                None => return self.parse_new_series(rest, visitor),
             },
         };
         if end == Ok(newline) {
@@ -65,7 +65,7 @@ impl Parser {
 
     /// Handles a known series at an unexpected position. The end of the series is guessed; a successful
     /// lookup confirms the guess.
-    fn known_series<V: Visitor>(
+    fn parse_known_series<V: Visitor>(
         &mut self,
         rest: &[u8],
         newline: usize,
@@ -85,20 +85,19 @@ impl Parser {
 
     /// Handles a series that must be lexed because it is new, spans lines, or its end was guessed
     /// incorrectly.
-    fn new_series<V: Visitor>(
+    fn parse_new_series<V: Visitor>(
         &mut self,
         rest: &[u8],
         visitor: &mut V,
     ) -> Result<Option<usize>, Error<V::Error>> {
         let view = self.view(rest);
-        let parts = self
-            .spans
-            .lex(view)
-            .and_then(|end| Ok((end, suffix(view, end).map_err(|stop| refine_name_error(view, end, stop))?)));
+        let parts = self.spans.lex(view).and_then(|end| {
+            Ok((end, suffix(view, end).map_err(|error| refine_name_error(view, end, error))?))
+        });
         let (end, suffix) = match parts {
             Ok((end, suffix)) if suffix.end <= self.max_line => (end, suffix),
             Ok((_, suffix)) => return self.complete(rest, Ok(suffix.end)),
-            Err(stop) => return self.complete(rest, Err(stop)),
+            Err(error) => return self.complete(rest, Err(error)),
         };
         let row = match visitor.find(&view[..end]) {
             Some(row) => row,
@@ -147,12 +146,12 @@ fn suffix(text: &[u8], at: usize) -> Result<Suffix, LexError> {
 
 /// Improves the error for input such as `http.server 1`. The name ends at the dot and the rest is not a
 /// number, but the real cause is the name.
-fn refine_name_error(text: &[u8], end: usize, stop: LexError) -> LexError {
+fn refine_name_error(text: &[u8], end: usize, error: LexError) -> LexError {
     let has_braces = text[..end].ends_with(b"}");
     let name_continues = text.get(end).is_some_and(|byte| byte.is_ascii_punctuation() || !byte.is_ascii());
-    match stop {
+    match error {
         LexError::Invalid(Reason::Number(_)) if name_continues && !has_braces => Reason::NameCharacter.into(),
-        _ => stop,
+        _ => error,
     }
 }
 

@@ -158,8 +158,8 @@ impl FamilySeries<'_> {
             MetricEmitter { family: self, message, series, timestamp, created, scratch, visitor };
         match self.kind {
             MetricType::Gauge => emitter.sample(Role::Plain, metric.gauge).map(drop),
-            MetricType::Counter => emitter.counter(metric),
-            MetricType::Summary => emitter.summary(metric),
+            MetricType::Counter => emitter.emit_counter(metric),
+            MetricType::Summary => emitter.emit_summary(metric),
             MetricType::Histogram | MetricType::GaugeHistogram => emitter.histogram(metric),
             _ => emitter.sample(Role::Plain, metric.untyped).map(drop),
         }
@@ -199,7 +199,7 @@ struct MetricEmitter<'a, V> {
 }
 
 impl<V: Visitor> MetricEmitter<'_, V> {
-    fn counter(&mut self, metric: &Metric) -> Result<(), Abort<V::Error>> {
+    fn emit_counter(&mut self, metric: &Metric) -> Result<(), Abort<V::Error>> {
         let row = self.sample(Role::Plain, metric.counter.value)?;
         if metric.counter.has_exemplar {
             self.exemplar(
@@ -211,7 +211,7 @@ impl<V: Visitor> MetricEmitter<'_, V> {
         Ok(())
     }
 
-    fn summary(&mut self, metric: &Metric) -> Result<(), Abort<V::Error>> {
+    fn emit_summary(&mut self, metric: &Metric) -> Result<(), Abort<V::Error>> {
         self.sample(Role::Count, metric.summary.count as f64)?;
         self.sample(Role::Sum, metric.summary.sum)?;
         let mut quantiles = Nested::new(self.message, field::SUMMARY, field::QUANTILE);
@@ -237,7 +237,7 @@ impl<V: Visitor> MetricEmitter<'_, V> {
             self.classic(metric)?;
         }
         if convert_classic {
-            let mut histogram = self.converted(metric)?;
+            let mut histogram = self.convert_classic_histogram(metric)?;
             histogram.reset_hint = self.reset_hint();
             self.native(metric, histogram)?;
         }
@@ -258,9 +258,9 @@ impl<V: Visitor> MetricEmitter<'_, V> {
         if !metric.histogram.has_exemplars && !metric.histogram.needs_second_pass {
             return Ok(());
         }
-        let mut items = FieldReader::from_metric(self.message);
-        while let Some(item) = items.next()? {
-            match item {
+        let mut fields = FieldReader::from_metric(self.message);
+        while let Some(histogram_field) = fields.next()? {
+            match histogram_field {
                 HistogramField::Exemplar(exemplar) => {
                     self.exemplar(row, ExemplarParts::One(Some(exemplar)), true)?
                 }
@@ -292,9 +292,9 @@ impl<V: Visitor> MetricEmitter<'_, V> {
 
     /// Emits the buckets of a histogram that has exemplars, or more buckets than were cached.
     fn decode_and_emit_buckets(&mut self, metric: &Metric) -> Result<(), Abort<V::Error>> {
-        let mut items = FieldReader::from_metric(self.message);
-        while let Some(item) = items.next()? {
-            let HistogramField::Bucket(message) = item else { continue };
+        let mut fields = FieldReader::from_metric(self.message);
+        while let Some(histogram_field) = fields.next()? {
+            let HistogramField::Bucket(message) = histogram_field else { continue };
             let bucket = Bucket::read(message)?;
             let row = self.sample(Role::Bucket(bucket.upper_bound), bucket.count())?;
             if bucket.has_exemplar {
@@ -307,7 +307,7 @@ impl<V: Visitor> MetricEmitter<'_, V> {
         self.sample(Role::Bucket(f64::INFINITY), metric.histogram.count()).map(drop)
     }
 
-    fn converted(&mut self, metric: &Metric) -> Result<model::Histogram, ProtobufReason> {
+    fn convert_classic_histogram(&mut self, metric: &Metric) -> Result<model::Histogram, ProtobufReason> {
         let classic = &mut self.scratch.classic;
         classic.clear();
         classic.count(metric.histogram.count());
@@ -316,9 +316,9 @@ impl<V: Visitor> MetricEmitter<'_, V> {
             metric.histogram.buckets.iter().for_each(|(bound, count)| classic.bucket(*bound, *count));
             return Ok(classic.convert()?);
         }
-        let mut items = FieldReader::from_metric(self.message);
-        while let Some(item) = items.next()? {
-            if let HistogramField::Bucket(bucket) = item {
+        let mut fields = FieldReader::from_metric(self.message);
+        while let Some(histogram_field) = fields.next()? {
+            if let HistogramField::Bucket(bucket) = histogram_field {
                 let bucket = Bucket::read(bucket)?;
                 classic.bucket(bucket.upper_bound, bucket.count());
             }

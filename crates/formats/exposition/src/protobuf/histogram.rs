@@ -167,22 +167,22 @@ impl<'a> FieldReader<'a> {
 
 impl HistogramFields {
     pub(super) fn merge(&mut self, message: &[u8]) -> Result<(), Malformed> {
-        let mut items = FieldReader::from_message(message);
+        let mut fields = FieldReader::from_message(message);
         loop {
-            while let Some(bucket) = items.bucket() {
-                self.add(bucket)?;
+            while let Some(bucket) = fields.bucket() {
+                self.add_bucket(bucket)?;
             }
-            let Some(item) = items.next()? else { return Ok(()) };
+            let Some(item) = fields.next()? else { return Ok(()) };
             match item {
                 HistogramField::Count(count) => self.count = count,
                 HistogramField::CountFloat(count) => self.count_float = count,
                 HistogramField::Sum(sum) => self.sum = sum,
-                HistogramField::Bucket(bucket) => self.add(bucket)?,
+                HistogramField::Bucket(bucket) => self.add_bucket(bucket)?,
                 HistogramField::Schema(schema) => self.schema = schema,
                 HistogramField::ZeroThreshold(threshold) => self.zero_threshold = threshold,
                 HistogramField::ZeroCount(count) => self.zero_count = count,
                 HistogramField::ZeroCountFloat(count) => self.zero_count_float = count,
-                HistogramField::Span(sign, span) => self.side(sign).add(span)?,
+                HistogramField::Span(sign, span) => self.side(sign).add_span(span)?,
                 HistogramField::Delta(sign, _) => self.side(sign).deltas += 1,
                 HistogramField::BucketCount(sign, _) => self.side(sign).counts += 1,
                 HistogramField::Created(time) => merge_time(&mut self.created, time)?,
@@ -201,7 +201,7 @@ impl HistogramFields {
         *self = Self { buckets, ..Self::default() };
     }
 
-    fn add(&mut self, bucket: &[u8]) -> Result<(), Malformed> {
+    fn add_bucket(&mut self, bucket: &[u8]) -> Result<(), Malformed> {
         let bucket = Bucket::read(bucket)?;
         if bucket.has_exemplar || self.buckets.len() == MAX_CACHED_BUCKETS {
             self.needs_second_pass = true;
@@ -242,8 +242,8 @@ impl HistogramFields {
         self.negative.check("negative", self.is_float())?;
         let mut sides =
             [&self.positive, &self.negative].map(|side| BucketBuffers::new(side, self.is_float()));
-        let mut items = FieldReader::from_metric(metric);
-        while let Some(item) = items.next()? {
+        let mut fields = FieldReader::from_metric(metric);
+        while let Some(item) = fields.next()? {
             match item {
                 HistogramField::Span(sign, span) => sides[sign as usize].spans.push(read_span(span)?),
                 HistogramField::Delta(sign, delta) if !self.is_float() => {
@@ -300,7 +300,7 @@ impl BucketBuffers {
 }
 
 impl BucketStats {
-    fn add(&mut self, span: &[u8]) -> Result<(), Malformed> {
+    fn add_span(&mut self, span: &[u8]) -> Result<(), Malformed> {
         self.spans += 1;
         self.needed += u64::from(read_span(span)?.length);
         Ok(())
@@ -319,8 +319,8 @@ impl BucketStats {
 }
 
 /// The tags of the fields that most buckets have.
-const COUNT: u8 = 1 << 3 | VARINT;
-const BOUND: u8 = 2 << 3 | FIXED64;
+const COUNT_TAG: u8 = 1 << 3 | VARINT;
+const BOUND_TAG: u8 = 2 << 3 | FIXED64;
 
 /// A classic bucket.
 #[derive(Debug, Default)]
@@ -344,7 +344,7 @@ impl Bucket {
     #[inline(always)]
     fn read_fast(message: &[u8]) -> Option<Self> {
         let (rest, bound) = message.split_last_chunk::<8>()?;
-        let [COUNT, count @ .., BOUND] = rest else { return None };
+        let [COUNT_TAG, count @ .., BOUND_TAG] = rest else { return None };
         let (last, others) = count.split_last()?;
         if *last >= 0x80 || others.len() > 4 || others.iter().any(|byte| *byte < 0x80) {
             return None;

@@ -20,7 +20,7 @@ pub(super) mod field {
 }
 
 /// The tag of field 1 with type double.
-const DOUBLE: u8 = 1 << 3 | FIXED64;
+const DOUBLE_TAG: u8 = 1 << 3 | FIXED64;
 
 /// A metric family without its metrics.
 #[derive(Debug, Default)]
@@ -130,7 +130,7 @@ pub(super) fn read_simple(message: &[u8], field: u32) -> Option<(&[u8], f64)> {
     while cursor.try_bytes((field::LABEL << 3) as u8 | BYTES).is_some() {}
     let (labels, value) = message.split_at_checked(cursor.position())?;
     match value {
-        [tag, 9, DOUBLE, bits @ ..] if *tag == (field << 3) as u8 | BYTES => {
+        [tag, 9, DOUBLE_TAG, bits @ ..] if *tag == (field << 3) as u8 | BYTES => {
             Some((labels, f64::from_le_bytes(bits.try_into().ok()?)))
         }
         _ => None,
@@ -195,7 +195,7 @@ impl LabelRange {
 
 /// Decodes a gauge or an untyped value.
 fn read_value(into: &mut f64, message: &[u8]) -> Result<(), Malformed> {
-    if let [DOUBLE, bits @ ..] = message
+    if let [DOUBLE_TAG, bits @ ..] = message
         && let Ok(bits) = bits.try_into()
     {
         *into = f64::from_le_bytes(bits);

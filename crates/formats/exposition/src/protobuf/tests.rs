@@ -49,11 +49,11 @@ fn body(families: &[MetricFamily]) -> Vec<u8> {
 fn parse(
     parser: &mut ProtobufParser,
     body: &[u8],
-    step: usize,
+    chunk_size: usize,
     recorder: &mut Recorder,
 ) -> Result<(), Error<Rejected>> {
     parser.reset();
-    body.chunks(step.max(1)).try_for_each(|bytes| parser.feed(bytes, recorder))?;
+    body.chunks(chunk_size.max(1)).try_for_each(|bytes| parser.feed(bytes, recorder))?;
     parser.finish(recorder)
 }
 
@@ -71,7 +71,7 @@ fn samples(forms: HistogramForms, family: MetricFamily) -> Vec<String> {
     events(forms, &[family]).into_iter().filter(|line| !line.starts_with('#')).collect()
 }
 
-fn reason(forms: HistogramForms, body: &[u8]) -> ProtobufReason {
+fn error_reason(forms: HistogramForms, body: &[u8]) -> ProtobufReason {
     let mut parser = ProtobufParser::default();
     parser.set_histograms(forms);
     match parse(&mut parser, body, body.len(), &mut Recorder::default()) {
@@ -81,7 +81,7 @@ fn reason(forms: HistogramForms, body: &[u8]) -> ProtobufReason {
 }
 
 /// Wraps raw metric bytes in a family message.
-fn raw(kind: Kind, metric: &[u8]) -> Vec<u8> {
+fn raw_family(kind: Kind, metric: &[u8]) -> Vec<u8> {
     let mut message = family("m", kind, vec![]).encode_to_vec();
     message.extend([0x22, metric.len() as u8]);
     message.extend(metric);
@@ -132,8 +132,8 @@ fn counters_have_exemplars_and_start_times() {
         )
     };
     let start = Some(Timestamp { seconds: 10, nanos: 2_500_000 });
-    let got = samples_for(counter(Some(exemplar(0.5, Some(7))), start));
-    assert_eq!(got, ["c_total 3", "c_total created 10002", "c_total exemplar {trace=\"t\"} 0.5 @7001"]);
+    let actual = samples_for(counter(Some(exemplar(0.5, Some(7))), start));
+    assert_eq!(actual, ["c_total 3", "c_total created 10002", "c_total exemplar {trace=\"t\"} 0.5 @7001"]);
     assert_eq!(
         samples_for(counter(Some(exemplar(0.5, None)), None)),
         ["c_total 3", "c_total exemplar {trace=\"t\"} 0.5"]
@@ -151,8 +151,11 @@ fn summaries_have_count_sum_and_quantiles() {
     let summary = Summary { sample_count: 7, sample_sum: 2.5, quantile, start_timestamp: None };
     let metric =
         |summary| Metric { label: labels(&[("a", "b")]), summary: Some(summary), ..Default::default() };
-    let got = samples(CLASSIC, family("s", Kind::Summary, vec![metric(summary)]));
-    assert_eq!(got, ["s_count{a=b} 7", "s_sum{a=b} 2.5", "s{a=b,quantile=0.5} 4", "s{a=b,quantile=1.0} NaN"]);
+    let actual = samples(CLASSIC, family("s", Kind::Summary, vec![metric(summary)]));
+    assert_eq!(
+        actual,
+        ["s_count{a=b} 7", "s_sum{a=b} 2.5", "s{a=b,quantile=0.5} 4", "s{a=b,quantile=1.0} NaN"]
+    );
     assert_eq!(
         samples(CLASSIC, family("s", Kind::Summary, vec![metric(Summary::default())])),
         ["s_count{a=b} 0", "s_sum{a=b} 0"]
@@ -200,8 +203,8 @@ fn buckets_after_inf_are_skipped() {
         bucket: vec![bucket(f64::INFINITY, 8), bucket(1.0, 1)],
         ..Default::default()
     };
-    let got = samples(CLASSIC, family("h", Kind::Histogram, vec![histogram(h)]));
-    assert_eq!(got, ["h_count 9", "h_sum 0", "h_bucket{le=+Inf} 8"]);
+    let actual = samples(CLASSIC, family("h", Kind::Histogram, vec![histogram(h)]));
+    assert_eq!(actual, ["h_count 9", "h_sum 0", "h_bucket{le=+Inf} 8"]);
 }
 
 #[test]
@@ -214,10 +217,10 @@ fn buckets_beyond_cache_size_are_emitted() {
     };
     let few = histogram(Histogram { bucket: vec![bucket(1.0, 7)], ..Default::default() });
     for (first, lines) in [(None, 1103), (Some(exemplar(1.0, None)), 1104)] {
-        let got = samples(CLASSIC, family("h", Kind::Histogram, vec![many(first), few.clone()]));
-        assert_eq!(got.len(), lines + 4);
-        assert_eq!(got[lines - 2..lines], ["h_bucket{le=1099.0} 1099", "h_bucket{le=+Inf} 1099"]);
-        assert_eq!(got[lines + 2], "h_bucket{le=1.0} 7", "the next histogram is not affected");
+        let actual = samples(CLASSIC, family("h", Kind::Histogram, vec![many(first), few.clone()]));
+        assert_eq!(actual.len(), lines + 4);
+        assert_eq!(actual[lines - 2..lines], ["h_bucket{le=1099.0} 1099", "h_bucket{le=+Inf} 1099"]);
+        assert_eq!(actual[lines + 2], "h_bucket{le=1.0} 7", "the next histogram is not affected");
     }
     let converted = samples(CONVERTED, family("h", Kind::Histogram, vec![many(None)]));
     assert!(
@@ -244,14 +247,14 @@ fn unusual_field_order_is_accepted() {
     for metric in cases {
         let mut parser = ProtobufParser::default();
         let mut recorder = Recorder::default();
-        parse(&mut parser, &raw(Kind::Gauge, &metric), 1000, &mut recorder).unwrap();
+        parse(&mut parser, &raw_family(Kind::Gauge, &metric), 1000, &mut recorder).unwrap();
         assert_eq!(recorder.samples(), ["m{a=b} 1.5"], "{metric:02x?}");
     }
-    let empty = raw(Kind::Gauge, &[&label[..], &[0x12, 0]].concat());
+    let empty = raw_family(Kind::Gauge, &[&label[..], &[0x12, 0]].concat());
     let mut recorder = Recorder::default();
     parse(
         &mut ProtobufParser::default(),
-        &[raw(Kind::Gauge, &value(2)), empty].concat(),
+        &[raw_family(Kind::Gauge, &value(2)), empty].concat(),
         1000,
         &mut recorder,
     )
@@ -266,9 +269,9 @@ fn nonzero_float_counts_override_integer_counts() {
         bucket(2.0, 2),
     ];
     let h = Histogram { sample_count: 3, sample_count_float: 2.5, bucket: buckets, ..Default::default() };
-    let got = samples(CLASSIC, family("h", Kind::GaugeHistogram, vec![histogram(h)]));
+    let actual = samples(CLASSIC, family("h", Kind::GaugeHistogram, vec![histogram(h)]));
     assert_eq!(
-        got,
+        actual,
         ["h_count 2.5", "h_sum 0", "h_bucket{le=1.0} 0.5", "h_bucket{le=2.0} 2", "h_bucket{le=+Inf} 2.5"]
     );
 }
@@ -277,9 +280,9 @@ fn nonzero_float_counts_override_integer_counts() {
 fn metadata_precedes_series() {
     let mut described = family("m_seconds", Kind::Gauge, vec![gauge(&[], 1.0)]);
     (described.help, described.unit) = ("a\\b\nc".into(), "seconds".into());
-    let got = events(CLASSIC, &[described]);
+    let actual = events(CLASSIC, &[described]);
     assert_eq!(
-        got,
+        actual,
         ["# HELP m_seconds a\\\\b\\nc", "# UNIT m_seconds seconds", "# TYPE m_seconds Gauge", "m_seconds 1"]
     );
     assert_eq!(crate::unescape_help("a\\\\b\\nc"), "a\\b\nc");
@@ -295,8 +298,8 @@ fn families_without_metrics_are_not_validated() {
 #[test]
 fn exposed_labels_are_not_normalized() {
     let metric = Metric { histogram: Some(native()), label: labels(&[("le", "1")]), ..Default::default() };
-    let got = samples(NATIVE, family("h", Kind::Histogram, vec![metric]));
-    assert!(got[0].starts_with("h{le=1} "), "only generated bounds are normalized: {}", got[0]);
+    let actual = samples(NATIVE, family("h", Kind::Histogram, vec![metric]));
+    assert!(actual[0].starts_with("h{le=1} "), "only generated bounds are normalized: {}", actual[0]);
     let duplicated = gauge(&[("a", "1"), ("a", "2")], 1.0);
     assert_eq!(
         samples(CLASSIC, family("m", Kind::Gauge, vec![duplicated])),
@@ -315,7 +318,7 @@ fn repeated_message_fields_are_merged() {
     .concat();
     let mut parser = ProtobufParser::default();
     let mut recorder = Recorder::default();
-    parse(&mut parser, &raw(Kind::Histogram, &metric), 99, &mut recorder).unwrap();
+    parse(&mut parser, &raw_family(Kind::Histogram, &metric), 99, &mut recorder).unwrap();
     assert_eq!(
         recorder.samples(),
         ["m_count 5", "m_sum 3", "m_bucket{le=1.0} 1", "m_bucket{le=2.0} 2", "m_bucket{le=+Inf} 5"]
@@ -403,7 +406,7 @@ fn distinct_series_get_distinct_ids() {
 fn non_contiguous_labels_are_collected() {
     let mut metric = gauge(&[("a", "1")], 2.0).encode_to_vec();
     metric.extend(gauge(&[("b", "2")], 3.0).encode_to_vec());
-    let bytes = raw(Kind::Gauge, &metric);
+    let bytes = raw_family(Kind::Gauge, &metric);
     let mut parser = ProtobufParser::default();
     let mut recorder = Recorder::default();
     for learned in [1, 0] {

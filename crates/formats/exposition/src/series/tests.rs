@@ -56,10 +56,10 @@ fn names_and_values_allow_special_characters() {
         ("  m", &[("__name__", "  m")]),
     ];
     for (text, expected) in cases {
-        let got = labels_of(text, MetricType::Unknown);
+        let actual = labels_of(text, MetricType::Unknown);
         assert!(
-            got.iter().map(|(n, v)| (n.as_str(), v.as_str())).eq(expected.iter().copied()),
-            "{text}: {got:?}"
+            actual.iter().map(|(n, v)| (n.as_str(), v.as_str())).eq(expected.iter().copied()),
+            "{text}: {actual:?}"
         );
     }
 }
@@ -97,11 +97,13 @@ fn invalid_series_are_rejected_with_reason() {
         (b"m{b=\"x\\\0\n\"}", Reason::Unterminated),
     ];
     for (text, reason) in cases {
-        let got = reason_of(text);
+        let actual = reason_of(text);
         // Input such as `a:b` fails at the next token, so both reasons describe the same position.
-        let equivalent =
-            matches!((reason, got), (Reason::LabelName, Reason::Equal) | (Reason::Equal, Reason::LabelName));
-        assert!(got == reason || equivalent, "{:?}: {got:?}", String::from_utf8_lossy(text));
+        let equivalent = matches!(
+            (reason, actual),
+            (Reason::LabelName, Reason::Equal) | (Reason::Equal, Reason::LabelName)
+        );
+        assert!(actual == reason || equivalent, "{:?}: {actual:?}", String::from_utf8_lossy(text));
     }
     assert_eq!(reason_of(b"{\"a\0\"}"), Reason::Nul);
     assert_eq!(reason_of(b"m{a=\"b\"} 1"), Reason::Value);

@@ -31,7 +31,7 @@ impl Visitor for SampleCollector {
     }
 }
 
-fn ours(body: &str) -> Samples {
+fn parse_with_exposition(body: &str) -> Samples {
     let mut parser = Parser::default();
     let mut collector = SampleCollector::default();
     parser.feed(body.as_bytes(), &mut collector).unwrap();
@@ -39,7 +39,7 @@ fn ours(body: &str) -> Samples {
     collector.samples
 }
 
-fn theirs(body: &str) -> Samples {
+fn parse_with_prometheus_parse(body: &str) -> Samples {
     // `prometheus-parse` assigns this time to samples without a timestamp.
     let unset = 12_345;
     let now = std::time::UNIX_EPOCH + std::time::Duration::from_millis(unset);
@@ -85,6 +85,6 @@ proptest! {
     #[test]
     fn simple_bodies_match_prometheus_parse(lines in prop::collection::vec(sample_line(), 1..20)) {
         let body = lines.concat();
-        prop_assert_eq!(ours(&body), theirs(&body), "{}", body);
+        prop_assert_eq!(parse_with_exposition(&body), parse_with_prometheus_parse(&body), "{}", body);
     }
 }

@@ -10,20 +10,20 @@ use model::Exemplar;
 
 /// Records one line per event.
 #[derive(Default)]
-struct Events {
+struct EventRecorder {
     format: Format,
     series: Vec<String>,
     lines: Vec<String>,
 }
 
-impl Events {
+impl EventRecorder {
     fn push(&mut self, row: u32, event: String, timestamp: Option<i64>) {
         let timestamp_suffix = timestamp.map_or(String::new(), |millis| format!(" @{millis}"));
         self.lines.push(format!("{} {event}{timestamp_suffix}", self.series[row as usize]));
     }
 }
 
-impl Visitor for Events {
+impl Visitor for EventRecorder {
     type Error = String;
 
     fn learn(&mut self, series: Series<'_>) -> Result<u32, String> {
@@ -59,7 +59,7 @@ impl Visitor for Events {
 fn read(body: &[u8], skip_created: bool) -> (Vec<String>, Result<(), Error<String>>) {
     let format = Format::OpenMetrics { skip_created };
     let mut parser = Parser::default();
-    let mut events = Events { format, ..Events::default() };
+    let mut events = EventRecorder { format, ..EventRecorder::default() };
     parser.reset_for(format);
     let result = parser.feed(body, &mut events).and_then(|()| parser.finish(&mut events));
     (events.lines, result)

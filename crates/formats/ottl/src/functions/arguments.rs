@@ -52,7 +52,7 @@ impl Arguments {
         let mut is_named = false;
         for (at, call_argument) in call.arguments.iter().enumerate() {
             let at = match &call_argument.name {
-                Some(name) => position(definition, name, call_argument)?,
+                Some(name) => parameter_index(definition, name, call_argument)?,
                 None if is_named => {
                     return Err(CompileError::new(
                         call_argument.value.at,
@@ -110,20 +110,22 @@ impl Arguments {
     }
 }
 
-fn position(
+fn parameter_index(
     definition: &'static FunctionDef,
     name: &str,
     call_argument: &Written,
 ) -> Result<usize, CompileError> {
     // `resolveConflicts` is the same as `resolve_conflicts`.
-    let wanted = to_camel_case(name);
-    definition.parameters.iter().position(|parameter| to_camel_case(parameter.name) == wanted).ok_or_else(
-        || {
+    let camel_case_name = to_camel_case(name);
+    definition
+        .parameters
+        .iter()
+        .position(|parameter| to_camel_case(parameter.name) == camel_case_name)
+        .ok_or_else(|| {
             let message = format!("`{}` has no parameter `{name}`", definition.name);
             let names = definition.parameters.iter().map(|parameter| parameter.name);
             CompileError::new(call_argument.value.at, with_suggestion(message, name, names))
-        },
-    )
+        })
 }
 
 /// Formats the parameter list for error messages.
@@ -287,27 +289,39 @@ impl Arguments {
     }
 
     /// Evaluates an argument of any type. An omitted argument yields `nil`.
-    pub(super) fn value<'v>(&'v self, at: usize, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-        if let Some(Argument::Value(expression)) = self.0.get(at) { expression.eval(view) } else { Ok(NIL) }
+    pub(super) fn value<'v>(
+        &'v self,
+        at: usize,
+        eval_context: EvalContext<'_, 'v>,
+    ) -> Result<Datum<'v>, RunError> {
+        if let Some(Argument::Value(expression)) = self.0.get(at) {
+            expression.eval(eval_context)
+        } else {
+            Ok(NIL)
+        }
     }
 
-    pub(super) fn text<'v>(&'v self, at: usize, view: EvalContext<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
-        self.value(at, view)?.into_text()
+    pub(super) fn text<'v>(
+        &'v self,
+        at: usize,
+        eval_context: EvalContext<'_, 'v>,
+    ) -> Result<Cow<'v, str>, RunError> {
+        self.value(at, eval_context)?.into_text()
     }
 
-    pub(super) fn int<'v>(&'v self, at: usize, view: EvalContext<'_, 'v>) -> Result<i64, RunError> {
-        self.value(at, view)?.into_int()
+    pub(super) fn int<'v>(&'v self, at: usize, eval_context: EvalContext<'_, 'v>) -> Result<i64, RunError> {
+        self.value(at, eval_context)?.into_int()
     }
 
     /// Evaluates the elements of a list argument.
     pub(super) fn values<'v>(
         &'v self,
         at: usize,
-        view: EvalContext<'_, 'v>,
+        eval_context: EvalContext<'_, 'v>,
     ) -> impl Iterator<Item = Result<Datum<'v>, RunError>> {
         let elements =
             if let Some(Argument::Values(elements)) = self.0.get(at) { elements.as_slice() } else { &[] };
-        elements.iter().map(move |expression| expression.eval(view))
+        elements.iter().map(move |expression| expression.eval(eval_context))
     }
 
     pub(super) fn path(&self, at: usize) -> Result<&ResolvedPath, RunError> {
@@ -327,19 +341,11 @@ impl Arguments {
     }
 
     pub(super) fn int_literal(&self, at: usize) -> Option<i64> {
-        if let Some(Argument::IntLiteral(double_literal)) = self.0.get(at) {
-            Some(*double_literal)
-        } else {
-            None
-        }
+        if let Some(Argument::IntLiteral(number)) = self.0.get(at) { Some(*number) } else { None }
     }
 
     pub(super) fn double_literal(&self, at: usize) -> Option<f64> {
-        if let Some(Argument::DoubleLiteral(double_literal)) = self.0.get(at) {
-            Some(*double_literal)
-        } else {
-            None
-        }
+        if let Some(Argument::DoubleLiteral(number)) = self.0.get(at) { Some(*number) } else { None }
     }
 
     pub(super) fn bool_literal(&self, at: usize) -> Option<bool> {
@@ -366,12 +372,12 @@ impl Arguments {
     pub(super) fn pattern<'v>(
         &'v self,
         at: usize,
-        view: EvalContext<'_, 'v>,
+        eval_context: EvalContext<'_, 'v>,
     ) -> Result<Cow<'v, Pattern>, RunError> {
         match self.0.get(at) {
             Some(Argument::Pattern(pattern)) => Ok(Cow::Borrowed(pattern)),
             Some(Argument::Dynamic(expression, is_glob)) => {
-                let text = expression.eval(view)?.into_text()?;
+                let text = expression.eval(eval_context)?.into_text()?;
                 Ok(Cow::Owned(Pattern::new(&text, *is_glob)?))
             }
             _ => Err("missing pattern argument".into()),
@@ -383,7 +389,7 @@ impl Arguments {
         &self,
         at: usize,
         text: Cow<'t, str>,
-        view: EvalContext<'_, '_>,
+        eval_context: EvalContext<'_, '_>,
     ) -> Result<Cow<'t, str>, RunError> {
         let Some(Argument::Function(FunctionDef {
             implementation: Implementation::Converter(function), ..
@@ -393,7 +399,8 @@ impl Arguments {
         };
         let input = Expression::Constant(text.into_owned().into());
         let arguments = Self(vec![Argument::Value(input)]);
-        let result = function(&arguments, EvalContext { entry: view.entry, scratch: view.scratch })?;
+        let result =
+            function(&arguments, EvalContext { entry: eval_context.entry, scratch: eval_context.scratch })?;
         Ok(result.into_text()?.into_owned().into())
     }
 }

@@ -92,8 +92,9 @@ fn delete_key(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratc
 }
 
 fn keep_keys(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let view = EvalContext { entry, scratch };
-    let keys = arguments.values(1, view).map(|key| key?.into_text()).collect::<Result<Vec<_>, _>>()?;
+    let eval_context = EvalContext { entry, scratch };
+    let keys =
+        arguments.values(1, eval_context).map(|key| key?.into_text()).collect::<Result<Vec<_>, _>>()?;
     retain(arguments.path(0)?, entry, scratch, |other| keys.iter().any(|key| key == other))
 }
 
@@ -227,27 +228,27 @@ fn stringify_all(
 }
 
 fn append(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let (path, view) = (arguments.path(0)?, EvalContext { entry, scratch });
-    let mut values = match path.read(view)?.into_value()? {
+    let (path, eval_context) = (arguments.path(0)?, EvalContext { entry, scratch });
+    let mut values = match path.read(eval_context)?.into_value()? {
         Value::Empty => Vec::new(),
         Value::List(values) => values,
         map @ Value::Map(_) => return Datum::Plain(map).type_mismatch("a list or a scalar value"),
         single => vec![single],
     };
     if arguments.is_given(1) {
-        values.push(arguments.value(1, view)?.into_value()?);
+        values.push(arguments.value(1, eval_context)?.into_value()?);
     }
-    for value in arguments.values(2, view) {
+    for value in arguments.values(2, eval_context) {
         values.push(value?.into_value()?);
     }
     path.write(entry, scratch, Datum::Plain(Value::List(values)))
 }
 
 fn delete_index(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<(), RunError> {
-    let (path, view) = (arguments.path(0)?, EvalContext { entry, scratch });
-    let mut values = path.read(view)?.into_list()?;
-    let start = arguments.int(1, view)?;
-    let end = if arguments.is_given(2) { arguments.int(2, view)? } else { start.saturating_add(1) };
+    let (path, eval_context) = (arguments.path(0)?, EvalContext { entry, scratch });
+    let mut values = path.read(eval_context)?.into_list()?;
+    let start = arguments.int(1, eval_context)?;
+    let end = if arguments.is_given(2) { arguments.int(2, eval_context)? } else { start.saturating_add(1) };
     let len = values.len() as i64;
     if !(start == 0 && end == len) && (start < 0 || start >= len || end < start || end > len) {
         return Err(format!("range {start} to {end} is out of bounds for a list of length {len}").into());

@@ -56,9 +56,9 @@ impl<'a> Expansion<'a> {
         let mut rest = pattern;
         while let Some((before, after)) = rest.split_once("%{") {
             self.out.push_str(before);
-            let is_plain = |c: char| c.is_ascii_alphanumeric() || "_:.+".contains(c);
+            let is_reference_char = |c: char| c.is_ascii_alphanumeric() || "_:.+".contains(c);
             let Some((reference, after)) =
-                after.split_once('}').filter(|(inner, _)| inner.chars().all(is_plain))
+                after.split_once('}').filter(|(inner, _)| inner.chars().all(is_reference_char))
             else {
                 self.out.push_str("%{");
                 rest = after;
@@ -119,12 +119,12 @@ impl Grok {
 }
 
 /// Extracts the fields, omitting those with an empty match.
-fn extract<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn extract<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let grok = match arguments.grok(1) {
         Some(grok) => Cow::Borrowed(grok),
-        None => Cow::Owned(Grok::new(&arguments.text(1, view)?, arguments)?),
+        None => Cow::Owned(Grok::new(&arguments.text(1, eval_context)?, arguments)?),
     };
-    let text = arguments.text(0, view)?;
+    let text = arguments.text(0, eval_context)?;
     let mut pairs = Vec::new();
     let Some(captures) = grok.pattern.regex.captures(&text) else {
         return Ok(Datum::Plain(Value::Map(pairs)));

@@ -23,47 +23,51 @@ use crate::path::EvalContext;
 const TARGET: super::Parameter = required("target", Text);
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
-    converter("MD5", &[TARGET], |arguments, view| hash(arguments, view, |text| hex(&Md5::digest(text)))),
-    converter("SHA1", &[TARGET], |arguments, view| hash(arguments, view, |text| hex(&Sha1::digest(text)))),
-    converter("SHA256", &[TARGET], |arguments, view| {
-        hash(arguments, view, |text| hex(&Sha256::digest(text)))
+    converter("MD5", &[TARGET], |arguments, eval_context| {
+        hash(arguments, eval_context, |text| hex(&Md5::digest(text)))
     }),
-    converter("SHA512", &[TARGET], |arguments, view| {
-        hash(arguments, view, |text| hex(&Sha512::digest(text)))
+    converter("SHA1", &[TARGET], |arguments, eval_context| {
+        hash(arguments, eval_context, |text| hex(&Sha1::digest(text)))
     }),
-    converter("XXH3", &[TARGET], |arguments, view| {
-        hash(arguments, view, |text| format!("{:016x}", xxh3_64(text)))
+    converter("SHA256", &[TARGET], |arguments, eval_context| {
+        hash(arguments, eval_context, |text| hex(&Sha256::digest(text)))
     }),
-    converter("XXH128", &[TARGET], |arguments, view| {
-        hash(arguments, view, |text| format!("{:032x}", xxh3_128(text)))
+    converter("SHA512", &[TARGET], |arguments, eval_context| {
+        hash(arguments, eval_context, |text| hex(&Sha512::digest(text)))
     }),
-    converter("Murmur3Hash", &[TARGET], |arguments, view| {
-        hash(arguments, view, |mut text| {
+    converter("XXH3", &[TARGET], |arguments, eval_context| {
+        hash(arguments, eval_context, |text| format!("{:016x}", xxh3_64(text)))
+    }),
+    converter("XXH128", &[TARGET], |arguments, eval_context| {
+        hash(arguments, eval_context, |text| format!("{:032x}", xxh3_128(text)))
+    }),
+    converter("Murmur3Hash", &[TARGET], |arguments, eval_context| {
+        hash(arguments, eval_context, |mut text| {
             hex(&murmur3::murmur3_32(&mut text, 0).unwrap_or_default().to_le_bytes())
         })
     }),
-    converter("Murmur3Hash128", &[TARGET], |arguments, view| {
-        hash(arguments, view, |mut text| {
+    converter("Murmur3Hash128", &[TARGET], |arguments, eval_context| {
+        hash(arguments, eval_context, |mut text| {
             hex(&murmur3::murmur3_x64_128(&mut text, 0).unwrap_or_default().to_le_bytes())
         })
     }),
-    converter("FNV", &[TARGET], |arguments, view| {
+    converter("FNV", &[TARGET], |arguments, eval_context| {
         const OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
         const PRIME: u64 = 0x0100_0000_01b3;
-        let text = arguments.text(0, view)?;
+        let text = arguments.text(0, eval_context)?;
         let hash = text.bytes().fold(OFFSET, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(PRIME));
         Ok((hash as i64).into())
     }),
-    converter("Base64Encode", &[TARGET, optional("variant", Text)], |arguments, view| {
-        let text = arguments.text(0, view)?;
-        let variant = if arguments.is_given(1) { arguments.text(1, view)? } else { "base64".into() };
+    converter("Base64Encode", &[TARGET, optional("variant", Text)], |arguments, eval_context| {
+        let text = arguments.text(0, eval_context)?;
+        let variant = if arguments.is_given(1) { arguments.text(1, eval_context)? } else { "base64".into() };
         let engine = base64(&variant).ok_or_else(|| {
             format!("unknown encoding {variant:.40?}", variant = model::Truncated(&variant))
         })?;
         Ok(engine.encode(text.as_bytes()).into())
     }),
-    converter("Base64Decode", &[TARGET], |arguments, view| {
-        from_base64(&STANDARD, arguments.text(0, view)?.as_bytes())
+    converter("Base64Decode", &[TARGET], |arguments, eval_context| {
+        from_base64(&STANDARD, arguments.text(0, eval_context)?.as_bytes())
     }),
     converter("Decode", &[required("target", Any), required("encoding", Text)], decode).with_check(
         |arguments| match arguments.constant(1) {
@@ -92,10 +96,10 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
 
 fn hash<'v>(
     arguments: &'v Arguments,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
     hash: fn(&[u8]) -> String,
 ) -> Result<Datum<'v>, RunError> {
-    Ok(hash(arguments.text(0, view)?.as_bytes()).into())
+    Ok(hash(arguments.text(0, eval_context)?.as_bytes()).into())
 }
 
 fn base64(variant: &str) -> Option<&'static GeneralPurpose> {
@@ -125,14 +129,14 @@ fn encoding(name: &str) -> Option<&'static Encoding> {
     }
 }
 
-fn decode<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let target = arguments.value(0, view)?;
+fn decode<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let target = arguments.value(0, eval_context)?;
     let bytes = match &target {
         Datum::Plain(Value::Text(text)) => text.as_bytes(),
         Datum::Plain(Value::Bytes(bytes)) => bytes,
         other => return other.type_mismatch("a string or bytes"),
     };
-    let name = arguments.text(1, view)?;
+    let name = arguments.text(1, eval_context)?;
     if let Some(engine) = base64(&name) {
         return from_base64(engine, bytes);
     }
@@ -142,9 +146,12 @@ fn decode<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Dat
 }
 
 /// Formats like Go's `fmt.Sprintf`, using the implementation of the configuration language.
-fn format_values<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn format_values<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
     let mut values = vec![syntax::Value::String(arguments.text_literal(0).unwrap_or_default().into())];
-    for value in arguments.values(1, view) {
+    for value in arguments.values(1, eval_context) {
         values.push(match value? {
             Datum::Plain(value) => to_config_value(&value),
             other => syntax::Value::String(other.to_text()?.unwrap_or_default().into()),
@@ -174,9 +181,12 @@ fn to_config_value(value: &Value<'_>) -> syntax::Value {
 }
 
 /// <https://github.com/corelight/community-id-spec>
-fn community_id<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn community_id<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
     let endpoint = |at: usize| -> Result<(Vec<u8>, u16), RunError> {
-        let text = arguments.text(at, view)?;
+        let text = arguments.text(at, eval_context)?;
         let address: std::net::IpAddr = text
             .parse()
             .map_err(|_| format!("{text:.40?} is not an IP address", text = model::Truncated(&text)))?;
@@ -184,10 +194,10 @@ fn community_id<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Resu
             std::net::IpAddr::V4(address) => address.octets().to_vec(),
             std::net::IpAddr::V6(address) => address.octets().to_vec(),
         };
-        Ok((address, port(arguments.int(at + 1, view)?)?))
+        Ok((address, port(arguments.int(at + 1, eval_context)?)?))
     };
     let (source, destination) = (endpoint(0)?, endpoint(2)?);
-    let protocol = if arguments.is_given(4) { arguments.text(4, view)? } else { "TCP".into() };
+    let protocol = if arguments.is_given(4) { arguments.text(4, eval_context)? } else { "TCP".into() };
     let protocol = match protocol.as_ref() {
         "ICMP" => 1,
         "TCP" => 6,
@@ -199,7 +209,7 @@ fn community_id<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Resu
             return Err(format!("unknown protocol {other:.40?}", other = model::Truncated(&other)).into());
         }
     };
-    let seed = if arguments.is_given(5) { port(arguments.int(5, view)?)? } else { 0 };
+    let seed = if arguments.is_given(5) { port(arguments.int(5, eval_context)?)? } else { 0 };
     let key = |endpoint: &(Vec<u8>, u16)| (endpoint.0.len(), endpoint.0.clone(), endpoint.1);
     let (first, second) =
         if key(&source) > key(&destination) { (destination, source) } else { (source, destination) };

@@ -13,23 +13,28 @@ use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
     converter("Len", &[required("target", Any)], len),
-    converter("ContainsValue", &[required("target", List), required("item", Any)], |arguments, view| {
-        let (values, item) = (arguments.value(0, view)?.into_list()?, arguments.value(1, view)?);
-        Ok(Datum::from_bool(position(values, &item).is_some()))
-    }),
-    converter("Coalesce", &[required("values", AnyList)], |arguments, view| {
-        let mut values = arguments.values(0, view);
+    converter(
+        "ContainsValue",
+        &[required("target", List), required("item", Any)],
+        |arguments, eval_context| {
+            let (values, item) =
+                (arguments.value(0, eval_context)?.into_list()?, arguments.value(1, eval_context)?);
+            Ok(Datum::from_bool(position(values, &item).is_some()))
+        },
+    ),
+    converter("Coalesce", &[required("values", AnyList)], |arguments, eval_context| {
+        let mut values = arguments.values(0, eval_context);
         values.find(|value| !matches!(value, Ok(value) if value.is_nil())).unwrap_or(Ok(NIL))
     })
     .with_check(|arguments| {
         if arguments.is_empty(0) { Err("at least one value is required".to_owned()) } else { Ok(()) }
     }),
-    converter("Keys", &[required("target", Map)], |arguments, view| {
-        let pairs = arguments.value(0, view)?.into_map()?;
+    converter("Keys", &[required("target", Map)], |arguments, eval_context| {
+        let pairs = arguments.value(0, eval_context)?.into_map()?;
         Ok(Datum::Plain(Value::List(pairs.into_iter().map(|(key, _)| Value::Text(key)).collect())))
     }),
-    converter("Values", &[required("target", Map)], |arguments, view| {
-        let pairs = arguments.value(0, view)?.into_map()?;
+    converter("Values", &[required("target", Map)], |arguments, eval_context| {
+        let pairs = arguments.value(0, eval_context)?.into_map()?;
         Ok(Datum::Plain(Value::List(pairs.into_iter().map(|(_, value)| value).collect())))
     }),
     converter("Sort", &[required("target", Any), optional("order", TextLiteral)], sort).with_check(
@@ -60,8 +65,8 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
     .with_check(check_delimiters),
 ];
 
-fn len<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let len = match &arguments.value(0, view)? {
+fn len<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let len = match &arguments.value(0, eval_context)? {
         Datum::Plain(Value::Text(text)) => text.len(),
         Datum::Plain(Value::Bytes(bytes)) => bytes.len(),
         Datum::Plain(Value::List(values)) => values.len(),
@@ -79,8 +84,11 @@ fn position(values: Vec<Value<'_>>, item: &Datum<'_>) -> Option<usize> {
 }
 
 /// Returns the byte offset of a substring or the index of a list element, or −1 if it is not found.
-pub(super) fn index<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let (target, value) = (arguments.value(0, view)?, arguments.value(1, view)?);
+pub(super) fn index<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
+    let (target, value) = (arguments.value(0, eval_context)?, arguments.value(1, eval_context)?);
     let found = match target {
         Datum::Plain(Value::Text(text)) => text.find(value.into_text()?.as_ref()),
         other => position(other.into_list()?, &value),
@@ -90,8 +98,8 @@ pub(super) fn index<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> 
 
 /// Sorts numerically if all elements are numbers, otherwise as strings. A list that contains lists, maps or
 /// bytes is returned unchanged.
-fn sort<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let mut values = arguments.value(0, view)?.into_list()?;
+fn sort<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let mut values = arguments.value(0, eval_context)?.into_list()?;
     let is_scalar = |value: &Value<'_>| !matches!(value, Value::List(_) | Value::Map(_) | Value::Bytes(_));
     if values.iter().all(is_scalar) {
         let are_numbers = values.iter().all(|value| matches!(value, Value::Int(_) | Value::Double(_)));
@@ -118,9 +126,12 @@ fn compare_numbers(left: &Value<'_>, right: &Value<'_>) -> Ordering {
     }
 }
 
-fn slice_to_map<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn slice_to_map<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
     let mut pairs: crate::datum::Pairs<'v> = Vec::new();
-    for (at, element) in arguments.value(0, view)?.into_list()?.into_iter().enumerate() {
+    for (at, element) in arguments.value(0, eval_context)?.into_list()?.into_iter().enumerate() {
         let key = match arguments.is_given(1) {
             true => Datum::Plain(value_at_path(&element, arguments.text_literals(1))?).into_text()?,
             false => at.to_string().into(),
@@ -170,10 +181,10 @@ pub(super) fn check_delimiters(arguments: &Arguments) -> Result<(), String> {
 
 fn to_key_value_string<'v>(
     arguments: &'v Arguments,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
     let (key_delimiter, pair_delimiter) = delimiters(arguments);
-    let mut pairs = arguments.value(0, view)?.into_map()?;
+    let mut pairs = arguments.value(0, eval_context)?.into_map()?;
     if arguments.bool_literal(3) == Some(true) {
         pairs.sort_by(|a, b| a.0.cmp(&b.0));
     }

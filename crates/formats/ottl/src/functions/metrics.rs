@@ -17,7 +17,7 @@ use crate::fields::PointField;
 use crate::path::EvalContext;
 use crate::points::{self, data_of};
 use crate::scratch::Scratch;
-use crate::write::{put_data, set_text};
+use crate::write::{set_text, write_data};
 
 const METRIC: &[Context] = &[Context::Metric];
 const DATA_POINT: &[Context] = &[Context::DataPoint];
@@ -160,7 +160,7 @@ fn convert(entry: &mut Entry<'_>, from: MetricKind, to: MetricKind, data_fields:
     let mut new = Message::default();
     new.replace(1, points_in(&data).into_iter().map(FieldValue::Bytes));
     data_fields.iter().for_each(|(number, value)| new.set(*number, Some(FieldValue::Number(*value))));
-    put_data(EntryPart::Item, entry, to, new);
+    write_data(EntryPart::Item, entry, to, new);
 }
 
 /// A new metric to add next to the one being edited.
@@ -215,7 +215,7 @@ fn number_point(
 }
 
 /// Returns the sum or the count of a data point, or `None` if the point does not have it.
-fn total(point: &Message<'_>, shape: MetricKind, point_field: PointField) -> Option<Value<'static>> {
+fn sum_or_count(point: &Message<'_>, shape: MetricKind, point_field: PointField) -> Option<Value<'static>> {
     let number = points::number(point_field, shape)?;
     Some(match point_field {
         PointField::Count => Value::Int(point.number(number) as i64),
@@ -244,7 +244,7 @@ fn extract(
         .iter()
         .filter_map(|point| {
             let point = Message::new(point);
-            Some(number_point(&point, shape, total(&point, shape, point_field)?, None))
+            Some(number_point(&point, shape, sum_or_count(&point, shape, point_field)?, None))
         })
         .collect();
     if !points.is_empty() {
@@ -271,7 +271,7 @@ fn convert_summary(
     if entry.shape != MetricKind::Summary {
         return Ok(());
     }
-    let value = total(&entry.item, entry.shape, point_field).unwrap_or_default();
+    let value = sum_or_count(&entry.item, entry.shape, point_field).unwrap_or_default();
     let new = DerivedMetric {
         suffix: suffix(arguments, 2, point_field),
         unit: None,
@@ -340,7 +340,7 @@ fn scale_metric(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
         FieldValue::Bytes(encode(&point).into())
     });
     data.replace(1, scaled.collect::<Vec<_>>());
-    put_data(EntryPart::Item, entry, shape, data);
+    write_data(EntryPart::Item, entry, shape, data);
     if let Some(unit) = unit {
         set_text(&mut entry.item, 3, unit);
     }

@@ -47,8 +47,11 @@ pub(super) fn insert<'v>(pairs: &mut Pairs<'v>, key: &str, value: Value<'v>) {
     }
 }
 
-fn parse_json<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let text = arguments.text(0, view)?;
+fn parse_json<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
+    let text = arguments.text(0, eval_context)?;
     let json = text.trim_ascii();
     if !json.starts_with(['[', '{']) {
         return Err("expected a JSON array or object".into());
@@ -86,9 +89,12 @@ fn from_json(json: &str, depth: usize) -> Result<Value<'static>, Box<dyn std::er
     })
 }
 
-fn parse_key_value<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn parse_key_value<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
     let (key_delimiter, pair_delimiter) = delimiters(arguments);
-    let text = arguments.text(0, view)?;
+    let text = arguments.text(0, eval_context)?;
     if text.is_empty() {
         return Err("cannot parse key-value pairs from an empty string".into());
     }
@@ -150,8 +156,8 @@ fn check_csv(arguments: &Arguments) -> Result<(), String> {
     }
 }
 
-fn parse_csv<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let (row, header) = (arguments.text(0, view)?, arguments.text(1, view)?);
+fn parse_csv<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let (row, header) = (arguments.text(0, eval_context)?, arguments.text(1, eval_context)?);
     let delimiter = arguments.text_literal(2).unwrap_or(",");
     let names: Vec<&str> = header.split(arguments.text_literal(3).unwrap_or(delimiter)).collect();
     if header.is_empty() {
@@ -214,11 +220,14 @@ fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunE
 }
 
 /// Returns the first level whose criteria the value meets.
-fn parse_severity<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn parse_severity<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
     let Some(Datum::Plain(Value::Map(levels))) = arguments.constant(1) else {
         return Err("the mapping must be a literal, such as `{\"error\": [{\"range\": \"4xx\"}]}`".into());
     };
-    let value = arguments.value(0, view)?;
+    let value = arguments.value(0, eval_context)?;
     let mut matched_level = None;
     for (level, criteria) in levels {
         let Value::List(criteria) = criteria else {

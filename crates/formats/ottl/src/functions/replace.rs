@@ -67,13 +67,13 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
 /// Returns the replacement for a whole string, after applying the optional function and format.
 fn full_replacement<'v>(
     arguments: &'v Arguments,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
 ) -> Result<Cow<'v, str>, RunError> {
-    let replacement = arguments.text(2, view)?;
+    let replacement = arguments.text(2, eval_context)?;
     if !arguments.is_given(3) {
         return Ok(replacement);
     }
-    apply_format(arguments, 4, arguments.apply_function(3, replacement, view)?, view)
+    apply_format(arguments, 4, arguments.apply_function(3, replacement, eval_context)?, eval_context)
 }
 
 /// Inserts `text` into the format argument at `at`, if it is given.
@@ -81,12 +81,13 @@ fn apply_format<'t>(
     arguments: &Arguments,
     at: usize,
     text: Cow<'t, str>,
-    view: EvalContext<'_, '_>,
+    eval_context: EvalContext<'_, '_>,
 ) -> Result<Cow<'t, str>, RunError> {
     if !arguments.is_given(at) {
         return Ok(text);
     }
-    let format = arguments.text(at, EvalContext { entry: view.entry, scratch: view.scratch })?;
+    let format =
+        arguments.text(at, EvalContext { entry: eval_context.entry, scratch: eval_context.scratch })?;
     match format.split_once("%s") {
         Some((before, after)) if !before.contains('%') && !after.contains('%') && !format.contains('\n') => {
             Ok(format!("{before}{text}{after}").into())
@@ -102,7 +103,7 @@ fn replace_in_text(
     pattern: &Compiled,
     text: &str,
     template: &str,
-    view: EvalContext<'_, '_>,
+    eval_context: EvalContext<'_, '_>,
 ) -> Result<Option<String>, RunError> {
     pattern.replace(text, |captures| {
         let mut part = String::new();
@@ -110,7 +111,12 @@ fn replace_in_text(
         if !arguments.is_given(at + 1) {
             return Ok(part.into());
         }
-        apply_format(arguments, at + 2, arguments.apply_function(at + 1, part.into(), view)?, view)
+        apply_format(
+            arguments,
+            at + 2,
+            arguments.apply_function(at + 1, part.into(), eval_context)?,
+            eval_context,
+        )
     })
 }
 
@@ -119,10 +125,10 @@ fn replace_match(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let (path, view) = (arguments.path(0)?, EvalContext { entry, scratch });
-    let pattern = arguments.pattern(1, view)?;
-    let replacement = full_replacement(arguments, view)?;
-    match path.read(view)? {
+    let (path, eval_context) = (arguments.path(0)?, EvalContext { entry, scratch });
+    let pattern = arguments.pattern(1, eval_context)?;
+    let replacement = full_replacement(arguments, eval_context)?;
+    match path.read(eval_context)? {
         Datum::Plain(Value::Text(text)) if pattern.regex.is_match(&text) => {
             path.write(entry, scratch, Datum::Plain(Value::Text(replacement)))
         }
@@ -135,15 +141,15 @@ fn replace_pattern(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let (path, view) = (arguments.path(0)?, EvalContext { entry, scratch });
-    let old = path.read(view)?;
+    let (path, eval_context) = (arguments.path(0)?, EvalContext { entry, scratch });
+    let old = path.read(eval_context)?;
     if old.is_nil() {
         return Ok(());
     }
-    let template = arguments.text(2, view)?;
+    let template = arguments.text(2, eval_context)?;
     let Datum::Plain(Value::Text(text)) = old else { return Ok(()) };
-    let pattern = arguments.pattern(1, view)?;
-    match replace_in_text(arguments, 2, &pattern, &text, &template, view)? {
+    let pattern = arguments.pattern(1, eval_context)?;
+    match replace_in_text(arguments, 2, &pattern, &text, &template, eval_context)? {
         Some(new) => path.write(entry, scratch, new.into()),
         None => Ok(()),
     }
@@ -154,9 +160,9 @@ fn replace_all_matches(
     entry: &mut Entry<'_>,
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
-    let view = EvalContext { entry, scratch };
-    let pattern = arguments.pattern(1, view)?;
-    let replacement = full_replacement(arguments, view)?;
+    let eval_context = EvalContext { entry, scratch };
+    let pattern = arguments.pattern(1, eval_context)?;
+    let replacement = full_replacement(arguments, eval_context)?;
     arguments.path(0)?.edit_map(entry, scratch, |pairs| {
         let mut is_changed = false;
         for (_, value) in pairs {
@@ -175,24 +181,24 @@ fn replace_all_patterns(
     scratch: &mut Scratch,
 ) -> Result<(), RunError> {
     let path = arguments.path(0)?;
-    let view = EvalContext { entry, scratch };
-    let mut pairs = path.read(view)?.into_map()?;
-    let template = arguments.text(3, view)?;
-    let pattern = arguments.pattern(2, view)?;
-    let new = |text: &str| replace_in_text(arguments, 3, &pattern, text, &template, view);
+    let eval_context = EvalContext { entry, scratch };
+    let mut pairs = path.read(eval_context)?.into_map()?;
+    let template = arguments.text(3, eval_context)?;
+    let pattern = arguments.pattern(2, eval_context)?;
+    let replace = |text: &str| replace_in_text(arguments, 3, &pattern, text, &template, eval_context);
     let is_changed = if arguments.text_literal(1) == Some("key") {
-        replace_keys(&mut pairs, new)
+        replace_keys(&mut pairs, replace)
     } else {
-        replace_values(&mut pairs, new)
+        replace_values(&mut pairs, replace)
     };
     if is_changed { path.write(entry, scratch, Datum::Plain(Value::Map(pairs))) } else { Ok(()) }
 }
 
 /// Replaces the values. A value whose replacement fails is unchanged.
-fn replace_values(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
+fn replace_values(pairs: &mut Pairs<'_>, replace: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
     let mut is_changed = false;
     for (_, value) in pairs {
-        if let Some(Ok(Some(text))) = value.as_text().map(&new) {
+        if let Some(Ok(Some(text))) = value.as_text().map(&replace) {
             *value = text.into();
             is_changed = true;
         }
@@ -202,11 +208,11 @@ fn replace_values(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<Str
 
 /// Replaces the keys. As in the reference implementation, an entry whose replacement fails is removed. If
 /// keys collide, the last value wins.
-fn replace_keys(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
+fn replace_keys(pairs: &mut Pairs<'_>, replace: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
     let mut is_changed = false;
     let mut renamed: Pairs<'_> = Vec::with_capacity(pairs.len());
     for (key, value) in std::mem::take(pairs) {
-        let key = match new(&key) {
+        let key = match replace(&key) {
             Ok(None) => key,
             Ok(Some(name)) => {
                 is_changed = true;

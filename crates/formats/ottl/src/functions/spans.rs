@@ -64,9 +64,13 @@ struct Attributes<'m, 'a>(&'m Message<'a>);
 
 impl<'a> Attributes<'_, 'a> {
     /// Returns an attribute by its current name, falling back to its deprecated name.
-    fn get(&self, name: &str, old: &str) -> Option<Cow<'a, str>> {
+    fn get(&self, name: &str, deprecated_name: &str) -> Option<Cow<'a, str>> {
         let value = self.0.attribute(9, name);
-        let value = if old.is_empty() { value } else { value.or_else(|| self.0.attribute(9, old)) };
+        let value = if deprecated_name.is_empty() {
+            value
+        } else {
+            value.or_else(|| self.0.attribute(9, deprecated_name))
+        };
         value.map(|value| stringify(&value))
     }
 

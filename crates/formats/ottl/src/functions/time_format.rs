@@ -77,7 +77,7 @@ impl TimeFormat {
                 continue;
             }
             let letter = characters.next().unwrap_or_default();
-            let Some((_, directive)) = DIRECTIVES.iter().find(|(known, _)| *known == letter) else {
+            let Some((_, directive)) = DIRECTIVES.iter().find(|(candidate, _)| *candidate == letter) else {
                 return Err(format!("unknown time format directive `%{letter}`"));
             };
             if let 'L' | 'f' | 's' = letter {

@@ -28,64 +28,96 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
         None | Some("en" | "en-US" | "en-GB") => Ok(()),
         Some(locale) => Err(format!("unsupported locale {locale:?}: day and month names must be in English")),
     }),
-    converter("FormatTime", &[TIME, required("format", ParameterType::TimeFormat)], |arguments, view| {
-        let (time, zone) = arguments.value(0, view)?.into_time()?;
-        Ok(arguments.time_format(1)?.write(time, &zone)?.into())
-    }),
+    converter(
+        "FormatTime",
+        &[TIME, required("format", ParameterType::TimeFormat)],
+        |arguments, eval_context| {
+            let (time, zone) = arguments.value(0, eval_context)?.into_time()?;
+            Ok(arguments.time_format(1)?.write(time, &zone)?.into())
+        },
+    ),
     converter("TruncateTime", &[TIME, DURATION], truncate),
-    converter("Unix", &[required("seconds", Int), optional("nanoseconds", Int)], |arguments, view| {
-        let nanos = if arguments.is_given(1) { arguments.int(1, view)? } else { 0 };
-        let at = i128::from(arguments.int(0, view)?) * 1_000_000_000 + i128::from(nanos);
-        let time = Timestamp::from_nanosecond(at).map_err(|_| "the time is out of range")?;
-        Ok(Datum::Time(time, TimeZone::system()))
+    converter(
+        "Unix",
+        &[required("seconds", Int), optional("nanoseconds", Int)],
+        |arguments, eval_context| {
+            let nanos = if arguments.is_given(1) { arguments.int(1, eval_context)? } else { 0 };
+            let at = i128::from(arguments.int(0, eval_context)?) * 1_000_000_000 + i128::from(nanos);
+            let time = Timestamp::from_nanosecond(at).map_err(|_| "the time is out of range")?;
+            Ok(Datum::Time(time, TimeZone::system()))
+        },
+    ),
+    converter("UnixNano", &[TIME], |arguments, eval_context| unix_time(arguments, eval_context, 1)),
+    converter("UnixMicro", &[TIME], |arguments, eval_context| unix_time(arguments, eval_context, 1000)),
+    converter("UnixMilli", &[TIME], |arguments, eval_context| unix_time(arguments, eval_context, 1_000_000)),
+    converter("UnixSeconds", &[TIME], |arguments, eval_context| {
+        unix_time(arguments, eval_context, 1_000_000_000)
     }),
-    converter("UnixNano", &[TIME], |arguments, view| unix_time(arguments, view, 1)),
-    converter("UnixMicro", &[TIME], |arguments, view| unix_time(arguments, view, 1000)),
-    converter("UnixMilli", &[TIME], |arguments, view| unix_time(arguments, view, 1_000_000)),
-    converter("UnixSeconds", &[TIME], |arguments, view| unix_time(arguments, view, 1_000_000_000)),
-    converter("Year", &[TIME], |arguments, view| time_component(arguments, view, |time| time.year().into())),
-    converter("Month", &[TIME], |arguments, view| {
-        time_component(arguments, view, |time| time.month().into())
+    converter("Year", &[TIME], |arguments, eval_context| {
+        time_component(arguments, eval_context, |time| time.year().into())
     }),
-    converter("Day", &[TIME], |arguments, view| time_component(arguments, view, |time| time.day().into())),
-    converter("Hour", &[TIME], |arguments, view| time_component(arguments, view, |time| time.hour().into())),
-    converter("Minute", &[TIME], |arguments, view| {
-        time_component(arguments, view, |time| time.minute().into())
+    converter("Month", &[TIME], |arguments, eval_context| {
+        time_component(arguments, eval_context, |time| time.month().into())
     }),
-    converter("Second", &[TIME], |arguments, view| {
-        time_component(arguments, view, |time| time.second().into())
+    converter("Day", &[TIME], |arguments, eval_context| {
+        time_component(arguments, eval_context, |time| time.day().into())
     }),
-    converter("Nanosecond", &[TIME], |arguments, view| {
-        time_component(arguments, view, |time| time.subsec_nanosecond().into())
+    converter("Hour", &[TIME], |arguments, eval_context| {
+        time_component(arguments, eval_context, |time| time.hour().into())
     }),
-    converter("Weekday", &[TIME], |arguments, view| {
-        time_component(arguments, view, |time| time.weekday().to_sunday_zero_offset().into())
+    converter("Minute", &[TIME], |arguments, eval_context| {
+        time_component(arguments, eval_context, |time| time.minute().into())
     }),
-    converter("Duration", &[required("duration", Text)], |arguments, view| {
-        let text = arguments.text(0, view)?;
+    converter("Second", &[TIME], |arguments, eval_context| {
+        time_component(arguments, eval_context, |time| time.second().into())
+    }),
+    converter("Nanosecond", &[TIME], |arguments, eval_context| {
+        time_component(arguments, eval_context, |time| time.subsec_nanosecond().into())
+    }),
+    converter("Weekday", &[TIME], |arguments, eval_context| {
+        time_component(arguments, eval_context, |time| time.weekday().to_sunday_zero_offset().into())
+    }),
+    converter("Duration", &[required("duration", Text)], |arguments, eval_context| {
+        let text = arguments.text(0, eval_context)?;
         let duration = duration(&text).ok_or_else(|| {
             format!("{text:.40?} is not a duration such as \"1m30s\"", text = model::Truncated(&text))
         })?;
         Ok(Datum::Duration(duration))
     }),
-    converter("Nanoseconds", &[DURATION], |arguments, view| duration_as_int(arguments, view, 1)),
-    converter("Microseconds", &[DURATION], |arguments, view| duration_as_int(arguments, view, 1000)),
-    converter("Milliseconds", &[DURATION], |arguments, view| duration_as_int(arguments, view, 1_000_000)),
-    converter("Seconds", &[DURATION], |arguments, view| duration_as_double(arguments, view, 1e9)),
-    converter("Minutes", &[DURATION], |arguments, view| duration_as_double(arguments, view, 60e9)),
-    converter("Hours", &[DURATION], |arguments, view| duration_as_double(arguments, view, 3600e9)),
+    converter("Nanoseconds", &[DURATION], |arguments, eval_context| {
+        duration_as_int(arguments, eval_context, 1)
+    }),
+    converter("Microseconds", &[DURATION], |arguments, eval_context| {
+        duration_as_int(arguments, eval_context, 1000)
+    }),
+    converter("Milliseconds", &[DURATION], |arguments, eval_context| {
+        duration_as_int(arguments, eval_context, 1_000_000)
+    }),
+    converter("Seconds", &[DURATION], |arguments, eval_context| {
+        duration_as_double(arguments, eval_context, 1e9)
+    }),
+    converter("Minutes", &[DURATION], |arguments, eval_context| {
+        duration_as_double(arguments, eval_context, 60e9)
+    }),
+    converter("Hours", &[DURATION], |arguments, eval_context| {
+        duration_as_double(arguments, eval_context, 3600e9)
+    }),
 ];
 
-fn parse_time<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let (time, zone) = arguments.time_format(1)?.read(&arguments.text(0, view)?, arguments.zone(2))?;
+fn parse_time<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
+    let (time, zone) =
+        arguments.time_format(1)?.read(&arguments.text(0, eval_context)?, arguments.zone(2))?;
     Ok(Datum::Time(time, zone))
 }
 
 /// Truncates relative to the year 1, as Go does, so that weeks start on Monday.
-fn truncate<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+fn truncate<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
     const SECONDS_BEFORE_1970: i128 = 62_135_596_800;
-    let (time, zone) = arguments.value(0, view)?.into_time()?;
-    let interval = arguments.value(1, view)?.into_duration()?;
+    let (time, zone) = arguments.value(0, eval_context)?.into_time()?;
+    let interval = arguments.value(1, eval_context)?.into_duration()?;
     if interval <= 0 {
         return Ok(Datum::Time(time, zone));
     }
@@ -98,36 +130,36 @@ fn truncate<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<D
 /// Returns the time since the epoch in units of `unit` nanoseconds.
 fn unix_time<'v>(
     arguments: &'v Arguments,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
     unit: i128,
 ) -> Result<Datum<'v>, RunError> {
-    let (time, _) = arguments.value(0, view)?.into_time()?;
+    let (time, _) = arguments.value(0, eval_context)?.into_time()?;
     Ok((time.as_nanosecond().div_euclid(unit) as i64).into())
 }
 
 fn time_component<'v>(
     arguments: &'v Arguments,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
     extract: fn(jiff::civil::DateTime) -> i64,
 ) -> Result<Datum<'v>, RunError> {
-    let (time, zone) = arguments.value(0, view)?.into_time()?;
+    let (time, zone) = arguments.value(0, eval_context)?.into_time()?;
     Ok(extract(zone.to_datetime(time)).into())
 }
 
 fn duration_as_int<'v>(
     arguments: &'v Arguments,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
     unit: i64,
 ) -> Result<Datum<'v>, RunError> {
-    Ok((arguments.value(0, view)?.into_duration()? / unit).into())
+    Ok((arguments.value(0, eval_context)?.into_duration()? / unit).into())
 }
 
 fn duration_as_double<'v>(
     arguments: &'v Arguments,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
     unit: f64,
 ) -> Result<Datum<'v>, RunError> {
-    Ok(Datum::double(arguments.value(0, view)?.into_duration()? as f64 / unit))
+    Ok(Datum::double(arguments.value(0, eval_context)?.into_duration()? as f64 / unit))
 }
 
 /// Parses a Go duration, which may be negative: `1h30m`, `-1.5s`.

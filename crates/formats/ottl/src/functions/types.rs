@@ -14,72 +14,72 @@ use crate::path::EvalContext;
 const TARGET: super::Parameter = required("target", Any);
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
-    converter("IsBool", &[required("target", Bool)], |arguments, view| {
-        has_type(arguments, view, |value| matches!(value, Value::Bool(_)))
+    converter("IsBool", &[required("target", Bool)], |arguments, eval_context| {
+        has_type(arguments, eval_context, |value| matches!(value, Value::Bool(_)))
     }),
-    converter("IsInt", &[required("target", Int)], |arguments, view| {
-        has_type(arguments, view, |value| matches!(value, Value::Int(_)))
+    converter("IsInt", &[required("target", Int)], |arguments, eval_context| {
+        has_type(arguments, eval_context, |value| matches!(value, Value::Int(_)))
     }),
-    converter("IsDouble", &[required("target", super::ParameterType::Double)], |arguments, view| {
-        has_type(arguments, view, |value| matches!(value, Value::Double(_)))
+    converter("IsDouble", &[required("target", super::ParameterType::Double)], |arguments, eval_context| {
+        has_type(arguments, eval_context, |value| matches!(value, Value::Double(_)))
     }),
-    converter("IsString", &[required("target", Text)], |arguments, view| {
-        has_type(arguments, view, |value| matches!(value, Value::Text(_)))
+    converter("IsString", &[required("target", Text)], |arguments, eval_context| {
+        has_type(arguments, eval_context, |value| matches!(value, Value::Text(_)))
     }),
-    converter("IsMap", &[required("target", Map)], |arguments, view| {
-        has_type(arguments, view, |value| matches!(value, Value::Map(_)))
+    converter("IsMap", &[required("target", Map)], |arguments, eval_context| {
+        has_type(arguments, eval_context, |value| matches!(value, Value::Map(_)))
     }),
-    converter("IsList", &[TARGET], |arguments, view| {
-        Ok(Datum::from_bool(arguments.value(0, view)?.is_list()))
+    converter("IsList", &[TARGET], |arguments, eval_context| {
+        Ok(Datum::from_bool(arguments.value(0, eval_context)?.is_list()))
     }),
-    converter("IsEmpty", &[TARGET], |arguments, view| {
-        Ok(Datum::from_bool(is_empty(&arguments.value(0, view)?)))
+    converter("IsEmpty", &[TARGET], |arguments, eval_context| {
+        Ok(Datum::from_bool(is_empty(&arguments.value(0, eval_context)?)))
     }),
-    converter("IsRootSpan", &[], |_, view| {
-        Ok(Datum::from_bool(view.entry.item.bytes(4).iter().all(|byte| *byte == 0)))
+    converter("IsRootSpan", &[], |_, eval_context| {
+        Ok(Datum::from_bool(eval_context.entry.item.bytes(4).iter().all(|byte| *byte == 0)))
     })
     .only_in(&[Context::Span]),
-    converter("HasAttrKeyOnDatapoint", &[required("key", TextLiteral)], |arguments, view| {
-        Ok(Datum::from_bool(attribute(arguments, view).is_some()))
+    converter("HasAttrKeyOnDatapoint", &[required("key", TextLiteral)], |arguments, eval_context| {
+        Ok(Datum::from_bool(attribute(arguments, eval_context).is_some()))
     })
     .only_in(&[Context::Metric]),
     converter(
         "HasAttrOnDatapoint",
         &[required("key", TextLiteral), required("expected_val", TextLiteral)],
-        |arguments, view| {
-            let found = attribute(arguments, view);
+        |arguments, eval_context| {
+            let found = attribute(arguments, eval_context);
             Ok(Datum::from_bool(found.is_some_and(|value| {
                 value.as_text().unwrap_or_default() == arguments.text_literal(1).unwrap_or_default()
             })))
         },
     )
     .only_in(&[Context::Metric]),
-    converter("Int", &[required("target", IntLike)], |arguments, view| {
-        Ok(arguments.value(0, view)?.to_int()?.map_or(NIL, Datum::from))
+    converter("Int", &[required("target", IntLike)], |arguments, eval_context| {
+        Ok(arguments.value(0, eval_context)?.to_int()?.map_or(NIL, Datum::from))
     }),
-    converter("Double", &[required("target", DoubleLike)], |arguments, view| {
-        Ok(arguments.value(0, view)?.to_double()?.map_or(NIL, Datum::double))
+    converter("Double", &[required("target", DoubleLike)], |arguments, eval_context| {
+        Ok(arguments.value(0, eval_context)?.to_double()?.map_or(NIL, Datum::double))
     }),
-    converter("Bool", &[required("target", BoolLike)], |arguments, view| {
-        Ok(arguments.value(0, view)?.to_bool()?.map_or(NIL, Datum::from_bool))
+    converter("Bool", &[required("target", BoolLike)], |arguments, eval_context| {
+        Ok(arguments.value(0, eval_context)?.to_bool()?.map_or(NIL, Datum::from_bool))
     }),
-    converter("String", &[required("target", TextLike)], |arguments, view| {
-        Ok(arguments.value(0, view)?.to_text()?.map_or(NIL, |text| Datum::Plain(Value::Text(text))))
+    converter("String", &[required("target", TextLike)], |arguments, eval_context| {
+        Ok(arguments.value(0, eval_context)?.to_text()?.map_or(NIL, |text| Datum::Plain(Value::Text(text))))
     }),
-    converter("Hex", &[required("target", BytesLike)], |arguments, view| {
-        Ok(otlp::hex(&arguments.value(0, view)?.to_bytes()?).into())
+    converter("Hex", &[required("target", BytesLike)], |arguments, eval_context| {
+        Ok(otlp::hex(&arguments.value(0, eval_context)?.to_bytes()?).into())
     }),
-    converter("TraceID", &[required("bytes", BytesLike)], |arguments, view| {
-        Ok(Datum::TraceId(id(arguments, view)?))
+    converter("TraceID", &[required("bytes", BytesLike)], |arguments, eval_context| {
+        Ok(Datum::TraceId(id(arguments, eval_context)?))
     })
     .with_check(check_id::<16>),
-    converter("SpanID", &[required("bytes", BytesLike)], |arguments, view| {
-        Ok(Datum::SpanId(id(arguments, view)?))
+    converter("SpanID", &[required("bytes", BytesLike)], |arguments, eval_context| {
+        Ok(Datum::SpanId(id(arguments, eval_context)?))
     })
     .with_check(check_id::<8>),
     converter("ParseInt", &[required("target", Text), required("base", Int)], parse_int),
-    converter("Log", &[required("target", DoubleLike)], |arguments, view| {
-        match arguments.value(0, view)?.to_double()? {
+    converter("Log", &[required("target", DoubleLike)], |arguments, eval_context| {
+        match arguments.value(0, eval_context)?.to_double()? {
             Some(number) if number > 0.0 => Ok(Datum::double(number.ln())),
             _ => Err("the logarithm requires a number greater than 0".into()),
         }
@@ -95,10 +95,12 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
 
 fn has_type<'v>(
     arguments: &'v Arguments,
-    view: EvalContext<'_, 'v>,
+    eval_context: EvalContext<'_, 'v>,
     predicate: fn(&Value<'_>) -> bool,
 ) -> Result<Datum<'v>, RunError> {
-    Ok(Datum::from_bool(matches!(arguments.value(0, view)?, Datum::Plain(value) if predicate(&value))))
+    Ok(Datum::from_bool(
+        matches!(arguments.value(0, eval_context)?, Datum::Plain(value) if predicate(&value)),
+    ))
 }
 
 fn is_empty(datum: &Datum<'_>) -> bool {
@@ -121,8 +123,8 @@ fn is_empty(datum: &Datum<'_>) -> bool {
 }
 
 /// Returns the attribute's value from the first data point of the metric that has it.
-fn attribute<'v>(arguments: &Arguments, view: EvalContext<'_, 'v>) -> Option<Value<'v>> {
-    let (shape, data) = crate::points::data_of(crate::context::EntryPart::Item, view.entry);
+fn attribute<'v>(arguments: &Arguments, eval_context: EvalContext<'_, 'v>) -> Option<Value<'v>> {
+    let (shape, data) = crate::points::data_of(crate::context::EntryPart::Item, eval_context.entry);
     let (number, key) = (shape?.attributes(), arguments.text_literal(0)?);
     let mut found = None;
     data.for_each_field(&mut |field, point| {
@@ -134,8 +136,9 @@ fn attribute<'v>(arguments: &Arguments, view: EvalContext<'_, 'v>) -> Option<Val
     found
 }
 
-fn id<const N: usize>(arguments: &Arguments, view: EvalContext<'_, '_>) -> Result<[u8; N], RunError> {
-    let value = arguments.value(0, EvalContext { entry: view.entry, scratch: view.scratch })?;
+fn id<const N: usize>(arguments: &Arguments, eval_context: EvalContext<'_, '_>) -> Result<[u8; N], RunError> {
+    let value =
+        arguments.value(0, EvalContext { entry: eval_context.entry, scratch: eval_context.scratch })?;
     read_id(&value.to_bytes()?)
 }
 
@@ -157,8 +160,8 @@ fn check_id<const N: usize>(arguments: &Arguments) -> Result<(), String> {
 }
 
 /// With base 0, the base is inferred from a prefix such as `0x`.
-fn parse_int<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let (text, base) = (arguments.text(0, view)?, arguments.int(1, view)?);
+fn parse_int<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let (text, base) = (arguments.text(0, eval_context)?, arguments.int(1, eval_context)?);
     let invalid_number = || {
         RunError::from(format!(
             "{text:.40?} is not an integer in base {base}",
@@ -186,26 +189,34 @@ fn parse_int<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<
     i64::from_str_radix(&format!("{sign}{digits}"), base).map(Datum::from).map_err(|_| invalid_number())
 }
 
-fn is_valid_luhn<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let Some(text) = arguments.value(0, view)?.to_text()? else { return Err("nil is not a number".into()) };
+fn is_valid_luhn<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
+    let Some(text) = arguments.value(0, eval_context)?.to_text()? else {
+        return Err("nil is not a number".into());
+    };
     let digits = text.chars().filter(|character| *character != ' ').map(|character| character.to_digit(10));
     let Some(digits) = digits.collect::<Option<Vec<_>>>() else {
         return Err(
             format!("{text:.40?} contains non-digit characters", text = model::Truncated(&text)).into()
         );
     };
-    let sum = digits.iter().rev().enumerate().map(|(at, digit)| match at % 2 {
+    let weighted_digits = digits.iter().rev().enumerate().map(|(at, digit)| match at % 2 {
         0 => *digit,
         _ => digit * 2 - if *digit > 4 { 9 } else { 0 },
     });
-    Ok(Datum::from_bool(!digits.is_empty() && sum.sum::<u32>() % 10 == 0))
+    Ok(Datum::from_bool(!digits.is_empty() && weighted_digits.sum::<u32>() % 10 == 0))
 }
 
-fn is_in_cidr<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let Ok(address) = arguments.text(0, view)?.parse::<std::net::IpAddr>() else {
+fn is_in_cidr<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
+    let Ok(address) = arguments.text(0, eval_context)?.parse::<std::net::IpAddr>() else {
         return Ok(Datum::from_bool(false));
     };
-    for network in arguments.values(1, view) {
+    for network in arguments.values(1, eval_context) {
         if is_in_network(address.to_canonical(), &network?.into_text()?)? {
             return Ok(Datum::from_bool(true));
         }

@@ -14,8 +14,8 @@ use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[converter("URL", &[required("uri", Text)], url)];
 
-fn url<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let text = arguments.text(0, view)?;
+fn url<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let text = arguments.text(0, eval_context)?;
     let pairs = match text.strip_prefix('?') {
         _ if text.is_empty() => return Err("the URL is empty".into()),
         Some(query) => vec![("query".into(), parameters(query)?)],

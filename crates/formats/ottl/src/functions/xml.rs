@@ -13,8 +13,8 @@ use crate::error::RunError;
 use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
-    converter("ParseXML", &[required("target", Text)], |arguments, view| {
-        let text = arguments.text(0, view)?;
+    converter("ParseXML", &[required("target", Text)], |arguments, eval_context| {
+        let text = arguments.text(0, eval_context)?;
         let document = document(&text)?;
         if document.root_element().range().end != text.len() {
             return Err("unexpected content after the XML document".into());
@@ -59,8 +59,11 @@ fn element(node: Node<'_, '_>, depth: usize) -> Result<Value<'static>, RunError>
     Ok(Value::Map(pairs))
 }
 
-fn parse_simplified<'v>(arguments: &'v Arguments, view: EvalContext<'_, 'v>) -> Result<Datum<'v>, RunError> {
-    let text = arguments.text(0, view)?;
+fn parse_simplified<'v>(
+    arguments: &'v Arguments,
+    eval_context: EvalContext<'_, 'v>,
+) -> Result<Datum<'v>, RunError> {
+    let text = arguments.text(0, eval_context)?;
     Ok(Datum::Plain(Value::Map(children(document(&text)?.root(), 0)?)))
 }
 

@@ -20,7 +20,7 @@ fn texts() -> impl Strategy<Value = String> {
 /// Generates random concatenations of fragments of those statements.
 fn fragments() -> impl Strategy<Value = String> {
     let piece = (texts(), any::<prop::sample::Index>(), any::<prop::sample::Index>());
-    let cut = piece.prop_map(|(text, from, to)| {
+    let fragment = piece.prop_map(|(text, from, to)| {
         let characters: Vec<char> = text.chars().collect();
         let (from, to) = (from.index(characters.len() + 1), to.index(characters.len() + 1));
         characters[from.min(to)..from.max(to)].iter().collect::<String>()
@@ -28,7 +28,7 @@ fn fragments() -> impl Strategy<Value = String> {
     let symbol = prop::sample::select(vec![
         "(", ")", "[", "]", "{", "\"", ",", " where ", " and ", "-", "0x", ".", "$",
     ]);
-    prop::collection::vec(prop_oneof![cut, symbol.prop_map(str::to_owned)], 1..5)
+    prop::collection::vec(prop_oneof![fragment, symbol.prop_map(str::to_owned)], 1..5)
         .prop_map(|parts| parts.concat())
 }
 
@@ -90,6 +90,6 @@ fn excessive_nesting_is_rejected() {
     }
     assert!(Condition::parse(&"not ".repeat(50_000), Context::Span).is_err());
     assert!(Condition::parse(&format!("1 == {}1", "1 + ".repeat(50_000)), Context::Span).is_err());
-    let many = format!("int == {}1", "1 + ".repeat(250)).replace("int", "attributes[\"int\"]");
-    assert!(Condition::parse(&many, Context::Span).is_ok());
+    let long_sum = format!("int == {}1", "1 + ".repeat(250)).replace("int", "attributes[\"int\"]");
+    assert!(Condition::parse(&long_sum, Context::Span).is_ok());
 }

@@ -257,12 +257,12 @@ fn describe_stale_targets(info: &DebugInfo, is_current: bool) -> String {
     if is_current {
         return format!("{} targets, some stale or missing", info.targets);
     }
-    let from = if info.former_source.is_empty() {
+    let source_suffix = if info.former_source.is_empty() {
         String::new()
     } else {
         format!(", discovered from {}", info.former_source)
     };
-    format!("keeping {} previous targets{from}", info.targets)
+    format!("keeping {} previous targets{source_suffix}", info.targets)
 }
 
 /// Waits until the interval has elapsed or a change triggers an early refresh.

@@ -61,8 +61,8 @@ impl ExporterErrors {
     pub fn report_health(&mut self, id: &str, degradation: Option<String>, health: &HealthCell) {
         let scrape_errors = self.by_query.values().flat_map(|(scrape_errors, _)| scrape_errors).cloned();
         let failures: Vec<String> = self.update_error.iter().chain(&self.background_error).cloned().collect();
-        let all: BTreeSet<String> = degradation.into_iter().chain(scrape_errors).collect();
-        let text = failures.iter().cloned().chain(all).collect::<Vec<_>>().join("; ");
+        let warnings: BTreeSet<String> = degradation.into_iter().chain(scrape_errors).collect();
+        let text = failures.iter().cloned().chain(warnings).collect::<Vec<_>>().join("; ");
         self.failure_log.update(id, &text);
         if text.is_empty() {
             health.healthy("waiting for scrapes");

@@ -8,16 +8,16 @@ use super::family::{Family, Kind, Metric, Points};
 /// Encodes families in the text format.
 #[must_use]
 pub fn text(families: &[Family]) -> String {
-    let mut page = Encoder { out: String::new(), open_metrics: false };
-    families.iter().for_each(|family| page.family(family, &family.name, &family.name));
-    page.out
+    let mut encoder = Encoder { out: String::new(), open_metrics: false };
+    families.iter().for_each(|family| encoder.family(family, &family.name, &family.name));
+    encoder.out
 }
 
 /// Encodes families as OpenMetrics. Returns `None` if a histogram has fractional counts, which OpenMetrics
 /// does not allow.
 #[must_use]
 pub fn open_metrics(families: &[Family]) -> Option<String> {
-    let mut page = Encoder { out: String::new(), open_metrics: true };
+    let mut encoder = Encoder { out: String::new(), open_metrics: true };
     for family in families {
         if matches!(family.kind, Some(Kind::Histogram | Kind::GaugeHistogram))
             && !family.metrics.iter().all(has_integer_counts)
@@ -32,10 +32,10 @@ pub fn open_metrics(families: &[Family]) -> Option<String> {
             .strip_suffix("_total")
             .filter(|name| is_counter && !name.is_empty())
             .unwrap_or(&family.name);
-        page.family(family, family_name, &family.name);
+        encoder.family(family, family_name, &family.name);
     }
-    page.out.push_str("# EOF\n");
-    Some(page.out)
+    encoder.out.push_str("# EOF\n");
+    Some(encoder.out)
 }
 
 fn has_integer_counts(metric: &Metric) -> bool {
@@ -112,20 +112,20 @@ impl Encoder {
     ) {
         self.out.push_str(name);
         self.out.push_str(suffix);
-        let mut open = '{';
+        let mut separator = '{';
         for (name, value) in &metric.labels {
-            self.out.push(open);
+            self.out.push(separator);
             self.out.push_str(name);
             self.out.push_str("=\"");
             self.out.push_str(&escaped(value, true));
             self.out.push('"');
-            open = ',';
+            separator = ',';
         }
         if let Some((label, bound)) = extra_label {
-            let _ = write!(self.out, "{open}{label}=\"{}\"", self.float(bound));
-            open = ',';
+            let _ = write!(self.out, "{separator}{label}=\"{}\"", self.float(bound));
+            separator = ',';
         }
-        if open == ',' {
+        if separator == ',' {
             self.out.push('}');
         }
         self.out.push(' ');
@@ -145,8 +145,8 @@ impl Encoder {
     fn value(&mut self, value: f64) {
         // Most values are small whole numbers.
         if value.fract() == 0.0 && value.abs() < 1e6 {
-            let end = if self.open_metrics { ".0" } else { "" };
-            let _ = write!(self.out, "{}{end}", value as i64);
+            let suffix = if self.open_metrics { ".0" } else { "" };
+            let _ = write!(self.out, "{}{suffix}", value as i64);
         } else {
             let text = self.float(value);
             self.out.push_str(&text);
@@ -162,10 +162,10 @@ impl Encoder {
     }
 }
 
-pub(super) fn escaped(text: &str, quotes: bool) -> Cow<'_, str> {
+pub(super) fn escaped(text: &str, escape_quotes: bool) -> Cow<'_, str> {
     if !text.bytes().any(|byte| matches!(byte, b'\\' | b'\n' | b'"')) {
         return text.into();
     }
     let text = text.replace('\\', "\\\\").replace('\n', "\\n");
-    if quotes { text.replace('"', "\\\"") } else { text }.into()
+    if escape_quotes { text.replace('"', "\\\"") } else { text }.into()
 }

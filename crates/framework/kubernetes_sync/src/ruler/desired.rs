@@ -63,8 +63,8 @@ fn parse_group<R: Ruler>(
         // Rulers return a query with leading white space incorrectly indented (`marshalAndSend` in Mimir's
         // `pkg/ruler/api.go`), so it would never equal the one that was sent.
         rule.expr = with_matchers(rule.expr.trim_start(), &matchers, R::LANGUAGE);
-        let own = std::mem::replace(&mut rule.labels, group_labels.clone());
-        rule.labels.extend(own);
+        let rule_labels = std::mem::replace(&mut rule.labels, group_labels.clone());
+        rule.labels.extend(rule_labels);
         rule.labels.extend(common.external_labels.clone());
     }
     Ok(group)
@@ -94,9 +94,9 @@ pub(super) fn is_managed(settings: &Settings<'_>, namespace: &str) -> bool {
     let Some(rest) = namespace.strip_prefix(settings.prefix) else { return false };
     let uid = rest.get(rest.len().saturating_sub(UID_PATTERN.len())..).unwrap_or_default();
     let has_uid = uid.len() == UID_PATTERN.len()
-        && uid.chars().zip(UID_PATTERN.chars()).all(|(found, pattern)| match pattern {
-            '-' => found == '-',
-            _ => found.is_ascii_hexdigit(),
+        && uid.chars().zip(UID_PATTERN.chars()).all(|(character, pattern)| match pattern {
+            '-' => character == '-',
+            _ => character.is_ascii_hexdigit(),
         });
     has_uid
         && [settings.separator, settings.default_separator]

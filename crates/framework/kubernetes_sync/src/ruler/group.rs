@@ -122,12 +122,12 @@ mod tests {
 
     #[test]
     fn sent_group_equals_returned_group() {
-        let normalize_duration = serde_json::json!({
+        let json = serde_json::json!({
             "name": "g", "interval": "60s", "limit": 0, "query_offset": "0s", "labels": null,
             "partial_response_strategy": "warn",
             "rules": [{"alert": "A", "expr": "up == 0 # gone\n", "for": "0s", "annotations": {"a": "{{ $value }}"}}, {"record": "r", "expr": 1}],
         });
-        let group = Group::deserialize(normalize_duration).unwrap();
+        let group = Group::deserialize(json).unwrap();
         let sent = serde_json::to_string(&group).unwrap();
         assert_eq!(
             sent,

@@ -193,10 +193,10 @@ fn len_to_closing(text: &str, delimiter: char) -> Option<usize> {
 }
 
 fn word_end(text: &str) -> usize {
-    let is_part = |character: char| character.is_ascii_alphanumeric() || "_:.".contains(character);
+    let is_word_char = |character: char| character.is_ascii_alphanumeric() || "_:.".contains(character);
     // A dot is allowed only in numbers.
     let is_number = text.starts_with(|c: char| c.is_ascii_digit());
-    text.find(|character| !is_part(character) || (character == '.' && !is_number)).unwrap_or(text.len())
+    text.find(|character| !is_word_char(character) || (character == '.' && !is_number)).unwrap_or(text.len())
 }
 
 /// Skips white space and comments.
@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     /// Adds `a="1"` and `b=~"x\"y"` to a query, and abbreviates them as `*`.
-    fn set(query: &str, language: Language) -> String {
+    fn add_matchers(query: &str, language: Language) -> String {
         let matcher = |name: &str, operator: &str, value: &str| Matcher {
             name: name.to_owned(),
             operator: operator.to_owned(),
@@ -243,15 +243,15 @@ mod tests {
             ("vector(1) + time()", "vector(1) + time()"),
             ("x{", "x{"),
         ] {
-            assert_eq!(set(query, Language::PromQl), expected);
+            assert_eq!(add_matchers(query, Language::PromQl), expected);
         }
-        let replaced = set("x{b!=\"2\",a=~\"3\"}", Language::PromQl);
+        let replaced = add_matchers("x{b!=\"2\",a=~\"3\"}", Language::PromQl);
         assert_eq!(replaced, r#"x{b=~"x\"y",a="1"}"#);
     }
 
     #[test]
     fn matchers_are_added_to_logql_selectors() {
         let query = "sum by (app) (count_over_time({app=\"x\"} |= `{{` | json | level != \"info\" | line_format \"{{.a}}\" [5m])) > 0";
-        assert_eq!(set(query, Language::LogQl), query.replace("{app=\"x\"}", "{app=\"x\",*}"));
+        assert_eq!(add_matchers(query, Language::LogQl), query.replace("{app=\"x\"}", "{app=\"x\",*}"));
     }
 }

@@ -163,9 +163,9 @@ impl<R: Ruler> Rules<R> {
         match change {
             Change::Set(namespace, group) => {
                 let body = serde_json::to_vec(group).unwrap_or_default();
-                let set = self.service.request(Method::POST, path, &[namespace], body.into()).await;
-                let set = set.and_then(|response| response.ok_or_else(|| self.service.not_found(path)));
-                set.map_err(|failure| failure.context(&format!("group {} of {namespace}", group.name)))?;
+                let result = self.service.request(Method::POST, path, &[namespace], body.into()).await;
+                let result = result.and_then(|response| response.ok_or_else(|| self.service.not_found(path)));
+                result.map_err(|failure| failure.context(&format!("group {} of {namespace}", group.name)))?;
                 tracing::info!(namespace, group = group.name, "created or updated a rule group");
             }
             // A group that does not exist counts as deleted.

@@ -30,15 +30,15 @@ impl Engine {
                 break;
             }
             self.dispatch();
-            while let Ok(Some(done)) = timeout_at(deadline, self.propagation.next()).await {
-                evaluations.extend(self.finish(done));
+            while let Ok(Some(evaluation)) = timeout_at(deadline, self.propagation.next()).await {
+                evaluations.extend(self.finish(evaluation));
                 self.dispatch();
             }
             rejections = self.rejections(deadline).await;
         }
         let mut errors = Diagnostics::new();
-        for (position, reason) in rejections {
-            let node = &self.graph.nodes()[position];
+        for (index, reason) in rejections {
+            let node = &self.graph.nodes()[index];
             let message = format!("Failed to update component {}: {reason}", node.id);
             if let Some(import) = node.module.origin.as_ref().and_then(|origin| self.graph.get(origin)) {
                 imports::report_status(import, SourceStatus::Rejected(message.clone()));
@@ -55,7 +55,7 @@ impl Engine {
     /// Waits for all pending updates. Returns the position of each node whose update failed, and the reason.
     async fn rejections(&self, deadline: Instant) -> Vec<(usize, String)> {
         let mut rejections = Vec::new();
-        for (position, node) in self.graph.nodes().iter().enumerate() {
+        for (index, node) in self.graph.nodes().iter().enumerate() {
             let Some(control) = node.live.control() else { continue };
             let applied = timeout_at(deadline, control.applied()).await.unwrap_or_else(|_| {
                 Err(format!(
@@ -64,7 +64,7 @@ impl Engine {
                 ))
             });
             if let Err(reason) = applied {
-                rejections.push((position, reason));
+                rejections.push((index, reason));
             }
         }
         rejections

@@ -25,8 +25,8 @@ pub(super) struct ImportMonitor {
 
 /// Reports the status of a module source to the component that provided it.
 pub(super) fn report_status(node: &Node, status: SourceStatus) {
-    if let Some(provided) = node.live.exports().and_then(|exports| import::module_source(&exports)) {
-        provided.status.send_replace(status);
+    if let Some(module_source) = node.live.exports().and_then(|exports| import::module_source(&exports)) {
+        module_source.status.send_replace(status);
     }
 }
 
@@ -44,10 +44,10 @@ struct ImportedFile {
 
 impl ImportMonitor {
     pub fn new(data: &Handle) -> Self {
-        let (files, received) = watch::channel(Vec::new());
+        let (files, files_receiver) = watch::channel(Vec::new());
         let changed = Arc::new(Notify::new());
         let import_watcher = ImportWatcher {
-            files: received,
+            files: files_receiver,
             watcher: Watcher::new(),
             seen: HashMap::new(),
             data: data.clone(),
@@ -59,12 +59,12 @@ impl ImportMonitor {
     /// Replaces the watched files with those of this graph.
     pub fn watch(&self, graph: &Graph) {
         let imported = graph.nodes().iter().filter_map(|node| {
-            let text = node.content.as_ref()?;
-            let (path, poll_interval) = text.watched.clone()?;
+            let content = node.content.as_ref()?;
+            let (path, poll_interval) = content.watched.clone()?;
             Some(ImportedFile {
                 path,
                 poll_interval,
-                hash: text.hash.clone(),
+                hash: content.hash.clone(),
                 is_rejected: node.rejection.is_some(),
             })
         });
@@ -84,22 +84,21 @@ impl ImportMonitor {
                 continue;
             }
             // Without exports, the cached copy is in use. Sources newer than the plan stay pending.
-            let provided = node.live.exports().and_then(|exports| import::module_source(&exports));
-            let is_used = |provided: &Arc<ModuleSourceData>| {
-                *provided.status.borrow() != SourceStatus::Accepted
-                    && node
-                        .content
-                        .as_ref()
-                        .is_some_and(|text| text.hash == Source::from_module_source(provided).hash())
+            let module_source = node.live.exports().and_then(|exports| import::module_source(&exports));
+            let is_used = |module_source: &Arc<ModuleSourceData>| {
+                *module_source.status.borrow() != SourceStatus::Accepted
+                    && node.content.as_ref().is_some_and(|content| {
+                        content.hash == Source::from_module_source(module_source).hash()
+                    })
             };
-            let Some(provided) = provided.filter(is_used) else { continue };
+            let Some(module_source) = module_source.filter(is_used) else { continue };
             if failed.is_none() {
                 report_status(node, SourceStatus::Accepted);
             }
             let key = node.live.arguments().map(|arguments| import::key(&*arguments)).unwrap_or_default();
             let (dir, id) = (storage.join(&*node.id), node.id.clone());
             self.data.spawn_blocking(move || {
-                if let Err(error) = import::write_stored(&dir, &provided, &key) {
+                if let Err(error) = import::write_stored(&dir, &module_source, &key) {
                     let error = error.to_string();
                     tracing::warn!(
                         component_id = &*id,
@@ -139,7 +138,7 @@ impl ImportWatcher {
                 changed = self.files.changed() => match changed {
                     Ok(()) => {
                         files = self.files.borrow_and_update().clone();
-                        if !self.attach(&files) {
+                        if !self.watch_files(&files) {
                             continue;
                         }
                     }
@@ -156,8 +155,8 @@ impl ImportWatcher {
     }
 
     /// Watches a new list of files, and returns whether one must be checked immediately.
-    fn attach(&mut self, files: &[ImportedFile]) -> bool {
-        let mut is_unknown = false;
+    fn watch_files(&mut self, files: &[ImportedFile]) -> bool {
+        let mut needs_check = false;
         self.seen.retain(|path, _| files.iter().any(|file| file.path == *path));
         for ImportedFile { path, hash, is_rejected, .. } in files {
             if !is_rejected {
@@ -165,14 +164,14 @@ impl ImportWatcher {
             } else if self.seen.get(path) == Some(hash) {
                 // A reload read the new content before this task did, so the current content is unknown.
                 self.seen.remove(path);
-                is_unknown = true;
+                needs_check = true;
             }
         }
         let dirs: BTreeSet<PathBuf> = files.iter().flat_map(|file| watch_dirs(&file.path)).collect();
         for failure in self.watcher.watch(dirs) {
             tracing::debug!(directory = %failure.dir.display(), error = failure.cause, "file system notifications are unavailable; falling back to polling");
         }
-        is_unknown
+        needs_check
     }
 
     async fn has_changed(&mut self, files: Vec<ImportedFile>) -> bool {

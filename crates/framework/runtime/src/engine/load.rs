@@ -130,7 +130,7 @@ impl Engine {
         let is_first = self.running.is_none();
         let GraphEvaluation { findings: evaluation_findings, updates, needs_replan, failed } =
             self.run_blocking(move || evaluator.evaluate_all(&evaluated, is_first)).await?;
-        let planned = warnings.clone();
+        let plan_warnings = warnings.clone();
         warnings.extend(evaluation_findings);
         warnings.sort_by_position();
         if warnings.has_errors() && is_first {
@@ -138,20 +138,20 @@ impl Engine {
         }
         let components = graph.components().count();
         let removed = self.graph.removed_by(&graph);
-        let removes = removed.iter().any(|node| matches!(node.kind, Kind::Component(_)));
-        let updated = updates.len();
+        let removes_components = removed.iter().any(|node| matches!(node.kind, Kind::Component(_)));
+        let update_count = updates.len();
         self.switch_graph(graph.clone(), removed, updates).await;
         self.running = Some(source);
         self.needs_replan.extend(needs_replan);
         self.imports.watch(&self.graph);
         self.imports.report_and_cache(&self.graph, &self.evaluator.storage, &failed);
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
-        let unapplied = if is_first { Diagnostics::new() } else { self.confirm(deadline).await };
-        let may_have_freed = removes || updated > unapplied.len();
-        warnings.extend(unapplied);
-        if may_have_freed && warnings.has_errors() && Instant::now() < deadline {
+        let update_errors = if is_first { Diagnostics::new() } else { self.confirm(deadline).await };
+        let may_have_freed_resources = removes_components || update_count > update_errors.len();
+        warnings.extend(update_errors);
+        if may_have_freed_resources && warnings.has_errors() && Instant::now() < deadline {
             // A removed or updated component may have held a resource that another one needs, such as a port.
-            warnings = planned;
+            warnings = plan_warnings;
             warnings.extend(self.evaluate_again(graph).await?);
             warnings.extend(self.confirm(deadline).await);
         }
@@ -271,10 +271,10 @@ impl Engine {
         if nodes.is_empty() {
             return;
         }
-        let until = Instant::now() + self.removal_deadline;
+        let deadline = Instant::now() + self.removal_deadline;
         let stopping = nodes.clone();
         let drain = self.data.spawn(async move {
-            let unfinished = drain(stopping, Stop::Removed, until, async { drop(gate.await) }).await;
+            let unfinished = drain(stopping, Stop::Removed, deadline, async { drop(gate.await) }).await;
             if !unfinished.is_empty() {
                 tracing::error!(
                     components = unfinished.join(", "),

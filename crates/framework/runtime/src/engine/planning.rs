@@ -49,19 +49,19 @@ fn plan(
         Ok(plan) => return Ok(PlanOutcome { plan, rejected: None }),
         Err(plan_error) => plan_error,
     };
-    let suspects: Vec<(&ResolvedImport, Vec<ContentChoice>)> =
+    let candidates: Vec<(&ResolvedImport, Vec<ContentChoice>)> =
         plan_error.resolved_imports.iter().map(|import| (import, fallbacks(import, graph))).collect();
-    let suspects: Vec<_> = suspects.into_iter().filter(|(_, fallbacks)| !fallbacks.is_empty()).collect();
-    if suspects.is_empty() {
+    let candidates: Vec<_> = candidates.into_iter().filter(|(_, fallbacks)| !fallbacks.is_empty()).collect();
+    if candidates.is_empty() {
         return Err(plan_error);
     }
-    let last = |(import, fallbacks): &(&ResolvedImport, Vec<ContentChoice>)| {
+    let last_fallback_of = |(import, fallbacks): &(&ResolvedImport, Vec<ContentChoice>)| {
         Some((import.id.clone(), *fallbacks.last()?))
     };
-    context.choices = suspects.iter().filter_map(last).collect();
+    context.choices = candidates.iter().filter_map(last_fallback_of).collect();
     let Ok(mut plan) = Plan::from_source(source, rules, &context) else { return Err(plan_error) };
     // Give each import the newest content that is compatible with the others.
-    for (import, fallbacks) in &suspects {
+    for (import, fallbacks) in &candidates {
         let last_fallback = context.choices.get(&import.id).copied().unwrap_or_default();
         let choices = std::iter::once(ContentChoice::Newest).chain(fallbacks.iter().copied());
         let mut is_improved = false;
@@ -81,7 +81,7 @@ fn plan(
         import.is_current
             && context.choices.get(&import.id).is_some_and(|choice| *choice != ContentChoice::Newest)
     };
-    let rejected: Vec<Arc<str>> = suspects
+    let rejected: Vec<Arc<str>> = candidates
         .iter()
         .filter(|(import, _)| is_rejected(import))
         .map(|(import, _)| import.id.clone())

@@ -45,7 +45,7 @@ impl Propagation {
 
     /// Takes the next node that can be evaluated. The one that has waited longest goes first, to prevent
     /// starvation.
-    fn start(&mut self) -> Option<(usize, Instant)> {
+    fn pop_ready(&mut self) -> Option<(usize, Instant)> {
         if self.running.len() >= MAX_CONCURRENT_EVALUATIONS {
             return None;
         }
@@ -87,7 +87,7 @@ impl Engine {
 
     /// Starts pending evaluations up to the concurrency limit.
     pub(super) fn dispatch(&mut self) {
-        while let Some((position, since)) = self.propagation.start() {
+        while let Some((position, since)) = self.propagation.pop_ready() {
             let Some(node) = self.graph.nodes().get(position).cloned() else { continue };
             self.shared.metrics.waited(since.elapsed());
             let (evaluator, graph) = (self.evaluator.clone(), self.graph.clone());
@@ -102,9 +102,9 @@ impl Engine {
     }
 
     /// Applies the result of an evaluation. Returns the node's ID and the evaluation's findings.
-    pub(super) fn finish(&mut self, done: JobResult) -> Option<(Arc<str>, Diagnostics)> {
-        let (id, evaluated) = match done {
-            Ok((id, evaluated)) => (id, Some(evaluated)),
+    pub(super) fn finish(&mut self, result: JobResult) -> Option<(Arc<str>, Diagnostics)> {
+        let (id, outcome) = match result {
+            Ok((id, outcome)) => (id, Some(outcome)),
             // This happens only when the data runtime shuts down, because evaluations catch their own panics.
             Err(error) => (error.id(), None),
         };
@@ -114,9 +114,9 @@ impl Engine {
             .remove(&id)
             .and_then(|position| self.graph.nodes().get(position))
             .cloned();
-        let (node, evaluated) = (node?, evaluated?);
+        let (node, outcome) = (node?, outcome?);
         let mut findings = Diagnostics::new();
-        match evaluated {
+        match outcome {
             EvaluationOutcome::Done | EvaluationOutcome::Awaiting => {}
             EvaluationOutcome::Changed(arguments) => node.live.send_arguments(arguments),
             EvaluationOutcome::ValueChanged => self.exports_changed(&node.id),
@@ -151,8 +151,8 @@ impl Engine {
 
     /// Waits for the running evaluations to complete, without starting new ones.
     pub(super) async fn wait_for_evaluations(&mut self) {
-        while let Some(done) = self.propagation.next().await {
-            self.finish(done);
+        while let Some(result) = self.propagation.next().await {
+            self.finish(result);
         }
         self.take_changes();
     }

@@ -13,9 +13,9 @@ use component::{ErasedArguments, ModuleSourceData};
 use serde_json::{Value as Json, json};
 
 /// The name of the cache file in the import component's data directory.
-const FILE: &str = "definitions.json";
+const CACHE_FILE: &str = "definitions.json";
 /// The name of the last file that was found to be corrupt.
-const CORRUPT: &str = "definitions.corrupt";
+const CORRUPT_FILE: &str = "definitions.corrupt";
 
 /// Returns a hash that identifies the arguments, excluding their secrets.
 pub(crate) fn key(arguments: &dyn ErasedArguments) -> String {
@@ -27,19 +27,19 @@ pub(crate) fn key(arguments: &dyn ErasedArguments) -> String {
 /// secrets, so only the owner can read the file.
 pub(crate) fn write(dir: &Path, source: &ModuleSourceData, key: &str) -> io::Result<()> {
     fs::create_dir_all(dir)?;
-    let next = dir.join("definitions.next");
+    let temp_path = dir.join("definitions.next");
     let text =
         json!({ "directory": source.directory, "files": source.files, "arguments": key, "sha256": checksum(source, key) }).to_string();
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&next)?;
+    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temp_path)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
-    fs::rename(next, dir.join(FILE))
+    fs::rename(temp_path, dir.join(CACHE_FILE))
 }
 
 /// Reads the last accepted content and its key, if the cache is intact. A corrupt file is logged and
 /// renamed, so that it is reported once and can still be inspected.
 pub(crate) fn read(dir: &Path) -> Option<(ModuleSourceData, String)> {
-    let path = dir.join(FILE);
+    let path = dir.join(CACHE_FILE);
     let file = path.display();
     let bytes = match fs::read(&path) {
         Ok(bytes) => bytes,
@@ -52,7 +52,7 @@ pub(crate) fn read(dir: &Path) -> Option<(ModuleSourceData, String)> {
     let decoded = decode(&bytes).inspect_err(|error| {
         tracing::warn!(%file, error, "the cached configuration is corrupt; waiting for its source");
         // If this fails, the only effect is that the next load logs the warning again.
-        let _ = fs::rename(&path, dir.join(CORRUPT));
+        let _ = fs::rename(&path, dir.join(CORRUPT_FILE));
     });
     decoded.ok()
 }
@@ -60,7 +60,7 @@ pub(crate) fn read(dir: &Path) -> Option<(ModuleSourceData, String)> {
 fn decode(bytes: &[u8]) -> Result<(ModuleSourceData, String), &'static str> {
     let stored: Json =
         serde_json::from_slice(bytes).map_err(|_| "the file is truncated or not valid JSON")?;
-    let (source, key) = content(&stored).ok_or("a field is missing or has the wrong type")?;
+    let (source, key) = parse_fields(&stored).ok_or("a field is missing or has the wrong type")?;
     let is_intact = match stored.get("sha256") {
         Some(expected) => *expected == checksum(&source, &key),
         // Earlier versions wrote exactly three fields. A fourth is a checksum with a corrupt name.
@@ -69,7 +69,7 @@ fn decode(bytes: &[u8]) -> Result<(ModuleSourceData, String), &'static str> {
     if is_intact { Ok((source, key)) } else { Err("the checksum does not match") }
 }
 
-fn content(stored: &Json) -> Option<(ModuleSourceData, String)> {
+fn parse_fields(stored: &Json) -> Option<(ModuleSourceData, String)> {
     let text = |value: &Json| value.as_str().map(str::to_owned);
     let files = stored["files"].as_array()?.iter().map(|file| Some((text(&file[0])?, text(&file[1])?)));
     let source = ModuleSourceData {
@@ -99,7 +99,7 @@ mod tests {
     fn write_sample() -> (tempfile::TempDir, Vec<u8>) {
         let directory = tempfile::tempdir().unwrap();
         write(directory.path(), &source(), "k").unwrap();
-        let bytes = fs::read(directory.path().join(FILE)).unwrap();
+        let bytes = fs::read(directory.path().join(CACHE_FILE)).unwrap();
         (directory, bytes)
     }
 
@@ -109,7 +109,7 @@ mod tests {
         assert_eq!(read(directory.path()), None);
         write(directory.path(), &source(), "k").unwrap();
         assert_eq!(read(directory.path()), Some((source(), "k".to_owned())));
-        fs::write(directory.path().join(FILE), "{\"files\": [").unwrap();
+        fs::write(directory.path().join(CACHE_FILE), "{\"files\": [").unwrap();
         assert_eq!(read(directory.path()), None);
     }
 
@@ -130,15 +130,16 @@ mod tests {
     fn altered_cache_is_ignored_and_renamed() {
         let (directory, bytes) = write_sample();
         let altered = String::from_utf8(bytes).unwrap().replace("value = 15", "value = 16");
-        fs::write(directory.path().join(FILE), &altered).unwrap();
+        fs::write(directory.path().join(CACHE_FILE), &altered).unwrap();
         assert_eq!(read(directory.path()), None);
-        assert!(!directory.path().join(FILE).exists());
-        assert_eq!(fs::read_to_string(directory.path().join(CORRUPT)).unwrap(), altered);
+        assert!(!directory.path().join(CACHE_FILE).exists());
+        assert_eq!(fs::read_to_string(directory.path().join(CORRUPT_FILE)).unwrap(), altered);
     }
 
     #[test]
     fn a_cache_without_a_checksum_is_read() {
-        let released = br#"{"arguments":"k","directory":"http://host","files":[["a","value = 15\n\""]]}"#;
-        assert_eq!(decode(released), Ok((source(), "k".to_owned())));
+        let previous_format =
+            br#"{"arguments":"k","directory":"http://host","files":[["a","value = 15\n\""]]}"#;
+        assert_eq!(decode(previous_format), Ok((source(), "k".to_owned())));
     }
 }

@@ -32,10 +32,10 @@ pub(super) struct ClassifiedBlocks {
     /// The blocks that map directly to nodes.
     pub nodes: Vec<(Arc<str>, Kind, Arc<Block>)>,
     /// Custom components, each with the definitions that are visible to it.
-    pub customs: Vec<(Arc<Block>, Arc<Declare>, Arc<Definitions>)>,
+    pub custom_components: Vec<(Arc<Block>, Arc<Declare>, Arc<Definitions>)>,
     /// Custom components whose import has no content yet, each with the import's ID.
-    pub awaiting: Vec<(Arc<Block>, Arc<str>)>,
-    pub items: Vec<Arc<Block>>,
+    pub awaiting_import: Vec<(Arc<Block>, Arc<str>)>,
+    pub foreach_blocks: Vec<Arc<Block>>,
     /// Unusable blocks whose expressions can still be checked.
     pub unusable: Vec<Arc<Block>>,
     pub ids: Ids,
@@ -91,9 +91,9 @@ struct Classifier<'a> {
 enum BlockClass {
     Node(Kind),
     Custom(Arc<Declare>, Arc<Definitions>),
-    Awaiting(Arc<str>),
+    AwaitingImport(Arc<str>),
     /// A `foreach` block.
-    Items,
+    Foreach,
     /// A definition, which has already been processed.
     Definition,
     /// An invalid block whose expressions follow the rules for components.
@@ -114,8 +114,8 @@ impl Classifier<'_> {
             BlockClass::Node(Kind::Component(registration)) => IdKind::Component(registration),
             BlockClass::Node(Kind::Argument) => IdKind::Argument,
             BlockClass::Custom(declare, _) => IdKind::Custom(declare.clone()),
-            BlockClass::Awaiting(_) => IdKind::PendingImport,
-            BlockClass::Node(_) | BlockClass::Definition | BlockClass::Items => IdKind::NoExports,
+            BlockClass::AwaitingImport(_) => IdKind::PendingImport,
+            BlockClass::Node(_) | BlockClass::Definition | BlockClass::Foreach => IdKind::NoExports,
             BlockClass::Unusable | BlockClass::Unsupported => IdKind::Unusable,
         };
         self.classified.ids.insert(id.clone(), kind);
@@ -124,10 +124,10 @@ impl Classifier<'_> {
             BlockClass::Node(Kind::Argument) | BlockClass::Definition | BlockClass::Unsupported => {}
             BlockClass::Node(kind) => self.classified.nodes.push((id, kind, block)),
             BlockClass::Custom(declare, visible_definitions) => {
-                self.classified.customs.push((block, declare, visible_definitions))
+                self.classified.custom_components.push((block, declare, visible_definitions))
             }
-            BlockClass::Awaiting(import) => self.classified.awaiting.push((block, import)),
-            BlockClass::Items => self.classified.items.push(block),
+            BlockClass::AwaitingImport(import) => self.classified.awaiting_import.push((block, import)),
+            BlockClass::Foreach => self.classified.foreach_blocks.push(block),
             BlockClass::Unusable => self.classified.unusable.push(block),
         }
     }
@@ -144,7 +144,10 @@ impl Classifier<'_> {
 
     fn classify(&mut self, block: &Block) -> BlockClass {
         let name = block.full_name();
-        if self.context == BodyContext::Import && name != "declare" && !name.starts_with(setting::IMPORTS) {
+        if self.context == BodyContext::Import
+            && name != "declare"
+            && !name.starts_with(setting::IMPORT_PREFIX)
+        {
             let message = format!("block {name:?} is not allowed in imported content");
             self.error(block, message, Some("move it into a `declare` block".to_owned()));
             return BlockClass::Unsupported;
@@ -154,8 +157,8 @@ impl Classifier<'_> {
         }
         match &*name {
             "declare" => self.require_label(block, BlockClass::Definition),
-            "argument" => self.in_custom(block, Kind::Argument),
-            "export" => self.in_custom(block, Kind::Export),
+            "argument" => self.classify_module_block(block, Kind::Argument),
+            "export" => self.classify_module_block(block, Kind::Export),
             "foreach" => self.foreach(block),
             _ => self.component(&name, block),
         }
@@ -171,7 +174,7 @@ impl Classifier<'_> {
         BlockClass::Unsupported
     }
 
-    fn in_custom(&mut self, block: &Block, kind: Kind) -> BlockClass {
+    fn classify_module_block(&mut self, block: &Block, kind: Kind) -> BlockClass {
         if self.context == BodyContext::Custom {
             return self.require_label(block, BlockClass::Node(kind));
         }
@@ -180,13 +183,14 @@ impl Classifier<'_> {
     }
 
     fn foreach(&mut self, block: &Block) -> BlockClass {
-        let gate = syntax::Stability::Experimental.gate("config block \"foreach\"", self.rules.stability);
-        match gate {
+        let stability_error =
+            syntax::Stability::Experimental.gate("config block \"foreach\"", self.rules.stability);
+        match stability_error {
             Some(reason) => {
                 self.error(block, reason, None);
                 BlockClass::Unsupported
             }
-            None => self.require_label(block, BlockClass::Items),
+            None => self.require_label(block, BlockClass::Foreach),
         }
     }
 
@@ -215,7 +219,7 @@ impl Classifier<'_> {
                 declare.mark_used();
                 return BlockClass::Custom(declare, visible_definitions);
             }
-            DefinitionLookup::PendingImport(import) => return BlockClass::Awaiting(import),
+            DefinitionLookup::PendingImport(import) => return BlockClass::AwaitingImport(import),
             DefinitionLookup::Missing(known) => {
                 let (head, rest) = name.split_once('.').unwrap_or_default();
                 let help = nearest(known.iter().map(|known| (rest, &**known)));
@@ -233,10 +237,10 @@ impl Classifier<'_> {
             self.error(block, reason, None);
             return BlockClass::Unsupported;
         }
-        self.registered(name, block)
+        self.classify_builtin(name, block)
     }
 
-    fn registered(&mut self, name: &str, block: &Block) -> BlockClass {
+    fn classify_builtin(&mut self, name: &str, block: &Block) -> BlockClass {
         let Some(registration) = self.rules.catalog.get(name) else {
             if let Some(alternative) = alloy::alternative(name) {
                 let help = Some(alternative.to_owned());

@@ -57,10 +57,10 @@ fn cycle_diagnostics(nodes: &[PlannedNode], group: &[usize]) -> Vec<Diagnostic> 
 
 fn cycle(members: &[&PlannedNode]) -> Option<Diagnostic> {
     let first_edge_in_cycle = |node: &PlannedNode| -> Option<Dependency> {
-        let inside = |dependency: &&Dependency| {
+        let is_in_cycle = |dependency: &&Dependency| {
             dependency.id != node.id && members.iter().any(|member| member.id == dependency.id)
         };
-        node.dependencies.iter().find(inside).cloned()
+        node.dependencies.iter().find(is_in_cycle).cloned()
     };
     let links: Vec<(&PlannedNode, Dependency)> =
         members.iter().filter_map(|node| Some((*node, first_edge_in_cycle(node)?))).collect();
@@ -82,18 +82,18 @@ struct Tarjan<'a> {
     edges: &'a [Vec<usize>],
     state: Vec<NodeState>,
     /// Nodes whose group is not complete yet.
-    open: Vec<usize>,
+    stack: Vec<usize>,
     groups: Vec<Vec<usize>>,
-    entered: usize,
+    visit_count: usize,
 }
 
 #[derive(Clone, Copy, Default)]
 struct NodeState {
     /// The one-based visit index, or 0 if the node has not been visited.
-    entered: usize,
+    visit_index: usize,
     /// The lowest visit index of a reachable open node.
-    lowest: usize,
-    open: bool,
+    low_link: usize,
+    is_on_stack: bool,
 }
 
 impl<'a> Tarjan<'a> {
@@ -101,12 +101,12 @@ impl<'a> Tarjan<'a> {
         let mut search = Self {
             edges,
             state: vec![NodeState::default(); edges.len()],
-            open: vec![],
+            stack: vec![],
             groups: vec![],
-            entered: 0,
+            visit_count: 0,
         };
         for root in roots {
-            if search.state[*root].entered == 0 {
+            if search.state[*root].visit_index == 0 {
                 search.visit(*root);
             }
         }
@@ -122,16 +122,18 @@ impl<'a> Tarjan<'a> {
             let next = self.edges[node].get(*followed).copied();
             *followed += 1;
             match next {
-                Some(to) if self.state[to].entered == 0 => {
+                Some(to) if self.state[to].visit_index == 0 => {
                     self.enter(to);
                     path.push((to, 0));
                 }
-                Some(to) if self.state[to].open => self.update_lowest(node, self.state[to].entered),
+                Some(to) if self.state[to].is_on_stack => {
+                    self.update_low_link(node, self.state[to].visit_index)
+                }
                 Some(_) => {}
                 None => {
                     path.pop();
                     if let Some((parent, _)) = path.last() {
-                        self.update_lowest(*parent, self.state[node].lowest);
+                        self.update_low_link(*parent, self.state[node].low_link);
                     }
                     self.leave(node);
                 }
@@ -140,22 +142,23 @@ impl<'a> Tarjan<'a> {
     }
 
     fn enter(&mut self, node: usize) {
-        self.entered += 1;
-        self.state[node] = NodeState { entered: self.entered, lowest: self.entered, open: true };
-        self.open.push(node);
+        self.visit_count += 1;
+        self.state[node] =
+            NodeState { visit_index: self.visit_count, low_link: self.visit_count, is_on_stack: true };
+        self.stack.push(node);
     }
 
-    fn update_lowest(&mut self, node: usize, entered: usize) {
-        self.state[node].lowest = self.state[node].lowest.min(entered);
+    fn update_low_link(&mut self, node: usize, entered: usize) {
+        self.state[node].low_link = self.state[node].low_link.min(entered);
     }
 
     fn leave(&mut self, node: usize) {
-        if self.state[node].lowest != self.state[node].entered {
+        if self.state[node].low_link != self.state[node].visit_index {
             return;
         }
-        let begin = self.open.iter().rposition(|open| *open == node).unwrap_or_default();
-        let group = self.open.split_off(begin);
-        group.iter().for_each(|member| self.state[*member].open = false);
+        let begin = self.stack.iter().rposition(|open| *open == node).unwrap_or_default();
+        let group = self.stack.split_off(begin);
+        group.iter().for_each(|member| self.state[*member].is_on_stack = false);
         self.groups.push(group);
     }
 }
@@ -186,8 +189,8 @@ mod tests {
     #[test]
     fn a_very_long_chain_does_not_exhaust_the_stack() {
         let edges: Vec<Vec<usize>> = (0..200_000).map(|index| vec![index + 1]).chain([vec![]]).collect();
-        let diagnostics = Tarjan::run(&edges, &[0]);
-        assert_eq!(diagnostics.len(), 200_001);
-        assert_eq!(diagnostics[0], [200_000]);
+        let components = Tarjan::run(&edges, &[0]);
+        assert_eq!(components.len(), 200_001);
+        assert_eq!(components[0], [200_000]);
     }
 }

@@ -95,7 +95,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Expands the configuration itself.
-    pub fn root(&mut self, module: Arc<Module>, bodies: Vec<Body>) {
+    pub fn expand_root(&mut self, module: Arc<Module>, bodies: Vec<Body>) {
         let body_context = BodyContext::Root;
         self.expand_module(ModuleBody {
             module,
@@ -108,7 +108,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Expands each unused custom component as if it were used, to find its errors.
-    pub fn unused(&mut self, root: &Module) {
+    pub fn expand_unused(&mut self, root: &Module) {
         let mut next = 0;
         while let Some((declare, visible_definitions)) = self.declares.get(next).cloned() {
             next += 1;
@@ -149,41 +149,45 @@ impl<'a> Expansion<'a> {
             arguments.iter().map(|argument| (argument.name.clone(), argument.static_value(&names))).collect();
         let (definitions, texts) = self.definitions(&blocks, &names, visible_definitions, &mut findings);
         self.record_secrets(&blocks, &definitions);
-        let sorted = blocks::classify(blocks, body_context, &definitions, self.rules, &mut findings);
+        let classified = blocks::classify(blocks, body_context, &definitions, self.rules, &mut findings);
         self.collector.add(&module, findings);
-        names.ids = sorted.ids;
+        names.ids = classified.ids;
         let names = Arc::new(names);
         for PassedArgument { name, block, origin_names } in arguments {
             if let Some(block) = block {
                 let id = format!("argument.{name}");
-                self.node(&id, Kind::Argument, block, &module, origin_names.as_ref().unwrap_or(&names));
+                self.add_node(&id, Kind::Argument, block, &module, origin_names.as_ref().unwrap_or(&names));
             }
         }
-        for (id, kind, block) in sorted.nodes {
-            let text = if *id == *REMOTE { self.remote(&block, &names) } else { texts.get(&id).cloned() };
-            if let Some(node) = self.node(&id, kind, block, &module, &names) {
+        for (id, kind, block) in classified.nodes {
+            let text = if *id == *REMOTE {
+                self.expand_remote_config(&block, &names)
+            } else {
+                texts.get(&id).cloned()
+            };
+            if let Some(node) = self.add_node(&id, kind, block, &module, &names) {
                 node.content = text;
                 if matches!(node.kind, Kind::Import(import::Import::String)) {
                     node.secrets = Some(Arc::new(["content".into()].into()));
                 }
             }
         }
-        for (block, import) in sorted.awaiting {
-            if let Some(node) = self.node(&block.id(), Kind::Custom, block, &module, &names) {
+        for (block, import) in classified.awaiting_import {
+            if let Some(node) = self.add_node(&block.id(), Kind::Custom, block, &module, &names) {
                 node.pending_import = Some(import);
             }
         }
-        for block in sorted.unusable {
+        for block in classified.unusable {
             // Follow the references only to report further errors.
             let mut diagnostics = Diagnostics::new();
             links::resolve_references(&block, &names, self.rules, &mut diagnostics);
             self.collector.add(&module, diagnostics);
         }
-        for (block, declare, visible_definitions) in sorted.customs {
-            self.custom(&block, &declare, visible_definitions, &names);
+        for (block, declare, visible_definitions) in classified.custom_components {
+            self.expand_custom_component(&block, &declare, visible_definitions, &names);
         }
-        for block in sorted.items {
-            self.items(block, &definitions, &names);
+        for block in classified.foreach_blocks {
+            self.expand_foreach(block, &definitions, &names);
         }
         definitions
     }
@@ -209,7 +213,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Adds a node to `module`, resolving its references in `names`.
-    fn node(
+    fn add_node(
         &mut self,
         id: &str,
         kind: Kind,
@@ -263,9 +267,10 @@ impl<'a> Expansion<'a> {
             if name == "declare" {
                 let declare = Declare::parse(block.clone(), &scope, findings);
                 declares.entry(label).or_insert_with(|| Arc::new(declare));
-            } else if name.starts_with(crate::setting::IMPORTS) {
-                let text = self.text(block, names, findings);
-                let definitions = text.as_ref().and_then(|text| self.imported(text, block, names, &scope));
+            } else if name.starts_with(crate::setting::IMPORT_PREFIX) {
+                let text = self.load_import_content(block, names, findings);
+                let definitions =
+                    text.as_ref().and_then(|text| self.expand_import(text, block, names, &scope));
                 texts.extend(text.map(|text| (block.id().into(), text)));
                 let id = names.module.global_id(&block.id()).into();
                 imports.insert(label, Import { id, definitions });
@@ -279,7 +284,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Returns the content of an import, or `None` if it is unavailable or unusable.
-    fn text(
+    fn load_import_content(
         &mut self,
         block: &Arc<Block>,
         names: &VisibleNames,
@@ -297,14 +302,18 @@ impl<'a> Expansion<'a> {
     }
 
     /// Expands the configuration from `remotecfg`, which cannot reference the local configuration.
-    fn remote(&mut self, block: &Arc<Block>, names: &VisibleNames) -> Option<Arc<ImportContent>> {
+    fn expand_remote_config(
+        &mut self,
+        block: &Arc<Block>,
+        names: &VisibleNames,
+    ) -> Option<Arc<ImportContent>> {
         let mut diagnostics = Diagnostics::new();
-        let text = self.text(block, names, &mut diagnostics);
+        let text = self.load_import_content(block, names, &mut diagnostics);
         self.collector.add(&names.module, diagnostics);
         let text = text?;
         self.sources.extend(text.texts.clone());
         let scope = names.module.scope().clone();
-        let mut module = self.module(REMOTE, block, block, scope, names)?;
+        let mut module = self.create_child_module(REMOTE, block, block, scope, names)?;
         module.origin = Some(REMOTE.into());
         let module = Arc::new(module);
         let bodies = text.files.iter().map(|file| file.body.clone()).collect();
@@ -321,7 +330,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Expands imported content and returns its definitions.
-    fn imported(
+    fn expand_import(
         &mut self,
         text: &Arc<ImportContent>,
         block: &Arc<Block>,
@@ -340,7 +349,7 @@ impl<'a> Expansion<'a> {
             Some(directory) => module::in_directory(&self.rules.stdlib, directory),
             None => scope.clone(),
         };
-        let mut module = self.module(&block.id(), block, block, scope, names)?;
+        let mut module = self.create_child_module(&block.id(), block, block, scope, names)?;
         let is_provided = import::Import::by_name(&block.full_name()).is_none();
         if is_provided {
             module.origin = Some(names.module.global_id(&block.id()).into());
@@ -362,7 +371,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Creates a child module, unless it is nested too deeply or contains itself.
-    fn module(
+    fn create_child_module(
         &mut self,
         local_path: &str,
         block: &Arc<Block>,
@@ -387,7 +396,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Expands a custom component's arguments and body.
-    fn custom(
+    fn expand_custom_component(
         &mut self,
         block: &Arc<Block>,
         declare: &Declare,
@@ -395,11 +404,14 @@ impl<'a> Expansion<'a> {
         names: &Arc<VisibleNames>,
     ) {
         let secrets = declare.secrets(&visible_definitions, &self.rules.catalog);
-        if let Some(node) = self.node(&block.id(), Kind::Custom, block.clone(), &names.module, names) {
+        if let Some(node) = self.add_node(&block.id(), Kind::Custom, block.clone(), &names.module, names) {
             node.secrets = Some(secrets);
         }
         let scope = visible_definitions.scope.clone();
-        let Some(mut module) = self.module(&block.id(), block, &declare.block, scope, names) else { return };
+        let Some(mut module) = self.create_child_module(&block.id(), block, &declare.block, scope, names)
+        else {
+            return;
+        };
         let mut diagnostics = Diagnostics::new();
         let arguments = passed_arguments(block, declare, names, &mut diagnostics);
         self.collector.add(&names.module, diagnostics);

@@ -76,7 +76,7 @@ impl PlanContext {
             ContentChoice::NoContent => return None,
         }
         let name = block.full_name();
-        let (read, is_current, is_provided) = match Import::by_name(&name) {
+        let (content_result, is_current, is_provided) = match Import::by_name(&name) {
             Some(import) => {
                 let static_arguments =
                     names.static_scope(&block.body).and_then(|scope| import.decode(block, &scope).ok());
@@ -89,14 +89,14 @@ impl PlanContext {
                 (missing_warning.map_or_else(|| import::read(&*arguments, id, block), Err), true, false)
             }
             None => {
-                let (read, is_current) =
+                let (content_result, is_current) =
                     self.provided_content(id, block, names, rules, rules.catalog.get(&name)?)?;
-                (read, is_current, true)
+                (content_result, is_current, true)
             }
         };
-        let hash = read.as_ref().ok().map(|import_content| import_content.hash.clone());
+        let hash = content_result.as_ref().ok().map(|import_content| import_content.hash.clone());
         resolved_imports.push(ResolvedImport { id: id.into(), hash, is_provided, is_current });
-        Some(read)
+        Some(content_result)
     }
 
     /// Returns the content that a component provides or, until it has provided any, the last accepted

@@ -23,14 +23,14 @@ pub(super) struct VisibleNames {
 
 impl VisibleNames {
     /// Iterates over the scopes, innermost first.
-    fn levels(&self) -> impl Iterator<Item = &Self> {
+    fn scopes(&self) -> impl Iterator<Item = &Self> {
         std::iter::successors(Some(self), |names| names.outer.as_deref())
     }
 
-    fn is_ambient(&self, name: &str) -> bool {
+    fn is_builtin_or_variable(&self, name: &str) -> bool {
         name == MODULE_PATH
             || stdlib::is_name(name)
-            || self.levels().any(|names| names.variable.as_deref() == Some(name))
+            || self.scopes().any(|names| names.variable.as_deref() == Some(name))
     }
 
     /// Returns the scope for a body that does not depend on any component, or `None` if it does.
@@ -38,11 +38,11 @@ impl VisibleNames {
         let mut values = Vec::new();
         for reference in references_in_body(body) {
             let (head, _) = reference.path.first()?;
-            if self.is_ambient(head) {
+            if self.is_builtin_or_variable(head) {
                 continue;
             }
             let (name, _) = reference.path.get(1).filter(|_| head == "argument")?;
-            let value = self.levels().find_map(|names| names.arguments.get(&**name))?.clone()?;
+            let value = self.scopes().find_map(|names| names.arguments.get(&**name))?.clone()?;
             values.push((format!("argument.{name}"), wrap_argument(value)));
         }
         Some(self.module.scope_with(values.iter().map(|(name, value)| (name.as_str(), value.clone()))))
@@ -74,13 +74,13 @@ pub(super) fn resolve_references(
     let mut links = Links::default();
     for reference in references_in_body(&block.body) {
         let error = match resolve(&reference, names) {
-            Resolved::Block { length, name, kind, module } => {
-                findings.extend(missing_export(&reference, length, kind));
-                add(&mut links.dependencies, name, kind, module, (&reference, length));
+            Resolved::Block { segment_count, name, kind, module } => {
+                findings.extend(missing_export(&reference, segment_count, kind));
+                add(&mut links.dependencies, name, kind, module, (&reference, segment_count));
                 continue;
             }
             Resolved::Unusable => None,
-            Resolved::Ambient => match stdlib::stability_error(&reference, rules.stability) {
+            Resolved::BuiltinOrVariable => match stdlib::stability_error(&reference, rules.stability) {
                 Some(reason) => Some(Diagnostic::error(&reference.file, reference.span(), reason)),
                 None => continue,
             },
@@ -95,7 +95,7 @@ pub(super) fn resolve_references(
 enum Resolved<'a> {
     /// The first `length` segments name this block in this module.
     Block {
-        length: usize,
+        segment_count: usize,
         name: Arc<str>,
         kind: &'a IdKind,
         module: &'a Module,
@@ -103,7 +103,7 @@ enum Resolved<'a> {
     /// A block that has an error of its own.
     Unusable,
     /// The standard library or a variable.
-    Ambient,
+    BuiltinOrVariable,
     NotFound,
 }
 
@@ -111,7 +111,7 @@ enum Resolved<'a> {
 /// library, and inner scopes over outer ones.
 fn resolve<'a>(reference: &Reference, names: &'a VisibleNames) -> Resolved<'a> {
     let head = reference.path.first().map_or("", |(name, _)| name.as_str());
-    for names in names.levels() {
+    for names in names.scopes() {
         let mut prefix = String::new();
         for (index, (name, _)) in reference.path.iter().enumerate() {
             if index > 0 {
@@ -123,20 +123,20 @@ fn resolve<'a>(reference: &Reference, names: &'a VisibleNames) -> Resolved<'a> {
                 Some((_, IdKind::NoExports)) | None => {}
                 Some((name, kind)) => {
                     let (name, module) = (name.clone(), &*names.module);
-                    return Resolved::Block { length: index + 1, name, kind, module };
+                    return Resolved::Block { segment_count: index + 1, name, kind, module };
                 }
             }
         }
         if names.variable.as_deref() == Some(head) {
-            return Resolved::Ambient;
+            return Resolved::BuiltinOrVariable;
         }
     }
-    if names.is_ambient(head) { Resolved::Ambient } else { Resolved::NotFound }
+    if names.is_builtin_or_variable(head) { Resolved::BuiltinOrVariable } else { Resolved::NotFound }
 }
 
 /// Returns an error if the reference names a field that the block does not export.
-fn missing_export(reference: &Reference, length: usize, kind: &IdKind) -> Option<Diagnostic> {
-    let (name, span) = reference.path.get(length)?;
+fn missing_export(reference: &Reference, segment_count: usize, kind: &IdKind) -> Option<Diagnostic> {
+    let (name, span) = reference.path.get(segment_count)?;
     let known: Vec<&str> = match kind {
         IdKind::Component(registration) => {
             let exports = (registration.exports)();
@@ -152,8 +152,8 @@ fn missing_export(reference: &Reference, length: usize, kind: &IdKind) -> Option
     if known.contains(&name.as_str()) {
         return None;
     }
-    let all = || (!known.is_empty()).then(|| format!("it exports `{}`", known.join("`, `")));
-    let help = nearest(known.iter().map(|known| (name.as_str(), *known))).or_else(all);
+    let list_exports = || (!known.is_empty()).then(|| format!("it exports `{}`", known.join("`, `")));
+    let help = nearest(known.iter().map(|known| (name.as_str(), *known))).or_else(list_exports);
     Some(Diagnostic::error(&reference.file, *span, format!("field {name:?} does not exist")).with_help(help))
 }
 
@@ -163,10 +163,10 @@ fn add(
     name: Arc<str>,
     kind: &IdKind,
     module: &Module,
-    (reference, length): (&Reference, usize),
+    (reference, segment_count): (&Reference, usize),
 ) {
-    let mut add = |id: String, name: Arc<str>, length: usize| {
-        let fields = reference.path.iter().skip(length).map(|(name, _)| name.clone()).collect();
+    let mut add = |id: String, name: Arc<str>, segment_count: usize| {
+        let fields = reference.path.iter().skip(segment_count).map(|(name, _)| name.clone()).collect();
         match dependencies.iter_mut().find(|dependency| *dependency.id == *id) {
             Some(dependency) => dependency.fields.push(fields),
             None => {
@@ -176,11 +176,11 @@ fn add(
         }
     };
     let id = module.global_id(&name);
-    let IdKind::Custom(declare) = kind else { return add(id, name, length) };
-    let named = reference.path.get(length).map(|(export, _)| export.as_str());
+    let IdKind::Custom(declare) = kind else { return add(id, name, segment_count) };
+    let named = reference.path.get(segment_count).map(|(export, _)| export.as_str());
     for export in declare.exports.iter().filter(|export| named.is_none_or(|named| named == &***export)) {
-        let length = length + usize::from(named.is_some());
-        add(format!("{id}/export.{export}"), format!("{name}.{export}").into(), length);
+        let segment_count = segment_count + usize::from(named.is_some());
+        add(format!("{id}/export.{export}"), format!("{name}.{export}").into(), segment_count);
     }
 }
 
@@ -189,7 +189,7 @@ fn unresolved(reference: &Reference, names: &VisibleNames) -> Diagnostic {
     let message = format!("component {dotted:?} does not exist or is out of scope");
     // For suggestions, replace as many segments as the candidate ID has and keep the rest.
     let is_block = |kind: &IdKind| !matches!(kind, IdKind::Unusable | IdKind::NoExports);
-    let blocks = names.levels().flat_map(|names| &names.ids).filter(|(_, kind)| is_block(kind));
+    let blocks = names.scopes().flat_map(|names| &names.ids).filter(|(_, kind)| is_block(kind));
     let suggestions =
         |id: &str| format!("{id}{}", &dotted[leading_segments(&dotted, id.split('.').count()).len()..]);
     let suggestions: Vec<String> = blocks.map(|(id, _)| suggestions(id)).collect();

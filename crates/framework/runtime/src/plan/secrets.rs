@@ -11,7 +11,7 @@ use syntax::{Diagnostics, Schema, references};
 use super::definitions::{Declare, DefinitionLookup, Definitions};
 use crate::catalog::Catalog;
 use crate::import::Import;
-use crate::setting::IMPORTS;
+use crate::setting::IMPORT_PREFIX;
 
 /// The substring that identifies secret types, including lists of secrets.
 const SECRET: &str = "secret";
@@ -25,7 +25,8 @@ pub(super) fn for_each_secret<'a>(
 ) {
     for block in blocks {
         let name = block.full_name();
-        let mut all = |body: &Body| body.attributes().for_each(|attribute| visit(&attribute.value));
+        let mut visit_all_attributes =
+            |body: &Body| body.attributes().for_each(|attribute| visit(&attribute.value));
         match (definitions.find(&name), catalog.get(&name)) {
             (DefinitionLookup::Declare(declare, visible_definitions), _) => {
                 let secrets = declare.secrets(&visible_definitions, catalog);
@@ -38,7 +39,7 @@ pub(super) fn for_each_secret<'a>(
             }
             (_, Some(registration)) => visit_schema((registration.arguments)(), &block.body, visit),
             // Redact all of its content. The support bundle includes it as a separate file.
-            _ if name == Import::STRING => all(&block.body),
+            _ if name == Import::STRING => visit_all_attributes(&block.body),
             _ if name == "declare" => {
                 let inner = definitions_in(&block.body, definitions);
                 for_each_secret(block.body.blocks(), &inner, catalog, visit);
@@ -54,7 +55,7 @@ pub(super) fn for_each_secret<'a>(
             }
             _ if name == "foreach" => visit_foreach(block, definitions, catalog, visit),
             // The definition is not available yet, so any argument may be a secret.
-            _ if name.contains('.') && !name.starts_with(IMPORTS) => all(&block.body),
+            _ if name.contains('.') && !name.starts_with(IMPORT_PREFIX) => visit_all_attributes(&block.body),
             _ => {}
         }
     }
@@ -186,7 +187,7 @@ pub(super) fn literal_ranges(expr: &Expr, ranges: &mut Vec<Range<usize>>) {
         }
         ExprKind::Object(fields) => fields.iter().for_each(|field| literal_ranges(&field.value, ranges)),
         ExprKind::Array(items) => items.iter().for_each(|item| literal_ranges(item, ranges)),
-        ExprKind::Call(function, arguments) if !is_environment(function) => {
+        ExprKind::Call(function, arguments) if !is_env_function(function) => {
             arguments.iter().for_each(|argument| literal_ranges(argument, ranges));
         }
         ExprKind::Paren(inner)
@@ -201,7 +202,7 @@ pub(super) fn literal_ranges(expr: &Expr, ranges: &mut Vec<Range<usize>>) {
     }
 }
 
-fn is_environment(function: &Expr) -> bool {
+fn is_env_function(function: &Expr) -> bool {
     references(function).iter().any(|name| ["sys.env", "env"].contains(&&*name.dotted()))
 }
 

@@ -16,7 +16,7 @@ pub(super) fn is_same_node(new: &PlannedNode, old: &Node) -> bool {
     matches!(new.kind, Kind::Component(_) | Kind::Argument | Kind::Export)
         && new.module.has_dynamic_values == old.module.has_dynamic_values
         && all_pairs(&new.dependencies, &old.dependencies, is_same)
-        && Scopes { new: new.scope.scope(), old: old.scope.scope() }.block(&new.block, &old.block)
+        && Scopes { new: new.scope.scope(), old: old.scope.scope() }.is_same_block(&new.block, &old.block)
 }
 
 /// Applies [`is_same_value`] pairwise.
@@ -52,11 +52,11 @@ struct Scopes<'a> {
 }
 
 impl Scopes<'_> {
-    fn block(&self, new: &Block, old: &Block) -> bool {
+    fn is_same_block(&self, new: &Block, old: &Block) -> bool {
         let is_same = |new: &Stmt, old: &Stmt| match (new, old) {
-            (Stmt::Block(new), Stmt::Block(old)) => self.block(new, old),
+            (Stmt::Block(new), Stmt::Block(old)) => self.is_same_block(new, old),
             (Stmt::Attribute(new), Stmt::Attribute(old)) => {
-                new.name.name == old.name.name && self.expression(&new.value, &old.value)
+                new.name.name == old.name.name && self.is_same_expression(&new.value, &old.value)
             }
             _ => false,
         };
@@ -65,9 +65,9 @@ impl Scopes<'_> {
             && all_pairs(&new.body.statements, &old.body.statements, is_same)
     }
 
-    fn expression(&self, new: &Expr, old: &Expr) -> bool {
+    fn is_same_expression(&self, new: &Expr, old: &Expr) -> bool {
         use ExprKind::{Access, Array, Binary, Call, Identifier, Index, Literal, Object, Paren, Unary};
-        let is_same = |new: &Expr, old: &Expr| self.expression(new, old);
+        let is_same = |new: &Expr, old: &Expr| self.is_same_expression(new, old);
         match (&new.kind, &old.kind) {
             (Identifier(new), Identifier(old)) => new == old && self.name(new),
             (Literal(new), Literal(old)) => new == old,

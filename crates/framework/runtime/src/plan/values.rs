@@ -28,21 +28,23 @@ impl StaticValues {
     pub fn for_nodes(nodes: &[PlannedNode]) -> Self {
         let referenced = nodes.iter().flat_map(|node| &node.dependencies);
         Self {
-            by_id: referenced.map(|to| (to.id.clone(), StaticValue::default())).collect(),
+            by_id: referenced.map(|dependency| (dependency.id.clone(), StaticValue::default())).collect(),
             placeholders: HashMap::new(),
         }
     }
 
     /// Whether all of a node's dependencies have the values that it was last checked with.
     pub fn are_unchanged_for(&self, node: &PlannedNode) -> bool {
-        node.dependencies.iter().all(|to| self.by_id.get(&to.id).is_some_and(|by_id| by_id.is_unchanged))
+        node.dependencies.iter().all(|dependency| {
+            self.by_id.get(&dependency.id).is_some_and(|static_value| static_value.is_unchanged)
+        })
     }
 
     /// Returns the scope for a node's expressions.
     pub fn scope(&self, node: &PlannedNode) -> Scope {
         let value_of = |id: &str| self.by_id.get(id).cloned().unwrap_or_default();
         let inputs: Vec<(&Arc<str>, StaticValue)> =
-            node.dependencies.iter().map(|to| (&to.name, value_of(&to.id))).collect();
+            node.dependencies.iter().map(|dependency| (&dependency.name, value_of(&dependency.id))).collect();
         let pending = inputs.iter().filter(|(_, input)| !input.is_real).map(|(name, _)| *name);
         let pending: Vec<Arc<str>> = pending.chain(&node.unresolved).cloned().collect();
         node.scope
@@ -55,7 +57,7 @@ impl StaticValues {
         if !self.by_id.contains_key(&node.id) {
             return;
         }
-        let by_id = match node.kind {
+        let static_value = match node.kind {
             Kind::Component(registration) => {
                 let example = self.placeholders.entry(registration.name);
                 let value = example.or_insert_with(|| (registration.exports)().placeholder()).clone();
@@ -71,6 +73,6 @@ impl StaticValues {
             }
             Kind::Setting(_) | Kind::Custom | Kind::Import(_) | Kind::Foreach => return,
         };
-        self.by_id.insert(node.id.clone(), by_id);
+        self.by_id.insert(node.id.clone(), static_value);
     }
 }

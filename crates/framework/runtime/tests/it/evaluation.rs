@@ -52,8 +52,8 @@ async fn exports_library_and_module_path_are_in_scope() {
 async fn component_gets_its_id_and_data_directory() {
     let harness = Harness::running(r#"fake.node "a" { serve = true }"#).await;
     let (handler, _) = harness.controller.http_handler("fake.node.a").unwrap();
-    let reply = handler.call(http::Request::get("/").body(bytes::Bytes::new()).unwrap()).await;
-    assert_eq!(reply.body(), "fake.node.a /");
+    let response = handler.call(http::Request::get("/").body(bytes::Bytes::new()).unwrap()).await;
+    assert_eq!(response.body(), "fake.node.a /");
     // The runtime does not create data directories. Each component creates its own if it needs one.
     assert!(!Path::new(harness.storage.path()).join("fake.node.a").exists());
 }

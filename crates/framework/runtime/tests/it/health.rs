@@ -2,17 +2,17 @@
 
 use crate::support::{FakeCommand, Harness};
 
-const ONE: &str = "fake.node \"a\" { }";
+const SINGLE_NODE_CONFIG: &str = "fake.node \"a\" { }";
 
-async fn running() -> Harness {
-    let harness = Harness::running(ONE).await;
+async fn start_harness() -> Harness {
+    let harness = Harness::running(SINGLE_NODE_CONFIG).await;
     harness.director.wait_for("run fake.node.a").await;
     harness
 }
 
 #[tokio::test]
 async fn running_component_reports_its_own_health() {
-    let harness = running().await;
+    let harness = start_harness().await;
     assert_eq!(harness.health("fake.node.a").0, "healthy");
     harness.director.send_command("fake.node.a", FakeCommand::Unhealthy("the receiver rejects writes"));
     assert_eq!(harness.wait_for_health("fake.node.a", "unhealthy").await, "the receiver rejects writes");
@@ -30,7 +30,7 @@ async fn component_without_a_report_is_unknown() {
 
 #[tokio::test]
 async fn clean_return_is_exited_and_not_unhealthy() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.director.send_command("fake.node.a", FakeCommand::Unhealthy("bad"));
     harness.director.send_command("fake.node.a", FakeCommand::Return(Ok(())));
     assert_eq!(harness.wait_for_health("fake.node.a", "exited").await, "component shut down cleanly");
@@ -39,7 +39,7 @@ async fn clean_return_is_exited_and_not_unhealthy() {
 
 #[tokio::test]
 async fn returned_error_appears_in_health() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.director.send_command("fake.node.a", FakeCommand::Return(Err("address in use")));
     assert_eq!(harness.wait_for_health("fake.node.a", "unhealthy").await, "component failed: address in use");
 }
@@ -58,7 +58,7 @@ async fn panic_affects_only_that_component() {
 
 #[tokio::test]
 async fn evaluation_error_overrides_reported_health() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness
         .load("fake.node \"a\" { count = fake.node.words.out }\nfake.node \"words\" { value = \"many\" }")
         .await

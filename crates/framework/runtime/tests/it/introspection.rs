@@ -15,7 +15,7 @@ const PIPELINE: &str = r#"
     fake.node "write" { serve = true }
     logging { write_to = [] }"#;
 
-async fn running() -> Harness {
+async fn start_harness() -> Harness {
     let harness = Harness::running(PIPELINE).await;
     harness.director.wait_for("run fake.node.scrape").await;
     harness
@@ -23,7 +23,7 @@ async fn running() -> Harness {
 
 #[tokio::test]
 async fn component_list_matches_alloy_format() {
-    let harness = running().await;
+    let harness = start_harness().await;
     let mut list: Vec<Json> =
         harness.controller.components().iter().map(runtime::ComponentInfo::to_json).collect();
     for name in ["updatedTime", "since"] {
@@ -45,7 +45,7 @@ async fn component_list_matches_alloy_format() {
 
 #[tokio::test]
 async fn data_flow_edges_follow_reference_types() {
-    let harness = running().await;
+    let harness = start_harness().await;
     let flows: BTreeMap<String, Vec<String>> = harness
         .controller
         .components()
@@ -62,7 +62,7 @@ async fn data_flow_edges_follow_reference_types() {
 
 #[tokio::test]
 async fn component_detail_includes_arguments_and_exports() {
-    let harness = running().await;
+    let harness = start_harness().await;
     let rendered = harness.controller.component_json("fake.node.discovery").await.unwrap();
     let targets = json!({"type": "array", "value": [{"type": "string", "value": "t"}]});
     assert_eq!(rendered["arguments"], json!([{"name": "value", "type": "attr", "value": targets}]));
@@ -75,7 +75,7 @@ async fn component_detail_includes_arguments_and_exports() {
 
 #[tokio::test]
 async fn exited_component_is_listed_without_debug_info() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.director.send_command("fake.node.scrape", FakeCommand::Return(Ok(())));
     harness.wait_for_health("fake.node.scrape", "exited").await;
     let rendered = harness.controller.component_json("fake.node.scrape").await.unwrap();
@@ -91,8 +91,8 @@ async fn requests_go_to_the_component_with_the_longest_matching_id() {
     .await;
     let request = async |path: &str| {
         let (handler, rest) = harness.controller.http_handler(path)?;
-        let reply = handler.call(http::Request::get(rest).body(bytes::Bytes::new()).unwrap()).await;
-        Some(String::from_utf8_lossy(reply.body()).into_owned())
+        let response = handler.call(http::Request::get(rest).body(bytes::Bytes::new()).unwrap()).await;
+        Some(String::from_utf8_lossy(response.body()).into_owned())
     };
     assert_eq!(request("fake.node.a/metrics/x").await.as_deref(), Some("fake.node.a /metrics/x"));
     assert_eq!(request("/fake.node.ab").await.as_deref(), Some("fake.node.ab /"));
@@ -128,7 +128,7 @@ fn assert_has_sample(harness: &Harness, sample: &str) {
 
 #[tokio::test]
 async fn component_metrics_are_merged_and_removed_on_unload() {
-    let harness = running().await;
+    let harness = start_harness().await;
     for label in ["discovery", "scrape", "write"] {
         assert_has_sample(
             &harness,
@@ -142,7 +142,7 @@ async fn component_metrics_are_merged_and_removed_on_unload() {
 
 #[tokio::test]
 async fn graph_metrics_count_components_and_edges() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.director.send_command("fake.node.write", FakeCommand::Unhealthy("rejected"));
     harness.wait_for_health("fake.node.write", "unhealthy").await;
     assert_has_sample(
@@ -167,7 +167,7 @@ async fn graph_metrics_count_components_and_edges() {
 
 #[tokio::test]
 async fn load_metrics_include_failures_and_config_hash() {
-    let harness = running().await;
+    let harness = start_harness().await;
     let hash = harness.controller.config_hash().unwrap();
     assert_eq!(hash.len(), 64);
     assert_has_sample(&harness, "alloy_config_last_load_successful{} 1");
@@ -185,7 +185,7 @@ async fn load_metrics_include_failures_and_config_hash() {
 
 #[tokio::test]
 async fn evaluations_are_timed() {
-    let harness = running().await;
+    let harness = start_harness().await;
     let count = |name: &str| {
         let families = harness.controller.gather();
         let family = families.iter().find(|family| family.name() == name).unwrap();

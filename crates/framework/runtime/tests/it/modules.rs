@@ -8,7 +8,7 @@ use syntax::{Stability, ToValue as _};
 
 use crate::support::{FakeCommand, Harness};
 
-const DOUBLE: &str = r#"
+const DOUBLE_MODULE: &str = r#"
 declare "double" {
 	argument "in" { }
 
@@ -29,13 +29,13 @@ declare "double" {
 }
 "#;
 
-fn experimental() -> Harness {
+fn experimental_harness() -> Harness {
     Harness::with(|options| options.stability = Stability::Experimental)
 }
 
 #[tokio::test]
 async fn values_pass_through_custom_components() {
-    let config = DOUBLE.to_owned()
+    let config = DOUBLE_MODULE.to_owned()
         + r#"
         fake.node "in" { value = 1 }
         double "a" { in = fake.node.in.out }
@@ -56,11 +56,14 @@ async fn values_pass_through_custom_components() {
 
 #[tokio::test]
 async fn changed_argument_or_template_affects_only_its_users() {
-    let with = |template: &str, more: i64| {
-        format!("{}\ndouble \"a\" {{\n in = 1\n more = {more}\n}}", DOUBLE.replace("\"other\" { }", template))
+    let config_with = |template: &str, more: i64| {
+        format!(
+            "{}\ndouble \"a\" {{\n in = 1\n more = {more}\n}}",
+            DOUBLE_MODULE.replace("\"other\" { }", template)
+        )
     };
-    let harness = Harness::running(&with("\"other\" { }", 1)).await;
-    harness.reload(&with("\"other\" { }", 2)).await.unwrap();
+    let harness = Harness::running(&config_with("\"other\" { }", 1)).await;
+    harness.reload(&config_with("\"other\" { }", 2)).await.unwrap();
     harness.director.wait_for("update double.a/fake.node.first 3 0").await;
     assert_eq!(
         harness.director.events_of(&["build", "update", "stop"]).len(),
@@ -68,7 +71,7 @@ async fn changed_argument_or_template_affects_only_its_users() {
         "{:?}",
         harness.director.events()
     );
-    harness.reload(&with("\"another\" { }", 2)).await.unwrap();
+    harness.reload(&config_with("\"another\" { }", 2)).await.unwrap();
     harness.director.wait_for("end double.a/fake.node.other").await;
     assert_eq!(harness.director.events_of(&["build", "update"]), ["build double.a/fake.node.another"]);
 }
@@ -109,8 +112,8 @@ async fn receivers_are_traced_through_arguments_and_exports() {
         fake.node "sink" { }"#,
     )
     .await;
-    let all = harness.controller.components();
-    let receivers_of = |id: &str| all.iter().find(|info| info.id == id).unwrap().receivers.clone();
+    let components = harness.controller.components();
+    let receivers_of = |id: &str| components.iter().find(|info| info.id == id).unwrap().receivers.clone();
     assert_eq!(receivers_of("fake.node.source"), ["stage.a/fake.node.inner"]);
     assert_eq!(receivers_of("stage.a/fake.node.inner"), ["fake.node.sink"]);
 }
@@ -118,7 +121,7 @@ async fn receivers_are_traced_through_arguments_and_exports() {
 /// Modules must appear in the same form as in Alloy's API.
 #[tokio::test]
 async fn api_lists_modules_like_alloy() {
-    let harness = experimental();
+    let harness = experimental_harness();
     let config = r#"
         declare "outer" {
             argument "to" { }
@@ -143,7 +146,7 @@ async fn api_lists_modules_like_alloy() {
         let fields = ["moduleID", "localID", "createdModuleIDs", "referencesTo", "dataFlowEdgesTo"];
         json!(fields.map(|field| json[field].clone()))
     };
-    let found: Vec<Json> = harness.controller.components().into_iter().map(rendered).collect();
+    let actual: Vec<Json> = harness.controller.components().into_iter().map(rendered).collect();
     let expected = [
         json!(["", "fake.node.sink", null, [], ["foreach.f"]]),
         json!(["", "outer.o", ["outer.o"], ["fake.node.sink"], ["fake.node.sink"]]),
@@ -154,9 +157,9 @@ async fn api_lists_modules_like_alloy() {
         json!(["foreach.f/foreach_x_y_1", "fake.node.item", null, ["fake.node.sink"], []]),
     ];
     for expected in &expected {
-        assert!(found.contains(expected), "{expected} is missing from {found:#?}");
+        assert!(actual.contains(expected), "{expected} is missing from {actual:#?}");
     }
-    assert_eq!(found.len(), expected.len());
+    assert_eq!(actual.len(), expected.len());
     let detail = harness.controller.component_json("outer.o/self.inner").await.unwrap();
     assert_eq!(detail["exports"][0]["name"], "out");
     assert_eq!(detail["arguments"][0]["name"], "to");
@@ -164,7 +167,7 @@ async fn api_lists_modules_like_alloy() {
 
 #[tokio::test]
 async fn custom_component_health_includes_its_contents() {
-    let harness = Harness::running(&(DOUBLE.to_owned() + "double \"a\" { in = 1 }")).await;
+    let harness = Harness::running(&(DOUBLE_MODULE.to_owned() + "double \"a\" { in = 1 }")).await;
     harness.director.wait_for("run double.a/fake.node.other").await;
     harness.wait_for_health("double.a", "healthy").await;
     harness.director.send_command("double.a/fake.node.other", FakeCommand::Unhealthy("overloaded"));
@@ -176,7 +179,7 @@ async fn custom_component_health_includes_its_contents() {
 async fn imported_file_is_watched_and_bad_content_is_ignored() {
     let harness = Harness::new();
     let path = harness.storage.path().join("lib.alloy");
-    fs::write(&path, DOUBLE).unwrap();
+    fs::write(&path, DOUBLE_MODULE).unwrap();
     let config = format!(
         "import.file \"lib\" {{ filename = {:?} }}\nlib.double \"a\" {{ in = 1 }}",
         path.display().to_string()
@@ -185,7 +188,7 @@ async fn imported_file_is_watched_and_bad_content_is_ignored() {
     harness.director.wait_for("run lib.double.a/fake.node.other").await;
     harness.director.clear_events();
 
-    fs::write(&path, DOUBLE.replace("fake.node \"other\"", "fake.nodes \"other\"")).unwrap();
+    fs::write(&path, DOUBLE_MODULE.replace("fake.node \"other\"", "fake.nodes \"other\"")).unwrap();
     let message = harness.wait_for_health("import.file.lib", "unhealthy").await;
     assert!(message.contains("lib.alloy:14:2: cannot find the definition"), "{message}");
     let error = harness.load(&config).await.unwrap_err();
@@ -199,7 +202,7 @@ async fn imported_file_is_watched_and_bad_content_is_ignored() {
     assert_eq!(harness.controller.unhealthy(), ["import.file.lib"]);
 
     // Restoring the content that is still running also clears the error.
-    fs::write(&path, DOUBLE).unwrap();
+    fs::write(&path, DOUBLE_MODULE).unwrap();
     harness.wait_for_health("import.file.lib", "healthy").await;
     // The reload's error is cleared shortly afterwards.
     let mut loads = harness.controller.loads();
@@ -210,10 +213,10 @@ async fn imported_file_is_watched_and_bad_content_is_ignored() {
     // The same applies if a reload saw the invalid content first.
     fs::write(&path, "nonsense").unwrap();
     harness.load(&config).await.unwrap_err();
-    fs::write(&path, DOUBLE).unwrap();
+    fs::write(&path, DOUBLE_MODULE).unwrap();
     harness.wait_for_health("import.file.lib", "healthy").await;
 
-    fs::write(&path, DOUBLE.replace("default  = 1", "default  = 2")).unwrap();
+    fs::write(&path, DOUBLE_MODULE.replace("default  = 1", "default  = 2")).unwrap();
     harness.director.wait_for("update lib.double.a/fake.node.first 3 0").await;
     assert_eq!(harness.director.events().len(), 1);
 }
@@ -240,14 +243,14 @@ async fn definitions_may_come_from_a_component_and_change_with_it() {
         fake.node "reader" { value = lib.double.a.out }"#;
     let harness = Harness::running(config).await;
     assert_eq!(harness.health("lib.double.a"), ("unknown", "waiting for import.string.lib".to_owned()));
-    harness.director.send_command("fake.node.text", FakeCommand::Export(DOUBLE.to_value()));
+    harness.director.send_command("fake.node.text", FakeCommand::Export(DOUBLE_MODULE.to_value()));
     harness.director.wait_for("run fake.node.reader").await;
     harness.director.clear_events();
     harness.director.send_command("fake.node.text", FakeCommand::Export("nonsense".to_value()));
     harness.wait_for_health("import.string.lib", "unhealthy").await;
     harness.director.send_command(
         "fake.node.text",
-        FakeCommand::Export(DOUBLE.replace("default  = 1", "default  = 4").to_value()),
+        FakeCommand::Export(DOUBLE_MODULE.replace("default  = 1", "default  = 4").to_value()),
     );
     harness.director.wait_for("update fake.node.reader 5 0").await;
     assert_eq!(harness.director.events_of(&["build", "stop"]), [""; 0]);
@@ -255,7 +258,7 @@ async fn definitions_may_come_from_a_component_and_change_with_it() {
 
 #[tokio::test]
 async fn foreach_items_follow_the_collection() {
-    let harness = experimental();
+    let harness = experimental_harness();
     let config = r#"
         fake.node "names" { value = ["a", "b"] }
         foreach "f" {
@@ -277,15 +280,15 @@ async fn foreach_items_follow_the_collection() {
 
 #[tokio::test]
 async fn metrics_are_labeled_with_the_module_path() {
-    let harness = Harness::running(&(DOUBLE.to_owned() + "double \"a\" { in = 1 }")).await;
+    let harness = Harness::running(&(DOUBLE_MODULE.to_owned() + "double \"a\" { in = 1 }")).await;
     let mut text = Vec::new();
     prometheus::Encoder::encode(&prometheus::TextEncoder::new(), &harness.controller.gather(), &mut text)
         .unwrap();
     let text = String::from_utf8(text).unwrap();
     let value = |name: &str, labels: [(&str, &str); 2]| {
         let is_match = |line: &&str| {
-            let has = |(label, value)| line.contains(&format!("{label}={value:?}"));
-            line.starts_with(name) && labels.into_iter().all(has) && !line.contains("unhealthy")
+            let has_label = |(label, value)| line.contains(&format!("{label}={value:?}"));
+            line.starts_with(name) && labels.into_iter().all(has_label) && !line.contains("unhealthy")
         };
         let lines = text
             .lines()
@@ -300,25 +303,26 @@ async fn metrics_are_labeled_with_the_module_path() {
     assert_eq!((running(""), running("double.a")), (vec!["1".to_owned()], vec!["2".to_owned()]));
 }
 
-const ONE: &str = "declare `one` { fake.node `n` { } }";
+const ONE_MODULE: &str = "declare `one` { fake.node `n` { } }";
 
 /// Builds a command that exports library source, replacing backticks with quotes that need no escaping.
-fn library(text: &str) -> FakeCommand {
+fn export_library(text: &str) -> FakeCommand {
     FakeCommand::Export(text.replace('`', "'").to_value())
 }
 
 #[tokio::test]
 async fn an_import_and_its_users_can_change_at_once() {
     let harness = Harness::running("import.fake \"lib\" { version = 1 }\nlib.one \"a\" { }").await;
-    harness.director.send_command("import.fake.lib", library(ONE));
+    harness.director.send_command("import.fake.lib", export_library(ONE_MODULE));
     harness.director.wait_for("run lib.one.a/fake.node.n").await;
     let next = "import.fake \"lib\" { version = 2 }\nlib.one \"a\" { }\nlib.two \"b\" { }";
     harness.load(next).await.unwrap();
     harness.director.wait_for("fetch 2").await;
     assert_eq!(harness.health("lib.two.b").1, "waiting for import.fake.lib");
-    harness
-        .director
-        .send_command("import.fake.lib", library(&(ONE.to_owned() + "\n" + &ONE.replace("one", "two"))));
+    harness.director.send_command(
+        "import.fake.lib",
+        export_library(&(ONE_MODULE.to_owned() + "\n" + &ONE_MODULE.replace("one", "two"))),
+    );
     harness.director.wait_for("run lib.two.b/fake.node.n").await;
     // A missing definition becomes an error once the import has delivered its content.
     let error = harness.load(&next.replace("lib.two", "lib.three")).await.unwrap_err();
@@ -329,20 +333,20 @@ async fn an_import_and_its_users_can_change_at_once() {
 async fn bad_remote_content_blocks_neither_reload_nor_restart() {
     let config = "import.fake \"lib\" { }\nlib.one \"a\" { }\n";
     let harness = Harness::running(config).await;
-    harness.director.send_command("import.fake.lib", library("declare `one` { missing `n` { } }"));
+    harness.director.send_command("import.fake.lib", export_library("declare `one` { missing `n` { } }"));
     harness.wait_for_health("import.fake.lib", "unhealthy").await;
     let error = harness.load(&(config.to_owned() + "fake.node \"local\" { }")).await.unwrap_err();
     assert!(error.is_applied() && error.to_string().contains("lib.alloy:1:"), "{error}");
     harness.director.wait_for("run fake.node.local").await;
 
     // Content that fails to build runs partially and does not prevent a later start.
-    harness.director.send_command("import.fake.lib", library(ONE));
+    harness.director.send_command("import.fake.lib", export_library(ONE_MODULE));
     harness.director.wait_for("run lib.one.a/fake.node.n").await;
     let cache_file = harness.storage.path().join("import.fake.lib/definitions.json");
     wait_until(|| cache_file.exists()).await;
-    let broken = ONE.replace("{ }", "{ build_error = `out of order` }");
-    assert_ne!(broken, ONE);
-    harness.director.send_command("import.fake.lib", library(&broken));
+    let broken = ONE_MODULE.replace("{ }", "{ build_error = `out of order` }");
+    assert_ne!(broken, ONE_MODULE);
+    harness.director.send_command("import.fake.lib", export_library(&broken));
     wait_until(|| fs::read_to_string(&cache_file).unwrap().contains("out of order")).await;
     let storage = harness.storage.path().to_owned();
     harness.controller.shutdown(crate::support::TEST_TIMEOUT).await;
@@ -361,7 +365,7 @@ async fn wait_until(condition: impl Fn() -> bool) {
 
 #[tokio::test]
 async fn invalid_item_does_not_affect_others() {
-    let harness = experimental();
+    let harness = experimental_harness();
     let config = r#"
         fake.node "numbers" { value = [1, "many", 3] }
         foreach "f" {

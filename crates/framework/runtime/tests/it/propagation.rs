@@ -4,7 +4,7 @@ use syntax::{ToValue as _, Value};
 
 use crate::support::{FakeCommand, Harness};
 
-fn number(value: i64) -> FakeCommand {
+fn export_number(value: i64) -> FakeCommand {
     FakeCommand::Export(value.to_value())
 }
 
@@ -20,7 +20,7 @@ async fn change_propagates_along_a_chain() {
     .await;
     harness.director.wait_for("run fake.node.bystander").await;
     harness.director.clear_events();
-    harness.director.send_command("fake.node.a", number(10));
+    harness.director.send_command("fake.node.a", export_number(10));
     harness.director.wait_for("update fake.node.c 12 0").await;
     assert_eq!(harness.director.events(), ["update fake.node.b 11 0", "update fake.node.c 12 0"]);
 }
@@ -37,7 +37,7 @@ async fn equal_arguments_cause_no_update() {
     harness.director.wait_for("run fake.node.copy").await;
     harness.director.clear_events();
     for value in [1, 2, 3] {
-        harness.director.send_command("fake.node.a", number(value));
+        harness.director.send_command("fake.node.a", export_number(value));
         harness.director.wait_for(&format!("update fake.node.copy {value} 0")).await;
     }
     harness.director.wait_for("update fake.node.sign true 0").await;
@@ -50,7 +50,7 @@ async fn last_of_many_exports_is_propagated() {
         Harness::running("fake.node \"a\" { value = 0 }\n fake.node \"b\" { value = fake.node.a.out }").await;
     harness.director.wait_for("run fake.node.a").await;
     for value in 1..=1000 {
-        harness.director.send_command("fake.node.a", number(value));
+        harness.director.send_command("fake.node.a", export_number(value));
     }
     harness.director.wait_for("update fake.node.b 1000 0").await;
 }
@@ -66,7 +66,7 @@ async fn diamond_dependencies_converge() {
     )
     .await;
     harness.director.wait_for("run fake.node.bottom").await;
-    harness.director.send_command("fake.node.top", number(2));
+    harness.director.send_command("fake.node.top", export_number(2));
     harness.director.wait_for("update fake.node.bottom 220 0").await;
 }
 
@@ -85,7 +85,7 @@ async fn error_keeps_last_valid_arguments_until_fixed() {
     let arguments = harness.controller.component("fake.node.b").await.unwrap().arguments;
     assert_eq!(arguments[0].to_string(), "count = 1\n");
     assert_eq!(harness.director.events(), [""; 0]);
-    harness.director.send_command("fake.node.a", number(2));
+    harness.director.send_command("fake.node.a", export_number(2));
     harness.director.wait_for("update fake.node.b null 2").await;
     harness.wait_for_health("fake.node.b", "healthy").await;
 }
@@ -98,7 +98,7 @@ async fn fixed_error_with_old_arguments_needs_no_update() {
     harness.director.clear_events();
     harness.director.send_command("fake.node.a", FakeCommand::Export("many".to_value()));
     harness.wait_for_health("fake.node.b", "unhealthy").await;
-    harness.director.send_command("fake.node.a", number(1));
+    harness.director.send_command("fake.node.a", export_number(1));
     harness.wait_for_health("fake.node.b", "healthy").await;
     assert_eq!(harness.director.events(), [""; 0]);
 }
@@ -138,7 +138,7 @@ async fn slow_evaluation_does_not_delay_others() {
     harness.director.wait_for("run fake.node.b").await;
     harness.director.send_command("fake.node.switch", FakeCommand::Export("".to_value()));
     harness.director.wait_for("building fake.node.slow").await;
-    harness.director.send_command("fake.node.a", number(1));
+    harness.director.send_command("fake.node.a", export_number(1));
     harness.director.wait_for("update fake.node.b 1 0").await;
     harness.director.unblock_builds();
     harness.director.wait_for("run fake.node.slow").await;
@@ -160,7 +160,7 @@ async fn evaluations_of_one_component_stay_in_order() {
     harness.director.wait_for("run fake.node.b").await;
     harness.director.send_command("fake.node.switch", FakeCommand::Export("".to_value()));
     harness.director.wait_for("building fake.node.slow").await;
-    harness.director.send_command("fake.node.a", number(1));
+    harness.director.send_command("fake.node.a", export_number(1));
     harness.director.wait_for("update fake.node.b 1 0").await;
     harness.director.unblock_builds();
     harness.director.wait_for("update fake.node.slow 1 0").await;
@@ -171,7 +171,7 @@ async fn evaluations_of_one_component_stay_in_order() {
 async fn exports_of_an_exited_component_remain_readable() {
     let harness = Harness::running("fake.node \"a\" { value = 1 }").await;
     harness.director.wait_for("run fake.node.a").await;
-    harness.director.send_command("fake.node.a", number(5));
+    harness.director.send_command("fake.node.a", export_number(5));
     harness.director.send_command("fake.node.a", FakeCommand::Return(Ok(())));
     harness.wait_for_health("fake.node.a", "exited").await;
     let exports = harness.controller.component("fake.node.a").await.unwrap().exports;
@@ -191,10 +191,10 @@ async fn exited_component_restarts_only_on_changed_arguments() {
     harness.director.send_command("fake.node.b", FakeCommand::Return(Ok(())));
     harness.wait_for_health("fake.node.b", "exited").await;
     harness.director.clear_events();
-    harness.director.send_command("fake.node.a", number(-1));
+    harness.director.send_command("fake.node.a", export_number(-1));
     harness.director.wait_for("update fake.node.c -1 0").await;
     assert_eq!(harness.health("fake.node.b").0, "exited");
-    harness.director.send_command("fake.node.a", number(1));
+    harness.director.send_command("fake.node.a", export_number(1));
     harness.director.wait_for("run fake.node.b").await;
     assert_eq!(harness.director.events_of(&["build"]), ["build fake.node.b"]);
     assert_eq!(harness.health("fake.node.b").0, "healthy");
@@ -248,11 +248,11 @@ async fn dependents_wait_for_deferred_exports() {
         "a component that was never built still blocks readiness"
     );
 
-    harness.director.send_command("fake.node.secret", number(7));
+    harness.director.send_command("fake.node.secret", export_number(7));
     harness.director.wait_for("run fake.node.c").await;
     assert!(harness.controller.readiness_blocker().is_none());
     assert_eq!(harness.health("fake.node.c").0, "healthy");
     harness.director.clear_events();
-    harness.director.send_command("fake.node.secret", number(8));
+    harness.director.send_command("fake.node.secret", export_number(8));
     harness.director.wait_for("update fake.node.c 10 0").await;
 }

@@ -4,36 +4,36 @@ use runtime::LoadError;
 
 use crate::support::{FakeCommand, Harness};
 
-const GOOD: &str = "fake.node \"a\" { value = 1 }";
-const BAD: &str = "fake.node \"a\" { build_error = \"port in use\" }";
-const SUCCESSFUL: &str = "alloy_config_last_load_successful";
+const VALID_CONFIG: &str = "fake.node \"a\" { value = 1 }";
+const REJECTED_CONFIG: &str = "fake.node \"a\" { build_error = \"port in use\" }";
+const LAST_LOAD_SUCCESSFUL: &str = "alloy_config_last_load_successful";
 
 #[tokio::test]
 async fn a_rejected_update_fails_every_reload_until_it_is_corrected() {
-    let harness = Harness::running(GOOD).await;
+    let harness = Harness::running(VALID_CONFIG).await;
     for _ in 0..2 {
-        let error = harness.load(BAD).await.unwrap_err();
+        let error = harness.load(REJECTED_CONFIG).await.unwrap_err();
         assert!(matches!(error, LoadError::Degraded(_)), "{error}");
         assert_eq!(
             error.to_string(),
             "test.alloy:1:1: Failed to update component fake.node.a: keeping the last valid arguments: \
              unusable: port in use"
         );
-        assert_eq!(harness.metric(SUCCESSFUL), 0.0);
+        assert_eq!(harness.metric(LAST_LOAD_SUCCESSFUL), 0.0);
         assert_eq!(
             harness.controller.component("fake.node.a").await.unwrap().exports[0].to_string(),
             "out = 1\n"
         );
     }
-    harness.load(GOOD).await.unwrap();
-    assert_eq!((harness.metric(SUCCESSFUL), harness.health("fake.node.a").0), (1.0, "healthy"));
+    harness.load(VALID_CONFIG).await.unwrap();
+    assert_eq!((harness.metric(LAST_LOAD_SUCCESSFUL), harness.health("fake.node.a").0), (1.0, "healthy"));
 }
 
 #[tokio::test]
 async fn a_reload_retries_rejected_arguments() {
-    let harness = Harness::running(GOOD).await;
-    let changed = GOOD.replace('1', "2");
-    harness.director.inject("reject fake.node.a");
+    let harness = Harness::running(VALID_CONFIG).await;
+    let changed = VALID_CONFIG.replace('1', "2");
+    harness.director.inject_fault("reject fake.node.a");
     harness.load(&changed).await.unwrap_err();
     harness.director.clear_faults();
     harness.load(&changed).await.unwrap();
@@ -42,8 +42,8 @@ async fn a_reload_retries_rejected_arguments() {
 
 #[tokio::test]
 async fn routine_health_reports_do_not_hide_a_rejection() {
-    let harness = Harness::running(GOOD).await;
-    harness.load(BAD).await.unwrap_err();
+    let harness = Harness::running(VALID_CONFIG).await;
+    harness.load(REJECTED_CONFIG).await.unwrap_err();
     harness.director.send_command("fake.node.a", FakeCommand::Healthy("all is well"));
     harness.director.send_command("fake.node.a", FakeCommand::Export(syntax::Value::Null));
     while harness.controller.component("fake.node.a").await.unwrap().exports[0].to_string() == "out = 1\n" {
@@ -73,10 +73,10 @@ async fn errors_caused_by_changed_exports_fail_the_reload() {
 
 #[tokio::test(start_paused = true)]
 async fn unconfirmed_update_fails_the_reload() {
-    let harness = Harness::running(GOOD).await;
-    harness.director.inject("block fake.node.a");
+    let harness = Harness::running(VALID_CONFIG).await;
+    harness.director.inject_fault("block fake.node.a");
     harness.director.hold("fake.node.a");
-    let changed = GOOD.replace('1', "2");
+    let changed = VALID_CONFIG.replace('1', "2");
     for _ in 0..2 {
         let error = harness.load(&changed).await.unwrap_err().to_string();
         assert!(error.contains("has not applied its arguments"), "{error}");

@@ -246,9 +246,9 @@ async fn deleted_file_is_reported_and_the_old_graph_stays() {
 
 #[tokio::test]
 async fn renamed_component_takes_over_its_port() {
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = free.local_addr().unwrap().port();
-    drop(free);
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    drop(listener);
     let harness = Harness::running(&format!("fake.node \"a\" {{ port = {port} }}")).await;
     harness.director.wait_for("run fake.node.a").await;
     harness.reload(&format!("fake.node \"b\" {{ port = {port} }}")).await.unwrap();

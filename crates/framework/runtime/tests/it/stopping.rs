@@ -19,7 +19,7 @@ const PIPELINE: &str = r#"
     fake.node "other_scrape" { forward_to = [fake.node.other_write.receiver] }
     fake.node "other_write" { }"#;
 
-async fn running() -> Harness {
+async fn start_harness() -> Harness {
     let harness = Harness::running(PIPELINE).await;
     for label in ["discovery", "scrape", "relabel", "write", "other_scrape", "other_write"] {
         harness.director.wait_for(&format!("run fake.node.{label}")).await;
@@ -29,24 +29,24 @@ async fn running() -> Harness {
 }
 
 /// Asserts that the lines occur in this order, among others.
-fn assert_in_order(script: &[String], lines: &[&str]) {
-    let mut rest = script.iter();
-    for line in lines {
+fn assert_in_order(events: &[String], expected: &[&str]) {
+    let mut rest = events.iter();
+    for line in expected {
         assert!(
             rest.any(|other| other == line),
             "event {line:?} is missing or out of order in:\n{}",
-            script.join("\n")
+            events.join("\n")
         );
     }
 }
 
 #[tokio::test]
 async fn shutdown_stops_senders_before_receivers() {
-    let harness = running().await;
+    let harness = start_harness().await;
     assert_eq!(harness.controller.shutdown(TEST_TIMEOUT).await, [""; 0]);
-    let script = harness.director.events();
+    let events = harness.director.events();
     assert_in_order(
-        &script,
+        &events,
         &[
             "stop fake.node.scrape Exit",
             "end fake.node.scrape",
@@ -56,17 +56,17 @@ async fn shutdown_stops_senders_before_receivers() {
         ],
     );
     assert_in_order(
-        &script,
+        &events,
         &["end fake.node.other_scrape", "stop fake.node.other_write Exit", "end fake.node.other_write"],
     );
-    assert_in_order(&script, &["end fake.node.scrape", "stop fake.node.discovery Exit"]);
-    assert_eq!(script.len(), 12);
+    assert_in_order(&events, &["end fake.node.scrape", "stop fake.node.discovery Exit"]);
+    assert_eq!(events.len(), 12);
     assert_eq!(harness.health("fake.node.write"), ("exited", "component shut down cleanly".to_owned()));
 }
 
 #[tokio::test]
 async fn slow_component_delays_only_downstream_components() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.director.hold("fake.node.relabel");
     let controller = harness.controller.clone();
     let shutdown = tokio::spawn(async move { controller.shutdown(TEST_TIMEOUT).await });
@@ -80,11 +80,11 @@ async fn slow_component_delays_only_downstream_components() {
 
 #[tokio::test(start_paused = true)]
 async fn downstream_of_a_stuck_component_stops_before_deadline() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.director.hold("fake.node.relabel");
-    let begin = tokio::time::Instant::now();
+    let started_at = tokio::time::Instant::now();
     assert_eq!(harness.controller.shutdown(Duration::from_secs(10)).await, ["fake.node.relabel"]);
-    assert!(begin.elapsed() < Duration::from_secs(12), "{:?}", begin.elapsed());
+    assert!(started_at.elapsed() < Duration::from_secs(12), "{:?}", started_at.elapsed());
     harness.director.wait_for("end fake.node.write").await;
     let (state, message) = harness.health("fake.node.relabel");
     assert_eq!(
@@ -95,7 +95,7 @@ async fn downstream_of_a_stuck_component_stops_before_deadline() {
 
 #[tokio::test]
 async fn shutdown_does_not_wait_for_exited_components() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.director.send_command("fake.node.relabel", FakeCommand::Return(Err("broke")));
     harness.wait_for_health("fake.node.relabel", "unhealthy").await;
     assert_eq!(harness.controller.shutdown(TEST_TIMEOUT).await, [""; 0]);
@@ -105,7 +105,7 @@ async fn shutdown_does_not_wait_for_exited_components() {
 
 #[tokio::test]
 async fn load_fails_after_shutdown_and_shutdown_is_idempotent() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.controller.shutdown(TEST_TIMEOUT).await;
     assert!(matches!(harness.load("").await, Err(LoadError::Stopped)));
     assert_eq!(harness.controller.shutdown(TEST_TIMEOUT).await, [""; 0]);
@@ -114,7 +114,7 @@ async fn load_fails_after_shutdown_and_shutdown_is_idempotent() {
 
 #[tokio::test]
 async fn dropping_the_last_handle_stops_everything() {
-    let Harness { controller, director, .. } = running().await;
+    let Harness { controller, director, .. } = start_harness().await;
     drop(controller);
     director.wait_for("end fake.node.write").await;
     director.wait_for("end fake.node.discovery").await;
@@ -122,7 +122,7 @@ async fn dropping_the_last_handle_stops_everything() {
 
 #[tokio::test]
 async fn removed_components_stop_from_sources_to_sinks() {
-    let harness = running().await;
+    let harness = start_harness().await;
     harness.reload("fake.node \"discovery\" { }").await.unwrap();
     harness.director.wait_for("end fake.node.write").await;
     assert_in_order(
@@ -155,9 +155,9 @@ async fn released_resources_unblock_new_components() {
     let harness = Harness::running("fake.node \"old\" { lets_go = true }").await;
     harness.director.wait_for("run fake.node.old").await;
     harness.director.hold("fake.node.old");
-    let begin = tokio::time::Instant::now();
+    let started_at = tokio::time::Instant::now();
     harness.load("fake.node \"new\" { }").await.unwrap();
-    assert!(begin.elapsed() < Duration::from_secs(1), "{:?}", begin.elapsed());
+    assert!(started_at.elapsed() < Duration::from_secs(1), "{:?}", started_at.elapsed());
     harness.director.wait_for("run fake.node.new").await;
     assert!(harness.director.events_of(&["end"]).is_empty());
     harness.director.release("fake.node.old");
@@ -216,12 +216,12 @@ async fn stuck_removed_component_is_aborted_at_its_deadline() {
     harness.load("fake.node \"a\" { }").await.unwrap();
     harness.director.wait_for("run fake.node.a").await;
     harness.director.hold("fake.node.a");
-    let begin = tokio::time::Instant::now();
+    let started_at = tokio::time::Instant::now();
     harness.load("").await.unwrap();
     assert!(
-        begin.elapsed() < Duration::from_secs(10),
+        started_at.elapsed() < Duration::from_secs(10),
         "loading waited for the deadline: {:?}",
-        begin.elapsed()
+        started_at.elapsed()
     );
     tokio::time::sleep(Duration::from_secs(61)).await;
     harness.director.release("fake.node.a");

@@ -26,16 +26,16 @@ fn source(name: &str) -> Source {
     Source::text(format!("{name}.alloy"), fs::read_to_string(path).unwrap())
 }
 
-fn assert_golden(name: &str, found: &str) {
+fn assert_golden(name: &str, actual: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/broken").join(format!("{name}.txt"));
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::write(&path, found).unwrap();
+        fs::write(&path, actual).unwrap();
     }
     let expected = fs::read_to_string(&path).unwrap_or_default();
-    assert_eq!(found, expected, "{}", path.display());
+    assert_eq!(actual, expected, "{}", path.display());
 }
 
-async fn rejected(harness: &Harness, source: Source) -> Diagnostics {
+async fn load_rejected(harness: &Harness, source: Source) -> Diagnostics {
     match harness.controller.load(source).await {
         Err(LoadError::Rejected(findings)) => findings.diagnostics,
         other => panic!("{other:?}"),
@@ -45,9 +45,9 @@ async fn rejected(harness: &Harness, source: Source) -> Diagnostics {
 /// Asserts that loading and validation report the same structural errors, and that loading builds nothing.
 async fn assert_structural_errors(name: &str) {
     let harness = Harness::new();
-    let found = render(&rejected(&harness, source(name)).await);
-    assert_golden(name, &found);
-    assert_eq!(render(&validate_source(&source(name))), found);
+    let actual = render(&load_rejected(&harness, source(name)).await);
+    assert_golden(name, &actual);
+    assert_eq!(render(&validate_source(&source(name))), actual);
     assert!(harness.director.events().is_empty());
     assert!(harness.controller.components().is_empty());
 }
@@ -91,10 +91,10 @@ async fn build_errors_fail_the_load_and_nothing_runs() {
         fake.node "late" { count = fake.node.words.out }
         fake.node "words" { value = "many" }"#;
     assert_eq!(render(&validate_source(&Source::text("test.alloy", config))), "");
-    let found = render(&rejected(&harness, Source::text("test.alloy", config)).await);
+    let actual = render(&load_rejected(&harness, Source::text("test.alloy", config)).await);
     let expected = "error test.alloy:3:9: Failed to build component: building component: the moon is not in the right phase\n\
                     error test.alloy:4:36: fake.node.words.out should be number, got string\n";
-    assert_eq!(found, expected);
+    assert_eq!(actual, expected);
     // The valid components were built, but none of them runs.
     assert_eq!(
         harness.director.events_of(&["build", "run"]),
@@ -106,17 +106,17 @@ async fn build_errors_fail_the_load_and_nothing_runs() {
 
 #[test]
 fn validation_builds_nothing() {
-    let found =
+    let actual =
         validate_source(&Source::text("test.alloy", r#"fake.node "a" { build_panic = "never built" }"#));
-    assert!(found.is_empty(), "{found}");
+    assert!(actual.is_empty(), "{actual}");
 }
 
 #[test]
 fn validation_reports_deprecations_and_evaluates_version() {
     let config = "fake.node \"a\" {\n\tvalue = to_upper(\"x\")\n\tcount = constants.version\n}";
-    let found = render(&validate_source(&Source::text("test.alloy", config)));
-    assert!(found.starts_with("warning test.alloy:2:10: "), "{found}");
-    assert!(found.contains("error test.alloy:3:10: constants.version should be number"), "{found}");
+    let actual = render(&validate_source(&Source::text("test.alloy", config)));
+    assert!(actual.starts_with("warning test.alloy:2:10: "), "{actual}");
+    assert!(actual.contains("error test.alloy:3:10: constants.version should be number"), "{actual}");
 }
 
 #[tokio::test]
@@ -200,8 +200,8 @@ fn exponential_module_expansion_yields_one_error() {
         format!("declare \"d{depth}\" {{\n{uses}}}\n")
     };
     let text = (1..=12).map(level).collect::<String>() + "declare \"d0\" { }\nd12 \"a\" { }";
-    let found = validate_source(&Source::text("test.alloy", text));
-    assert!(found.len() == 1 && render(&found).contains("more than 100000 blocks"), "{found}");
+    let actual = validate_source(&Source::text("test.alloy", text));
+    assert!(actual.len() == 1 && render(&actual).contains("more than 100000 blocks"), "{actual}");
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn import_cycles_and_pipes_are_rejected() {
         ("a", "import.file.a creates an import cycle (in import.file.a/import.file.b,"),
         ("pipe", "neither a file nor a directory"),
     ] {
-        let found = render(&validate_source(&Source::text("test.alloy", import(name))));
-        assert!(found.contains(expected), "{found}");
+        let actual = render(&validate_source(&Source::text("test.alloy", import(name))));
+        assert!(actual.contains(expected), "{actual}");
     }
 }

@@ -7,7 +7,7 @@ use syntax::{Block, Stability, ToValue as _};
 
 use crate::support::{FakeCommand, Harness};
 
-static DECODED: AtomicUsize = AtomicUsize::new(0);
+static DECODE_COUNT: AtomicUsize = AtomicUsize::new(0);
 
 /// Counts how often its arguments are decoded.
 struct Counting;
@@ -20,7 +20,7 @@ struct Arguments {
 
 impl Arguments {
     fn count(&self) -> Result<(), String> {
-        DECODED.fetch_add(1, Ordering::Relaxed);
+        DECODE_COUNT.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 }
@@ -40,7 +40,7 @@ impl Component for Counting {
     }
 }
 
-fn experimental() -> Harness {
+fn experimental_harness() -> Harness {
     Harness::with(|options| options.stability = Stability::Experimental)
 }
 
@@ -63,11 +63,11 @@ async fn only_the_item_that_changed_is_decoded() {
     let mut values = ["1"; 50];
     let config = |values: &[&str]| items(values, "m \"a\" { in = item.value }") + declare;
     harness.load(&config(&values)).await.unwrap();
-    assert!(DECODED.swap(0, Ordering::Relaxed) >= 50);
+    assert!(DECODE_COUNT.swap(0, Ordering::Relaxed) >= 50);
     values[20] = "1000";
     harness.load(&config(&values)).await.unwrap();
     assert_eq!(
-        DECODED.load(Ordering::Relaxed),
+        DECODE_COUNT.load(Ordering::Relaxed),
         2,
         "the changed item is decoded once for checking and once for evaluation"
     );
@@ -75,8 +75,8 @@ async fn only_the_item_that_changed_is_decoded() {
 
 #[tokio::test]
 async fn each_item_has_modules_and_references_of_its_own() {
-    let harness = experimental();
-    let head = r#"
+    let harness = experimental_harness();
+    let prelude = r#"
         fake.node "base" { value = 100 }
         declare "half" {
             argument "in" { }
@@ -85,7 +85,7 @@ async fn each_item_has_modules_and_references_of_its_own() {
         "#;
     let template =
         "half \"h\" { in = item.value }\nfake.node \"n\" { value = half.h.out + fake.node.base.out }";
-    let config = |values: &[&str]| head.to_owned() + &items(values, template);
+    let config = |values: &[&str]| prelude.to_owned() + &items(values, template);
     harness.load(&config(&["2", "4", "7"])).await.unwrap();
     harness.director.wait_for("run foreach.f/foreach_2_1/fake.node.n").await;
     harness.reload(&config(&["2", "4", "7.0"])).await.unwrap();
@@ -104,7 +104,7 @@ async fn each_item_has_modules_and_references_of_its_own() {
 
 #[tokio::test]
 async fn unchanged_block_is_rechecked_and_relocated() {
-    let harness = experimental();
+    let harness = experimental_harness();
     let declare = "declare \"m\" {\nargument \"in\" { }\nfake.node \"n\" { count = argument.in.value }\n}\n";
     let config = |values: &[&str]| declare.to_owned() + &items(values, "m \"a\" { in = item.value }");
     harness.load(&config(&["1", "2"])).await.unwrap();
@@ -118,7 +118,7 @@ async fn unchanged_block_is_rechecked_and_relocated() {
 
 #[tokio::test]
 async fn every_load_repeats_its_warnings() {
-    let harness = experimental();
+    let harness = experimental_harness();
     let config = items(&["concat([1])"], "fake.node \"a\" { value = sys.env(\"COLLECTOR_TEST_UNSET\") }")
         + "fake.node \"b\" { value = to_lower(\"B\") }";
     for _ in 0..2 {

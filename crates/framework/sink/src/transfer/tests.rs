@@ -92,14 +92,14 @@ impl Node {
 }
 
 /// `None` is a node of a version without queue transfers. The first response to each frame is lost.
-struct Mock {
+struct MockPeers {
     nodes: BTreeMap<&'static str, Option<Node>>,
-    seen: Mutex<Vec<Bytes>>,
+    seen_frames: Mutex<Vec<Bytes>>,
 }
 
-impl Mock {
+impl MockPeers {
     fn new<const N: usize>(nodes: [(&'static str, Option<Node>); N]) -> Self {
-        Self { nodes: nodes.into(), seen: Mutex::default() }
+        Self { nodes: nodes.into(), seen_frames: Mutex::default() }
     }
 
     fn rows(&self) -> usize {
@@ -118,7 +118,7 @@ impl Mock {
     }
 }
 
-impl Peers for Mock {
+impl Peers for MockPeers {
     fn nodes(&self) -> Vec<String> {
         self.nodes.keys().map(|name| (*name).to_owned()).collect()
     }
@@ -126,27 +126,27 @@ impl Peers for Mock {
     async fn request(&self, name: &str, frame: Bytes) -> Result<Bytes, RequestError> {
         let node = self.nodes[name].as_ref().ok_or(RequestError::Failed("unknown kind".to_owned()))?;
         let response = node.receiver.accept(&frame).map_err(RequestError::Failed);
-        let mut seen = self.seen.lock();
-        if seen.contains(&frame) {
+        let mut seen_frames = self.seen_frames.lock();
+        if seen_frames.contains(&frame) {
             return response;
         }
-        seen.push(frame);
+        seen_frames.push(frame);
         Err(RequestError::NotConnected(name.to_owned()))
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_node_gets_each_row_once_despite_lost_responses() {
-    let mock = Mock::new([("a", Some(Node::new(100))), ("b", Some(Node::new(100))), ("old", None)]);
+    let mock = MockPeers::new([("a", Some(Node::new(100))), ("b", Some(Node::new(100))), ("old", None)]);
     assert_eq!((mock.transfer().await, mock.rows()), ((12, 0), 12));
     assert!(mock.nodes.values().flatten().any(|node| node.rows() == 12));
 }
 
 #[tokio::test(start_paused = true)]
 async fn full_nodes_are_skipped_and_the_rest_stays_on_disk() {
-    let mock = Mock::new([("a", Some(Node::new(5))), ("b", Some(Node::new(5)))]);
+    let mock = MockPeers::new([("a", Some(Node::new(5))), ("b", Some(Node::new(5)))]);
     assert_eq!((mock.transfer().await, mock.rows()), ((8, 4), 8));
-    assert_eq!(Mock::new([("old", None)]).transfer().await, (0, 12));
+    assert_eq!(MockPeers::new([("old", None)]).transfer().await, (0, 12));
 }
 
 #[test]

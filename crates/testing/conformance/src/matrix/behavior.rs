@@ -63,7 +63,7 @@ impl Behavior {
     }
 
     /// Returns whether the receiver rejects the data itself, so that it must not be sent again.
-    pub const fn is_final(self) -> bool {
+    pub const fn is_permanent_rejection(self) -> bool {
         matches!(self.fault, Fault::Status(400 | 409))
     }
 }

@@ -109,12 +109,12 @@ impl Case {
         let has_stored =
             |items: &BTreeSet<usize>| items.is_subset(&self.receiver.stored().into_iter().collect());
         let sum = |name: &str| harness.metric(&id, name);
-        let (affected, others): (BTreeSet<_>, BTreeSet<_>) =
+        let (affected, unaffected): (BTreeSet<_>, BTreeSet<_>) =
             (0..PAYLOADS * ITEMS_PER_PAYLOAD).partition(|item| self.scope.affects(*item));
 
         self.writer.send(&exports, 0..PAYLOADS)?;
         wait("unaffected items were blocked or dropped", &|| {
-            let is_done = has_stored(&others);
+            let is_done = has_stored(&unaffected);
             if !is_done {
                 // The same exports have just accepted the payloads.
                 let _ = self.writer.scrape_healthy_target(&exports);
@@ -122,8 +122,8 @@ impl Case {
             is_done
         })?;
         let [lost, unconfirmed, pending] = self.writer.metrics();
-        let is_final = self.behavior.is_final();
-        if is_final {
+        let is_permanent_rejection = self.behavior.is_permanent_rejection();
+        if is_permanent_rejection {
             wait("rejected items were retried", &|| self.receiver.requests() > 0 && sum(pending) == 0)?;
         } else if self.scope == Scope::Everything {
             wait("the requests were not retried", &|| self.receiver.requests() >= OUTAGE_REQUESTS)?;
@@ -132,11 +132,11 @@ impl Case {
         self.receiver.recover();
         self.writer.send(&exports, PAYLOADS..PAYLOADS + 1)?;
         let mut expected: BTreeSet<_> = (PAYLOADS * ITEMS_PER_PAYLOAD..).take(ITEMS_PER_PAYLOAD).collect();
-        expected.extend(&others);
+        expected.extend(&unaffected);
         wait("later items did not arrive", &|| has_stored(&expected))?;
         // A single item that gets 413 while others are accepted may have been dropped by now.
-        let may_drop =
-            is_final || self.behavior.fault == Fault::Status(413) && self.scope != Scope::Everything;
+        let may_drop = is_permanent_rejection
+            || self.behavior.fault == Fault::Status(413) && self.scope != Scope::Everything;
         if !may_drop {
             expected.extend(&affected);
             wait("items were lost although the receiver recovered", &|| has_stored(&expected))?;
@@ -145,7 +145,7 @@ impl Case {
 
         let stored = self.receiver.stored();
         let distinct: BTreeSet<usize> = stored.iter().copied().collect();
-        if is_final && distinct != expected {
+        if is_permanent_rejection && distinct != expected {
             return Err(format!("rejected items were sent again; stored: {stored:?}"));
         }
         if distinct.len() != stored.len() && self.behavior.fault != Fault::Timeout {

@@ -90,8 +90,10 @@ impl Writer {
 
     /// Returns a block with a short backoff, which waits for a flush so that payloads are merged.
     pub(super) fn block(self, label: &str, address: SocketAddr, timeout: &str) -> String {
-        let endpoint = |more: &str| {
-            format!("endpoint {{\nurl = \"http://{address}\"\nremote_timeout = \"{timeout}\"\n{more}\n}}")
+        let endpoint = |extra_settings: &str| {
+            format!(
+                "endpoint {{\nurl = \"http://{address}\"\nremote_timeout = \"{timeout}\"\n{extra_settings}\n}}"
+            )
         };
         let backoff = "min_backoff_period = \"10ms\"\nmax_backoff_period = \"40ms\"";
         let otlp = |timeout: &str, client: &str| {
@@ -123,19 +125,23 @@ impl Writer {
         if self != Self::RemoteWrite {
             return Ok(());
         }
-        feed::<Samples>(exports, (), |to| to.consume(testkit::samples(3, TIME, &[1.0; 4])))
+        send_and_flush::<Samples>(exports, (), |receiver| {
+            receiver.consume(testkit::samples(3, TIME, &[1.0; 4]))
+        })
     }
 
     /// Sends payloads to the receiver among `exports`, and flushes it.
     pub(super) fn send(self, exports: &Value, payloads: Range<usize>) -> Result<(), String> {
         let payloads = payloads.map(Payload::new);
         match self {
-            Self::RemoteWrite => {
-                feed::<Samples>(exports, (), |to| payloads.for_each(|one| to.consume(one.samples())))
-            }
-            Self::Loki => feed::<Logs>(exports, (), |to| payloads.for_each(|one| one.send_lines(to))),
-            Self::Pyroscope => feed::<Profiles>(exports, (), |to| {
-                payloads.flat_map(Payload::profiles).for_each(|one| to.consume(one))
+            Self::RemoteWrite => send_and_flush::<Samples>(exports, (), |receiver| {
+                payloads.for_each(|item| receiver.consume(item.samples()))
+            }),
+            Self::Loki => send_and_flush::<Logs>(exports, (), |receiver| {
+                payloads.for_each(|item| item.send_lines(receiver))
+            }),
+            Self::Pyroscope => send_and_flush::<Profiles>(exports, (), |receiver| {
+                payloads.flat_map(Payload::profiles).for_each(|item| receiver.consume(item))
             }),
             Self::OtlpHttpLogs | Self::OtlpHttpMetrics | Self::OtlpGrpcTraces => {
                 let kind = match self {
@@ -143,18 +149,24 @@ impl Writer {
                     Self::OtlpHttpMetrics => Kind::Metrics,
                     _ => Kind::Traces,
                 };
-                feed::<Otlp>(exports, kind, |to| payloads.for_each(|one| to.consume(one.telemetry(kind))))
+                send_and_flush::<Otlp>(exports, kind, |receiver| {
+                    payloads.for_each(|item| receiver.consume(item.telemetry(kind)))
+                })
             }
         }
     }
 }
 
-fn feed<S: Signal>(exports: &Value, kind: S::Kind, send: impl FnOnce(&Receiver<S>)) -> Result<(), String> {
-    let mut found = None;
+fn send_and_flush<S: Signal>(
+    exports: &Value,
+    kind: S::Kind,
+    send: impl FnOnce(&Receiver<S>),
+) -> Result<(), String> {
+    let mut exported_receiver = None;
     crate::for_each_value(exports, &mut |value| {
-        found = found.take().or_else(|| value.downcast::<Receiver<S>>())
+        exported_receiver = exported_receiver.take().or_else(|| value.downcast::<Receiver<S>>())
     });
-    let receiver = found.ok_or("the component exports no receiver")?;
+    let receiver = exported_receiver.ok_or("the component exports no receiver")?;
     send(&receiver);
     receiver.for_each_queue(kind, |queue| queue.flush());
     Ok(())
@@ -180,12 +192,12 @@ impl Payload {
         Batch::new(self.tenant as u64, Arc::new(layout.finish()), self.time, vec![1.0; self.markers.len()])
     }
 
-    fn send_lines(self, to: &Receiver<Logs>) {
+    fn send_lines(self, receiver: &Receiver<Logs>) {
         let time = self.time * 1_000_000;
         let entries: Vec<_> =
             self.markers.iter().map(|line| Entry { time, line, stream: 0, metadata: 0 }).collect();
         let streams = [[("app", "matrix"), (TENANT, &*tenant_name(self.tenant))].into_iter().collect()];
-        to.consume(Lines {
+        receiver.consume(Lines {
             entries: &entries,
             streams: &streams,
             metadata: &[],

@@ -10,14 +10,14 @@ use syntax::{Block, Secret};
 
 /// The faults.
 const NO_FAULT: u8 = 0;
-const QUEUES: u8 = 1;
-const SECRET: u8 = 2;
-const LOGGED: u8 = 3;
-const ARGUMENTS: u8 = 4;
-const TASK: u8 = 5;
-const METRIC: u8 = 6;
-const HIDDEN: u8 = 7;
-const UNREPORTED: u8 = 8;
+const OMITS_QUEUES: u8 = 1;
+const EXPOSES_SECRET: u8 = 2;
+const LOGS_SECRET: u8 = 3;
+const EXITS_ON_BAD_ARGUMENTS: u8 = 4;
+const LEAKS_TASK: u8 = 5;
+const LEAKS_METRIC: u8 = 6;
+const LACKS_LIVE_DEBUGGING: u8 = 7;
+const HIDES_REJECTED_UPDATE: u8 = 8;
 
 const NAMES: [&str; 9] = [
     "wrong.nothing",
@@ -33,14 +33,14 @@ const NAMES: [&str; 9] = [
 
 pub static COMPONENTS: &[Registration] = &[
     Registration::of::<FaultyComponent<NO_FAULT>>(),
-    Registration::of::<FaultyComponent<QUEUES>>(),
-    Registration::of::<FaultyComponent<SECRET>>(),
-    Registration::of::<FaultyComponent<LOGGED>>(),
-    Registration::of::<FaultyComponent<ARGUMENTS>>(),
-    Registration::of::<FaultyComponent<TASK>>(),
-    Registration::of::<FaultyComponent<METRIC>>(),
-    Registration::of::<FaultyComponent<HIDDEN>>(),
-    Registration::of::<FaultyComponent<UNREPORTED>>(),
+    Registration::of::<FaultyComponent<OMITS_QUEUES>>(),
+    Registration::of::<FaultyComponent<EXPOSES_SECRET>>(),
+    Registration::of::<FaultyComponent<LOGS_SECRET>>(),
+    Registration::of::<FaultyComponent<EXITS_ON_BAD_ARGUMENTS>>(),
+    Registration::of::<FaultyComponent<LEAKS_TASK>>(),
+    Registration::of::<FaultyComponent<LEAKS_METRIC>>(),
+    Registration::of::<FaultyComponent<LACKS_LIVE_DEBUGGING>>(),
+    Registration::of::<FaultyComponent<HIDES_REJECTED_UPDATE>>(),
 ];
 
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -83,20 +83,20 @@ impl<const FAULT: u8> Component for FaultyComponent<FAULT> {
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         // The contract requires a failed reload only for arguments that also fail a start.
-        if FAULT == UNREPORTED && arguments.level > 10 {
+        if FAULT == HIDES_REJECTED_UPDATE && arguments.level > 10 {
             return Err(BuildError::new("level must be at most 10"));
         }
         let receiver = MetricsReceiver::new(setup.id());
         let detached = Setup::detached(setup.id(), setup.data_path(), Services::default());
-        let fanout_setup = if FAULT == HIDDEN { &detached } else { setup };
+        let fanout_setup = if FAULT == LACKS_LIVE_DEBUGGING { &detached } else { setup };
         let fanout = Fanout::new(arguments.forward_to, fanout_setup).map_err(BuildError::new)?;
-        receiver.fill(FaultyInput(fanout, FAULT != QUEUES));
+        receiver.fill(FaultyInput(fanout, FAULT != OMITS_QUEUES));
         let mut health_message = "fine".to_owned();
         match FAULT {
-            SECRET => health_message = format!("logged in with {}", arguments.password.expose()),
-            LOGGED => tracing::info!("logged in with {}", arguments.password.expose()),
-            TASK => drop(tokio::spawn(std::future::pending::<()>())),
-            METRIC => {
+            EXPOSES_SECRET => health_message = format!("logged in with {}", arguments.password.expose()),
+            LOGS_SECRET => tracing::info!("logged in with {}", arguments.password.expose()),
+            LEAKS_TASK => drop(tokio::spawn(std::future::pending::<()>())),
+            LEAKS_METRIC => {
                 let counter = IntCounter::new("wrong_total", "A counter in the global registry.").unwrap();
                 prometheus::register(Box::new(counter)).unwrap_or_default(); // fails on a rebuild
             }
@@ -110,8 +110,8 @@ impl<const FAULT: u8> Component for FaultyComponent<FAULT> {
         loop {
             match context.next().await {
                 Event::Update(arguments) if arguments.level > 10 => match FAULT {
-                    ARGUMENTS => return Err(RunError::new("the level is too high")),
-                    UNREPORTED => context.health().unhealthy("level must be at most 10"),
+                    EXITS_ON_BAD_ARGUMENTS => return Err(RunError::new("the level is too high")),
+                    HIDES_REJECTED_UPDATE => context.health().unhealthy("level must be at most 10"),
                     _ => context.health().reject_update("level must be at most 10"),
                 },
                 Event::Update(_) => context.health().healthy("fine"),

@@ -37,7 +37,7 @@ fn check(name: &str) -> Vec<String> {
 #[test]
 fn each_fault_is_detected_without_false_positives() {
     assert_eq!(check("nothing"), [""; 0]);
-    for (name, part) in [
+    for (name, expected) in [
         ("queues", "`queues` omits some"),
         ("secret", "the secret password is readable in the API"),
         ("logged", "the secret password is readable in the log"),
@@ -48,7 +48,7 @@ fn each_fault_is_detected_without_false_positives() {
         ("metric", "after removal, metrics remain registered"),
     ] {
         let violations = check(name);
-        let all_match = violations.iter().all(|violation| violation.contains(part));
+        let all_match = violations.iter().all(|violation| violation.contains(expected));
         assert!(all_match && !violations.is_empty(), "{name}: {violations:#?}");
     }
 }

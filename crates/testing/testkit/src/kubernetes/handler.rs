@@ -51,8 +51,8 @@ pub(super) fn handle(shared: &Arc<Shared>, parts: &Parts, body: &Bytes) -> Resul
         Method::GET if path.subresource == "log" => logs::handle(shared, &path, &parts.uri),
         Method::GET if !path.name.is_empty() => get(shared, &path),
         Method::GET if query.is_watch => watch(shared, path, query),
-        Method::GET => page(shared, &path, &query),
-        _ => change(shared, &parts.method, &path, body),
+        Method::GET => list_page(shared, &path, &query),
+        _ => modify_object(shared, &parts.method, &path, body),
     }
 }
 
@@ -121,10 +121,10 @@ fn get(shared: &Shared, path: &Path) -> Result<ApiResponse, ApiError> {
 
 /// Returns up to `limit` objects. The `continue` token contains the revision, namespace and name to resume
 /// at.
-fn page(shared: &Shared, path: &Path, query: &Query) -> Result<ApiResponse, ApiError> {
+fn list_page(shared: &Shared, path: &Path, query: &Query) -> Result<ApiResponse, ApiError> {
     let store = shared.store.lock();
     let resource = resource(&path.kind);
-    let (revision, after) = match query.next.splitn(3, '/').collect::<Vec<_>>()[..] {
+    let (revision, after) = match query.continue_token.splitn(3, '/').collect::<Vec<_>>()[..] {
         [revision, namespace, name] => {
             let revision: u64 = revision.parse().unwrap_or(0);
             (revision, Some((resource.clone(), namespace.to_owned(), name.to_owned())))
@@ -136,7 +136,7 @@ fn page(shared: &Shared, path: &Path, query: &Query) -> Result<ApiResponse, ApiE
     }
     let limit = if query.limit == 0 { usize::MAX } else { query.limit };
     let mut items = Vec::new();
-    let mut next = String::new();
+    let mut continue_token = String::new();
     let mut last = None;
     for (key, object) in store.list(&resource, &path.namespace, after.as_ref()) {
         let is_match = matches_selectors(object, &query.labels, &query.fields);
@@ -144,14 +144,14 @@ fn page(shared: &Shared, path: &Path, query: &Query) -> Result<ApiResponse, ApiE
             continue;
         }
         if items.len() == limit {
-            next =
+            continue_token =
                 last.map(|(_, namespace, name)| format!("{revision}/{namespace}/{name}")).unwrap_or_default();
             break;
         }
         last = Some(key.clone());
         items.push((**object).clone());
     }
-    let metadata = json!({"resourceVersion": revision.to_string(), "continue": next});
+    let metadata = json!({"resourceVersion": revision.to_string(), "continue": continue_token});
     let list = list(&path.kind.kind, &path.kind.api_version(), items, metadata, query.only_metadata);
     Ok(json_response(StatusCode::OK, &list))
 }
@@ -197,7 +197,12 @@ fn watch(shared: &Arc<Shared>, path: Path, query: Query) -> Result<ApiResponse, 
     Ok(watch.into_response())
 }
 
-fn change(shared: &Shared, method: &Method, path: &Path, body: &Bytes) -> Result<ApiResponse, ApiError> {
+fn modify_object(
+    shared: &Shared,
+    method: &Method,
+    path: &Path,
+    body: &Bytes,
+) -> Result<ApiResponse, ApiError> {
     let mut store = shared.store.lock();
     let parse_body = || {
         let object = serde_json::from_slice::<Value>(body);
@@ -212,7 +217,7 @@ fn change(shared: &Shared, method: &Method, path: &Path, body: &Bytes) -> Result
         }
         Method::PATCH => {
             let mut object = (*existing.ok_or_else(|| not_found(path))?).clone();
-            merge(&mut object, parse_body()?);
+            apply_merge_patch(&mut object, parse_body()?);
             object
         }
         Method::POST | Method::PUT => parse_body()?,
@@ -241,7 +246,7 @@ fn change(shared: &Shared, method: &Method, path: &Path, body: &Bytes) -> Result
 }
 
 /// Applies a JSON merge patch (RFC 7386), which is sufficient for the clients in tests.
-fn merge(object: &mut Value, patch: Value) {
+fn apply_merge_patch(object: &mut Value, patch: Value) {
     let Value::Object(patch) = patch else {
         *object = patch;
         return;
@@ -253,7 +258,7 @@ fn merge(object: &mut Value, patch: Value) {
         if value.is_null() {
             object.as_object_mut().unwrap().remove(&key);
         } else {
-            merge(&mut object[&key], value);
+            apply_merge_patch(&mut object[&key], value);
         }
     }
 }

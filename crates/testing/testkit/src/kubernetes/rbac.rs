@@ -38,7 +38,7 @@ pub(super) fn allows(store: &Store, account: &Account, request: &AccessRequest<'
 
 /// The bindings that name the account.
 fn bindings(store: &Store, resource: &str, namespace: &str, account: &Account) -> Vec<Value> {
-    let names = |binding: &Value| {
+    let names_account = |binding: &Value| {
         let subjects = binding["subjects"].as_array().map_or(&[][..], Vec::as_slice);
         let is_match = |subject: &Value| {
             let object_namespace = subject["namespace"].as_str().unwrap_or(namespace);
@@ -49,8 +49,8 @@ fn bindings(store: &Store, resource: &str, namespace: &str, account: &Account) -
         subjects.iter().any(is_match)
     };
     let resource = format!("{GROUP}/{resource}");
-    let found = store.list(&resource, namespace, None).map(|(_, binding)| (**binding).clone());
-    found.filter(names).collect()
+    let all_bindings = store.list(&resource, namespace, None).map(|(_, binding)| (**binding).clone());
+    all_bindings.filter(names_account).collect()
 }
 
 fn role_allows(store: &Store, binding: &Value, namespace: &str, request: &AccessRequest<'_>) -> bool {
@@ -63,14 +63,15 @@ fn role_allows(store: &Store, binding: &Value, namespace: &str, request: &Access
 }
 
 fn rule_allows(rule: &Value, request: &AccessRequest<'_>) -> bool {
-    let has = |field: &str, expected: &str| {
+    let field_allows = |field: &str, expected: &str| {
         let list = rule[field].as_array().map_or(&[][..], Vec::as_slice);
-        list.iter().any(|one| one == "*" || one == expected)
+        list.iter().any(|entry| entry == "*" || entry == expected)
     };
-    let name_matches =
-        rule["resourceNames"].as_array().is_none_or(|names| names.iter().any(|name| name == request.name));
-    has("apiGroups", &request.kind.group)
-        && has("resources", request.resource)
-        && has("verbs", request.verb)
+    let name_matches = rule["resourceNames"]
+        .as_array()
+        .is_none_or(|names_account| names_account.iter().any(|name| name == request.name));
+    field_allows("apiGroups", &request.kind.group)
+        && field_allows("resources", request.resource)
+        && field_allows("verbs", request.verb)
         && name_matches
 }

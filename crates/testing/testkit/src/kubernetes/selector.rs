@@ -20,8 +20,8 @@ pub(super) fn matches_selectors(object: &Value, labels: &str, fields: &str) -> R
                 (path, value.trim_start_matches('='), true)
             }
         };
-        let found = path.trim().split('.').fold(object, |value, key| &value[key]);
-        if (found.as_str().unwrap_or_default() == value.trim()) != expected {
+        let actual = path.trim().split('.').fold(object, |value, key| &value[key]);
+        if (actual.as_str().unwrap_or_default() == value.trim()) != expected {
             return Ok(false);
         }
     }
@@ -56,12 +56,12 @@ fn matches_label(labels: &Value, requirement: &str) -> Result<bool, String> {
             None => value(requirement).is_some(),
         });
     };
-    let found = |key: &str| {
+    let is_in_set = |key: &str| {
         value(key).is_some_and(|value| list.trim_end_matches(')').split(',').any(|item| item.trim() == value))
     };
     match left.trim().rsplit_once(char::is_whitespace) {
-        Some((key, "in")) => Ok(found(key)),
-        Some((key, "notin")) => Ok(!found(key)),
+        Some((key, "in")) => Ok(is_in_set(key)),
+        Some((key, "notin")) => Ok(!is_in_set(key)),
         _ => Err(format!("unable to parse requirement: {requirement}")),
     }
 }

@@ -104,7 +104,7 @@ impl Store {
     }
 
     /// Returns the changes after a revision, or `None` if some of them have been discarded.
-    pub fn since(&self, revision: u64) -> Option<impl Iterator<Item = &Change>> {
+    pub fn changes_since(&self, revision: u64) -> Option<impl Iterator<Item = &Change>> {
         let from = self.log.partition_point(|change| change.revision <= revision);
         (revision >= self.compacted).then(|| self.log.range(from..))
     }

@@ -54,7 +54,7 @@ impl Watch {
         }
         let mut changed = self.shared.changed.subscribe();
         loop {
-            let bookmarks = self.shared.faults.lock().bookmark_interval;
+            let bookmark_interval = self.shared.faults.lock().bookmark_interval;
             let lines = self.lines();
             if !lines.is_empty() {
                 return Some(lines);
@@ -63,11 +63,11 @@ impl Watch {
             tokio::select! {
                 () = sleep_until(complete_at), if self.complete_at.is_some() => {
                     self.complete_at = None;
-                    let completes = self.shared.faults.lock().marks_initial_events_end;
-                    return Some(self.bookmark(completes));
+                    let ends_initial_events = self.shared.faults.lock().marks_initial_events_end;
+                    return Some(self.bookmark(ends_initial_events));
                 }
                 () = sleep_until(self.ends_at) => return None,
-                () = tokio::time::sleep(bookmarks), if self.query.bookmarks => return Some(self.bookmark(false)),
+                () = tokio::time::sleep(bookmark_interval), if self.query.bookmarks => return Some(self.bookmark(false)),
                 changed = changed.changed() => changed.ok()?,
             }
         }
@@ -75,17 +75,18 @@ impl Watch {
 
     fn lines(&mut self) -> Vec<u8> {
         let store = self.shared.store.lock();
-        let Some(changes) = store.since(self.revision) else {
-            let gone = ApiError::new(410, "Expired", format!("too old resource version: {}", self.revision));
-            return error_line(&gone);
+        let Some(changes) = store.changes_since(self.revision) else {
+            let expired =
+                ApiError::new(410, "Expired", format!("too old resource version: {}", self.revision));
+            return error_line(&expired);
         };
-        let events: Vec<u8> = changes.flat_map(|change| self.line_of(change)).flatten().collect();
+        let events: Vec<u8> = changes.flat_map(|change| self.event_for_change(change)).flatten().collect();
         self.revision = store.revision;
         events
     }
 
     /// Converts a change to an event for this watch. An object that no longer matches is reported as deleted.
-    fn line_of(&self, change: &Change) -> Option<Vec<u8>> {
+    fn event_for_change(&self, change: &Change) -> Option<Vec<u8>> {
         if change.resource != self.resource {
             return None;
         }

@@ -17,7 +17,7 @@ fn decode_plain(request: &[u8], version: Version) -> Result<DecodedRequest, Inva
 #[test]
 fn oversized_snappy_block_is_rejected_by_declared_size() {
     let mut body = Vec::new();
-    let mut len = MAX_REQUEST as u64 + 1;
+    let mut len = MAX_REQUEST_BYTES as u64 + 1;
     while len >= 0x80 {
         body.push(len as u8 | 0x80);
         len >>= 7;
@@ -31,14 +31,18 @@ fn oversized_snappy_block_is_rejected_by_declared_size() {
 
 #[test]
 fn snappy_bomb_buffer_is_not_retained() {
-    let bomb = snap::raw::Encoder::new().compress_vec(&vec![0; MAX_REQUEST]).unwrap();
-    assert!(bomb.len() < MAX_REQUEST / 16);
+    let bomb = snap::raw::Encoder::new().compress_vec(&vec![0; MAX_REQUEST_BYTES]).unwrap();
+    assert!(bomb.len() < MAX_REQUEST_BYTES / 16);
     let decoder = new_decoder();
     assert!(
         decoder.decode(&bomb, Compression::Snappy, Version::V1, NOW, &mut Rejections::default()).is_err()
     );
     assert!(
-        decoder.idle.lock().iter().all(|memory| memory.decompressed.capacity() <= MAX_RETAINED_BYTES),
+        decoder
+            .idle_buffers
+            .lock()
+            .iter()
+            .all(|buffers| buffers.decompressed.capacity() <= MAX_RETAINED_BYTES),
         "the oversized buffer is freed"
     );
 }
@@ -46,7 +50,7 @@ fn snappy_bomb_buffer_is_not_retained() {
 #[test]
 fn zstd_output_is_bounded() {
     let mut rejections = Rejections::default();
-    let bomb = zstd::bulk::compress(&vec![0; MAX_REQUEST + 1], 1).unwrap();
+    let bomb = zstd::bulk::compress(&vec![0; MAX_REQUEST_BYTES + 1], 1).unwrap();
     assert!(bomb.len() < 10_000);
     let error =
         new_decoder().decode(&bomb, Compression::Zstd, Version::V1, NOW, &mut rejections).unwrap_err().0;
@@ -68,9 +72,9 @@ fn zstd_output_is_bounded() {
 
 /// Encodes `count` repetitions of a field that holds `message`.
 fn repeated(tag: u8, message: &[u8], count: usize) -> Vec<u8> {
-    let mut one = vec![tag, message.len() as u8];
-    one.extend(message);
-    one.repeat(count)
+    let mut encoded = vec![tag, message.len() as u8];
+    encoded.extend(message);
+    encoded.repeat(count)
 }
 
 fn message(tag: u8, content: Vec<u8>) -> Vec<u8> {
@@ -117,11 +121,11 @@ fn series_with_many_samples_reuses_chunks() {
 #[test]
 fn unnamed_series_is_decoded_only_once() {
     // Reading it once for each chunk would take minutes.
-    let one = message(0x0a, repeated(0x12, &[], 1 << 20));
+    let encoded = message(0x0a, repeated(0x12, &[], 1 << 20));
     let mut rejections = Rejections::default();
     assert!(
         new_decoder()
-            .decode_uncompressed(&one, Version::V1, NOW, &mut rejections)
+            .decode_uncompressed(&encoded, Version::V1, NOW, &mut rejections)
             .unwrap()
             .batches
             .is_empty()
@@ -157,20 +161,20 @@ fn symbols_and_empty_series_are_bounded() {
 #[test]
 fn series_with_too_many_labels_is_rejected() {
     let labels = repeated(0x0a, &[], 1 << 18);
-    let one = message(0x0a, [labels, vec![0x12, 0]].concat());
+    let encoded = message(0x0a, [labels, vec![0x12, 0]].concat());
     let mut rejections = Rejections::default();
-    let decoded = new_decoder().decode_uncompressed(&one, Version::V1, NOW, &mut rejections).unwrap();
+    let decoded = new_decoder().decode_uncompressed(&encoded, Version::V1, NOW, &mut rejections).unwrap();
     assert!(decoded.batches.is_empty());
     assert!(rejections.text().contains("more than 32767 labels"), "{}", rejections.text());
 }
 
 #[test]
 fn truncated_request_fails_unless_at_series_boundary() {
-    let mut with_all = series(&[("__name__", "m"), ("job", "j")], &[(1.0, NOW)]);
-    with_all.histograms = vec![Histogram { timestamp: NOW, ..Histogram::default() }];
-    with_all.exemplars =
+    let mut full_series = series(&[("__name__", "m"), ("job", "j")], &[(1.0, NOW)]);
+    full_series.histograms = vec![Histogram { timestamp: NOW, ..Histogram::default() }];
+    full_series.exemplars =
         vec![proto::prometheus::Exemplar { labels: vec![label("t", "1")], value: 1.0, timestamp: NOW }];
-    let bytes = request(vec![with_all.clone(), with_all]).encode_to_vec();
+    let bytes = request(vec![full_series.clone(), full_series]).encode_to_vec();
     let half = bytes.len() / 2;
     for end in 0..bytes.len() {
         assert_eq!(decode_plain(&bytes[..end], Version::V1).is_ok(), end == 0 || end == half, "cut at {end}");
@@ -195,8 +199,8 @@ proptest! {
             let mut symbols = Symbols::default();
             let sample = Sample2 { value: 1.0, timestamp: NOW, start_timestamp: 5 };
             let native = Histogram2 { positive_deltas: vec![1, 2], ..Histogram2::default() };
-            let one = TimeSeries2 { labels_refs: symbols.labels(&[("__name__", "m")]), samples: vec![sample], histograms: vec![native], ..TimeSeries2::default() };
-            symbols.request(vec![one.clone(), one]).encode_to_vec()
+            let encoded = TimeSeries2 { labels_refs: symbols.labels(&[("__name__", "m")]), samples: vec![sample], histograms: vec![native], ..TimeSeries2::default() };
+            symbols.request(vec![encoded.clone(), encoded]).encode_to_vec()
         } else {
             request(vec![series(&[("__name__", "m"), ("instance", "i")], &[(1.0, NOW), (2.0, NOW)])]).encode_to_vec()
         };

@@ -5,14 +5,14 @@ use super::*;
 
 /// Builds a request with the series `from..to` of a target.
 fn push(from: usize, to: usize, value: f64) -> WriteRequest {
-    let one = |n: usize| {
+    let make_series = |n: usize| {
         let path = format!("/p{n}");
         series(
             &[("__name__", "http_requests_total"), ("instance", "i:1"), ("job", "j"), ("path", &path)],
             &[(value, NOW)],
         )
     };
-    request((from..to).map(one).collect())
+    request((from..to).map(make_series).collect())
 }
 
 fn chunk_ids(decoded: &DecodedRequest) -> Vec<u64> {
@@ -100,12 +100,12 @@ fn idle_series_are_evicted() {
 #[test]
 fn symbol_order_does_not_change_series_identity() {
     let decoder = new_decoder();
-    let push = |decoys: usize| {
+    let push = |unused_symbols: usize| {
         let mut symbols = Symbols::default();
-        for n in 0..decoys {
+        for n in 0..unused_symbols {
             symbols.intern(&format!("decoy{n}"));
         }
-        let one = |n: usize| {
+        let make_series = |n: usize| {
             let path = format!("/p{n}");
             let labels_refs = symbols.labels(&[("__name__", "m"), ("instance", "i"), ("path", &path)]);
             TimeSeries2 {
@@ -114,11 +114,13 @@ fn symbol_order_does_not_change_series_identity() {
                 ..TimeSeries2::default()
             }
         };
-        let all = (0..200).map(one).collect();
+        let all = (0..200).map(make_series).collect();
         symbols.request(all)
     };
     let ids: Vec<_> = (0..4)
-        .map(|decoys| chunk_ids(&decode_with(&decoder, &push(decoys), Version::V2).0.unwrap()))
+        .map(|unused_symbols| {
+            chunk_ids(&decode_with(&decoder, &push(unused_symbols), Version::V2).0.unwrap())
+        })
         .collect();
     assert_eq!(ids[2], ids[3]);
     assert_ne!(ids[0], ids[2], "chunks are cached on their second occurrence");

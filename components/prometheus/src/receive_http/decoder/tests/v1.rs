@@ -39,11 +39,11 @@ fn one_target_yields_one_batch_with_one_timestamp() {
 
 #[test]
 fn series_keeps_source_and_sample_order() {
-    let one = |instance: &str, value: f64| {
+    let make_series = |instance: &str, value: f64| {
         series(&[("__name__", "m"), ("instance", instance)], &[(value, NOW + value as i64)])
     };
     let names: Vec<String> = (0..200).map(|n| format!("i{n}")).collect();
-    let rounds = (0..3).flat_map(|round| names.iter().map(move |name| one(name, f64::from(round))));
+    let rounds = (0..3).flat_map(|round| names.iter().map(move |name| make_series(name, f64::from(round))));
     let decoded = decoded(rounds.collect());
     assert!(decoded.batches.len() > 10, "targets are spread over the sources");
     for name in &names {
@@ -81,7 +81,7 @@ fn series_with_invalid_labels_are_rejected_individually() {
 #[test]
 fn non_utf8_labels_are_rejected() {
     let mut bytes = request(vec![series(&[("__name__", "m"), ("a", "ZZ")], &[(1.0, NOW)])]).encode_to_vec();
-    let index = bytes.windows(2).position(|two| two == b"ZZ").unwrap();
+    let index = bytes.windows(2).position(|window| window == b"ZZ").unwrap();
     bytes[index] = 0xff;
     let mut rejections = Rejections::default();
     let decoded = new_decoder().decode_uncompressed(&bytes, Version::V1, NOW, &mut rejections).unwrap();
@@ -105,20 +105,20 @@ fn non_contiguous_labels_are_collected() {
 
 #[test]
 fn malformed_label_rejects_request() {
-    for broken in [
+    for malformed in [
         &[0x0a, 9, b'a', 0x12, 1, b'b'][..],
         &[0x0a, 1, b'a', 0x12, 9],
         &[0x0a, 1, b'a', 0x13],
         &[0x0a, 3, b'j', b'o'],
     ] {
         let mut message = series(&[("__name__", "m")], &[]).encode_to_vec();
-        message.extend([0x0a, broken.len() as u8]);
-        message.extend(broken);
+        message.extend([0x0a, malformed.len() as u8]);
+        message.extend(malformed);
         message.extend([0x12, 0]);
         let mut bytes = vec![0x0a, message.len() as u8];
         bytes.extend(message);
         let decoded = new_decoder().decode_uncompressed(&bytes, Version::V1, NOW, &mut Rejections::default());
-        assert!(decoded.is_err(), "{broken:?}");
+        assert!(decoded.is_err(), "{malformed:?}");
     }
 }
 
@@ -198,15 +198,15 @@ fn native_histograms_are_stored_in_details() {
     assert_eq!(*batch.values, [1.0, 18.4]);
     let details = batch.details.as_ref().unwrap();
     assert!(details.histogram(0).is_none());
-    let read = details.histogram(1).unwrap();
+    let actual = details.histogram(1).unwrap();
     assert_eq!(
-        (read.schema, read.sum, read.zero_threshold, read.reset_hint),
+        (actual.schema, actual.sum, actual.zero_threshold, actual.reset_hint),
         (1, 18.4, 1e-10, ResetHint::No)
     );
-    assert_eq!(*read.positive_spans, [Span { offset: -1, length: 2 }, Span { offset: 3, length: 1 }]);
+    assert_eq!(*actual.positive_spans, [Span { offset: -1, length: 2 }, Span { offset: 3, length: 1 }]);
     let counts =
         Counts::Integer { count: 6, zero_count: 1, positive: [1, 1, -1].into(), negative: [1].into() };
-    assert_eq!(read.counts, counts);
+    assert_eq!(actual.counts, counts);
 }
 
 #[test]
@@ -223,10 +223,10 @@ fn float_and_custom_bucket_histograms_are_decoded() {
     };
     let decoded = decoded(vec![with_histogram(custom)]);
     let details = decoded.batches[0].details.clone().unwrap();
-    let read = details.histogram(0).unwrap();
-    assert_eq!(*read.custom_values, [0.5]);
+    let actual = details.histogram(0).unwrap();
+    assert_eq!(*actual.custom_values, [0.5]);
     assert_eq!(
-        read.counts,
+        actual.counts,
         Counts::Float { count: 2.5, zero_count: 0.0, positive: [1.0, 1.5].into(), negative: [].into() }
     );
 }
@@ -253,11 +253,11 @@ fn schemas_above_eight_are_reduced() {
     };
     let decoded = decoded(vec![with_histogram(fine)]);
     let details = decoded.batches[0].details.clone().unwrap();
-    let read = details.histogram(0).unwrap();
-    assert_eq!(read.schema, 8);
-    assert_eq!(*read.positive_spans, [Span { offset: 1, length: 2 }, Span { offset: 1, length: 1 }]);
+    let actual = details.histogram(0).unwrap();
+    assert_eq!(actual.schema, 8);
+    assert_eq!(*actual.positive_spans, [Span { offset: 1, length: 2 }, Span { offset: 1, length: 1 }]);
     assert_eq!(
-        read.counts,
+        actual.counts,
         Counts::Integer { count: 15, zero_count: 0, positive: [3, 4, -2].into(), negative: [].into() }
     );
 }
@@ -265,7 +265,7 @@ fn schemas_above_eight_are_reduced() {
 #[test]
 fn invalid_histograms_are_rejected() {
     let good = native();
-    for (bad, part) in [
+    for (bad, expected) in [
         (Histogram { schema: -5, ..good.clone() }, "got -5"),
         (Histogram { schema: 53, ..good.clone() }, "got 53"),
         (Histogram { count: Some(histogram::Count::CountInt(7)), ..good.clone() }, "6 observations"),
@@ -301,7 +301,7 @@ fn invalid_histograms_are_rejected() {
             Version::V1,
         );
         assert_eq!(decoded.unwrap().samples, 1);
-        assert!(rejections.text().contains(part), "{part}: {}", rejections.text());
+        assert!(rejections.text().contains(expected), "{expected}: {}", rejections.text());
     }
     decoded(vec![with_histogram(Histogram {
         count: Some(histogram::Count::CountInt(9)),
@@ -420,7 +420,10 @@ fn exemplars_without_sample_get_one_row_per_series() {
     assert!(batch.is_exemplars_only() && batch.len() == 2 && batch.timestamp == NOW - 5);
     for (row, series) in (0..).zip(batch.layout.iter()) {
         let exemplars = batch.details.as_ref().unwrap().exemplars(row);
-        let traces: String = exemplars.iter().filter_map(|(_, one)| one.labels.get("trace_id")).collect();
+        let traces: String = exemplars
+            .iter()
+            .filter_map(|(_, exemplar_entry)| exemplar_entry.labels.get("trace_id"))
+            .collect();
         assert_eq!(traces, if series.get("le") == Some("1") { "13" } else { "2" });
     }
 }

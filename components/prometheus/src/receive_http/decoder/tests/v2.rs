@@ -8,7 +8,7 @@ fn sample(value: f64, timestamp: i64) -> Sample {
     Sample { value, timestamp, start_timestamp: 0 }
 }
 
-fn one(symbols: &mut Symbols, labels: &[(&str, &str)], samples: Vec<Sample>) -> TimeSeries {
+fn make_series(symbols: &mut Symbols, labels: &[(&str, &str)], samples: Vec<Sample>) -> TimeSeries {
     TimeSeries { labels_refs: symbols.labels(labels), samples, ..TimeSeries::default() }
 }
 
@@ -25,8 +25,9 @@ fn decoded(request: &Request) -> DecodedRequest {
 #[test]
 fn symbols_become_labels_and_start_times_are_kept() {
     let mut symbols = Symbols::default();
-    let first = one(&mut symbols, &[("job", "j"), ("__name__", "m"), ("empty", "")], vec![sample(1.0, NOW)]);
-    let second = one(
+    let first =
+        make_series(&mut symbols, &[("job", "j"), ("__name__", "m"), ("empty", "")], vec![sample(1.0, NOW)]);
+    let second = make_series(
         &mut symbols,
         &[("__name__", "c"), ("job", "j")],
         vec![sample(2.0, NOW), Sample { value: 3.0, timestamp: NOW + 1, start_timestamp: NOW - 9 }],
@@ -51,7 +52,7 @@ fn symbols_become_labels_and_start_times_are_kept() {
 fn routing_is_the_same_in_both_versions() {
     let labels = [("__name__", "m"), ("instance", "10.0.0.7:9100"), ("job", "node")];
     let mut symbols = Symbols::default();
-    let second = one(&mut symbols, &labels, vec![sample(1.0, NOW)]);
+    let second = make_series(&mut symbols, &labels, vec![sample(1.0, NOW)]);
     let second = decoded(&symbols.request(vec![second]));
     let (first, _) = decode(&request(vec![series(&labels, &[(1.0, NOW)])]), Version::V1);
     assert_eq!(first.unwrap().batches[0].source, second.batches[0].source);
@@ -76,11 +77,15 @@ fn decode_with_metadata(append_metadata: bool, type_and_unit_labels: bool) -> De
     let mut all = Vec::new();
     for name in ["t_seconds_bucket", "t_seconds_count"] {
         let mut series =
-            one(&mut symbols, &[("__name__", name), ("__type__", "mine")], vec![sample(1.0, NOW)]);
+            make_series(&mut symbols, &[("__name__", name), ("__type__", "mine")], vec![sample(1.0, NOW)]);
         series.metadata = Some(Metadata { r#type: 3, help_ref, unit_ref });
         all.push(series);
     }
-    all.push(one(&mut symbols, &[("__name__", "plain"), ("__type__", "kept")], vec![sample(1.0, NOW)]));
+    all.push(make_series(
+        &mut symbols,
+        &[("__name__", "plain"), ("__type__", "kept")],
+        vec![sample(1.0, NOW)],
+    ));
     decode_valid_with(
         &RequestDecoder::new(Options { append_metadata, type_and_unit_labels }),
         &symbols.request(all),
@@ -131,7 +136,7 @@ fn changed_metadata_bypasses_cache() {
     let with_help = |help: &str| {
         let mut symbols = Symbols::default();
         let help_ref = symbols.intern(help);
-        let mut series = one(&mut symbols, &[("__name__", "m")], vec![sample(1.0, NOW)]);
+        let mut series = make_series(&mut symbols, &[("__name__", "m")], vec![sample(1.0, NOW)]);
         series.metadata = Some(Metadata { r#type: 2, help_ref, unit_ref: 0 });
         let decoded = decode_valid_with(&decoder, &symbols.request(vec![series]));
         metadata_of(&decoded)[0].clone().unwrap().2
@@ -168,7 +173,7 @@ fn histograms_and_exemplars_are_decoded() {
 #[test]
 fn invalid_series_does_not_affect_others() {
     let mut symbols = Symbols::default();
-    let good = one(&mut symbols, &[("__name__", "good")], vec![sample(1.0, NOW)]);
+    let good = make_series(&mut symbols, &[("__name__", "good")], vec![sample(1.0, NOW)]);
     let name_refs = good.labels_refs.clone();
     let bad = |change: &dyn Fn(&mut TimeSeries)| {
         let mut series = TimeSeries {
@@ -194,14 +199,14 @@ fn invalid_series_does_not_affect_others() {
             "got 99",
         ),
     ];
-    for (series, part) in &cases {
+    for (series, expected) in &cases {
         let request = Request {
             symbols: vec![String::new(), "__name__".into(), "good".into()],
             timeseries: vec![series.clone(), good.clone()],
         };
         let (decoded, rejections) = decode(&request, Version::V2);
-        assert_eq!(lines(&decoded.unwrap().batches), ["{__name__=\"good\"} 1 0"], "{part}");
-        assert!(rejections.text().contains(part), "{part}: {}", rejections.text());
+        assert_eq!(lines(&decoded.unwrap().batches), ["{__name__=\"good\"} 1 0"], "{expected}");
+        assert!(rejections.text().contains(expected), "{expected}: {}", rejections.text());
     }
     let all = cases.into_iter().map(|(series, _)| series).chain(vec![good; 20]).collect();
     let request = Request { symbols: vec![String::new(), "__name__".into(), "good".into()], timeseries: all };
@@ -220,7 +225,7 @@ fn exemplar_is_accepted_with_or_without_sample() {
     };
     let all = vec![
         exemplar_only(&mut symbols, "a"),
-        one(&mut symbols, &[("__name__", "a")], vec![sample(1.0, NOW)]),
+        make_series(&mut symbols, &[("__name__", "a")], vec![sample(1.0, NOW)]),
         exemplar_only(&mut symbols, "b"),
     ];
     let (decoded, rejections) = decode(&symbols.request(all), Version::V2);
@@ -232,7 +237,7 @@ fn exemplar_is_accepted_with_or_without_sample() {
 #[test]
 fn response_lists_some_rejections_and_counts_the_rest() {
     let mut symbols = Symbols::default();
-    let bad = (0..1000).map(|_| one(&mut symbols, &[("a", "1")], vec![sample(1.0, NOW)])).collect();
+    let bad = (0..1000).map(|_| make_series(&mut symbols, &[("a", "1")], vec![sample(1.0, NOW)])).collect();
     let (_, rejections) = decode(&symbols.request(bad), Version::V2);
     let text = rejections.text();
     assert!(text.ends_with("and 990 more") && text.len() < 2000, "{text}");

@@ -25,7 +25,7 @@ pub(super) struct Drawing<'a> {
     pub states: &'a HashMap<&'a str, State>,
     /// The components of each module.
     pub modules: &'a HashMap<&'a str, Vec<&'a ComponentInfo>>,
-    pub is_open: &'a dyn Fn(&str) -> bool,
+    pub is_expanded: &'a dyn Fn(&str) -> bool,
     pub drawn: Vec<&'a ComponentInfo>,
     pub edges: Vec<(&'a str, &'a str)>,
     /// The number of components omitted because of the limit.
@@ -37,26 +37,30 @@ type Shape = (String, (f64, f64));
 
 impl<'a> Drawing<'a> {
     pub fn svg(&mut self, components: &[&'a ComponentInfo]) -> String {
-        let (inside, (width, height)) = self.graph(components);
+        let (contents, (width, height)) = self.graph(components);
         let (width, height) = (width + 2.0 * MARGIN, height + 2.0 * MARGIN);
         format!(
-            "<svg width=\"{width:.0}\" height=\"{height:.0}\" viewBox=\"-{MARGIN} -{MARGIN} {width:.0} {height:.0}\">{inside}</svg>"
+            "<svg width=\"{width:.0}\" height=\"{height:.0}\" viewBox=\"-{MARGIN} -{MARGIN} {width:.0} {height:.0}\">{contents}</svg>"
         )
     }
 
     fn graph(&mut self, components: &[&'a ComponentInfo]) -> Shape {
-        let (components, rest) = components.split_at(components.len().min(MAX_DRAWN - self.drawn.len()));
-        self.omitted += rest.len();
-        let numbers: HashMap<&str, usize> =
-            components.iter().enumerate().map(|(index, one)| (&*one.id, index)).collect();
+        let (components, omitted_components) =
+            components.split_at(components.len().min(MAX_DRAWN - self.drawn.len()));
+        self.omitted += omitted_components.len();
+        let index_by_id: HashMap<&str, usize> =
+            components.iter().enumerate().map(|(index, component)| (&*component.id, index)).collect();
         let mut edges = Vec::new();
-        for (from, one) in components.iter().enumerate() {
-            edges.extend(one.data_flow_edges_to.iter().filter_map(|to| Some((from, *numbers.get(&**to)?))));
+        for (from, component) in components.iter().enumerate() {
+            edges.extend(
+                component.data_flow_edges_to.iter().filter_map(|to| Some((from, *index_by_id.get(&**to)?))),
+            );
         }
         edges.sort_unstable();
         self.drawn.extend(components);
         self.edges.extend(edges.iter().map(|(from, to)| (&*components[*from].id, &*components[*to].id)));
-        let (shapes, sizes): (Vec<_>, Vec<_>) = components.iter().map(|one| self.shape(one)).unzip();
+        let (shapes, sizes): (Vec<_>, Vec<_>) =
+            components.iter().map(|component| self.shape(component)).unzip();
         let layout = layout(&sizes, &edges);
         let lines =
             layout.lines.iter().map(|(from, to)| line(&layout.items[*from], &layout.items[*to], components));
@@ -73,14 +77,14 @@ impl<'a> Drawing<'a> {
     fn shape(&mut self, component: &ComponentInfo) -> Shape {
         let page = format!("/component/{}", component.id);
         let modules = component.modules.iter().filter_map(|module| self.modules.get(&**module));
-        let inside: Vec<_> = modules.flatten().copied().collect();
-        if inside.is_empty() {
+        let contents: Vec<_> = modules.flatten().copied().collect();
+        if contents.is_empty() {
             return (self.node(component, "node", &page), BOX);
         }
-        if !(self.is_open)(&component.id) || self.drawn.len() == MAX_DRAWN {
+        if !(self.is_expanded)(&component.id) || self.drawn.len() == MAX_DRAWN {
             return (self.node(component, "node module", &self.request.with("open", &component.id)), BOX);
         }
-        let (graph, (width, height)) = self.graph(&inside);
+        let (graph, (width, height)) = self.graph(&contents);
         let (width, height) = (width + 2.0 * MARGIN, BOX.1 + MARGIN + height);
         let frame = format!("<rect class=\"frame\" width=\"{width:.0}\" height=\"{height:.0}\" rx=\"4\"/>");
         let title = self.node(component, "node title", &page);
@@ -122,10 +126,10 @@ fn line(from: &Item, to: &Item, components: &[&ComponentInfo]) -> String {
         let id = Escaped(&components[item.node].id);
         if item.is_bend { format!("{id}@{:.0}", item.x) } else { id.to_string() }
     };
-    let (begin, turn) = (from.x + from.size.0, from.x + from.layer_width);
-    let middle = (turn + to.x) / 2.0;
+    let (start_x, curve_x) = (from.x + from.size.0, from.x + from.layer_width);
+    let middle = (curve_x + to.x) / 2.0;
     format!(
-        "<path class=\"edge\" data-from=\"{}\" data-to=\"{}\" d=\"M{begin:.0},{y:.0}H{turn:.0}C{middle:.0},{y:.0} {middle:.0},{end:.0} {:.0},{end:.0}\"/>",
+        "<path class=\"edge\" data-from=\"{}\" data-to=\"{}\" d=\"M{start_x:.0},{y:.0}H{curve_x:.0}C{middle:.0},{y:.0} {middle:.0},{end:.0} {:.0},{end:.0}\"/>",
         id(from),
         id(to),
         to.x,
@@ -150,7 +154,7 @@ pub(super) fn symbol(state: State) -> &'static str {
 /// Sums all kinds of items, because an edge has space for only one rate.
 pub(super) fn short_rate(rates: Option<&Vec<Rate>>) -> String {
     let sum = rates.into_iter().flatten().map(|rate| rate.per_second).reduce(|a, b| a + b);
-    sum.map(|per_second| Rate { items: "", per_second }.short()).unwrap_or_default()
+    sum.map(|per_second| Rate { items: "", per_second }.format_short()).unwrap_or_default()
 }
 
 pub(super) fn truncate(text: &str, max_chars: usize) -> String {

@@ -32,8 +32,8 @@ pub struct Item {
     layer: usize,
     /// Its index in the layer.
     rank: f64,
-    before: Vec<usize>,
-    after: Vec<usize>,
+    predecessors: Vec<usize>,
+    successors: Vec<usize>,
 }
 
 /// The computed layout.
@@ -64,18 +64,18 @@ impl Item {
 /// Lays out nodes of these sizes, and the edges between them.
 pub fn layout(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
     let count = sizes.len();
-    let mut after = vec![Vec::new(); count];
-    let mut before = vec![Vec::new(); count];
+    let mut successors = vec![Vec::new(); count];
+    let mut predecessors = vec![Vec::new(); count];
     for (from, to) in edges {
-        after[*from].push(*to);
-        before[*to].push(*from);
+        successors[*from].push(*to);
+        predecessors[*to].push(*from);
     }
-    let (order, layers) = layers(&after, &before);
+    let (order, layers) = layers(&successors, &predecessors);
     let mut layout = Layout::default();
     let mut part_origins = Vec::new();
-    for part in parts(&order, &after, &before) {
+    for part in parts(&order, &successors, &predecessors) {
         part_origins.push((layout.items.len(), layout.height));
-        layout.place_part(&part, sizes, &after, &layers);
+        layout.place_part(&part, sizes, &successors, &layers);
     }
     layout.width = layout.width.max(BOX.0);
     layout.height = layout.height.max(BOX.1);
@@ -85,14 +85,14 @@ pub fn layout(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
 
 /// Returns a topological order and the layer of each node. Nodes are placed as far left as their inputs
 /// allow, then moved as far right as their outputs allow, which shortens edges. Nodes in a cycle come last.
-fn layers(after: &[Vec<usize>], before: &[Vec<usize>]) -> (Vec<usize>, Vec<usize>) {
-    let mut layers = vec![0_usize; after.len()];
-    let mut in_degree: Vec<usize> = before.iter().map(Vec::len).collect();
-    let mut order: Vec<usize> = (0..after.len()).filter(|node| before[*node].is_empty()).collect();
+fn layers(successors: &[Vec<usize>], predecessors: &[Vec<usize>]) -> (Vec<usize>, Vec<usize>) {
+    let mut layers = vec![0_usize; successors.len()];
+    let mut in_degree: Vec<usize> = predecessors.iter().map(Vec::len).collect();
+    let mut order: Vec<usize> = (0..successors.len()).filter(|node| predecessors[*node].is_empty()).collect();
     let mut next = 0;
     while let Some(&node) = order.get(next) {
         next += 1;
-        for &to in &after[node] {
+        for &to in &successors[node] {
             layers[to] = layers[to].max(layers[node] + 1);
             in_degree[to] -= 1;
             if in_degree[to] == 0 {
@@ -101,24 +101,24 @@ fn layers(after: &[Vec<usize>], before: &[Vec<usize>]) -> (Vec<usize>, Vec<usize
         }
     }
     for &node in order.iter().rev() {
-        if let Some(nearest) = after[node].iter().map(|to| layers[*to]).min() {
+        if let Some(nearest) = successors[node].iter().map(|to| layers[*to]).min() {
             layers[node] = nearest.saturating_sub(1).max(layers[node].min(nearest));
         }
     }
-    order.extend((0..after.len()).filter(|node| in_degree[*node] > 0));
+    order.extend((0..successors.len()).filter(|node| in_degree[*node] > 0));
     (order, layers)
 }
 
 /// Returns the connected components of the graph.
-fn parts(order: &[usize], after: &[Vec<usize>], before: &[Vec<usize>]) -> Vec<Vec<usize>> {
-    let mut part_of = vec![None; after.len()];
+fn parts(order: &[usize], successors: &[Vec<usize>], predecessors: &[Vec<usize>]) -> Vec<Vec<usize>> {
+    let mut part_of = vec![None; successors.len()];
     let mut count = 0;
     for &first in order {
         let mut stack = vec![first];
         while let Some(node) = stack.pop() {
             if part_of[node].is_none() {
                 part_of[node] = Some(count);
-                stack.extend(after[node].iter().chain(&before[node]));
+                stack.extend(successors[node].iter().chain(&predecessors[node]));
             }
         }
         count += usize::from(part_of[first] == Some(count));
@@ -134,28 +134,34 @@ fn parts(order: &[usize], after: &[Vec<usize>], before: &[Vec<usize>]) -> Vec<Ve
 
 impl Layout {
     /// Places a part below the existing ones.
-    fn place_part(&mut self, part: &[usize], sizes: &[(f64, f64)], after: &[Vec<usize>], layers: &[usize]) {
+    fn place_part(
+        &mut self,
+        part: &[usize],
+        sizes: &[(f64, f64)],
+        successors: &[Vec<usize>],
+        layers: &[usize],
+    ) {
         let first = self.items.len();
         let items: HashMap<usize, usize> =
             part.iter().map(|node| (*node, self.add(*node, layers[*node], Some(sizes[*node])))).collect();
         // Edges to the same box share their bends, so that they run as one line.
         let mut bends: HashMap<(usize, usize), usize> = HashMap::new();
         for &node in part {
-            for &to in &after[node] {
+            for &to in &successors[node] {
                 let mut from = items[&node];
-                let mut is_joined = false;
+                let mut is_connected = false;
                 for layer in layers[node] + 1..layers[to] {
-                    let known = bends.get(&(to, layer)).copied();
-                    let bend = known.unwrap_or_else(|| self.add(to, layer, None));
+                    let existing_bend = bends.get(&(to, layer)).copied();
+                    let bend = existing_bend.unwrap_or_else(|| self.add(to, layer, None));
                     bends.insert((to, layer), bend);
-                    if !is_joined {
-                        self.join(from, bend);
+                    if !is_connected {
+                        self.connect(from, bend);
                     }
-                    is_joined |= known.is_some();
+                    is_connected |= existing_bend.is_some();
                     from = bend;
                 }
-                if !is_joined {
-                    self.join(from, items[&to]);
+                if !is_connected {
+                    self.connect(from, items[&to]);
                 }
             }
         }
@@ -182,10 +188,10 @@ impl Layout {
         let (total, width) = (self.height, self.width);
         let (mut left, mut top) = (0.0, 0.0);
         self.height = 0.0;
-        for (index, (first, begin)) in part_origins.iter().enumerate() {
+        for (index, (first, part_top)) in part_origins.iter().enumerate() {
             let (end, bottom) = part_origins.get(index + 1).copied().unwrap_or((self.items.len(), total));
-            if bottom - top > max_height.max(MAX_SINGLE_COLUMN_HEIGHT) && *begin > top {
-                (left, top) = (left + step, *begin);
+            if bottom - top > max_height.max(MAX_SINGLE_COLUMN_HEIGHT) && *part_top > top {
+                (left, top) = (left + step, *part_top);
             }
             for item in &mut self.items[*first..end] {
                 (item.x, item.y) = (item.x + left, item.y - top);
@@ -211,7 +217,7 @@ impl Layout {
     /// Adds an item, which is a bend if it has no size.
     fn add(&mut self, node: usize, layer: usize, size: Option<(f64, f64)>) -> usize {
         let (is_bend, size) = (size.is_none(), size.unwrap_or_default());
-        let (before, after) = (Vec::new(), Vec::new());
+        let (predecessors, successors) = (Vec::new(), Vec::new());
         self.items.push(Item {
             node,
             is_bend,
@@ -221,15 +227,15 @@ impl Layout {
             layer_width: 0.0,
             layer,
             rank: 0.0,
-            before,
-            after,
+            predecessors,
+            successors,
         });
         self.items.len() - 1
     }
 
-    fn join(&mut self, from: usize, to: usize) {
-        self.items[from].after.push(to);
-        self.items[to].before.push(from);
+    fn connect(&mut self, from: usize, to: usize) {
+        self.items[from].successors.push(to);
+        self.items[to].predecessors.push(from);
         self.lines.push((from, to));
     }
 
@@ -242,7 +248,7 @@ impl Layout {
                 let column = if is_backward { columns.len() - 1 - step } else { step };
                 let preferred = |item: &usize| {
                     let item = &self.items[*item];
-                    let neighbors = if is_backward { &item.after } else { &item.before };
+                    let neighbors = if is_backward { &item.successors } else { &item.predecessors };
                     let sum: f64 = neighbors.iter().map(|neighbors| self.items[*neighbors].rank).sum();
                     if neighbors.is_empty() { item.rank } else { sum / neighbors.len() as f64 }
                 };
@@ -295,8 +301,9 @@ impl Layout {
         let mut offset = 0.0;
         for &index in column {
             let item = &self.items[index];
-            let looks_back = if is_backward { !item.after.is_empty() } else { item.before.is_empty() };
-            let neighbors = if looks_back { &item.after } else { &item.before };
+            let uses_successors =
+                if is_backward { !item.successors.is_empty() } else { item.predecessors.is_empty() };
+            let neighbors = if uses_successors { &item.successors } else { &item.predecessors };
             let sum: f64 =
                 neighbors.iter().map(|neighbors| self.items[*neighbors].middle() - item.height() / 2.0).sum();
             let preferred = if neighbors.is_empty() { item.y } else { sum / neighbors.len() as f64 };
@@ -318,10 +325,11 @@ impl Layout {
 
     /// Moves the items from `first` on below the earlier ones.
     fn stack_below(&mut self, first: usize) {
-        let new = &mut self.items[first..];
-        let top = new.iter().map(|item| item.y).fold(f64::INFINITY, f64::min);
-        let bottom = new.iter().map(|item| item.y + item.reserved_height()).fold(f64::NEG_INFINITY, f64::max);
-        new.iter_mut().for_each(|item| item.y += self.height - top);
+        let new_items = &mut self.items[first..];
+        let top = new_items.iter().map(|item| item.y).fold(f64::INFINITY, f64::min);
+        let bottom =
+            new_items.iter().map(|item| item.y + item.reserved_height()).fold(f64::NEG_INFINITY, f64::max);
+        new_items.iter_mut().for_each(|item| item.y += self.height - top);
         self.height += bottom - top;
     }
 }
@@ -332,9 +340,9 @@ mod tests {
 
     use super::*;
 
-    fn overlap(one: &Item, other: &Item) -> bool {
+    fn overlap(item: &Item, other: &Item) -> bool {
         let is_before = |a: &Item, b: &Item| a.x + a.size.0 <= b.x || a.y + a.size.1 <= b.y;
-        !(one.is_bend || other.is_bend || is_before(one, other) || is_before(other, one))
+        !(item.is_bend || other.is_bend || is_before(item, other) || is_before(other, item))
     }
 
     #[test]
@@ -356,9 +364,9 @@ mod tests {
             let sizes = [BOX, BOX, (500.0, 120.0), BOX, (200.0, 300.0)].repeat(6);
             let layout = layout(&sizes, &edges);
             prop_assert_eq!(layout.items.iter().filter(|item| !item.is_bend).count(), 30);
-            for (index, one) in layout.items.iter().enumerate() {
-                prop_assert!(one.y >= -0.001 && one.y + one.height() <= layout.height + 0.001);
-                prop_assert!(!layout.items[index + 1..].iter().any(|other| overlap(one, other)));
+            for (index, item) in layout.items.iter().enumerate() {
+                prop_assert!(item.y >= -0.001 && item.y + item.height() <= layout.height + 0.001);
+                prop_assert!(!layout.items[index + 1..].iter().any(|other| overlap(item, other)));
             }
         }
     }

@@ -17,36 +17,37 @@ const MAX_EXPANDED_COMPONENTS: usize = 60;
 
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let module_component = api.controller.component(request.get("module")).await;
-    let defined = module_component
+    let definition = module_component
         .and_then(|module_component| module_component.definition)
         .as_ref()
         .map(component::definition_line);
     let (focus, module) = (request.get("focus"), request.get("module"));
-    let mut all = api.controller.components();
-    all.retain(|one| module.is_empty() || is_within(&one.module_id, module));
+    let mut components = api.controller.components();
+    components.retain(|info| module.is_empty() || is_within(&info.module_id, module));
     let mut modules: HashMap<&str, Vec<&ComponentInfo>> = HashMap::new();
-    all.iter().for_each(|one| modules.entry(&one.module_id).or_default().push(one));
-    let mut shown = modules.remove(module).unwrap_or_default();
+    components.iter().for_each(|info| modules.entry(&info.module_id).or_default().push(info));
+    let mut visible = modules.remove(module).unwrap_or_default();
     if !request.get("only").is_empty() {
-        retain_connected(&mut shown, focus);
+        retain_connected(&mut visible, focus);
     }
     let open = match request.get("open") {
-        "" if all.len() <= MAX_EXPANDED_COMPONENTS => "all",
+        "" if components.len() <= MAX_EXPANDED_COMPONENTS => "all",
         open => open,
     };
-    let is_open = |id: &str| open == "all" || is_within(open, id) || (focus != id && is_within(focus, id));
+    let is_expanded =
+        |id: &str| open == "all" || is_within(open, id) || (focus != id && is_within(focus, id));
     let rates = api.rates.current();
     let mut drawing = Drawing {
         request,
         rates: &rates,
-        states: &states(&all),
+        states: &states(&components),
         omitted: 0,
         modules: &modules,
-        is_open: &is_open,
+        is_expanded: &is_expanded,
         drawn: Vec::new(),
         edges: Vec::new(),
     };
-    let graph = Part::Graph { svg: drawing.svg(&shown), focus: focus.to_owned() };
+    let graph = Part::Graph { svg: drawing.svg(&visible), focus: focus.to_owned() };
     let row = |(from, to): &(&str, &str)| {
         vec![vec![page::component(from)], vec![page::component(to)], text(page::rate(rates.get(*from)))]
     };
@@ -56,35 +57,35 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         rows: drawing.edges.iter().map(row).collect(),
         empty: text("No component sends data to another."),
     };
-    let mut more = vec![subject(module)];
-    more.extend(defined);
+    let mut details = vec![subject(module)];
+    details.extend(definition);
     if drawing.omitted > 0 {
-        let rest = page::number(drawing.omitted as u64);
+        let omitted = page::number(drawing.omitted as u64);
         let note = format!(
-            "{rest} more components exceed the limit of {MAX_DRAWN}. Select a component and hide \
+            "{omitted} more components exceed the limit of {MAX_DRAWN}. Select a component and hide \
                  unrelated ones."
         );
-        more.push(vec![Inline::Alert(note)]);
+        details.push(vec![Inline::Alert(note)]);
     }
-    more.extend((!modules.is_empty()).then(|| collapse_links(request, open)));
-    let summary = Part::Summary { title: count(drawing.drawn.len(), "component"), details: more };
-    let choices = all.iter().filter(|one| one.module_id == module).chain(drawing.drawn);
-    let form = Part::Form(form(choices.map(|one| &*one.id).collect(), request));
+    details.extend((!modules.is_empty()).then(|| collapse_links(request, open)));
+    let summary = Part::Summary { title: count(drawing.drawn.len(), "component"), details };
+    let choices = components.iter().filter(|info| info.module_id == module).chain(drawing.drawn);
+    let form = Part::Form(form(choices.map(|info| &*info.id).collect(), request));
     let table = Part::Section("Connections", vec![Part::Table(table)]);
     Page { title: "Graph".to_owned(), parts: vec![summary, form, graph, table] }
 }
 
 /// Whether an ID is `outer`, or that of something inside it.
 fn is_within(id: &str, outer: &str) -> bool {
-    id.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    id.strip_prefix(outer).is_some_and(|omitted| omitted.is_empty() || omitted.starts_with('/'))
 }
 
 /// Keeps the components upstream and downstream of `focus`, or of the module that contains it.
-fn retain_connected(shown: &mut Vec<&ComponentInfo>, focus: &str) {
-    let Some(&focus) = shown.iter().find(|one| is_within(focus, &one.id)) else { return };
-    let edges = shown.iter().flat_map(|&from| from.data_flow_edges_to.iter().map(|to| (&*from.id, &**to)));
+fn retain_connected(visible: &mut Vec<&ComponentInfo>, focus: &str) {
+    let Some(&focus) = visible.iter().find(|info| is_within(focus, &info.id)) else { return };
+    let edges = visible.iter().flat_map(|&from| from.data_flow_edges_to.iter().map(|to| (&*from.id, &**to)));
     let connected = connected_to(&focus.id, &edges.collect::<Vec<_>>());
-    shown.retain(|one| connected.contains(&*one.id));
+    visible.retain(|info| connected.contains(&*info.id));
 }
 
 fn subject(module: &str) -> Line {
@@ -149,24 +150,25 @@ fn form(ids: BTreeSet<&str>, request: &PageRequest) -> Form {
 /// Returns a component with everything upstream and downstream of it.
 fn connected_to<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
     let follow = |is_upstream: bool| {
-        let (mut seen, mut next) = (BTreeSet::from([id]), vec![id]);
+        let (mut visited, mut next) = (BTreeSet::from([id]), vec![id]);
         while let Some(current) = next.pop() {
             for (from, to) in edges {
                 let (near, far) = if is_upstream { (to, from) } else { (from, to) };
-                if *near == current && seen.insert(*far) {
+                if *near == current && visited.insert(*far) {
                     next.push(far);
                 }
             }
         }
-        seen
+        visited
     };
     if id.is_empty() { BTreeSet::new() } else { &follow(true) | &follow(false) }
 }
 
 /// Returns the state of each component. A module is degraded if anything in it is, since it may be collapsed.
-fn states(all: &[ComponentInfo]) -> HashMap<&str, State> {
-    let mut states: HashMap<_, _> = all.iter().map(|one| (&*one.id, State::from(&one.health))).collect();
-    for id in all.iter().filter(|one| one.health.is_degraded).map(|one| &one.id) {
+fn states(components: &[ComponentInfo]) -> HashMap<&str, State> {
+    let mut states: HashMap<_, _> =
+        components.iter().map(|info| (&*info.id, State::from(&info.health))).collect();
+    for id in components.iter().filter(|info| info.health.is_degraded).map(|info| &info.id) {
         for (end, _) in id.match_indices('/') {
             states.entry(&id[..end]).and_modify(|state| *state = State::Degraded.min(*state));
         }
@@ -176,13 +178,13 @@ fn states(all: &[ComponentInfo]) -> HashMap<&str, State> {
 
 /// Formats live updates for the graph: one line per component, with its ID, rate, state and symbol.
 pub(super) fn live_updates(api: &Api) -> String {
-    let (all, rates) = (api.controller.components(), api.rates.current());
-    let states = states(&all);
+    let (components, rates) = (api.controller.components(), api.rates.current());
+    let states = states(&components);
     let line = |ComponentInfo { id, .. }: &ComponentInfo| {
         let state = states[&**id];
         format!("{id}\t{}\t{}\t{}", short_rate(rates.get(id)), state.name(), draw::symbol(state))
     };
-    all.iter().map(line).collect::<Vec<_>>().join("\n")
+    components.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

@@ -29,43 +29,43 @@ pub fn agent() -> io::Result<Agent> {
             let (port, interval) = (job.port.to_string(), job.interval.as_millis().to_string());
             vec![ARGUMENT.to_owned(), port, job.sd_url.clone(), job.write_url.clone(), interval]
         },
-        extra: Vec::new(),
-        ready: "/",
+        extra_arguments: Vec::new(),
+        ready_path: "/",
     })
 }
 
 /// Runs until the process is stopped. `arguments` are built by [`agent`].
 pub fn run(arguments: &[String]) -> io::Result<()> {
-    let [port, list, write, interval] = arguments else {
+    let [port, sd_url, write_url, interval] = arguments else {
         return Err(io::Error::other("expected four arguments"));
     };
     let step = Duration::from_millis(interval.parse().map_err(io::Error::other)?) / STEPS as u32;
-    let mut targets = targets(list)?;
-    let mut sink = Connection::open(write)?;
+    let mut targets = targets(sd_url)?;
+    let mut sink = Connection::open(write_url)?;
     serve_readiness(port)?;
-    let mut inflater = libdeflater::Decompressor::new();
+    let mut decompressor = libdeflater::Decompressor::new();
     let (mut body, mut text) = (Vec::new(), vec![0; 64 << 20]);
-    let (mut series, mut request, mut waiting) = (Vec::new(), Vec::new(), 0);
+    let (mut series, mut request, mut pending_samples) = (Vec::new(), Vec::new(), 0);
     let per_step = targets.len().div_ceil(STEPS).max(1);
     let mut next = Instant::now();
     loop {
-        let round = next;
+        let round_start = next;
         for due in targets.chunks_mut(per_step) {
             std::thread::sleep(next.saturating_duration_since(Instant::now()));
             next += step;
             due.iter_mut().try_for_each(|target| target.send("GET", "accept-encoding: gzip", &[]))?;
             for target in due {
                 target.receive(&mut body)?;
-                let length = inflater.gzip_decompress(&body, &mut text).map_err(io::Error::other)?;
+                let length = decompressor.gzip_decompress(&body, &mut text).map_err(io::Error::other)?;
                 let text = &text[..length];
-                waiting +=
+                pending_samples +=
                     memchr::memchr_iter(b'\n', text).filter(|at| text.get(at + 1) != Some(&b'#')).count();
                 if request.is_empty() {
-                    series.extend(series_of(text, target.uri.path()));
+                    series.extend(parse_series(text, target.uri.path()));
                     request = compressed_request(&series)?;
                 }
-                while waiting >= SAMPLES_PER_REQUEST && !request.is_empty() {
-                    waiting -= SAMPLES_PER_REQUEST;
+                while pending_samples >= SAMPLES_PER_REQUEST && !request.is_empty() {
+                    pending_samples -= SAMPLES_PER_REQUEST;
                     sink.send(
                         "POST",
                         "content-encoding: snappy\r\ncontent-type: application/x-protobuf",
@@ -75,7 +75,7 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
                 }
             }
         }
-        next = round + step * STEPS as u32;
+        next = round_start + step * STEPS as u32;
     }
 }
 
@@ -86,8 +86,8 @@ fn serve_readiness(port: &str) -> io::Result<()> {
 }
 
 /// Opens a connection to each listed target.
-fn targets(list: &str) -> io::Result<Vec<Connection>> {
-    let (mut connection, mut body) = (Connection::open(list)?, Vec::new());
+fn targets(sd_url: &str) -> io::Result<Vec<Connection>> {
+    let (mut connection, mut body) = (Connection::open(sd_url)?, Vec::new());
     connection.send("GET", "accept: application/json", &[])?;
     connection.receive(&mut body)?;
     let open = |group: &serde_json::Value| {
@@ -99,16 +99,17 @@ fn targets(list: &str) -> io::Result<Vec<Connection>> {
 }
 
 /// Parses the series of a synthetic target, whose label values contain no commas or spaces.
-fn series_of(text: &[u8], instance: &str) -> Vec<TimeSeries> {
+fn parse_series(text: &[u8], instance: &str) -> Vec<TimeSeries> {
     let series = |line: &str| {
         let (series, value) = line.rsplit_once(' ')?;
         let (name, labels) = series.trim_end_matches('}').split_once('{').unwrap_or((series, ""));
-        let own = labels.split(',').filter_map(|label| label.split_once('='));
-        let all = [("__name__", name), ("instance", instance), ("job", "probe")].into_iter().chain(own);
+        let series_labels = labels.split(',').filter_map(|label| label.split_once('='));
+        let all_labels =
+            [("__name__", name), ("instance", instance), ("job", "probe")].into_iter().chain(series_labels);
         let label =
             |(name, value): (&str, &str)| Label { name: name.into(), value: value.trim_matches('"').into() };
         let samples = vec![Sample { value: value.parse().ok()?, timestamp: 1_800_000_000_000 }];
-        Some(TimeSeries { labels: all.map(label).collect(), samples, ..TimeSeries::default() })
+        Some(TimeSeries { labels: all_labels.map(label).collect(), samples, ..TimeSeries::default() })
     };
     String::from_utf8_lossy(text).lines().filter(|line| !line.starts_with('#')).filter_map(series).collect()
 }

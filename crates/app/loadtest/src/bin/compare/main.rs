@@ -15,7 +15,8 @@ use loadtest::measure::{Agent, CompareError, CompareOptions, compare, table};
 use loadtest::process::until_interrupted;
 
 /// The default load.
-const BASIS: LoadDefaults = LoadDefaults { targets: 500, series: 1000, interval: Duration::from_secs(10) };
+const LOAD_DEFAULTS: LoadDefaults =
+    LoadDefaults { targets: 500, series: 1000, interval: Duration::from_secs(10) };
 
 /// Runs collector, vmagent, Prometheus agent and Alloy against the same synthetic targets and sink; each
 /// agent whose path is given. Without options: 500 targets of 1000 series every 10 s.
@@ -85,9 +86,9 @@ async fn run(options: &Options) -> Result<(), CompareError> {
     let json = serde_json::to_string(&measured).unwrap_or_default();
     match &options.json {
         Some(path) => {
-            let what = || format!("failed to write {}", path.display());
+            let operation = || format!("failed to write {}", path.display());
             std::fs::write(path, json)
-                .map_err(|source| CompareError::System { operation: what(), source })?;
+                .map_err(|source| CompareError::System { operation: operation(), source })?;
         }
         None => println!("{json}"),
     }
@@ -98,7 +99,7 @@ fn agents(options: &Options) -> Vec<Agent> {
     let collector = options
         .collector
         .as_deref()
-        .map(|path| Agent { extra: options.collector_arg.clone(), ..Agent::collector(path) });
+        .map(|path| Agent { extra_arguments: options.collector_arg.clone(), ..Agent::collector(path) });
     let vmagent = options.vmagent.as_deref().map(Agent::vmagent);
     let prometheus = options.prometheus.as_deref().map(Agent::prometheus);
     let alloy = options.alloy.as_deref().map(Agent::alloy);
@@ -106,7 +107,7 @@ fn agents(options: &Options) -> Vec<Agent> {
 }
 
 fn load(options: &Options) -> CompareOptions {
-    let (targets, interval) = (options.load.targets(BASIS), options.load.interval(BASIS));
+    let (targets, interval) = (options.load.targets(LOAD_DEFAULTS), options.load.interval(LOAD_DEFAULTS));
     CompareOptions {
         parallel: options.parallel,
         ..CompareOptions::new(targets, interval, options.warmup, options.measure)

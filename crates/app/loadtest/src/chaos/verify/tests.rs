@@ -1,20 +1,20 @@
 //! The verifier on constructed histories: each violation, and the limits of each allowance.
 
 use super::*;
-use crate::chaos::history::{BadRequest, Kill, Stall, Stop};
+use crate::chaos::history::{BadRequest, GracefulStop, Kill, Stall};
 
 const INTERVAL: i64 = 1_000;
 const SLOTS: i64 = 30;
 
 /// The start of a slot.
-fn at(slot: i64) -> i64 {
+fn slot_start_ms(slot: i64) -> i64 {
     1_760_000_000_300 + slot * INTERVAL
 }
 
 /// Builds the history of one target, whose scrapes consist of `up` and the sequence number.
-struct Run(History);
+struct HistoryBuilder(History);
 
-impl Run {
+impl HistoryBuilder {
     fn new() -> Self {
         Self(History {
             interval_ms: INTERVAL,
@@ -22,8 +22,8 @@ impl Run {
             replicas: 1,
             samples_per_scrape: 2,
             backlog_wait_ms: Some(15_000),
-            start_ms: at(0),
-            end_ms: at(SLOTS - 1),
+            start_ms: slot_start_ms(0),
+            end_ms: slot_start_ms(SLOTS - 1),
             scrapes: vec![Vec::new()],
             ..History::default()
         })
@@ -37,7 +37,7 @@ impl Run {
     }
 
     fn write(&mut self, metric: Metric, timestamp_ms: i64, value: f64, arrival_ms: i64) {
-        self.0.writes.push(Write {
+        self.0.writes.push(WrittenSample {
             target: 0,
             replica: 0,
             series: metric as u64,
@@ -58,12 +58,12 @@ impl Run {
     }
 
     fn scrape(self, node: &str, slots: std::ops::Range<i64>) -> Self {
-        slots.fold(self, |run, slot| run.scrape_at(node, at(slot), at(slot) + 100))
+        slots.fold(self, |run, slot| run.scrape_at(node, slot_start_ms(slot), slot_start_ms(slot) + 100))
     }
 
     fn lose(mut self, node: &str, slots: std::ops::Range<i64>) -> Self {
         for slot in slots {
-            self.serve(node, at(slot));
+            self.serve(node, slot_start_ms(slot));
         }
         self
     }
@@ -72,32 +72,36 @@ impl Run {
     fn kill(mut self, node: &str, slot: i64, storage_lost: bool) -> Self {
         self.0.kills.push(Kill {
             node: node.to_owned(),
-            span: Span::new(at(slot) - 500, at(slot) - 490),
-            ready_ms: at(-60),
+            span: TimeRange::new(slot_start_ms(slot) - 500, slot_start_ms(slot) - 490),
+            ready_ms: slot_start_ms(-60),
             targets: Vec::new(),
             storage_lost,
-            returned_ms: Some(at(slot + 3)),
+            returned_ms: Some(slot_start_ms(slot + 3)),
         });
         self
     }
 
     fn stop(mut self, node: &str, slot: i64) -> Self {
-        self.0.stops.push(Stop { node: node.to_owned(), span: Span::new(at(slot) - 500, at(slot) - 100) });
+        self.0.stops.push(GracefulStop {
+            node: node.to_owned(),
+            span: TimeRange::new(slot_start_ms(slot) - 500, slot_start_ms(slot) - 100),
+        });
         self
     }
 
     fn stall(mut self, node: &str, slot: i64, waited_ms: i64) -> Self {
-        let span = Span::new(at(slot), at(slot) + 500);
+        let span = TimeRange::new(slot_start_ms(slot), slot_start_ms(slot) + 500);
         self.0.stalls.push(Stall { node: Some(node.to_owned()), span, waited_ms });
         self
     }
 
     #[track_caller]
-    fn expect(&self, violations: &[Kind], allowed: &[(Allowance, usize)]) {
+    fn expect(&self, violations: &[ViolationKind], allowed: &[(Allowance, usize)]) {
         let mut history = self.0.clone();
         history.writes.sort_by_key(|write| write.arrival_ms);
         let verification = verify(&history);
-        let kinds: Vec<Kind> = verification.violations.iter().map(|violation| violation.kind).collect();
+        let kinds: Vec<ViolationKind> =
+            verification.violations.iter().map(|violation| violation.kind).collect();
         assert_eq!(kinds, violations, "{verification:#?}");
         assert_eq!(verification.allowed, allowed.iter().copied().collect(), "{verification:#?}");
     }
@@ -105,131 +109,149 @@ impl Run {
 
 #[test]
 fn clean_handover_passes() {
-    let run = Run::new().scrape("a", 0..10).stop("a", 10).scrape("b", 10..SLOTS);
+    let run = HistoryBuilder::new().scrape("a", 0..10).stop("a", 10).scrape("b", 10..SLOTS);
     run.expect(&[], &[]);
     assert_eq!(verify(&run.0).delivered, 30);
 }
 
 #[test]
 fn late_scrapes_stay_in_their_slots() {
-    let late = |run: Run, slot| run.scrape_at("a", at(slot) + (slot * 370) % 990, at(slot + 1));
-    (0..SLOTS).fold(Run::new(), late).expect(&[], &[]);
+    let late = |run: HistoryBuilder, slot| {
+        run.scrape_at("a", slot_start_ms(slot) + (slot * 370) % 990, slot_start_ms(slot + 1))
+    };
+    (0..SLOTS).fold(HistoryBuilder::new(), late).expect(&[], &[]);
 }
 
 #[test]
 fn graceful_stop_may_not_miss_or_lose_a_scrape() {
-    let stopped = || Run::new().scrape("a", 0..9).stop("a", 10);
-    stopped().scrape("b", 10..SLOTS).expect(&[Kind::MissedScrape], &[]);
-    stopped().lose("a", 9..10).scrape("b", 10..SLOTS).expect(&[Kind::LostScrape], &[]);
+    let stopped = || HistoryBuilder::new().scrape("a", 0..9).stop("a", 10);
+    stopped().scrape("b", 10..SLOTS).expect(&[ViolationKind::MissedScrape], &[]);
+    stopped().lose("a", 9..10).scrape("b", 10..SLOTS).expect(&[ViolationKind::LostScrape], &[]);
 }
 
 #[test]
 fn stream_that_ends_early_or_never_starts_fails() {
-    Run::new().expect(&[Kind::MissedScrape], &[]);
-    Run::new().scrape("a", 0..27).kill("a", 27, true).expect(&[Kind::MissedScrape], &[]);
-    let mut one_replica = Run::new().scrape("a", 0..SLOTS);
+    HistoryBuilder::new().expect(&[ViolationKind::MissedScrape], &[]);
+    HistoryBuilder::new().scrape("a", 0..27).kill("a", 27, true).expect(&[ViolationKind::MissedScrape], &[]);
+    let mut one_replica = HistoryBuilder::new().scrape("a", 0..SLOTS);
     one_replica.0.replicas = 2;
-    one_replica.expect(&[Kind::MissedScrape], &[]);
+    one_replica.expect(&[ViolationKind::MissedScrape], &[]);
 }
 
 #[test]
 fn kill_allows_gaps_until_a_timely_takeover() {
-    let killed = || Run::new().scrape("a", 0..10).kill("a", 10, false);
+    let killed = || HistoryBuilder::new().scrape("a", 0..10).kill("a", 10, false);
     killed().scrape("b", 12..SLOTS).expect(&[], &[(Allowance::Takeover, 2)]);
-    killed().scrape("b", 17..SLOTS).expect(&[Kind::MissedScrape; 2], &[(Allowance::Takeover, 5)]);
+    killed().scrape("b", 17..SLOTS).expect(&[ViolationKind::MissedScrape; 2], &[(Allowance::Takeover, 5)]);
     killed().stall("b", 11, 2_000).scrape("b", 17..SLOTS).expect(&[], &[(Allowance::Takeover, 7)]);
 }
 
 #[test]
 fn kill_does_not_excuse_a_gap_on_another_node() {
-    let run = Run::new().scrape("b", 0..10).kill("a", 10, true).scrape("b", 11..SLOTS);
-    run.expect(&[Kind::MissedScrape], &[]);
-    let run = Run::new().scrape("b", 0..9).lose("b", 9..10).kill("a", 10, true).scrape("b", 10..SLOTS);
-    run.expect(&[Kind::LostScrape], &[]);
+    let run = HistoryBuilder::new().scrape("b", 0..10).kill("a", 10, true).scrape("b", 11..SLOTS);
+    run.expect(&[ViolationKind::MissedScrape], &[]);
+    let run =
+        HistoryBuilder::new().scrape("b", 0..9).lose("b", 9..10).kill("a", 10, true).scrape("b", 10..SLOTS);
+    run.expect(&[ViolationKind::LostScrape], &[]);
 }
 
 #[test]
 fn kill_loses_the_backlog_only_with_lost_storage() {
-    let run = |lost| Run::new().scrape("a", 0..5).lose("a", 5..10).kill("a", 10, lost).scrape("b", 10..SLOTS);
-    run(false).expect(&[Kind::LostScrape; 3], &[(Allowance::Unsynced, 2)]);
+    let run = |lost| {
+        HistoryBuilder::new().scrape("a", 0..5).lose("a", 5..10).kill("a", 10, lost).scrape("b", 10..SLOTS)
+    };
+    run(false).expect(&[ViolationKind::LostScrape; 3], &[(Allowance::Unsynced, 2)]);
     run(true).expect(&[], &[(Allowance::Unsynced, 2), (Allowance::StorageLost, 3)]);
 }
 
 #[test]
 fn lost_storage_does_not_excuse_a_hole_before_delivered_scrapes() {
-    let run = Run::new().scrape("a", 0..3).lose("a", 3..4).scrape("a", 4..10).kill("a", 10, true);
-    run.scrape("b", 10..SLOTS).expect(&[Kind::LostScrape], &[]);
+    let run = HistoryBuilder::new().scrape("a", 0..3).lose("a", 3..4).scrape("a", 4..10).kill("a", 10, true);
+    run.scrape("b", 10..SLOTS).expect(&[ViolationKind::LostScrape], &[]);
 }
 
 #[test]
 fn kill_may_lose_a_backlog_received_from_a_peer() {
-    let left = || Run::new().scrape("a", 0..8).lose("a", 8..10).stop("a", 10).scrape("c", 10..SLOTS);
+    let left =
+        || HistoryBuilder::new().scrape("a", 0..8).lose("a", 8..10).stop("a", 10).scrape("c", 10..SLOTS);
     left().kill("b", 11, false).expect(&[], &[(Allowance::Unsynced, 2)]);
     left().kill("b", 20, true).expect(&[], &[(Allowance::StorageLost, 2)]);
-    left().kill("b", 20, false).expect(&[Kind::LostScrape; 2], &[]);
-    left().kill("b", 9, true).expect(&[Kind::LostScrape; 2], &[]);
+    left().kill("b", 20, false).expect(&[ViolationKind::LostScrape; 2], &[]);
+    left().kill("b", 9, true).expect(&[ViolationKind::LostScrape; 2], &[]);
 }
 
 #[test]
 fn out_of_order_backlog_fails_unless_the_node_returned_late() {
-    let run = Run::new().scrape("a", 0..9).scrape_at("a", at(9), at(28)).kill("a", 10, false);
+    let run = HistoryBuilder::new()
+        .scrape("a", 0..9)
+        .scrape_at("a", slot_start_ms(9), slot_start_ms(28))
+        .kill("a", 10, false);
     let mut run = run.scrape("b", 10..SLOTS);
-    run.expect(&[Kind::OutOfOrder], &[]);
-    run.0.kills[0].returned_ms = Some(at(27));
+    run.expect(&[ViolationKind::OutOfOrder], &[]);
+    run.0.kills[0].returned_ms = Some(slot_start_ms(27));
     run.expect(&[], &[(Allowance::LateReturn, 1)]);
 }
 
 #[test]
 fn two_scrapes_in_one_slot_fail_even_after_a_kill() {
     for offset in [0, 3, 500] {
-        let run = Run::new().scrape("a", 0..10).scrape_at("b", at(9) + offset, at(9) + 900);
+        let run = HistoryBuilder::new().scrape("a", 0..10).scrape_at(
+            "b",
+            slot_start_ms(9) + offset,
+            slot_start_ms(9) + 900,
+        );
         let verification = verify(&run.kill("a", 10, false).scrape("b", 10..SLOTS).0);
-        let kinds: Vec<Kind> = verification.violations.iter().map(|violation| violation.kind).collect();
-        assert!(kinds.contains(&Kind::Duplicate), "{offset}: {verification:#?}");
+        let kinds: Vec<ViolationKind> =
+            verification.violations.iter().map(|violation| violation.kind).collect();
+        assert!(kinds.contains(&ViolationKind::Duplicate), "{offset}: {verification:#?}");
     }
 }
 
 #[test]
 fn a_sample_may_be_resent_only_after_an_interruption() {
-    let mut run = Run::new().scrape("a", 0..SLOTS);
-    run.write(Metric::Up, at(9), 1.0, at(13));
-    run.expect(&[Kind::Duplicate], &[]);
+    let mut run = HistoryBuilder::new().scrape("a", 0..SLOTS);
+    run.write(Metric::Up, slot_start_ms(9), 1.0, slot_start_ms(13));
+    run.expect(&[ViolationKind::Duplicate], &[]);
     run.kill("a", 10, false).expect(&[], &[(Allowance::Resent, 1)]);
 }
 
 #[test]
 fn staleness_markers_and_failed_scrapes_fail() {
-    let mut run = Run::new().scrape("a", 0..SLOTS);
-    run.write(Metric::Up, at(9) + 500, f64::from_bits(STALE_NAN_BITS), at(9) + 600);
-    run.expect(&[Kind::StalenessMarker], &[]);
-    let mut run = Run::new().scrape("a", 0..9).scrape("a", 10..SLOTS);
-    run.write(Metric::Up, at(9), 0.0, at(10));
-    run.expect(&[Kind::FailedScrape], &[]);
+    let mut run = HistoryBuilder::new().scrape("a", 0..SLOTS);
+    run.write(Metric::Up, slot_start_ms(9) + 500, f64::from_bits(STALE_NAN_BITS), slot_start_ms(9) + 600);
+    run.expect(&[ViolationKind::StalenessMarker], &[]);
+    let mut run = HistoryBuilder::new().scrape("a", 0..9).scrape("a", 10..SLOTS);
+    run.write(Metric::Up, slot_start_ms(9), 0.0, slot_start_ms(10));
+    run.expect(&[ViolationKind::FailedScrape], &[]);
     run.stall("a", 9, 600).expect(&[], &[(Allowance::Overload, 1)]);
 }
 
 #[test]
 fn a_partial_or_rolled_back_scrape_is_lost() {
     for index in [10, 11] {
-        let mut run = Run::new().scrape("a", 0..SLOTS);
+        let mut run = HistoryBuilder::new().scrape("a", 0..SLOTS);
         run.0.writes[index].outcome = Outcome::RolledBack;
-        run.expect(&[Kind::LostScrape], &[]);
+        run.expect(&[ViolationKind::LostScrape], &[]);
     }
 }
 
 #[test]
 fn only_a_long_enough_stall_of_the_owner_excuses_a_gap() {
-    let gap = || Run::new().scrape("a", 0..10).scrape("a", 11..SLOTS);
+    let gap = || HistoryBuilder::new().scrape("a", 0..10).scrape("a", 11..SLOTS);
     gap().stall("a", 10, 1_000).expect(&[], &[(Allowance::Overload, 1)]);
-    gap().stall("a", 10, 400).expect(&[Kind::MissedScrape], &[]);
-    gap().stall("b", 10, 1_000).expect(&[Kind::MissedScrape], &[]);
-    gap().stall("a", 20, 3_000).expect(&[Kind::MissedScrape], &[]);
+    gap().stall("a", 10, 400).expect(&[ViolationKind::MissedScrape], &[]);
+    gap().stall("b", 10, 1_000).expect(&[ViolationKind::MissedScrape], &[]);
+    gap().stall("a", 20, 3_000).expect(&[ViolationKind::MissedScrape], &[]);
     gap().stall("b", 5, 3_000).expect(&[], &[(Allowance::Overload, 1)]);
 }
 
 #[test]
 fn bad_request_fails() {
-    let mut run = Run::new().scrape("a", 0..SLOTS);
-    run.0.bad_requests.push(BadRequest { arrival_ms: at(3), sender: "a".into(), reason: "mixed".into() });
-    run.expect(&[Kind::BadRequest], &[]);
+    let mut run = HistoryBuilder::new().scrape("a", 0..SLOTS);
+    run.0.bad_requests.push(BadRequest {
+        arrival_ms: slot_start_ms(3),
+        sender: "a".into(),
+        reason: "mixed".into(),
+    });
+    run.expect(&[ViolationKind::BadRequest], &[]);
 }

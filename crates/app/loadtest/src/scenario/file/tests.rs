@@ -3,9 +3,9 @@
 use super::*;
 use crate::scenario::Limit;
 
-const S: fn(u64) -> Duration = Duration::from_secs;
+const SECS: fn(u64) -> Duration = Duration::from_secs;
 
-const EVERYTHING: &str = "
+const FULL_SCENARIO: &str = "
 name: everything
 cluster:
   nodes: 5
@@ -53,10 +53,10 @@ steps:
 
 #[test]
 fn parses_every_key() {
-    let scenario = parse("x.yaml", EVERYTHING).unwrap();
+    let scenario = parse("x.yaml", FULL_SCENARIO).unwrap();
     assert_eq!(
         (scenario.name.as_str(), scenario.nodes(), scenario.interval(), scenario.length()),
-        ("everything", 5, S(1), S(600))
+        ("everything", 5, SECS(1), SECS(600))
     );
     assert_eq!(scenario.cluster.environment, [("RUST_BACKTRACE".to_owned(), "1".to_owned())]);
     assert_eq!(
@@ -65,30 +65,30 @@ fn parses_every_key() {
     );
     assert_eq!(
         (scenario.max_targets(), scenario.has_partitions(), scenario.detection),
-        (50, true, Some(S(4)))
+        (50, true, Some(SECS(4)))
     );
     let actions: Vec<Action> = scenario.steps.iter().map(|s| s.action.clone()).collect();
-    let picked = |node, count, apart| NodeSelection { node, count, apart: S(apart) };
+    let selection = |node, count, apart| NodeSelection { node, count, apart: SECS(apart) };
     let expected = [
         Action::Join(4),
-        Action::Leave(picked(NodeSelector::Newest, 2, 5)),
-        Action::Kill(picked(NodeSelector::Node(2), 1, 0)),
-        Action::Pause(picked(NodeSelector::Any, 1, 0), S(4)),
-        Action::Cut(picked(NodeSelector::Oldest, 2, 0), S(20), PartitionMode::Reset),
-        Action::Restart(None, S(3)),
-        Action::Restart(Some(NodeSelector::Node(1)), S(0)),
-        Action::Receiver(ReceiverFault::Down, S(60)),
-        Action::Receiver(ReceiverFault::Fails(429), S(10)),
-        Action::Receiver(ReceiverFault::Slow(S(2)), S(10)),
+        Action::Leave(selection(NodeSelector::Newest, 2, 5)),
+        Action::Kill(selection(NodeSelector::Node(2), 1, 0)),
+        Action::Pause(selection(NodeSelector::Any, 1, 0), SECS(4)),
+        Action::Partition(selection(NodeSelector::Oldest, 2, 0), SECS(20), PartitionMode::Reset),
+        Action::Restart(None, SECS(3)),
+        Action::Restart(Some(NodeSelector::Node(1)), SECS(0)),
+        Action::Receiver(ReceiverFault::Down, SECS(60)),
+        Action::Receiver(ReceiverFault::Fails(429), SECS(10)),
+        Action::Receiver(ReceiverFault::Slow(SECS(2)), SECS(10)),
         Action::Targets(TargetChange::Add(10)),
         Action::Targets(TargetChange::Remove(5)),
         Action::Targets(TargetChange::Churn),
-        Action::Configure(Change::Template("other.alloy".into()), S(10)),
-        Action::Configure(Change::Append("logging {}".to_owned()), S(0)),
+        Action::Configure(ConfigChange::Template("other.alloy".into()), SECS(10)),
+        Action::Configure(ConfigChange::Append("logging {}".to_owned()), SECS(0)),
     ];
     assert_eq!(actions, expected);
     let kill = &scenario.steps[2];
-    assert_eq!((kill.line, kill.at, kill.detection), (26, S(40), Some(S(3))));
+    assert_eq!((kill.line, kill.at, kill.detection), (26, SECS(40), Some(SECS(3))));
     assert_eq!(
         (kill.allow.gaps, kill.allow.duplicates, kill.allow.refused),
         (Some(Limit::AtMost(2)), Some(Limit::Any), None)
@@ -100,14 +100,14 @@ fn minimal_file_uses_defaults() {
     let scenario = parse("x.yaml", "steps: []\n").unwrap();
     assert_eq!(
         (scenario.nodes(), scenario.interval(), scenario.length(), scenario.max_targets()),
-        (3, S(2), S(60), 60)
+        (3, SECS(2), SECS(60), 60)
     );
-    let one = parse("x.yaml", "steps:\n- {at: 10s, join: 1}\n").unwrap();
-    assert_eq!(one.length(), S(10 + 15 + 8), "long enough to observe the step");
+    let single_step = parse("x.yaml", "steps:\n- {at: 10s, join: 1}\n").unwrap();
+    assert_eq!(single_step.length(), SECS(10 + 15 + 8), "long enough to observe the step");
 }
 
 /// Returns the error message for a file, with one line per problem.
-fn error_of(text: &str) -> String {
+fn error_message(text: &str) -> String {
     parse("x.yaml", text).unwrap_err().to_string()
 }
 
@@ -142,14 +142,14 @@ fn parse_errors_have_line_cause_and_remedy() {
         ("steps:\n- at: 5s\n  pause: {node: any}\n", "x.yaml:3: `for` is missing"),
         ("", "x.yaml:1: unexpected end of file; a scenario needs at least `steps`"),
     ] {
-        assert_eq!(error_of(text), expected);
+        assert_eq!(error_message(text), expected);
     }
-    assert!(error_of("steps: [\n").starts_with("x.yaml:"), "{}", error_of("steps: [\n"));
+    assert!(error_message("steps: [\n").starts_with("x.yaml:"), "{}", error_message("steps: [\n"));
 }
 
 #[test]
 fn validation_reports_all_problems() {
-    let steps = |steps: &str| error_of(&format!("for: 5m\nsteps:\n{steps}"));
+    let steps = |steps: &str| error_message(&format!("for: 5m\nsteps:\n{steps}"));
     for (text, expected) in [
         ("- join: 1\n", "the step has no `at`"),
         ("- at: 5s\n", "the step has no action: add one of join, leave"),
@@ -186,11 +186,11 @@ fn validation_reports_all_problems() {
     ] {
         assert!(steps(text).contains(expected), "{}\n{expected}", steps(text));
     }
-    let all = error_of(
+    let errors = error_message(
         "cluster: {nodes: 0}\ntargets: {interval: 10ms}\nfor: 5m\nsteps:\n- {at: 5s, join: 0}\n- {at: 6s, targets: {add: 0}}\n",
     );
-    assert_eq!(all.lines().count(), 4, "{all}");
-    assert!(all.lines().next().unwrap().starts_with("x.yaml: nodes: 0: "), "{all}");
+    assert_eq!(errors.lines().count(), 4, "{errors}");
+    assert!(errors.lines().next().unwrap().starts_with("x.yaml: nodes: 0: "), "{errors}");
 }
 
 #[test]
@@ -219,13 +219,13 @@ fn read_reports_missing_files_and_resolves_relative_paths() {
     );
     assert_eq!(
         scenario.steps[0].action,
-        Action::Configure(Change::Template(dir.path().join("other.alloy")), S(0))
+        Action::Configure(ConfigChange::Template(dir.path().join("other.alloy")), SECS(0))
     );
 }
 
 #[test]
 fn default_scenario_is_valid_unless_too_short() {
-    let check_default = |nodes, length| check(&Scenario::join_leave_kill(nodes, Some(S(length))));
+    let check_default = |nodes, length| check(&Scenario::join_leave_kill(nodes, Some(SECS(length))));
     assert_eq!(check_default(3, 60), []);
     assert!(
         check_default(3, 20)[0].text.starts_with("--for must be at least 36s with this interval"),

@@ -30,11 +30,11 @@ pub const BEHAVIOR: &str = "MOCK_BEHAVIOR";
 /// Writes a script to `dir` that runs the test `process` with the script's arguments.
 pub fn binary(dir: &Path) -> PathBuf {
     let path = dir.join("collector");
-    let this = std::env::current_exe().unwrap();
+    let test_binary = std::env::current_exe().unwrap();
     let script = format!(
         "#!/bin/sh\n{ARGUMENTS}=$(printf '%s\\n' \"$@\")\nexport {ARGUMENTS}\nexec '{}' --exact \
          mock::process --nocapture\n",
-        this.display()
+        test_binary.display()
     );
     let written = dir.join("collector.sh");
     std::fs::write(&written, script).unwrap();
@@ -68,12 +68,12 @@ fn process() {
         }
         _ => {}
     }
-    let node = Arc::new(Node {
+    let node = Arc::new(MockNode {
         name: value("--cluster.node-name"),
         address,
         scrapes: behavior.starts_with("scrape"),
         loses_on_leave: behavior == "scrape, lose on leave",
-        doubles_on_join: behavior == "scrape, double on join" && value("--cluster.node-name") == "node-4",
+        duplicates_on_join: behavior == "scrape, double on join" && value("--cluster.node-name") == "node-4",
         rejects_reload: behavior == "scrape, no reload",
         owned: Mutex::default(),
         sent: AtomicUsize::new(0),
@@ -85,12 +85,12 @@ fn process() {
     std::process::exit(0);
 }
 
-struct Node {
+struct MockNode {
     name: String,
     address: String,
     scrapes: bool,
     loses_on_leave: bool,
-    doubles_on_join: bool,
+    duplicates_on_join: bool,
     rejects_reload: bool,
     /// The time of the last scrape of each target.
     owned: Mutex<HashMap<String, i64>>,
@@ -140,26 +140,26 @@ impl Config {
         self.reservation().try_lock_shared().is_err()
     }
 
-    fn claim_of(&self, instance: &str, slot: i64) -> PathBuf {
+    fn claim_path(&self, instance: &str, slot: i64) -> PathBuf {
         self.claims.join(format!("{instance}-{slot}"))
     }
 
     /// Claims a slot unless another process already has. The claim stays locked until it is dropped or the
     /// process exits.
     fn claim(&self, instance: &str, slot: i64) -> Option<std::fs::File> {
-        let claim = self.claim_of(instance, slot);
+        let claim = self.claim_path(instance, slot);
         // Lock the file before it becomes visible.
-        let own = self.claims.join(format!("{instance}-{slot}-{}", std::process::id()));
-        let file = std::fs::File::create(&own).unwrap();
+        let temp_path = self.claims.join(format!("{instance}-{slot}-{}", std::process::id()));
+        let file = std::fs::File::create(&temp_path).unwrap();
         file.lock().unwrap();
-        let claimed = std::fs::hard_link(&own, claim).is_ok();
-        std::fs::remove_file(own).unwrap();
+        let claimed = std::fs::hard_link(&temp_path, claim).is_ok();
+        std::fs::remove_file(temp_path).unwrap();
         claimed.then_some(file)
     }
 
     /// Waits until the slot's owner, if any, has delivered it or died, so that samples stay in order.
     async fn wait_for_delivery(&self, instance: &str, slot: i64) {
-        let Ok(claim) = std::fs::File::open(self.claim_of(instance, slot)) else { return };
+        let Ok(claim) = std::fs::File::open(self.claim_path(instance, slot)) else { return };
         while claim.try_lock_shared().is_err() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -169,13 +169,13 @@ impl Config {
 type Http = Client<HttpConnector, Full<Bytes>>;
 
 async fn get(http: &Http, url: &str) -> Bytes {
-    let reply = http.get(url.parse().unwrap()).await.unwrap();
-    reply.into_body().collect().await.unwrap().to_bytes()
+    let response = http.get(url.parse().unwrap()).await.unwrap();
+    response.into_body().collect().await.unwrap().to_bytes()
 }
 
-impl Node {
+impl MockNode {
     async fn run(self: Arc<Self>, config: &Path) {
-        let mut term = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()).unwrap();
+        let mut sigterm = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()).unwrap();
         // Print one line, as the collector does. A backtrace would push the cause out of the log tail, which
         // the cluster reads to detect a port conflict.
         let listener = TcpListener::bind(&self.address).await.unwrap_or_else(|error| {
@@ -184,7 +184,7 @@ impl Node {
         });
         tokio::spawn(Arc::clone(&self).serve(listener));
         if !self.scrapes {
-            term.recv().await;
+            sigterm.recv().await;
             return;
         }
         let config = Arc::new(Config::read(config));
@@ -208,18 +208,18 @@ impl Node {
                 url,
             ));
         }
-        term.recv().await;
+        sigterm.recv().await;
         self.leaving.store(true, Ordering::Relaxed);
         while loops.join_next().await.is_some() {}
     }
 
     async fn scrape_loop(self: Arc<Self>, config: Arc<Config>, http: Http, instance: String, url: String) {
         let mut slot = now_ms() / config.interval_ms + 1;
-        let mut double = self.doubles_on_join;
+        let mut scrapes_twice = self.duplicates_on_join;
         loop {
             let at = slot * config.interval_ms;
             // A duplicate scrape requires a claim, so claim the slot early.
-            let mut early = if double { config.claim(&instance, slot) } else { None };
+            let mut early = if scrapes_twice { config.claim(&instance, slot) } else { None };
             while now_ms() < at {
                 tokio::time::sleep(Duration::from_millis((at - now_ms()).max(1) as u64)).await;
             }
@@ -230,14 +230,15 @@ impl Node {
                 }
                 return;
             }
-            let foreign = instance == RESERVED_TARGET && !self.reserves;
-            while foreign && !config.claim_of(&instance, slot).exists() && config.is_reserved() {
+            let is_reserved_by_other = instance == RESERVED_TARGET && !self.reserves;
+            while is_reserved_by_other && !config.claim_path(&instance, slot).exists() && config.is_reserved()
+            {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
             if let Some(_claim) = early.take().or_else(|| config.claim(&instance, slot)) {
                 config.wait_for_delivery(&instance, slot - 1).await;
                 self.scrape(&config, &http, &instance, &url, at).await;
-                if std::mem::take(&mut double) {
+                if std::mem::take(&mut scrapes_twice) {
                     self.scrape(&config, &http, &instance, &url, at + config.interval_ms / 4).await;
                 }
             }
@@ -266,8 +267,8 @@ impl Node {
             .header("content-type", "application/x-protobuf")
             .body(Full::from(body))
             .unwrap();
-        let reply = http.request(request).await.unwrap();
-        assert_eq!(reply.status(), 204, "{:?}", reply.into_body().collect().await.unwrap().to_bytes());
+        let response = http.request(request).await.unwrap();
+        assert_eq!(response.status(), 204, "{:?}", response.into_body().collect().await.unwrap().to_bytes());
     }
 
     async fn serve(self: Arc<Self>, listener: TcpListener) {
@@ -277,18 +278,18 @@ impl Node {
             let len = stream.read(&mut request).await.unwrap_or(0);
             let path =
                 String::from_utf8_lossy(&request[..len]).split(' ').nth(1).unwrap_or_default().to_owned();
-            let body = self.page(&path);
+            let body = self.response_body(&path);
             let status =
                 if path == "/-/reload" && self.rejects_reload { "400 Bad Request" } else { "200 OK" };
-            let reply = format!(
+            let response = format!(
                 "HTTP/1.1 {status}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
                 body.len()
             );
-            let _ = stream.write_all(reply.as_bytes()).await;
+            let _ = stream.write_all(response.as_bytes()).await;
         }
     }
 
-    fn page(&self, path: &str) -> String {
+    fn response_body(&self, path: &str) -> String {
         let (name, address) = (&self.name, &self.address);
         match path {
             "/-/ready" => "ready".to_owned(),

@@ -57,21 +57,21 @@ impl Directive {
 }
 
 /// A parser for a format string.
-pub(super) struct Reader<'a> {
+pub(super) struct DirectiveParser<'a> {
     rest: &'a str,
     arguments: &'a [Value],
     next: usize,
     /// Whether any directive has an explicit index, in which case unused arguments are not an error.
     reordered: bool,
     /// Whether the index of the current directive is valid.
-    good_index: bool,
+    is_index_valid: bool,
     /// Whether the last parsed element was an index, which must not be followed by a width or a `.`.
     after_index: bool,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> DirectiveParser<'a> {
     pub const fn new(format: &'a str, arguments: &'a [Value]) -> Self {
-        Self { rest: format, arguments, next: 0, reordered: false, good_index: true, after_index: false }
+        Self { rest: format, arguments, next: 0, reordered: false, is_index_valid: true, after_index: false }
     }
 
     /// Returns the next literal text and the directive after it. Trailing text has no directive.
@@ -87,7 +87,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns the arguments after the last used one, or none if any directive has an explicit index.
-    pub fn surplus(&self) -> &'a [Value] {
+    pub fn extra_arguments(&self) -> &'a [Value] {
         if self.reordered { &[] } else { self.arguments.get(self.next..).unwrap_or_default() }
     }
 
@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
 
     fn directive(&mut self) -> Directive {
         let mut directive = Directive::plain(' ');
-        self.good_index = true;
+        self.is_index_valid = true;
         self.after_index = false;
         self.flags(&mut directive);
         self.index();
@@ -135,7 +135,7 @@ impl<'a> Reader<'a> {
         let Some(inner) = self.rest.strip_prefix('[') else { return };
         self.reordered = true;
         let Some((digits, rest)) = inner.split_once(']') else {
-            self.good_index = false;
+            self.is_index_valid = false;
             self.rest = inner;
             return;
         };
@@ -147,7 +147,7 @@ impl<'a> Reader<'a> {
                 self.next = index;
                 self.after_index = true;
             }
-            None => self.good_index = false,
+            None => self.is_index_valid = false,
         }
     }
 
@@ -167,7 +167,7 @@ impl<'a> Reader<'a> {
         } else if let Some(width) = self.number() {
             directive.width = Some(width);
             // An index before a width, as in "%[3]2d", is invalid.
-            self.good_index &= !self.after_index;
+            self.is_index_valid &= !self.after_index;
         }
     }
 
@@ -175,7 +175,7 @@ impl<'a> Reader<'a> {
         if !self.eat('.') {
             return;
         }
-        self.good_index &= !self.after_index;
+        self.is_index_valid &= !self.after_index;
         self.index();
         if self.eat('*') {
             match self.size_argument() {
@@ -215,7 +215,7 @@ impl<'a> Reader<'a> {
         directive.verb = verb;
         directive.operand = if verb == '%' {
             Operand::Percent
-        } else if !self.good_index {
+        } else if !self.is_index_valid {
             Operand::BadIndex
         } else if self.next >= self.arguments.len() {
             Operand::Missing

@@ -13,10 +13,10 @@ pub(super) fn digits(number: f64, verb: char, precision: Option<usize>, sharp: b
             Some(precision) => format!("{number:.precision$}"),
             None => format!("{number}"),
         },
-        'x' => return hexadecimal(number, precision, sharp),
-        'X' => return hexadecimal(number, precision, sharp).to_uppercase(),
-        'b' => return binary(number),
-        _ => general(number, precision, if verb == 'G' { 'E' } else { 'e' }),
+        'x' => return format_hex(number, precision, sharp),
+        'X' => return format_hex(number, precision, sharp).to_uppercase(),
+        'b' => return format_binary(number),
+        _ => format_general(number, precision, if verb == 'G' { 'E' } else { 'e' }),
     };
     if !sharp {
         return text;
@@ -27,18 +27,18 @@ pub(super) fn digits(number: f64, verb: char, precision: Option<usize>, sharp: b
 
 /// Formats as `1.5e+06`. Rust's own exponents have no plus sign or leading zero.
 fn exponent(number: f64, precision: Option<usize>, letter: char) -> String {
-    let rust = match precision {
+    let formatted = match precision {
         Some(precision) => format!("{number:.precision$e}"),
         None => format!("{number:e}"),
     };
-    let (mantissa, exponent) = rust.split_once('e').unwrap_or((&rust, "0"));
+    let (mantissa, exponent) = formatted.split_once('e').unwrap_or((&formatted, "0"));
     let (sign, exponent) = exponent.strip_prefix('-').map_or(('+', exponent), |exponent| ('-', exponent));
     format!("{mantissa}{letter}{sign}{exponent:0>2}")
 }
 
 /// Formats as `%g`, which chooses decimal or scientific notation by magnitude. The precision is the number of
 /// significant digits.
-fn general(number: f64, precision: Option<usize>, letter: char) -> String {
+fn format_general(number: f64, precision: Option<usize>, letter: char) -> String {
     let significant = precision.map(|precision| precision.max(1));
     let scientific = match significant {
         Some(significant) => format!("{number:.after$e}", after = significant - 1),
@@ -73,7 +73,7 @@ fn general(number: f64, precision: Option<usize>, letter: char) -> String {
 
 /// Removes trailing zeros from the fraction.
 fn trim_trailing_zeros(text: &str, letter: char) -> String {
-    let (mantissa, exponent) = text.find(letter).map_or((text, ""), |at| text.split_at(at));
+    let (mantissa, exponent) = text.find(letter).map_or((text, ""), |index| text.split_at(index));
     if !mantissa.contains('.') {
         return text.to_owned();
     }
@@ -82,7 +82,7 @@ fn trim_trailing_zeros(text: &str, letter: char) -> String {
 
 /// Adds a decimal point if there is none, and pads with zeros to `significant` digits.
 fn with_point(text: &str, significant: usize) -> String {
-    let (mantissa, exponent) = text.find(['e', 'E']).map_or((text, ""), |at| text.split_at(at));
+    let (mantissa, exponent) = text.find(['e', 'E']).map_or((text, ""), |index| text.split_at(index));
     let digits = mantissa.bytes().filter(u8::is_ascii_digit);
     // A zero before the point is significant only if it is the only digit.
     let digit_count = if mantissa == "0" { 1 } else { digits.skip_while(|digit| *digit == b'0').count() };
@@ -96,7 +96,7 @@ const MANTISSA_MASK: u64 = (1 << MANTISSA_BITS) - 1;
 const EXPONENT_BIAS: i32 = 1023;
 
 /// Splits a float into its mantissa and exponent, such that it equals `mantissa · 2^power`.
-fn parts(number: f64) -> (u64, i32) {
+fn decompose(number: f64) -> (u64, i32) {
     let bits = number.to_bits();
     let exponent = i32::try_from(bits >> MANTISSA_BITS & 0x7ff).unwrap_or(0);
     let mantissa = bits & MANTISSA_MASK;
@@ -107,14 +107,14 @@ fn parts(number: f64) -> (u64, i32) {
 }
 
 /// `4503599627370496p-52`
-fn binary(number: f64) -> String {
-    let (mantissa, power) = parts(number);
+fn format_binary(number: f64) -> String {
+    let (mantissa, power) = decompose(number);
     format!("{mantissa}p{power:+}")
 }
 
 /// `0x1.8p+01`
-fn hexadecimal(number: f64, precision: Option<usize>, sharp: bool) -> String {
-    let (mut mantissa, mut power) = parts(number);
+fn format_hex(number: f64, precision: Option<usize>, sharp: bool) -> String {
+    let (mut mantissa, mut power) = decompose(number);
     if mantissa == 0 {
         let zeros = precision
             .filter(|precision| *precision > 0)

@@ -50,9 +50,9 @@ impl<'a> Printer<'a> {
 
     pub fn argument(&mut self, value: &Value) {
         match (self.verb, value) {
-            ('T', Value::Null) => self.padded("<nil>"),
-            ('T', _) => self.padded(&self.truncate(go_type(value))),
-            ('v', Value::Null) => self.padded("<nil>"),
+            ('T', Value::Null) => self.write_padded("<nil>"),
+            ('T', _) => self.write_padded(&self.truncate(go_type(value))),
+            ('v', Value::Null) => self.write_padded("<nil>"),
             _ => self.value(value, 0),
         }
     }
@@ -63,7 +63,7 @@ impl<'a> Printer<'a> {
             Value::Null if depth > 0 => self.out.push_str("<nil>"),
             Value::Null => self.bad_verb(value),
             Value::Bool(flag) if matches!(self.verb, 't' | 'v') => {
-                self.padded(if *flag { "true" } else { "false" })
+                self.write_padded(if *flag { "true" } else { "false" })
             }
             Value::Number(Number::Int(number)) => self.integer(value, number.unsigned_abs(), *number < 0),
             Value::Number(Number::Uint(number)) => self.integer(value, *number, false),
@@ -78,7 +78,7 @@ impl<'a> Printer<'a> {
                 self.object(fields, depth);
             }
             Value::Function(_) | Value::Capsule(_) if matches!(self.verb, 'v' | 's') => {
-                self.padded(&value.to_string())
+                self.write_padded(&value.to_string())
             }
             Value::Bool(_) | Value::Function(_) | Value::Capsule(_) => self.bad_verb(value),
         }
@@ -142,29 +142,29 @@ impl<'a> Printer<'a> {
             'O' => ("0o", format!("{magnitude:o}")),
             'x' => ("0x", format!("{magnitude:x}")),
             'X' => ("0X", format!("{magnitude:X}")),
-            'c' => return self.padded(character.encode_utf8(&mut [0; 4])),
-            'q' => return self.padded(&quoted_character(character, self.plus)),
-            'U' => return self.padded_with(&unicode(magnitude, negative, self.sharp), ' '),
+            'c' => return self.write_padded(character.encode_utf8(&mut [0; 4])),
+            'q' => return self.write_padded(&quoted_character(character, self.plus)),
+            'U' => return self.write_padded_with(&unicode(magnitude, negative, self.sharp), ' '),
             _ => return self.bad_verb(value),
         };
         if magnitude == 0 && self.directive.precision == Some(0) {
-            return self.padded_with("", ' ');
+            return self.write_padded_with("", ' ');
         }
         let sign = self.sign(negative, self.plus);
         let digits = self.zero_pad(digits, sign);
         let has_prefix =
             matches!(self.verb, 'O' | 'v') || self.sharp && !(prefix == "0" && digits.starts_with('0'));
-        self.padded_with(&format!("{sign}{}{digits}", if has_prefix { prefix } else { "" }), ' ');
+        self.write_padded_with(&format!("{sign}{}{digits}", if has_prefix { prefix } else { "" }), ' ');
     }
 
     /// Pads the digits with zeros to the precision, or else to the width if the `0` flag is set.
     fn zero_pad(&self, digits: String, sign: &str) -> String {
-        let wanted = match (self.directive.precision, self.directive.width) {
+        let min_digits = match (self.directive.precision, self.directive.width) {
             (Some(precision), _) => precision,
             (None, Some(width)) if self.fills_with_zeros() => width.saturating_sub(sign.len()),
             _ => return digits,
         };
-        format!("{digits:0>wanted$}")
+        format!("{digits:0>min_digits$}")
     }
 
     const fn fills_with_zeros(&self) -> bool {
@@ -189,7 +189,7 @@ impl<'a> Printer<'a> {
         if !number.is_finite() {
             let text = if number.is_nan() { "NaN" } else { "Inf" };
             let sign = self.sign(number < 0.0, self.plus || number == f64::INFINITY);
-            return self.padded_with(&format!("{sign}{text}"), ' ');
+            return self.write_padded_with(&format!("{sign}{text}"), ' ');
         }
         let digits = float::digits(number, self.verb, precision, self.sharp);
         let sign = self.sign(number.is_sign_negative(), self.plus);
@@ -198,7 +198,7 @@ impl<'a> Printer<'a> {
                 let width = width.saturating_sub(sign.len());
                 self.out.push_str(&format!("{sign}{digits:0>width$}"));
             }
-            _ => self.padded_with(&format!("{sign}{digits}"), ' '),
+            _ => self.write_padded_with(&format!("{sign}{digits}"), ' '),
         }
     }
 
@@ -213,31 +213,31 @@ impl<'a> Printer<'a> {
     fn text(&mut self, value: &Value, text: &str) {
         let truncated = self.truncate(text);
         match self.verb {
-            'v' if self.is_go_syntax() => self.padded(&go_quoted(&truncated, false)),
-            'v' | 's' => self.padded(&truncated),
+            'v' if self.is_go_syntax() => self.write_padded(&go_quoted(&truncated, false)),
+            'v' | 's' => self.write_padded(&truncated),
             'q' if self.sharp
                 && !truncated.contains(|character: char| {
                     character == '`' || character.is_control() && character != '\t'
                 }) =>
             {
-                self.padded(&format!("`{truncated}`"))
+                self.write_padded(&format!("`{truncated}`"))
             }
-            'q' => self.padded(&go_quoted(&truncated, self.plus)),
-            'x' => self.padded(&hexadecimal(text, self.directive, |byte| format!("{byte:02x}"), "0x")),
-            'X' => self.padded(&hexadecimal(text, self.directive, |byte| format!("{byte:02X}"), "0X")),
+            'q' => self.write_padded(&go_quoted(&truncated, self.plus)),
+            'x' => self.write_padded(&hexadecimal(text, self.directive, |byte| format!("{byte:02x}"), "0x")),
+            'X' => self.write_padded(&hexadecimal(text, self.directive, |byte| format!("{byte:02X}"), "0X")),
             _ => self.bad_verb(value),
         }
     }
 
     /// Writes a string padded to the width, with leading zeros if the `0` flag is set.
-    fn padded(&mut self, text: &str) {
+    fn write_padded(&mut self, text: &str) {
         let fill = if self.fills_with_zeros() { '0' } else { ' ' };
-        self.padded_with(text, fill);
+        self.write_padded_with(text, fill);
     }
 
-    fn padded_with(&mut self, text: &str, fill: char) {
-        let missing = self.directive.width.unwrap_or(0).saturating_sub(text.chars().count());
-        let padding = std::iter::repeat_n(fill, missing);
+    fn write_padded_with(&mut self, text: &str, fill: char) {
+        let padding_len = self.directive.width.unwrap_or(0).saturating_sub(text.chars().count());
+        let padding = std::iter::repeat_n(fill, padding_len);
         if self.directive.minus {
             self.out.push_str(text);
             self.out.extend(padding);

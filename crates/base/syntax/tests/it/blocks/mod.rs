@@ -129,14 +129,14 @@ pub fn scope() -> Scope {
     Scope::new().with("host", Value::String("localhost".into()))
 }
 
-pub fn parsed(source: &str) -> ast::File {
+pub fn parse_file(source: &str) -> ast::File {
     let (file, diagnostics) = syntax::parse("f", source);
     assert!(diagnostics.is_empty(), "{diagnostics}");
     file
 }
 
 pub fn decode(source: &str) -> Result<Arguments, Diagnostics> {
-    Arguments::decode(&parsed(source).body, &scope())
+    Arguments::decode(&parse_file(source).body, &scope())
 }
 
 pub fn messages(diagnostics: &Diagnostics) -> Vec<String> {

@@ -16,7 +16,7 @@ use super::instance::MetadataClient;
 use super::profile::{Profile, Profiles};
 use super::sts::{Role, Sts};
 use super::{ERROR_PREFIX, Keys};
-use crate::auth::credentials::without_line_end;
+use crate::auth::credentials::trim_if_newline_terminated;
 use crate::auth::token::credentials_error;
 use crate::client::ClientOptions;
 use crate::client::lease::Lease;
@@ -66,13 +66,13 @@ impl Chain {
                 Some(region) => region,
                 None => {
                     let profile = self.profile(&self.profile_name())?.unwrap_or_default();
-                    let missing = || {
+                    let missing_error = || {
                         credentials_error(
                             ERROR_PREFIX,
                             "region not configured in sigv4 or in default credentials chain",
                         )
                     };
-                    profile.get("region").map(str::to_owned).ok_or_else(missing)?
+                    profile.get("region").map(str::to_owned).ok_or_else(missing_error)?
                 }
             };
         Ok(self.region.get_or_init(|| region).clone())
@@ -85,7 +85,7 @@ impl Chain {
 
     /// Returns the current signing keys, assuming the configured role if there is one.
     pub(super) async fn keys(&self) -> Result<Lease<Keys>, StepError> {
-        let base = self.find().await?;
+        let base = self.resolve_base_keys().await?;
         if self.config.role_arn.is_empty() {
             return Ok(base);
         }
@@ -94,15 +94,15 @@ impl Chain {
         let role = Role { arn: &self.config.role_arn, external_id, session, seconds: None };
         let region =
             if self.session.region.is_empty() { self.region()? } else { self.session.region.clone() };
-        self.sts.assume(&base.value, &role, &region).await
+        self.sts.assume_role(&base.value, &role, &region).await
     }
 
-    async fn find(&self) -> Result<Lease<Keys>, StepError> {
+    async fn resolve_base_keys(&self) -> Result<Lease<Keys>, StepError> {
         let SigV4Config { access_key, secret_key, profile, .. } = &self.config;
         if !access_key.is_empty() {
             return Ok(permanent_lease(Keys {
                 id: access_key.trim().to_owned(),
-                secret: without_line_end(secret_key),
+                secret: trim_if_newline_terminated(secret_key),
                 session_token: None,
             }));
         }
@@ -113,10 +113,10 @@ impl Chain {
             return Ok(permanent_lease(keys));
         }
         if let Some(file) = self.environment.get("AWS_WEB_IDENTITY_TOKEN_FILE") {
-            let missing = || {
+            let missing_error = || {
                 credentials_error(ERROR_PREFIX, "AWS_WEB_IDENTITY_TOKEN_FILE is set but AWS_ROLE_ARN is not")
             };
-            let arn = self.environment.get("AWS_ROLE_ARN").ok_or_else(missing)?;
+            let arn = self.environment.get("AWS_ROLE_ARN").ok_or_else(missing_error)?;
             let session = self.environment.get("AWS_ROLE_SESSION_NAME");
             return self
                 .assume_with_token_file(
@@ -154,7 +154,7 @@ impl Chain {
         depth: usize,
     ) -> Pin<Box<dyn Future<Output = Result<Lease<Keys>, StepError>> + Send + '_>> {
         Box::pin(async move {
-            let missing = || {
+            let missing_error = || {
                 credentials_error(
                     ERROR_PREFIX,
                     format!("profile {name:?} not found in {}", self.profiles.display_paths()),
@@ -162,7 +162,7 @@ impl Chain {
             };
             let profile = match self.profile(&name)? {
                 None if name == "default" => Profile::default(),
-                found => found.ok_or_else(missing)?,
+                found => found.ok_or_else(missing_error)?,
             };
             let Some(arn) = profile.get("role_arn") else {
                 return self.resolve_profile_keys(&name, &profile).await;
@@ -193,7 +193,7 @@ impl Chain {
                 Some(source) if source != name => self.resolve_profile(source.to_owned(), depth + 1).await?,
                 _ => self.resolve_profile_keys(&name, &profile).await?,
             };
-            self.sts.assume(&base.value, &role, &self.region()?).await
+            self.sts.assume_role(&base.value, &role, &self.region()?).await
         })
     }
 
@@ -209,7 +209,7 @@ impl Chain {
         }
         match profile.get("credential_source") {
             Some("Environment") => {
-                let missing = || {
+                let missing_error = || {
                     credentials_error(
                         ERROR_PREFIX,
                         format!(
@@ -217,10 +217,10 @@ impl Chain {
                         ),
                     )
                 };
-                return self.environment_keys().map(permanent_lease).ok_or_else(missing);
+                return self.environment_keys().map(permanent_lease).ok_or_else(missing_error);
             }
             Some("EcsContainer") => {
-                let missing = || {
+                let missing_error = || {
                     credentials_error(
                         ERROR_PREFIX,
                         format!(
@@ -229,7 +229,7 @@ impl Chain {
                         ),
                     )
                 };
-                return self.instance.container_credentials().await?.ok_or_else(missing);
+                return self.instance.container_credentials().await?.ok_or_else(missing_error);
             }
             Some("Ec2InstanceMetadata") => return self.instance.instance_credentials().await,
             Some(other) => {
@@ -267,7 +267,7 @@ impl Chain {
     async fn assume_with_token_file(&self, path: &str, role: &Role<'_>) -> Result<Lease<Keys>, StepError> {
         let (_, token) = file::read_secret(Path::new(path))
             .map_err(|error| credentials_error(ERROR_PREFIX, format!("web identity token: {error}")))?;
-        self.sts.assume_with_token(token.expose(), role, &self.region()?).await
+        self.sts.assume_role_with_web_identity(token.expose(), role, &self.region()?).await
     }
 }
 

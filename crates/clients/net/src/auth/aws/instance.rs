@@ -22,12 +22,12 @@ use crate::error::{ConfigError, StepError};
 use crate::file;
 
 /// The base URL of the ECS agent, to which `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI` is appended.
-const CONTAINER: &str = "http://169.254.170.2";
+const ECS_AGENT_URL: &str = "http://169.254.170.2";
 /// The addresses of the ECS and EKS agents. Like loopback addresses, they may be used without TLS.
-const AGENTS: [&str; 3] = ["169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
-const METADATA: &str = "http://169.254.169.254";
-const METADATA_V6: &str = "http://[fd00:ec2::254]";
-const ROLES: &str = "latest/meta-data/iam/security-credentials/";
+const AGENT_ADDRESSES: [&str; 3] = ["169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
+const METADATA_URL: &str = "http://169.254.169.254";
+const METADATA_URL_V6: &str = "http://[fd00:ec2::254]";
+const ROLES_PATH: &str = "latest/meta-data/iam/security-credentials/";
 /// The requested lifetime of a metadata token in seconds. Each lookup requests a new token.
 const TOKEN_SECONDS: HeaderValue = HeaderValue::from_static("60");
 /// In a container beyond the hop limit, the token response never arrives, but requests without a token work.
@@ -39,7 +39,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum time between renewals of the instance credentials.
 const MAX_AGE: Duration = Duration::from_secs(3600);
 
-const TOKEN: HeaderName = HeaderName::from_static("x-aws-ec2-metadata-token");
+const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-aws-ec2-metadata-token");
 /// The remedy for token failures in a container.
 const HOP_LIMIT_HINT: &str = "in a container, raise the instance's hop limit (aws ec2 modify-instance-metadata-options --http-put-response-hop-limit 2)";
 
@@ -67,7 +67,7 @@ impl MetadataClient {
         let relative = self
             .environment
             .get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
-            .map(|path| format!("{CONTAINER}{path}"));
+            .map(|path| format!("{ECS_AGENT_URL}{path}"));
         let Some(url) = relative.or_else(|| self.environment.get("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
         else {
             return Ok(None);
@@ -109,18 +109,18 @@ impl MetadataClient {
 
     /// Fetches the credentials of the instance role.
     pub(super) async fn instance_credentials(&self) -> Result<Lease<Keys>, StepError> {
-        let (base, token) = self.service().await?;
-        self.role_credentials(&format!("{base}/{ROLES}"), token.as_ref()).await
+        let (base, token) = self.base_url_and_token().await?;
+        self.role_credentials(&format!("{base}/{ROLES_PATH}"), token.as_ref()).await
     }
 
     /// Fetches the instance metadata value at `path`.
     pub(super) async fn fetch_path(&self, path: &str) -> Result<String, StepError> {
-        let (base, token) = self.service().await?;
+        let (base, token) = self.base_url_and_token().await?;
         self.metadata(&format!("{base}/{path}"), token.as_ref()).await
     }
 
     /// Returns the base URL of the metadata service and a session token for it.
-    async fn service(&self) -> Result<(String, Option<HeaderValue>), StepError> {
+    async fn base_url_and_token(&self) -> Result<(String, Option<HeaderValue>), StepError> {
         if self
             .environment
             .get("AWS_EC2_METADATA_DISABLED")
@@ -136,7 +136,8 @@ impl MetadataClient {
             .get("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE")
             .is_some_and(|mode| mode.eq_ignore_ascii_case("ipv6"));
         let configured = self.environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT");
-        let base = configured.unwrap_or_else(|| if is_v6 { METADATA_V6 } else { METADATA }.to_owned());
+        let base =
+            configured.unwrap_or_else(|| if is_v6 { METADATA_URL_V6 } else { METADATA_URL }.to_owned());
         let base = base.trim_end_matches('/').to_owned();
         let token = self.token(&format!("{base}/latest/api/token")).await?;
         Ok((base, token))
@@ -189,15 +190,15 @@ impl MetadataClient {
         let role = roles.lines().map(str::trim).find(|role| !role.is_empty());
         let role = role.ok_or_else(|| credentials_error(ERROR_PREFIX, "the instance has no role"))?;
         let mut lease = parse_credentials(&self.metadata(&format!("{url}/{role}"), token).await?)?;
-        let latest = tokio::time::Instant::now() + MAX_AGE;
-        lease.renew_at = lease.renew_at.map(|at| at.min(latest));
+        let latest_renewal = tokio::time::Instant::now() + MAX_AGE;
+        lease.renew_at = lease.renew_at.map(|renew_at| renew_at.min(latest_renewal));
         Ok(lease)
     }
 
     /// Fetches one metadata value.
     pub(crate) async fn metadata(&self, url: &str, token: Option<&HeaderValue>) -> Result<String, StepError> {
         let mut request = request(Method::GET, url)?;
-        request.headers_mut().extend(token.map(|token| (TOKEN, token.clone())));
+        request.headers_mut().extend(token.map(|token| (TOKEN_HEADER, token.clone())));
         let response = send_request(&self.client, ERROR_PREFIX, request).await?;
         if response.status == StatusCode::UNAUTHORIZED && token.is_none() {
             return Err(credentials_error(
@@ -223,7 +224,7 @@ fn require_ok(url: &str, response: TokenResponse) -> Result<TokenResponse, StepE
 /// Whether the host is a loopback or agent address. Names other than `localhost` are rejected because they
 /// can resolve to any address.
 fn is_local_host(url: &Url) -> bool {
-    let is_agent = |address: IpAddr| AGENTS.iter().any(|agent| agent.parse() == Ok(address));
+    let is_agent = |address: IpAddr| AGENT_ADDRESSES.iter().any(|agent| agent.parse() == Ok(address));
     match url.host() {
         Some(Host::Ipv4(address)) => address.is_loopback() || is_agent(address.into()),
         Some(Host::Ipv6(address)) => address.is_loopback() || is_agent(address.into()),

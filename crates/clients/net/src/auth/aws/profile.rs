@@ -79,18 +79,18 @@ impl Profiles {
 /// is empty.
 fn section(text: &str, profile_name: &str, has_prefix: bool) -> Vec<(String, String)> {
     let mut settings = Vec::new();
-    let mut is_inside = false;
+    let mut in_section = false;
     for line in text.lines() {
         let trimmed = line.trim();
         if trimmed.is_empty() || trimmed.starts_with(['#', ';']) {
             continue;
         }
         if let Some(name) = trimmed.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
-            is_inside = is_profile(name.trim(), profile_name, has_prefix);
-            if is_inside {
+            in_section = is_profile(name.trim(), profile_name, has_prefix);
+            if in_section {
                 settings.push((String::new(), String::new()));
             }
-        } else if is_inside
+        } else if in_section
             && !line.starts_with([' ', '\t']) // indented lines are nested settings, as under `s3 =`
             && let Some((key, value)) = trimmed.split_once('=')
         {

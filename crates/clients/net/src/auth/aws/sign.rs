@@ -22,7 +22,7 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const S3: &str = "s3";
 
 /// Headers that are not signed, because intermediaries change them or they are hop-by-hop.
-const UNSIGNED: [&str; 9] = [
+const UNSIGNED_HEADERS: [&str; 9] = [
     "authorization",
     "connection",
     "expect",
@@ -48,7 +48,7 @@ pub(crate) struct Scope<'a> {
 pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<'_>) -> Result<(), String> {
     let is_s3 = scope.service == S3;
     if !is_s3 {
-        request.uri = clean(&request.uri)?;
+        request.uri = normalize_path(&request.uri)?;
     }
     let time = scope.time.to_zoned(TimeZone::UTC).strftime("%Y%m%dT%H%M%SZ").to_string();
     let invalid_keys = || "the keys contain characters that are invalid in an HTTP header".to_owned();
@@ -64,13 +64,13 @@ pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<
     let (canonical, signed_headers) = canonical(request, body, is_s3);
     let day = &time[..8];
     let credential_scope = format!("{day}/{}/{}/aws4_request", scope.region, scope.service);
-    let text =
+    let string_to_sign =
         format!("{ALGORITHM}\n{time}\n{credential_scope}\n{}", hex(&Sha256::digest(canonical.as_bytes())));
-    let first = format!("AWS4{}", keys.secret.expose()).into_bytes();
+    let initial_key = format!("AWS4{}", keys.secret.expose()).into_bytes();
     let key = [day, scope.region, scope.service, "aws4_request"]
         .into_iter()
-        .fold(first, |key, part| mac(&key, part));
-    let signature = hex(&mac(&key, &text));
+        .fold(initial_key, |key, part| mac(&key, part));
+    let signature = hex(&mac(&key, &string_to_sign));
     let header = format!(
         "{ALGORITHM} Credential={}/{credential_scope}, SignedHeaders={signed_headers}, Signature={signature}",
         keys.id
@@ -88,7 +88,7 @@ fn canonical(request: &Parts, body: &[u8], is_s3: bool) -> (String, String) {
         .headers
         .keys()
         .map(http::HeaderName::as_str)
-        .filter(|name| *name != "host" && !UNSIGNED.contains(name))
+        .filter(|name| *name != "host" && !UNSIGNED_HEADERS.contains(name))
     {
         let values = request
             .headers
@@ -103,7 +103,7 @@ fn canonical(request: &Parts, body: &[u8], is_s3: bool) -> (String, String) {
     let names = headers.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
     let path = request.uri.path();
     let path = if is_s3 { path.to_owned() } else { encoded(path, true) };
-    let mut text = format!("{}\n{path}\n{}\n", request.method, query(&request.uri));
+    let mut text = format!("{}\n{path}\n{}\n", request.method, canonical_query(&request.uri));
     for (name, value) in &headers {
         // Writing to a string can't fail.
         let _ = writeln!(text, "{name}:{value}");
@@ -122,7 +122,7 @@ pub(crate) fn host(uri: &Uri) -> String {
 }
 
 /// Returns the canonical query string, sorted by name and value.
-fn query(uri: &Uri) -> String {
+fn canonical_query(uri: &Uri) -> String {
     let mut parameters: Vec<(String, String)> =
         form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
             .map(|(name, value)| (encoded(&name, false), encoded(&value, false)))
@@ -149,7 +149,7 @@ fn encoded(text: &str, is_path: bool) -> String {
 
 /// Removes empty segments, `.`, `..` and a trailing slash from the path, as Prometheus does before it signs
 /// and sends a request (Go's `path.Clean`).
-fn clean(uri: &Uri) -> Result<Uri, String> {
+fn normalize_path(uri: &Uri) -> Result<Uri, String> {
     let path = uri.path();
     let mut parts: Vec<&str> = Vec::new();
     for part in path.split('/') {

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use syntax::Secret;
 
 use super::sign::{Scope, sign};
-use super::{ERROR_PREFIX, Keys, bytes_of};
-use crate::auth::token::{TokenResponse, credentials_error, form, send_request};
+use super::{ERROR_PREFIX, Keys, body_bytes};
+use crate::auth::token::{TokenResponse, credentials_error, form_request, send_request};
 use crate::client::lease::Lease;
 use crate::client::{Client, ClientOptions};
 use crate::config::{HttpClientConfig, ProxyConfig};
@@ -17,7 +17,7 @@ use crate::error::{ConfigError, StepError};
 const API_VERSION: &str = "2011-06-15";
 /// The default lifetime of role credentials in seconds. It is the minimum allowed, and the default of the AWS
 /// SDK for Go.
-const ROLE_SECONDS: u32 = 900;
+const DEFAULT_DURATION_SECONDS: u32 = 900;
 /// The maximum number of characters of an STS error that are included in messages.
 const MAX_ERROR_CHARS: usize = 300;
 
@@ -46,13 +46,13 @@ impl Sts {
     }
 
     /// Assumes a role, authenticating with `keys`.
-    pub(super) async fn assume(
+    pub(super) async fn assume_role(
         &self,
         keys: &Keys,
         role: &Role<'_>,
         region: &str,
     ) -> Result<Lease<Keys>, StepError> {
-        let seconds = role.seconds.unwrap_or(ROLE_SECONDS).to_string();
+        let seconds = role.seconds.unwrap_or(DEFAULT_DURATION_SECONDS).to_string();
         let session = session_name(role);
         let mut fields = vec![
             ("Action", "AssumeRole"),
@@ -62,9 +62,9 @@ impl Sts {
         ];
         fields.push(("DurationSeconds", &seconds));
         fields.extend(role.external_id.map(|id| ("ExternalId", id)));
-        let (mut parts, body) = form(ERROR_PREFIX, &self.endpoint(region), &fields)?.into_parts();
+        let (mut parts, body) = form_request(ERROR_PREFIX, &self.endpoint(region), &fields)?.into_parts();
         let scope = Scope { region, service: "sts", time: Timestamp::now() };
-        sign(&mut parts, &bytes_of(&body).await, keys, &scope)
+        sign(&mut parts, &body_bytes(&body).await, keys, &scope)
             .map_err(|cause| credentials_error(ERROR_PREFIX, cause))?;
         let request = http::Request::from_parts(parts, body);
         let response = send_request(&self.client, ERROR_PREFIX, request).await?;
@@ -72,7 +72,7 @@ impl Sts {
     }
 
     /// Assumes a role with a web identity token. The request is not signed.
-    pub(super) async fn assume_with_token(
+    pub(super) async fn assume_role_with_web_identity(
         &self,
         token: &str,
         role: &Role<'_>,
@@ -84,7 +84,7 @@ impl Sts {
             vec![("Action", "AssumeRoleWithWebIdentity"), ("Version", API_VERSION), ("RoleArn", role.arn)];
         fields.extend([("RoleSessionName", session.as_str()), ("WebIdentityToken", token)]);
         fields.extend(seconds.as_deref().map(|seconds| ("DurationSeconds", seconds)));
-        let request = form(ERROR_PREFIX, &self.endpoint(region), &fields)?;
+        let request = form_request(ERROR_PREFIX, &self.endpoint(region), &fields)?;
         let response = send_request(&self.client, ERROR_PREFIX, request).await?;
         parse_response(role.arn, &response)
     }

@@ -5,7 +5,7 @@ use http::{HeaderMap, Request};
 use http_body_util::Full;
 use url::Url;
 
-use super::{ERROR_PREFIX, MACHINE_CONNECT_TIMEOUT};
+use super::{ERROR_PREFIX, METADATA_CONNECT_TIMEOUT};
 use crate::auth::token::{Token, credentials_error, send_request};
 use crate::client::headers::sensitive;
 use crate::client::{Client, ClientOptions};
@@ -13,7 +13,7 @@ use crate::config::HttpClientConfig;
 use crate::environment::Environment;
 use crate::error::{ConfigError, StepError};
 
-const METADATA: &str = "http://169.254.169.254";
+const METADATA_URL: &str = "http://169.254.169.254";
 const METADATA_PATH: &str = "/metadata/identity/oauth2/token";
 const METADATA_VERSION: &str = "2018-02-01";
 const APP_SERVICE_VERSION: &str = "2019-08-01";
@@ -29,7 +29,7 @@ impl ManagedIdentityClient {
         // Link-local addresses are never reached through a proxy.
         let http = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
         let environment = options.environment.clone();
-        let options = ClientOptions { connect_timeout: MACHINE_CONNECT_TIMEOUT, ..options };
+        let options = ClientOptions { connect_timeout: METADATA_CONNECT_TIMEOUT, ..options };
         Ok(Self { client: Client::new(&http, options)?, environment })
     }
 
@@ -80,7 +80,7 @@ impl ManagedIdentityClient {
             return Err(unsupported("Azure Machine Learning and Cloud Shell"));
         }
         let base = self.environment.get("AZURE_POD_IDENTITY_AUTHORITY_HOST");
-        let url = format!("{}{METADATA_PATH}", base.as_deref().unwrap_or(METADATA).trim_end_matches('/'));
+        let url = format!("{}{METADATA_PATH}", base.as_deref().unwrap_or(METADATA_URL).trim_end_matches('/'));
         let headers = HeaderMap::from_iter([(
             http::HeaderName::from_static("metadata"),
             http::HeaderValue::from_static("true"),

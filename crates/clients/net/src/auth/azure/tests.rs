@@ -134,51 +134,51 @@ async fn app_service_uses_endpoint_from_environment() {
         ),
         (vec![("MSI_ENDPOINT", "http://x")], "Cloud Shell"),
     ] {
-        let error = tokens(&block, None, environment_of(&variables)).header().await.unwrap_err();
+        let error = tokens(&block, None, environment_from(&variables)).header().await.unwrap_err();
         assert!(error.cause.contains(kind) && error.cause.contains("not supported"), "{error}");
     }
 }
 
-fn environment_of(variables: &[(&str, &str)]) -> Environment {
-    let mut all = [("", ""); 4];
-    all[..variables.len()].copy_from_slice(variables);
-    Environment::from_pairs(all)
+fn environment_from(variables: &[(&str, &str)]) -> Environment {
+    let mut padded = [("", ""); 4];
+    padded[..variables.len()].copy_from_slice(variables);
+    Environment::from_pairs(padded)
 }
 
 #[tokio::test]
 async fn sdk_block_uses_first_available_credential() {
-    let (authority, machine) = (Server::plain(grant_token).await, Server::plain(grant_token).await);
+    let (authority, metadata_server) = (Server::plain(grant_token).await, Server::plain(grant_token).await);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("token");
     std::fs::write(&file, "jwt").unwrap();
-    let host = machine.url("");
+    let host = metadata_server.url("");
     let file = file.to_str().unwrap().to_owned();
-    let machine_host = ("AZURE_POD_IDENTITY_AUTHORITY_HOST", host.as_str());
-    for (variables, uses_authority, part) in [
+    let metadata_host = ("AZURE_POD_IDENTITY_AUTHORITY_HOST", host.as_str());
+    for (variables, uses_authority, expected_field) in [
         (
             vec![
                 ("AZURE_CLIENT_ID", CLIENT),
                 ("AZURE_TENANT_ID", "t1"),
                 ("AZURE_CLIENT_SECRET", "s"),
-                machine_host,
+                metadata_host,
             ],
             true,
             "client_secret=s",
         ),
         (
-            vec![("AZURE_CLIENT_ID", CLIENT), ("AZURE_FEDERATED_TOKEN_FILE", &file), machine_host],
+            vec![("AZURE_CLIENT_ID", CLIENT), ("AZURE_FEDERATED_TOKEN_FILE", &file), metadata_host],
             true,
             "client_assertion=jwt",
         ),
-        (vec![("AZURE_CLIENT_ID", CLIENT), machine_host], false, ""),
-        (vec![machine_host], false, ""),
+        (vec![("AZURE_CLIENT_ID", CLIENT), metadata_host], false, ""),
+        (vec![metadata_host], false, ""),
     ] {
         let before = authority.count();
-        let tokens = tokens("sdk {\n tenant_id = \"t2\"\n}", Some(&authority), environment_of(&variables));
+        let tokens = tokens("sdk {\n tenant_id = \"t2\"\n}", Some(&authority), environment_from(&variables));
         assert_eq!(tokens.header().await.unwrap(), "Bearer granted");
         assert_eq!(authority.count() - before, usize::from(uses_authority), "{variables:?}");
         if uses_authority {
-            assert!(String::from_utf8_lossy(&authority.last().body).contains(part));
+            assert!(String::from_utf8_lossy(&authority.last().body).contains(expected_field));
         }
     }
     assert_eq!(
@@ -190,13 +190,13 @@ async fn sdk_block_uses_first_available_credential() {
             .collect::<Vec<_>>(),
         ["/t1/", "/t2/"]
     );
-    let with_id: Vec<bool> = machine
+    let has_client_id: Vec<bool> = metadata_server
         .requests
         .lock()
         .iter()
         .map(|request| request.uri.query().unwrap().contains("client_id"))
         .collect();
-    assert_eq!(with_id, [true, false]);
+    assert_eq!(has_client_id, [true, false]);
 }
 
 #[tokio::test]
@@ -213,8 +213,9 @@ async fn errors_do_not_leak_secrets() {
     let no_expiry = Server::plain(|_| ok(r#"{"access_token":"t"}"#)).await;
     let error = tokens(&block, Some(&no_expiry), Environment::from_pairs([])).header().await.unwrap_err();
     assert!(error.cause.contains("has no expiration time"), "{error}");
-    let machine = Server::plain(|_| status(503)).await;
-    let environment = Environment::from_pairs([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &machine.url(""))]);
+    let metadata_server = Server::plain(|_| status(503)).await;
+    let environment =
+        Environment::from_pairs([("AZURE_POD_IDENTITY_AUTHORITY_HOST", &metadata_server.url(""))]);
     let error = tokens("sdk {\n tenant_id = \"\"\n}", None, environment).header().await.unwrap_err();
     assert!(error.cause.contains("AZURE_CLIENT_SECRET") && error.cause.contains("503"), "{error}");
 }

@@ -14,8 +14,8 @@ use syntax::Secret;
 
 use super::{ERROR_PREFIX, GoogleTokens, PLATFORM_SCOPE, TokenError, field, required_field};
 use crate::auth::aws::{Keys, Scope, host, sign};
-use crate::auth::credentials::basic;
-use crate::auth::token::{Token, credentials_error, form, send_request};
+use crate::auth::credentials::basic_auth_header;
+use crate::auth::token::{Token, credentials_error, form_request, send_request};
 use crate::error::StepError;
 use crate::file;
 
@@ -31,16 +31,16 @@ impl GoogleTokens {
         file: &Value,
         scope: &str,
     ) -> Result<Token, TokenError> {
-        let (audience, kind) =
+        let (audience, token_type) =
             (required_field(file, "audience")?, required_field(file, "subject_token_type")?);
-        let account = field(file, "service_account_impersonation_url");
+        let impersonation_url = field(file, "service_account_impersonation_url");
         let subject = self.subject(&file["credential_source"], audience).await?;
         let mut fields = vec![
             ("grant_type", "urn:ietf:params:oauth:grant-type:token-exchange"),
             ("requested_token_type", "urn:ietf:params:oauth:token-type:access_token"),
             ("audience", audience),
-            ("scope", if account.is_some() { PLATFORM_SCOPE } else { scope }),
-            ("subject_token_type", kind),
+            ("scope", if impersonation_url.is_some() { PLATFORM_SCOPE } else { scope }),
+            ("subject_token_type", token_type),
             ("subject_token", subject.expose()),
         ];
         let (client, project) = (field(file, "client_id"), field(file, "workforce_pool_user_project"));
@@ -50,14 +50,15 @@ impl GoogleTokens {
             _ => None,
         };
         fields.extend(options.as_deref().map(|options| ("options", options)));
-        let mut request = form(ERROR_PREFIX, field(file, "token_url").unwrap_or(TOKEN_URL), &fields)?;
+        let mut request = form_request(ERROR_PREFIX, field(file, "token_url").unwrap_or(TOKEN_URL), &fields)?;
         if let Some(client) = client {
-            request
-                .headers_mut()
-                .insert(AUTHORIZATION, basic(client, field(file, "client_secret").unwrap_or_default()));
+            request.headers_mut().insert(
+                AUTHORIZATION,
+                basic_auth_header(client, field(file, "client_secret").unwrap_or_default()),
+            );
         }
         let token = send_request(&self.client, ERROR_PREFIX, request).await?.token()?;
-        let Some(url) = account else { return Ok(token) };
+        let Some(url) = impersonation_url else { return Ok(token) };
         let seconds = file["service_account_impersonation"]["token_lifetime_seconds"]
             .as_u64()
             .filter(|seconds| *seconds > 0);
@@ -160,10 +161,10 @@ impl GoogleTokens {
             Some(url) if keys.is_none() || region.is_none() => self.aws.token(url).await?,
             _ => None,
         };
-        let missing = |what: &str, name: &str| {
+        let missing = |item: &str, name: &str| {
             credentials_error(
                 ERROR_PREFIX,
-                format!("no AWS {what} in the environment, and no {name} in the credentials file"),
+                format!("no AWS {item} in the environment, and no {name} in the credentials file"),
             )
         };
         let keys = match keys {

@@ -69,7 +69,8 @@ impl GoogleTokens {
         let header = token.ok_or_else(|| {
             credentials_error(ERROR_PREFIX, "the impersonation response has no accessToken")
         })?;
-        let expiry = response["expireTime"].as_str().and_then(|at| at.parse::<Timestamp>().ok());
+        let expiry =
+            response["expireTime"].as_str().and_then(|timestamp| timestamp.parse::<Timestamp>().ok());
         let expiry = expiry
             .ok_or_else(|| credentials_error(ERROR_PREFIX, "the impersonation response has no expireTime"))?;
         let lifetime = SystemTime::from(expiry).duration_since(SystemTime::now()).unwrap_or(Duration::ZERO);

@@ -36,7 +36,7 @@ fn service_account(server: &Server) -> Value {
     json!({ "type": "service_account", "client_email": "me@x.example", "private_key": KEY, "private_key_id": "k1", "token_uri": url })
 }
 
-async fn authorized(tokens: &GoogleTokens) -> Result<Parts, String> {
+async fn authorized_request(tokens: &GoogleTokens) -> Result<Parts, String> {
     let mut parts = Request::get("http://h/").body(()).unwrap().into_parts().0;
     tokens.authorize(&mut parts).await.map_err(|error| error.cause)?;
     Ok(parts)
@@ -54,7 +54,7 @@ async fn service_account_signs_verifiable_assertion() {
     let dir = tempfile::tempdir().unwrap();
     let tokens = tokens(&file(&dir, &service_account(&server)), Environment::from_pairs([]));
     for _ in 0..3 {
-        assert_eq!(authorized(&tokens).await.unwrap().headers["authorization"], "Bearer granted");
+        assert_eq!(authorized_request(&tokens).await.unwrap().headers["authorization"], "Bearer granted");
     }
     assert_eq!(server.count(), 1);
     let form = form(&server.last());
@@ -83,14 +83,14 @@ async fn default_credentials_use_file_then_gcloud_then_metadata() {
         "quota_project_id": "of-file", "token_uri": server.url("/user") });
     let home = tempfile::tempdir().unwrap();
     let host = server.address.to_string();
-    let at = |credentials_path: &str| {
+    let environment_with = |credentials_path: &str| {
         Environment::from_pairs([
             ("HOME", home.path().to_str().unwrap()),
             ("GCE_METADATA_HOST", host.as_str()),
             ("GOOGLE_APPLICATION_CREDENTIALS", credentials_path),
         ])
     };
-    let parts = authorized(&tokens("", at(""))).await.unwrap();
+    let parts = authorized_request(&tokens("", environment_with(""))).await.unwrap();
     assert_eq!(parts.headers["authorization"], "Bearer granted");
     let request = server.last();
     assert_eq!(request.uri.path(), "/computeMetadata/v1/instance/service-accounts/default/token");
@@ -104,7 +104,7 @@ async fn default_credentials_use_file_then_gcloud_then_metadata() {
     let gcloud = home.path().join(".config/gcloud");
     std::fs::create_dir_all(&gcloud).unwrap();
     std::fs::write(gcloud.join("application_default_credentials.json"), user.to_string()).unwrap();
-    let parts = authorized(&tokens("", at(""))).await.unwrap();
+    let parts = authorized_request(&tokens("", environment_with(""))).await.unwrap();
     assert_eq!(parts.headers[QUOTA_PROJECT], "of-file");
     let request = server.last();
     assert_eq!(
@@ -113,7 +113,7 @@ async fn default_credentials_use_file_then_gcloud_then_metadata() {
     );
 
     let dir = tempfile::tempdir().unwrap();
-    authorized(&tokens("", at(&file(&dir, &service_account(&server))))).await.unwrap();
+    authorized_request(&tokens("", environment_with(&file(&dir, &service_account(&server))))).await.unwrap();
     assert_eq!(server.last().uri.path(), "/token");
 }
 
@@ -126,14 +126,14 @@ async fn environment_sets_quota_project() {
     ];
     let environment =
         Environment::from_pairs([(variables[0].0, &variables[0].1), (variables[1].0, &variables[1].1)]);
-    assert_eq!(authorized(&tokens("", environment)).await.unwrap().headers[QUOTA_PROJECT], "mine");
+    assert_eq!(authorized_request(&tokens("", environment)).await.unwrap().headers[QUOTA_PROJECT], "mine");
 }
 
 #[tokio::test]
 async fn invalid_file_errors_do_not_leak_keys() {
     let server = Server::plain(|_| status(400)).await;
     let dir = tempfile::tempdir().unwrap();
-    for (change, error) in [
+    for (overrides, error) in [
         (
             json!({ "type": "gdch_service_account" }),
             "credentials of type \"gdch_service_account\" are not supported",
@@ -161,22 +161,25 @@ async fn invalid_file_errors_do_not_leak_keys() {
         (json!({}), "cannot fetch token: 400 Bad Request"),
     ] {
         let mut credentials = service_account(&server);
-        credentials.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
-        let message =
-            authorized(&tokens(&file(&dir, &credentials), Environment::from_pairs([]))).await.unwrap_err();
+        credentials.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
+        let message = authorized_request(&tokens(&file(&dir, &credentials), Environment::from_pairs([])))
+            .await
+            .unwrap_err();
         assert!(message.starts_with("google_iam: ") && message.contains(error), "{message}");
         assert!(!message.contains("hunter2") && !message.contains("aHVu"), "{message}");
     }
-    let message = authorized(&tokens("/nowhere/key.json", Environment::from_pairs([]))).await.unwrap_err();
+    let message =
+        authorized_request(&tokens("/nowhere/key.json", Environment::from_pairs([]))).await.unwrap_err();
     assert!(message.starts_with("google_iam: credentials_file: cannot read /nowhere/key.json"), "{message}");
     let path = dir.path().join("text");
     std::fs::write(&path, "hunter2").unwrap();
-    let message = authorized(&tokens(path.to_str().unwrap(), Environment::from_pairs([]))).await.unwrap_err();
+    let message =
+        authorized_request(&tokens(path.to_str().unwrap(), Environment::from_pairs([]))).await.unwrap_err();
     assert!(message.contains("invalid JSON") && !message.contains("hunter2"), "{message}");
 }
 
 /// Mocks Google's services and an AWS metadata service.
-fn federated(request: &RecordedRequest) -> MockResponse {
+fn federation_handler(request: &RecordedRequest) -> MockResponse {
     match (request.method.as_str(), request.uri.path()) {
         ("POST", "/impersonate") => ok(r#"{"accessToken":"of-account","expireTime":"2099-01-01T00:00:00Z"}"#),
         ("POST", "/refused") => {
@@ -199,7 +202,7 @@ fn federated(request: &RecordedRequest) -> MockResponse {
     }
 }
 
-fn external(server: &Server, source: &Value) -> Value {
+fn external_account(server: &Server, source: &Value) -> Value {
     json!({
         "type": "external_account", "audience": "//iam.googleapis.com/p", "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
         "token_url": server.url("/v1/token"), "credential_source": source,
@@ -212,16 +215,19 @@ fn form_field(form: &[(String, String)], name: &str) -> Option<String> {
 
 #[tokio::test]
 async fn exchanges_external_subject_token() {
-    let server = Server::plain(federated).await;
+    let server = Server::plain(federation_handler).await;
     let dir = tempfile::tempdir().unwrap();
-    let at = |name: &str, text: &str| {
+    let write_file = |name: &str, text: &str| {
         std::fs::write(dir.path().join(name), text).unwrap();
         dir.path().join(name).to_str().unwrap().to_owned()
     };
     let json = |field: &str| json!({ "type": "json", "subject_token_field_name": field });
     for (source, subject) in [
-        (json!({ "file": at("text", "\u{feff}of-file\r\n") }), "of-file"),
-        (json!({ "file": at("json", r#"{"id_token":"of-json"}"#), "format": json("id_token") }), "of-json"),
+        (json!({ "file": write_file("text", "\u{feff}of-file\r\n") }), "of-file"),
+        (
+            json!({ "file": write_file("json", r#"{"id_token":"of-json"}"#), "format": json("id_token") }),
+            "of-json",
+        ),
         (
             json!({ "url": server.url("/identity"), "headers": { "Metadata": "True" }, "format": json("access_token") }),
             "of-url",
@@ -231,10 +237,10 @@ async fn exchanges_external_subject_token() {
             "",
             Environment::from_pairs([(
                 "GOOGLE_APPLICATION_CREDENTIALS",
-                &file(&dir, &external(&server, &source)),
+                &file(&dir, &external_account(&server, &source)),
             )]),
         );
-        assert_eq!(authorized(&tokens).await.unwrap().headers["authorization"], "Bearer granted");
+        assert_eq!(authorized_request(&tokens).await.unwrap().headers["authorization"], "Bearer granted");
         let request = server.last();
         let form = form(&server.last());
         assert_eq!((request.uri.path(), request.header("authorization")), ("/v1/token", None));
@@ -249,27 +255,30 @@ async fn exchanges_external_subject_token() {
         }
     }
     let source = json!({ "file": "/nowhere/token" });
-    let error = authorized(&tokens(&file(&dir, &external(&server, &source)), Environment::from_pairs([])))
-        .await
-        .unwrap_err();
+    let error = authorized_request(&tokens(
+        &file(&dir, &external_account(&server, &source)),
+        Environment::from_pairs([]),
+    ))
+    .await
+    .unwrap_err();
     assert!(error.contains("credential_source: cannot read /nowhere/token"), "{error}");
 }
 
 #[tokio::test]
 async fn aws_subject_token_is_signed_request() {
-    let server = Server::plain(federated).await;
+    let server = Server::plain(federation_handler).await;
     let dir = tempfile::tempdir().unwrap();
     let source = json!({
         "environment_id": "aws1", "url": server.url("/aws/roles"), "region_url": server.url("/aws/zone"),
         "imdsv2_session_token_url": server.url("/aws/token"),
         "regional_cred_verification_url": "https://sts.{region}.amazonaws.com?Action=GetCallerIdentity&Version=2011-06-15",
     });
-    let path = file(&dir, &external(&server, &source));
+    let path = file(&dir, &external_account(&server, &source));
     let keys = [("AWS_ACCESS_KEY_ID", "ENV"), ("AWS_SECRET_ACCESS_KEY", "s"), ("AWS_REGION", "r-1")];
     for (environment, key, region) in
         [(Environment::from_pairs([]), "AKID", "eu-west-1"), (Environment::from_pairs(keys), "ENV", "r-1")]
     {
-        authorized(&tokens(&path, environment)).await.unwrap();
+        authorized_request(&tokens(&path, environment)).await.unwrap();
         let subject = form_field(&form(&server.last()), "subject_token").unwrap();
         let (text, _) = url::form_urlencoded::parse(subject.as_bytes()).next().unwrap();
         let signed: Value = serde_json::from_str(&text).unwrap();
@@ -303,20 +312,21 @@ async fn aws_subject_token_is_signed_request() {
 
 #[tokio::test]
 async fn user_or_external_identity_impersonates_service_account() {
-    let server = Server::plain(federated).await;
+    let server = Server::plain(federation_handler).await;
     let dir = tempfile::tempdir().unwrap();
     let user = json!({ "type": "authorized_user", "client_id": "c", "client_secret": "s", "refresh_token": "r", "token_uri": server.url("/user") });
-    let by_user = json!({
+    let user_credentials = json!({
         "type": "impersonated_service_account", "service_account_impersonation_url": server.url("/impersonate"),
         "source_credentials": user, "delegates": ["d"],
     });
-    let mut foreign = external(&server, &json!({ "url": server.url("/text") }));
-    foreign["service_account_impersonation_url"] = server.url("/impersonate").into();
-    foreign["service_account_impersonation"] = json!({ "token_lifetime_seconds": 600 });
+    let mut external_credentials = external_account(&server, &json!({ "url": server.url("/text") }));
+    external_credentials["service_account_impersonation_url"] = server.url("/impersonate").into();
+    external_credentials["service_account_impersonation"] = json!({ "token_lifetime_seconds": 600 });
     for (credentials, lifetime, delegates) in
-        [(&by_user, "3600s", json!(["d"])), (&foreign, "600s", Value::Null)]
+        [(&user_credentials, "3600s", json!(["d"])), (&external_credentials, "600s", Value::Null)]
     {
-        let parts = authorized(&tokens(&file(&dir, credentials), Environment::from_pairs([]))).await.unwrap();
+        let parts =
+            authorized_request(&tokens(&file(&dir, credentials), Environment::from_pairs([]))).await.unwrap();
         assert_eq!(parts.headers["authorization"], "Bearer of-account");
         let request = server.last();
         assert_eq!(request.header("authorization"), Some("Bearer granted"));
@@ -335,9 +345,10 @@ async fn user_or_external_identity_impersonates_service_account() {
         .cloned()
         .unwrap();
     assert_eq!(form_field(&form(&exchange), "scope").as_deref(), Some(PLATFORM_SCOPE));
-    let mut rejected = by_user;
+    let mut rejected = user_credentials;
     rejected["service_account_impersonation_url"] = server.url("/refused").into();
-    let error = authorized(&tokens(&file(&dir, &rejected), Environment::from_pairs([]))).await.unwrap_err();
+    let error =
+        authorized_request(&tokens(&file(&dir, &rejected), Environment::from_pairs([]))).await.unwrap_err();
     assert!(
         error.contains(
             "cannot impersonate the service account: 403 Forbidden: PERMISSION_DENIED Permission 'x' denied"

@@ -36,7 +36,7 @@ impl NoProxy {
     /// Whether `host`, given without brackets, bypasses the proxy. `localhost` and loopback addresses always
     /// do.
     pub(super) fn bypasses(&self, host: &str, port: u16) -> bool {
-        let host = ascii(&host.to_lowercase());
+        let host = to_ascii_name(&host.to_lowercase());
         let address = host.parse::<IpAddr>().ok().map(|address| address.to_canonical());
         if host == "localhost" || address.is_some_and(|address| address.is_loopback()) {
             return true;
@@ -50,11 +50,11 @@ impl Rule {
         if entry == "*" {
             return Some(Self::All);
         }
-        if let Some((address, bits)) = entry.split_once('/')
-            && let (Ok(address), Ok(bits)) = (address.parse::<IpAddr>(), bits.parse::<u8>())
-            && bits <= if address.is_ipv4() { 32 } else { 128 }
+        if let Some((address, prefix_len)) = entry.split_once('/')
+            && let (Ok(address), Ok(prefix_len)) = (address.parse::<IpAddr>(), prefix_len.parse::<u8>())
+            && prefix_len <= if address.is_ipv4() { 32 } else { 128 }
         {
-            return Some(Self::Network(address, bits));
+            return Some(Self::Network(address, prefix_len));
         }
         let (host, port) = split_port(entry);
         if host.is_empty() {
@@ -65,22 +65,24 @@ impl Rule {
         }
         let host = if host.starts_with("*.") { &host[1..] } else { host };
         let matches_apex = !host.starts_with('.');
-        let name = ascii(host.trim_start_matches('.'));
+        let name = to_ascii_name(host.trim_start_matches('.'));
         Some(Self::Domain { suffix: format!(".{name}"), matches_apex, port })
     }
 
     fn matches(&self, host: &str, address: Option<IpAddr>, port: u16) -> bool {
-        let is_port = |expected: &Option<u16>| expected.is_none_or(|expected| expected == port);
+        let port_matches = |expected: &Option<u16>| expected.is_none_or(|expected| expected == port);
         match self {
             Self::All => true,
-            Self::Network(network, bits) => {
-                address.is_some_and(|address| is_in_network(address, *network, *bits))
+            Self::Network(network, prefix_len) => {
+                address.is_some_and(|address| is_in_network(address, *network, *prefix_len))
             }
-            Self::Address(expected, expected_port) => address == Some(*expected) && is_port(expected_port),
+            Self::Address(expected, expected_port) => {
+                address == Some(*expected) && port_matches(expected_port)
+            }
             Self::Domain { suffix, matches_apex, port } => {
                 address.is_none()
                     && (host.ends_with(suffix) || *matches_apex && host == &suffix[1..])
-                    && is_port(port)
+                    && port_matches(port)
             }
         }
     }
@@ -89,29 +91,29 @@ impl Rule {
 /// Splits `host:port`, `[v6]:port` or a bare host.
 fn split_port(entry: &str) -> (&str, Option<u16>) {
     let Some((host, port)) = entry.rsplit_once(':') else { return (entry, None) };
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    match (port.parse(), bare) {
+    let unbracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    match (port.parse(), unbracketed) {
         (Ok(port), Some(host)) => (host, Some(port)),
         (Ok(port), None) if !host.contains(':') => (host, Some(port)),
         _ => (entry, None),
     }
 }
 
-fn is_in_network(address: IpAddr, network: IpAddr, bits: u8) -> bool {
+fn is_in_network(address: IpAddr, network: IpAddr, prefix_len: u8) -> bool {
     // A prefix length of 0 shifts by the full width, which must yield 0.
     match (address, network) {
         (IpAddr::V4(a), IpAddr::V4(n)) => {
-            (a.to_bits() ^ n.to_bits()).checked_shr(32 - u32::from(bits)).unwrap_or(0) == 0
+            (a.to_bits() ^ n.to_bits()).checked_shr(32 - u32::from(prefix_len)).unwrap_or(0) == 0
         }
         (IpAddr::V6(a), IpAddr::V6(n)) => {
-            (a.to_bits() ^ n.to_bits()).checked_shr(128 - u32::from(bits)).unwrap_or(0) == 0
+            (a.to_bits() ^ n.to_bits()).checked_shr(128 - u32::from(prefix_len)).unwrap_or(0) == 0
         }
         _ => false,
     }
 }
 
 /// Converts a non-ASCII name to Punycode, as used in URLs.
-fn ascii(name: &str) -> String {
+fn to_ascii_name(name: &str) -> String {
     if name.is_ascii() {
         return name.to_owned();
     }

@@ -12,7 +12,7 @@ const USER_AND_PASSWORD: u8 = 2;
 const LOGIN_VERSION: u8 = 1;
 const CONNECT: u8 = 1;
 const IP_V4: u8 = 1;
-const NAME: u8 = 3;
+const DOMAIN_NAME: u8 = 3;
 const IP_V6: u8 = 4;
 
 /// User and password for a proxy.
@@ -49,16 +49,16 @@ where
     write_address(&mut request, host)?;
     request.extend_from_slice(&port.to_be_bytes());
     send(io, &request).await?;
-    let [version, reply, _, kind] = read(io).await?;
+    let [version, reply, _, address_type] = read(io).await?;
     check_version(version)?;
     if reply != 0 {
         return Err(format!("the SOCKS proxy rejected the request: {}", describe_reply(reply)));
     }
     // Skip the bound address, which is not needed.
-    match kind {
+    match address_type {
         IP_V4 => drop(read::<I, 6>(io).await?),
         IP_V6 => drop(read::<I, 18>(io).await?),
-        NAME => {
+        DOMAIN_NAME => {
             let [len] = read(io).await?;
             let mut rest = vec![0; usize::from(len) + 2];
             io.read_exact(&mut rest).await.map_err(io_error)?;
@@ -99,7 +99,7 @@ fn write_address(request: &mut Vec<u8>, host: &str) -> Result<(), String> {
         Err(_) => {
             let len =
                 u8::try_from(host.len()).map_err(|_| "the host name is longer than 255 bytes".to_owned())?;
-            request.extend_from_slice(&[NAME, len]);
+            request.extend_from_slice(&[DOMAIN_NAME, len]);
             request.extend_from_slice(host.as_bytes());
         }
     }
@@ -168,16 +168,17 @@ mod tests {
         (result, received)
     }
 
-    const GRANTED: [u8; 10] = [5, 0, 0, IP_V4, 0, 0, 0, 0, 0, 0];
+    const SUCCESS_REPLY: [u8; 10] = [5, 0, 0, IP_V4, 0, 0, 0, 0, 0, 0];
 
     #[tokio::test]
     async fn encodes_host_as_name_or_address() {
         for (host, encoded) in [
-            ("a.example", [&[NAME, 9][..], b"a.example"].concat()),
+            ("a.example", [&[DOMAIN_NAME, 9][..], b"a.example"].concat()),
             ("10.0.0.1", vec![IP_V4, 10, 0, 0, 1]),
             ("fd00::1", [&[IP_V6, 0xfd][..], &[0; 14], &[1]].concat()),
         ] {
-            let (result, received) = connect_via_mock(&[&[5, 0][..], &GRANTED].concat(), None, host).await;
+            let (result, received) =
+                connect_via_mock(&[&[5, 0][..], &SUCCESS_REPLY].concat(), None, host).await;
             assert_eq!(result, Ok(()));
             assert_eq!(received, [&[5, 1, 0, 5, 1, 0][..], &encoded, &[0x12, 0x34]].concat(), "{host}");
         }
@@ -187,19 +188,20 @@ mod tests {
     #[tokio::test]
     async fn sends_credentials_only_when_requested() {
         let (result, received) =
-            connect_via_mock(&[&[5, 2, 1, 0][..], &GRANTED].concat(), Some(("me", "hunter2")), "h").await;
+            connect_via_mock(&[&[5, 2, 1, 0][..], &SUCCESS_REPLY].concat(), Some(("me", "hunter2")), "h")
+                .await;
         assert_eq!(result, Ok(()));
         assert_eq!(received[..4], [5, 2, 0, 2]);
         assert_eq!(&received[4..16], b"\x01\x02me\x07hunter2");
         let (result, received) =
-            connect_via_mock(&[&[5, 0][..], &GRANTED].concat(), Some(("me", "hunter2")), "h").await;
+            connect_via_mock(&[&[5, 0][..], &SUCCESS_REPLY].concat(), Some(("me", "hunter2")), "h").await;
         assert_eq!(result, Ok(()));
-        assert!(!received.windows(7).any(|part| part == b"hunter2"));
+        assert!(!received.windows(7).any(|expected| expected == b"hunter2"));
     }
 
     #[tokio::test]
     async fn skips_every_bound_address_type() {
-        for bound in [&[IP_V6][..], &[NAME, 3, b'a', b'b', b'c']] {
+        for bound in [&[IP_V6][..], &[DOMAIN_NAME, 3, b'a', b'b', b'c']] {
             let rest = if bound[0] == IP_V6 { 18 } else { 2 };
             let response = [&[5, 0, 5, 0, 0][..], bound, &vec![0; rest]].concat();
             assert_eq!(connect_via_mock(&response, None, "h").await.0, Ok(()));
@@ -215,7 +217,7 @@ mod tests {
 
     #[tokio::test]
     async fn errors_do_not_leak_secrets() {
-        for (response, part) in [
+        for (response, expected) in [
             (&[5, 0xff][..], "none of the offered authentication methods"),
             (&[5, 1], "authentication method 1"),
             (&[5, 2, 1, 1], "rejected the username and password"),
@@ -226,7 +228,7 @@ mod tests {
             (b"HTTP/1.1 400", "does not support SOCKS 5"),
         ] {
             let error = connect_via_mock(response, Some(("me", "hunter2")), "h").await.0.unwrap_err();
-            assert!(error.contains(part) && !error.contains("hunter2"), "{error}");
+            assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
         }
         assert!(connect_via_mock(&[5, 2], Some(("me", "")), "h").await.0.unwrap_err().contains("empty"));
         assert!(connect_via_mock(&[5, 2], None, "h").await.0.unwrap_err().contains("method 2"));

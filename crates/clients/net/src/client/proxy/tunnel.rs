@@ -93,11 +93,11 @@ mod tests {
             (PROXY_AUTHORIZATION, "given".parse().unwrap()),
             (USER_AGENT, "me".parse().unwrap()),
         ]);
-        let ok = b"HTTP/1.0 200 Connection established\r\nVia: x\r\n\r\n";
-        for terse in [&b"HTTP/1.1 200\r\n\r\n"[..], b"HTTP/1.1 200\nVia: x\n\n"] {
-            assert_eq!(connect_via_mock(terse, "http://proxy", &extra_headers).await.0, Ok(()));
+        let ok_response = b"HTTP/1.0 200 Connection established\r\nVia: x\r\n\r\n";
+        for minimal_response in [&b"HTTP/1.1 200\r\n\r\n"[..], b"HTTP/1.1 200\nVia: x\n\n"] {
+            assert_eq!(connect_via_mock(minimal_response, "http://proxy", &extra_headers).await.0, Ok(()));
         }
-        let (result, received) = connect_via_mock(ok, "http://u:p@proxy", &extra_headers).await;
+        let (result, received) = connect_via_mock(ok_response, "http://u:p@proxy", &extra_headers).await;
         assert_eq!(result, Ok(()));
         assert!(
             received.starts_with("CONNECT [fd00::1]:443 HTTP/1.1\r\nHost: [fd00::1]:443\r\n"),
@@ -108,10 +108,10 @@ mod tests {
             "{received}"
         );
         assert!(received.contains("user-agent: me\r\n") && received.ends_with("\r\n\r\n"), "{received}");
-        let (_, received) = connect_via_mock(ok, "http://proxy", &extra_headers).await;
+        let (_, received) = connect_via_mock(ok_response, "http://proxy", &extra_headers).await;
         assert!(received.contains("proxy-authorization: given\r\n"), "{received}");
         assert!(
-            connect_via_mock(ok, "http://proxy", &HeaderMap::new())
+            connect_via_mock(ok_response, "http://proxy", &HeaderMap::new())
                 .await
                 .1
                 .contains("user-agent: collector/")

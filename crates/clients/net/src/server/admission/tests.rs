@@ -82,8 +82,8 @@ async fn idle_connections_do_not_block_http_sender() {
     use crate::server::running::Phase;
     use crate::server::{Handler, Reply, RequestBody, ServerConfig, ServerMetrics};
 
-    struct Empty;
-    impl Handler for Empty {
+    struct EmptyHandler;
+    impl Handler for EmptyHandler {
         fn route(&self, _: &str) -> &'static str {
             "other"
         }
@@ -106,7 +106,7 @@ async fn idle_connections_do_not_block_http_sender() {
     let config: ServerConfig = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
     let (_phase, phases) = tokio::sync::watch::channel(Phase::Open(0));
     let accept_loop = AcceptLoop {
-        handler: Arc::new(Empty),
+        handler: Arc::new(EmptyHandler),
         metrics: ServerMetrics::register("test", &prometheus::Registry::new()).unwrap(),
         settings: Arc::new(arc_swap::ArcSwap::from_pointee(Settings::new(&config.http).unwrap())),
         phases,

@@ -130,8 +130,8 @@ pub fn status(status: u16) -> MockResponse {
     Response::builder().status(status).body(Full::default()).unwrap()
 }
 
-pub fn redirect(to: &str) -> MockResponse {
-    Response::builder().status(302).header("location", to).body(Full::default()).unwrap()
+pub fn redirect(location: &str) -> MockResponse {
+    Response::builder().status(302).header("location", location).body(Full::default()).unwrap()
 }
 
 pub fn config(source: &str) -> HttpClientConfig {
@@ -159,7 +159,7 @@ pub async fn fetch(client: &Client, url: &str) -> Result<(u16, String), Error> {
 }
 
 /// A certificate authority for tests.
-pub struct Authority {
+pub struct TestCa {
     pub pem: String,
     issuer: rcgen::Issuer<'static, rcgen::KeyPair>,
 }
@@ -169,7 +169,7 @@ pub struct CertAndKey {
     pub key: String,
 }
 
-impl Authority {
+impl TestCa {
     pub fn new() -> Self {
         Self::named("authority")
     }
@@ -189,35 +189,35 @@ impl Authority {
         CertAndKey { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
     }
 
-    /// Signs a certificate that expires at the start of `last_year`.
-    pub fn sign_until(&self, name: &str, last_year: i32) -> CertAndKey {
+    /// Signs a certificate that expires at the start of `expiry_year`.
+    pub fn sign_until(&self, name: &str, expiry_year: i32) -> CertAndKey {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
-        params.not_after = rcgen::date_time_ymd(last_year, 1, 1);
+        params.not_after = rcgen::date_time_ymd(expiry_year, 1, 1);
         CertAndKey { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
     }
 
-    /// Creates a TLS acceptor for `name`. If `clients` is given, client certificates from that CA are
+    /// Creates a TLS acceptor for `name`. If `client_ca` is given, client certificates from that CA are
     /// required.
-    pub fn acceptor(&self, name: &str, clients: Option<&Authority>) -> TlsAcceptor {
-        self.sign(name).acceptor(clients, rustls::ALL_VERSIONS)
+    pub fn acceptor(&self, name: &str, client_ca: Option<&TestCa>) -> TlsAcceptor {
+        self.sign(name).acceptor(client_ca, rustls::ALL_VERSIONS)
     }
 }
 
 impl CertAndKey {
     /// Creates a self-signed certificate that is marked as a CA, like those from `openssl req -x509`.
-    pub fn self_signed(name: &str, last_year: i32) -> Self {
+    pub fn self_signed(name: &str, expiry_year: i32) -> Self {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-        params.not_after = rcgen::date_time_ymd(last_year, 1, 1);
+        params.not_after = rcgen::date_time_ymd(expiry_year, 1, 1);
         Self { cert: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
     }
 
     /// Creates a TLS acceptor with this certificate.
     pub fn acceptor(
         &self,
-        clients: Option<&Authority>,
+        client_ca: Option<&TestCa>,
         versions: &[&'static rustls::SupportedProtocolVersion],
     ) -> TlsAcceptor {
         use rustls_pki_types::CertificateDer;
@@ -229,7 +229,7 @@ impl CertAndKey {
         let builder = rustls::ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(versions)
             .unwrap();
-        let builder = match clients {
+        let builder = match client_ca {
             None => builder.with_no_client_auth(),
             Some(authority) => {
                 let mut roots = rustls::RootCertStore::empty();

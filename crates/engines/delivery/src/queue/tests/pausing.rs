@@ -13,7 +13,7 @@ fn indexed_queue(front_batches: usize, now: Instant) -> Queue<Rows> {
 #[test]
 fn held_source_does_not_block_other_sources() {
     let mut queue = in_memory_queue(10);
-    let source = Source::new(1);
+    let source = BatchFactory::new(1);
     let now = Instant::now();
     queue.pause(7);
     assert_eq!(queue.enqueue(source.batch(7, 1), now).unwrap(), Wake::default());
@@ -32,7 +32,7 @@ fn held_source_does_not_block_other_sources() {
 #[test]
 fn held_data_counts_against_memory_limit() {
     let mut queue = in_memory_queue(2);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let now = Instant::now();
     queue.pause(7);
     assert!(queue.enqueue(source.batch(7, 1), now).is_ok());
@@ -43,8 +43,8 @@ fn held_data_counts_against_memory_limit() {
 #[test]
 fn held_data_spills_to_disk_and_keeps_order() {
     let now = Instant::now();
-    let mut queue = with_disk(2, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(2, now);
+    let source = BatchFactory::new(10);
     queue.pause(7);
     for at in 1..=4 {
         queue.enqueue(source.batch(7, at), now).unwrap();
@@ -54,7 +54,7 @@ fn held_data_spills_to_disk_and_keeps_order() {
     assert_eq!(timestamps(&write(&mut queue, now, &mut record)), [1, 2, 3, 4]);
     queue.finish_write(true, now);
     assert!(queue.read_capacity() > 0, "held data does not block disk reads");
-    queue.feed(vec![(3, source.batch(7, 3)), (4, source.batch(7, 4))], now);
+    queue.push_replayed(vec![(3, source.batch(7, 3)), (4, source.batch(7, 4))], now);
     queue.finish_write(false, now);
     assert!(lane(&mut queue, 0).is_empty());
     assert!(queue.resume(7).all_lanes);
@@ -68,12 +68,12 @@ fn held_data_spills_to_disk_and_keeps_order() {
 #[test]
 fn batch_released_during_write_keeps_its_record() {
     let now = Instant::now();
-    let mut queue = with_disk(10, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(10, now);
+    let source = BatchFactory::new(10);
     queue.pause(7);
     queue.enqueue(source.batch(7, 1), now).unwrap();
     queue.enqueue(source.batch(8, 2), now).unwrap();
-    let items = queue.begin_write(now + SPILL, false, usize::MAX);
+    let items = queue.begin_write(now + SPILL_AFTER, false, usize::MAX);
     queue.resume(7);
     queue.mark_written(items.into_iter().map(|item| {
         let record = 10 + item.payload.time as u64;
@@ -91,7 +91,7 @@ fn batch_released_during_write_keeps_its_record() {
 fn backlog_of_one_source_does_not_affect_another() {
     let now = Instant::now();
     let mut queue = indexed_queue(1, now);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
     }
@@ -107,7 +107,7 @@ fn backlog_of_one_source_does_not_affect_another() {
 #[test]
 fn pause_expires_after_one_minute_without_failures() {
     let mut queue = in_memory_queue(10);
-    let source = Source::new(1);
+    let source = BatchFactory::new(1);
     let now = Instant::now();
     queue.pause(7);
     queue.enqueue(source.batch(7, 1), now).unwrap();
@@ -125,7 +125,7 @@ fn pause_expires_after_one_minute_without_failures() {
 fn data_queued_before_pause_is_not_held() {
     let now = Instant::now();
     let mut queue = indexed_queue(1, now);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     for at in 1..=3 {
         queue.enqueue(source.batch(7, at), now).unwrap();
     }
@@ -136,7 +136,7 @@ fn data_queued_before_pause_is_not_held() {
     queue.enqueue(source.batch(7, 4), now).unwrap();
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
-    queue.feed(vec![(2, source.batch(7, 2)), (3, source.batch(7, 3))], now);
+    queue.push_replayed(vec![(2, source.batch(7, 2)), (3, source.batch(7, 3))], now);
     queue.finish_write(false, now);
     assert_eq!(lane(&mut queue, 0), [2, 3], "the other node waits for these batches");
     queue.peek(0, 1);
@@ -152,7 +152,7 @@ fn data_queued_before_pause_is_not_held() {
 #[test]
 fn adopted_batches_precede_held_batches_in_time_order() {
     let mut queue = in_memory_queue(10);
-    let source = Source::new(1);
+    let source = BatchFactory::new(1);
     let now = Instant::now();
     queue.enqueue(source.batch(7, 1), now).unwrap();
     queue.pause(7);
@@ -173,8 +173,8 @@ fn adopted_batches_precede_held_batches_in_time_order() {
 #[test]
 fn held_data_waits_for_adopted_data_on_disk() {
     let now = Instant::now();
-    let mut queue = with_disk(2, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(2, now);
+    let source = BatchFactory::new(10);
     queue.enqueue(source.batch(1, 0), now).unwrap();
     queue.pause(7);
     queue.enqueue(source.batch(7, 10), now).unwrap();
@@ -187,10 +187,10 @@ fn held_data_waits_for_adopted_data_on_disk() {
     queue.resume(7);
     assert_eq!(lane(&mut queue, 0), [0], "the remaining batches wait for older data on disk");
     assert!(!queue.is_acknowledged(7));
-    queue.feed(vec![(3, source.batch(7, 1))], now);
+    queue.push_replayed(vec![(3, source.batch(7, 1))], now);
     queue.finish_write(true, now);
     assert_eq!(lane(&mut queue, 0), [0, 1]);
-    queue.feed(vec![(4, source.batch(7, 2)), (5, source.batch(7, 11))], now);
+    queue.push_replayed(vec![(4, source.batch(7, 2)), (5, source.batch(7, 11))], now);
     queue.finish_write(false, now);
     assert_eq!(lane(&mut queue, 0), [0, 1, 2, 10, 11]);
     queue.peek(0, 4);
@@ -202,8 +202,8 @@ fn held_data_waits_for_adopted_data_on_disk() {
 #[test]
 fn lost_adopted_records_do_not_block_held_data() {
     let now = Instant::now();
-    let mut queue = with_disk(1, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(1, now);
+    let source = BatchFactory::new(10);
     queue.pause(7);
     queue.enqueue(source.batch(7, 10), now).unwrap();
     queue.adopt(vec![source.batch(7, 1)], now).unwrap();
@@ -218,7 +218,7 @@ fn lost_adopted_records_do_not_block_held_data() {
 #[test]
 fn adoption_is_atomic_and_fails_after_close() {
     let mut queue = in_memory_queue(3);
-    let source = Source::new(10);
+    let source = BatchFactory::new(10);
     let now = Instant::now();
     queue.enqueue(source.batch(1, 1), now).unwrap();
     let three_batches = || (2..5).map(|at| source.batch(7, at)).collect();
@@ -233,8 +233,8 @@ fn adoption_is_atomic_and_fails_after_close() {
 #[test]
 fn close_holding_keeps_held_data_and_drains_the_rest() {
     let now = Instant::now();
-    let mut queue = with_disk(10, now);
-    let source = Source::new(10);
+    let mut queue = disk_queue(10, now);
+    let source = BatchFactory::new(10);
     queue.pause(7);
     queue.enqueue(source.batch(7, 1), now).unwrap();
     queue.enqueue(source.batch(8, 2), now).unwrap();
@@ -266,12 +266,12 @@ fn report_that_predates_hold_releases_nothing() {
     let (earlier, _) = queue.awaiting_peers(10);
     queue.pause(7);
     queue.resume(7);
-    queue.enqueue(Source::new(10).batch(7, 1), now).unwrap();
-    queue.permit(earlier, [(7, i64::MAX)]);
+    queue.enqueue(BatchFactory::new(10).batch(7, 1), now).unwrap();
+    queue.apply_peer_limits(earlier, [(7, i64::MAX)]);
     assert!(lane(&mut queue, 0).is_empty());
     let (epoch, sources) = queue.awaiting_peers(10);
     assert_eq!(sources, [7]);
-    queue.permit(epoch, [(7, 2)]);
+    queue.apply_peer_limits(epoch, [(7, 2)]);
     assert_eq!(lane(&mut queue, 0), [1]);
     assert!(queue.holds.is_empty(), "the peer has only newer data");
 }
@@ -279,13 +279,13 @@ fn report_that_predates_hold_releases_nothing() {
 #[test]
 fn held_payloads_are_released_when_they_fill_memory() {
     let now = Instant::now();
-    let (mut queue, source) = (clustered_queue(4, now), Source::new(10));
+    let (mut queue, source) = (clustered_queue(4, now), BatchFactory::new(10));
     let mut index = DiskIndex::default();
     (0..).zip([10, 11, 12, 1]).for_each(|(record, time)| index.push(7, record, time));
     queue.load_index(index);
-    queue.feed((0..3).map(|record| (record, source.batch(7, 10 + record as i64))).collect(), now);
+    queue.push_replayed((0..3).map(|record| (record, source.batch(7, 10 + record as i64))).collect(), now);
     queue.finish_write(true, now);
     assert_eq!((queue.read_capacity(), lane(&mut queue, 0)), (0, vec![]));
-    queue.permit(queue.epoch, [(7, i64::MAX)]);
+    queue.apply_peer_limits(queue.epoch, [(7, i64::MAX)]);
     assert_eq!((lane(&mut queue, 0), queue.take_overtaken()), (vec![10, 11, 12], 1));
 }

@@ -108,11 +108,11 @@ type Script = Box<dyn FnMut(&Items) -> Response + Send>;
 struct MockProtocol {
     max_rows: usize,
     script: Mutex<Script>,
-    recorded: Mutex<Recorded>,
+    recorded: Mutex<RequestLog>,
 }
 
 #[derive(Default)]
-struct Recorded {
+struct RequestLog {
     requests: usize,
     stored: Vec<u32>,
     dropped: Vec<u32>,
@@ -245,7 +245,7 @@ impl Harness {
         self.mock.recorded.lock().stored.clone()
     }
 
-    pub fn sorted(&self) -> Vec<u32> {
+    pub fn stored_sorted(&self) -> Vec<u32> {
         let mut stored = self.stored();
         stored.sort_unstable();
         stored

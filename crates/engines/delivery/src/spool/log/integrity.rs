@@ -39,23 +39,23 @@ impl<P: Payload> Log<P> {
         let with_path = |error: io::Error| files::with_path(&path, &error);
         let mut reader = Reader::open(last).map_err(with_path)?;
         // The record after the last intact one, and the corruption before that one.
-        let (mut intact_end, mut before) = (last.first, reader.corruption());
+        let (mut intact_end, mut earlier_corruption) = (last.first, reader.corruption());
         loop {
             match reader.next(last).map_err(with_path)? {
                 SegmentEntry::End => break,
                 SegmentEntry::Corrupt => {}
-                SegmentEntry::Payload(head, _) => {
-                    (intact_end, before) = (head.record + 1, reader.corruption());
-                    if head.record >= end.next {
-                        last.rows_are_known &= head.record == end.next;
-                        end = Checkpoint { next: head.record + 1, rows: end.rows + u64::from(head.rows) };
+                SegmentEntry::Payload(header, _) => {
+                    (intact_end, earlier_corruption) = (header.record + 1, reader.corruption());
+                    if header.record >= end.next {
+                        last.rows_are_known &= header.record == end.next;
+                        end = Checkpoint { next: header.record + 1, rows: end.rows + u64::from(header.rows) };
                     }
                 }
             }
         }
         (self.next, self.samples) = (end.next, end.rows);
         // Reading stops at the last known record, so it never reports corruption after that record.
-        let tail = reader.corruption().since(before);
+        let tail = reader.corruption().since(earlier_corruption);
         if tail.records > 0 && intact_end == end.next {
             losses.corrupt_records += tail.records;
             let (cause, lost) = (DamageCause::Corrupt, LostRows::Unknown);
@@ -76,12 +76,12 @@ impl<P: Payload> Log<P> {
         while expected < end {
             match reader.next(segment)? {
                 SegmentEntry::End => break,
-                SegmentEntry::Payload(head, _) if head.record >= end => break,
-                SegmentEntry::Payload(head, _) if head.record >= expected => {
-                    if head.record > expected {
-                        gaps.push(expected..head.record);
+                SegmentEntry::Payload(header, _) if header.record >= end => break,
+                SegmentEntry::Payload(header, _) if header.record >= expected => {
+                    if header.record > expected {
+                        gaps.push(expected..header.record);
                     }
-                    (expected, found_rows) = (head.record + 1, found_rows + u64::from(head.rows));
+                    (expected, found_rows) = (header.record + 1, found_rows + u64::from(header.rows));
                 }
                 SegmentEntry::Payload(..) | SegmentEntry::Corrupt => {}
             }

@@ -19,8 +19,8 @@ impl<P: Payload> Log<P> {
                 match reader.next(segment)? {
                     SegmentEntry::End => break,
                     SegmentEntry::Corrupt => {}
-                    SegmentEntry::Payload(head, _) if self.acknowledged.contains(head.record) => {}
-                    SegmentEntry::Payload(head, _) => headers.push(head),
+                    SegmentEntry::Payload(header, _) if self.acknowledged.contains(header.record) => {}
+                    SegmentEntry::Payload(header, _) => headers.push(header),
                 }
             }
         }
@@ -37,9 +37,9 @@ impl<P: Payload> Log<P> {
             };
             loop {
                 match reader.next(segment) {
-                    Ok(SegmentEntry::Payload(head, _)) if head.record >= end => break,
-                    Ok(SegmentEntry::Payload(head, _)) if !self.acknowledged.contains(head.record) => {
-                        index.push(head.source, head.record, head.time);
+                    Ok(SegmentEntry::Payload(header, _)) if header.record >= end => break,
+                    Ok(SegmentEntry::Payload(header, _)) if !self.acknowledged.contains(header.record) => {
+                        index.push(header.source, header.record, header.time);
                     }
                     Ok(SegmentEntry::Payload(..) | SegmentEntry::Corrupt) => {}
                     Ok(SegmentEntry::End) | Err(_) => break,

@@ -11,7 +11,7 @@ use rustix::io::Errno;
 use tempfile::TempDir;
 
 /// File operations run on blocking threads, so the plans are global and selected by path.
-static PLANS: Mutex<BTreeMap<PathBuf, Plan>> = Mutex::new(BTreeMap::new());
+static PLANS: Mutex<BTreeMap<PathBuf, FaultPlan>> = Mutex::new(BTreeMap::new());
 
 /// The errors of a temporary shortage or a failing disk.
 pub const ERRORS: [Errno; 3] = [Errno::MFILE, Errno::NOSPC, Errno::IO];
@@ -28,7 +28,7 @@ pub enum Fault {
     CrashAfter(usize),
 }
 
-struct Plan {
+struct FaultPlan {
     fault: Fault,
     rng: StdRng,
     injected: usize,
@@ -40,7 +40,7 @@ pub struct FaultyDisk(TempDir);
 impl FaultyDisk {
     pub fn new(seed: u64) -> Self {
         let root = tempfile::tempdir().unwrap();
-        let plan = Plan { fault: Fault::None, rng: StdRng::seed_from_u64(seed), injected: 0 };
+        let plan = FaultPlan { fault: Fault::None, rng: StdRng::seed_from_u64(seed), injected: 0 };
         PLANS.lock().insert(root.path().to_owned(), plan);
         Self(root)
     }
@@ -80,7 +80,7 @@ impl Drop for FaultyDisk {
     }
 }
 
-fn with_plan<T>(path: &Path, action: impl FnOnce(&mut Plan) -> T) -> Option<T> {
+fn with_plan<T>(path: &Path, action: impl FnOnce(&mut FaultPlan) -> T) -> Option<T> {
     PLANS.lock().iter_mut().find(|(root, _)| path.starts_with(root)).map(|(_, plan)| action(plan))
 }
 
@@ -107,7 +107,7 @@ pub fn inject(path: &Path) -> io::Result<()> {
 
 /// Returns how many of `len` bytes the next write to `path` transfers.
 pub fn write_len(path: &Path, len: usize) -> usize {
-    let shorten = |plan: &mut Plan| match plan.fault {
+    let shorten = |plan: &mut FaultPlan| match plan.fault {
         Fault::Random(_) | Fault::CrashAfter(_) if len > 16 => plan.rng.random_range(len / 2..=len),
         _ => len,
     };

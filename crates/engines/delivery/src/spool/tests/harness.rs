@@ -26,7 +26,7 @@ use crate::testing::{OVERHEAD, Rows};
 /// The rows of each payload.
 pub const ROWS: u64 = 10;
 /// The payloads that stay in memory. Later ones are only on disk.
-pub const FRONT: u64 = 4;
+pub const FRONT_PAYLOADS: u64 = 4;
 
 /// The log lines of the current thread.
 pub struct CapturedLogs {
@@ -80,7 +80,7 @@ pub struct Process {
 
 /// The rows that a process did not deliver.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub struct UndeliveredRows {
     /// Counted as corrupt or deleted.
     pub damaged: u64,
     /// Counted as dropped from a full queue.
@@ -101,7 +101,7 @@ impl Process {
             buffer: BufferConfig::default(),
             when_full: WhenFull::Reject,
         };
-        let front = FRONT as usize * (OVERHEAD + 8 * ROWS as usize);
+        let front = FRONT_PAYLOADS as usize * (OVERHEAD + 8 * ROWS as usize);
         let limits = Limits {
             front,
             front_while_failing: front,
@@ -118,7 +118,7 @@ impl Process {
     }
 
     /// Enqueues one payload for each of `times`.
-    pub fn accept(&self, times: impl IntoIterator<Item = i64>) {
+    pub fn enqueue(&self, times: impl IntoIterator<Item = i64>) {
         for time in times {
             assert!(self.endpoint.enqueue(Rows { source: 1, time, rows: ROWS as usize }));
         }
@@ -145,13 +145,13 @@ impl Process {
     }
 
     /// Ends the spool as a shutdown does. If all file operations fail, the effect is that of a crash.
-    pub async fn stop(self) -> Outcome {
+    pub async fn stop(self) -> UndeliveredRows {
         self.finish.send(()).unwrap();
         let log = self.spool.await.unwrap();
         let first = log.as_ref().map_or(u64::MAX, Log::first_record);
         let (rows, unwritten) =
             self.endpoint.with_queue(|queue| (queue.usage().rows, queue.missing_rows(first)));
-        Outcome {
+        UndeliveredRows {
             damaged: self.endpoint.counters.corrupt.get(),
             evicted: self.endpoint.counters.disk_full.get(),
             unwritten: unwritten as u64,

@@ -11,9 +11,9 @@ use crate::spool::{Damage, DamageCause, Log, Losses, LostRows, checkpoint};
 use crate::testing::Rows;
 
 /// The size of a record on disk.
-const RECORD: usize = 44;
+const RECORD_BYTES: usize = 44;
 /// A quota whose segments hold ten records.
-const QUOTA: u64 = 8 * 10 * RECORD as u64;
+const QUOTA: u64 = 8 * 10 * RECORD_BYTES as u64;
 
 fn try_open(disk: &FaultyDisk, losses: &mut Losses) -> io::Result<Log<Rows>> {
     let mut log = Log::open(&disk.queue(), QUOTA, false)?;
@@ -35,7 +35,7 @@ fn rows(times: impl IntoIterator<Item = i64>) -> u64 {
 }
 
 /// Returns a log with `count` unread records and a current checkpoint.
-fn filled(disk: &FaultyDisk, count: i64) -> Log<Rows> {
+fn filled_log(disk: &FaultyDisk, count: i64) -> Log<Rows> {
     let mut log = open(disk);
     for time in 0..count {
         log.append(&[(&payload(time), false)], &mut Losses::default()).unwrap();
@@ -58,7 +58,7 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 fn read_error_is_retried_and_deletes_nothing() {
     for error in ERRORS {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
-        let mut log = filled(&disk, 25);
+        let mut log = filled_log(&disk, 25);
         disk.set(Fault::Always(error));
         assert!(read(&mut log, &mut losses).is_empty());
         let message = log.take_read_error().unwrap().to_string();
@@ -72,25 +72,28 @@ fn read_error_is_retried_and_deletes_nothing() {
 
 #[test]
 fn flipped_bit_loses_one_record_and_reports_its_rows() {
-    for at in (0..15 * RECORD).step_by(7) {
+    for at in (0..15 * RECORD_BYTES).step_by(7) {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
-        drop(filled(&disk, 15));
-        let (file, record) = (disk.segments().remove(at / (10 * RECORD)), (at / RECORD) as i64);
-        edit(&file, |bytes| bytes[at % (10 * RECORD)] ^= 1 << (at % 8));
+        drop(filled_log(&disk, 15));
+        let (file, record) = (disk.segments().remove(at / (10 * RECORD_BYTES)), (at / RECORD_BYTES) as i64);
+        edit(&file, |bytes| bytes[at % (10 * RECORD_BYTES)] ^= 1 << (at % 8));
         let mut log = try_open(&disk, &mut losses).unwrap();
         assert_eq!(read(&mut log, &mut losses), Vec::from_iter((0..15).filter(|time| *time != record)));
         let lost = LostRows::Exactly(rows([record]));
-        assert_eq!(losses.damage, [Damage { file, cause: DamageCause::Corrupt, bytes: RECORD as u64, lost }]);
+        assert_eq!(
+            losses.damage,
+            [Damage { file, cause: DamageCause::Corrupt, bytes: RECORD_BYTES as u64, lost }]
+        );
         assert_eq!((losses.corrupt_samples, log.unread_samples()), (rows([record]), 0));
     }
 }
 
 #[test]
 fn truncated_or_zeroed_tail_reports_lost_rows() {
-    for len in (0..5 * RECORD).step_by(RECORD / 2) {
+    for len in (0..5 * RECORD_BYTES).step_by(RECORD_BYTES / 2) {
         for (zeroed, restart) in [(false, false), (false, true), (true, false), (true, true)] {
             let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
-            let mut log = filled(&disk, 5);
+            let mut log = filled_log(&disk, 5);
             edit(
                 &disk.segments()[0],
                 |bytes| if zeroed { bytes[len..].fill(0) } else { bytes.truncate(len) },
@@ -99,7 +102,7 @@ fn truncated_or_zeroed_tail_reports_lost_rows() {
                 drop(log);
                 log = try_open(&disk, &mut losses).unwrap();
             }
-            let intact = (len / RECORD) as i64;
+            let intact = (len / RECORD_BYTES) as i64;
             assert_eq!(read(&mut log, &mut losses), Vec::from_iter(0..intact));
             let lost: Vec<_> = losses.damage.iter().map(|damage| damage.lost).collect();
             assert_eq!(lost, [LostRows::Exactly(rows(intact..5))], "{len} bytes");
@@ -111,14 +114,14 @@ fn truncated_or_zeroed_tail_reports_lost_rows() {
 fn loss_is_unknown_without_checkpoint() {
     for record in [2, 4] {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
-        drop(filled(&disk, 5));
+        drop(filled_log(&disk, 5));
         fs::remove_file(disk.queue().join(checkpoint::FILE)).unwrap();
         let file = disk.segments().remove(0);
-        edit(&file, |bytes| bytes[record * RECORD + 20] ^= 1);
+        edit(&file, |bytes| bytes[record * RECORD_BYTES + 20] ^= 1);
         let mut log = try_open(&disk, &mut losses).unwrap();
         assert_eq!(read(&mut log, &mut losses).len(), 4);
         let (cause, lost) = (DamageCause::Corrupt, LostRows::Unknown);
-        assert_eq!(losses.damage, [Damage { file, cause, bytes: RECORD as u64, lost }]);
+        assert_eq!(losses.damage, [Damage { file, cause, bytes: RECORD_BYTES as u64, lost }]);
     }
 }
 
@@ -127,12 +130,12 @@ fn corruption_of_delivered_records_is_not_a_loss() {
     let mixed = LostRows::AtMost(rows([1, 3]));
     for (corrupt, lost) in [(&[1][..], LostRows::Exactly(0)), (&[1, 3][..], mixed)] {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
-        let mut log = filled(&disk, 5);
+        let mut log = filled_log(&disk, 5);
         log.acknowledge(&[1]);
         log.save().unwrap();
         drop(log);
         edit(&disk.segments()[0], |bytes| {
-            corrupt.iter().for_each(|record: &usize| bytes[record * RECORD] ^= 1)
+            corrupt.iter().for_each(|record: &usize| bytes[record * RECORD_BYTES] ^= 1)
         });
         assert_eq!(read(&mut open(&disk), &mut losses).len(), 5 - corrupt.len());
         assert_eq!(losses.damage.iter().map(|damage| damage.lost).collect::<Vec<_>>(), [lost]);
@@ -143,7 +146,7 @@ fn corruption_of_delivered_records_is_not_a_loss() {
 fn deleted_segment_loses_only_its_own_rows() {
     for (segment, verify) in (0..3_i64).flat_map(|segment| [(segment, false), (segment, true)]) {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
-        let mut log = filled(&disk, 30);
+        let mut log = filled_log(&disk, 30);
         let (file, deleted) = (disk.segments().remove(segment as usize), 10 * segment..10 * segment + 10);
         fs::remove_file(&file).unwrap();
         if verify {
@@ -155,8 +158,8 @@ fn deleted_segment_loses_only_its_own_rows() {
             Vec::from_iter((0..30).filter(|time| !deleted.contains(time)))
         );
         let (cause, lost) = (DamageCause::Deleted, LostRows::Exactly(rows(deleted)));
-        assert_eq!(losses.damage, [Damage { file, cause, bytes: 10 * RECORD as u64, lost }]);
-        assert_eq!((log.is_behind(), log.quota().used()), (false, 20 * RECORD as u64));
+        assert_eq!(losses.damage, [Damage { file, cause, bytes: 10 * RECORD_BYTES as u64, lost }]);
+        assert_eq!((log.is_behind(), log.quota().used()), (false, 20 * RECORD_BYTES as u64));
     }
 }
 
@@ -164,7 +167,7 @@ fn deleted_segment_loses_only_its_own_rows() {
 fn partial_write_does_not_hide_later_records() {
     for operations in 0..8 {
         let disk = FaultyDisk::new(0);
-        let mut log = filled(&disk, 1);
+        let mut log = filled_log(&disk, 1);
         disk.set(Fault::CrashAfter(operations)); // removing the partial write fails too
         let first = log.append(&[(&payload(1), false); 8], &mut Losses::default());
         disk.set(Fault::None);
@@ -229,7 +232,7 @@ fn crash_at_any_file_operation_loses_no_stored_record() {
 fn only_the_owner_can_access_new_and_existing_queues() {
     let disk = FaultyDisk::new(0);
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
-    let mut log = filled(&disk, 15);
+    let mut log = filled_log(&disk, 15);
     log.acknowledge(&[0]);
     log.save().unwrap();
     drop(log);

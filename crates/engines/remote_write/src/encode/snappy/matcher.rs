@@ -76,7 +76,7 @@ impl<'a> Matcher<'a> {
         }
         let pairs = self.text[earlier..].iter().zip(&self.text[later..]);
         let len = pairs.take_while(|(a, b)| a == b && **b != Symbol::HOLE).count();
-        let cut = len.checked_sub(1).and_then(|last| self.text[later + last].number_byte());
-        len - cut.map_or(0, |(_, byte)| NUMBER_BYTES - 1 - usize::from(byte)).min(len)
+        let split_number = len.checked_sub(1).and_then(|last| self.text[later + last].number_byte());
+        len - split_number.map_or(0, |(_, byte)| NUMBER_BYTES - 1 - usize::from(byte)).min(len)
     }
 }

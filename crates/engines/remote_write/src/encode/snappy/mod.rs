@@ -31,8 +31,8 @@ const SHORT_COPY: (std::ops::RangeInclusive<usize>, usize) = (4..=11, 2048);
 pub(super) struct Symbol(u32);
 
 /// The mask of the high bits that hold the kind of a [`Symbol`].
-const KIND: u32 = 0xff00_0000;
-const STAMP: u32 = 0x0100_0000;
+const KIND_MASK: u32 = 0xff00_0000;
+const TIMESTAMP: u32 = 0x0100_0000;
 const NUMBER: u32 = 0x0200_0000;
 
 impl Symbol {
@@ -46,8 +46,8 @@ impl Symbol {
 
     /// Returns byte `index` (below 256) of the shared timestamp. It varies by send but not by position, so it
     /// may be copied from another position with the same index.
-    pub fn stamp(index: u8) -> Self {
-        Self(STAMP | u32::from(index))
+    pub fn timestamp_byte(index: u8) -> Self {
+        Self(TIMESTAMP | u32::from(index))
     }
 
     /// Returns the two bytes of a number that is filled in at send time. Equal values of `id` denote the same
@@ -57,7 +57,7 @@ impl Symbol {
     }
 
     fn kind(self) -> u32 {
-        self.0 & KIND
+        self.0 & KIND_MASK
     }
 
     /// Returns the number's ID and the byte index, if this symbol is part of a number.
@@ -77,7 +77,7 @@ pub(super) struct Block {
     /// Position and length of each run of [`Symbol::HOLE`], in order.
     pub holes: Vec<(usize, usize)>,
     /// The timestamp bytes to fill in: (position, byte index), in order.
-    pub stamps: Vec<(usize, u8)>,
+    pub timestamp_bytes: Vec<(usize, u8)>,
     /// Where numbers are to be filled in: (position of the first byte, number ID), in order.
     pub numbers: Vec<(usize, u16)>,
 }
@@ -142,7 +142,7 @@ impl Block {
         for &symbol in text {
             let at = self.elements.len();
             match (symbol.kind(), symbol.number_byte()) {
-                (STAMP, _) => self.stamps.push((at, symbol.0 as u8)),
+                (TIMESTAMP, _) => self.timestamp_bytes.push((at, symbol.0 as u8)),
                 (_, Some((id, 0))) => self.numbers.push((at, id)),
                 _ if symbol == Symbol::HOLE => match self.holes.last_mut() {
                     Some((_, len)) if in_hole => *len += 1,

@@ -29,20 +29,20 @@ pub(in crate::encode) fn open(block: &Block, opened: &[OpenedRange]) -> Block {
 }
 
 /// The opened ranges, with a coarse index that quickly rules out most positions.
-struct Openings<'a> {
+struct OpenedRangeIndex<'a> {
     opened: &'a [OpenedRange],
-    /// For each cell of [`CELL`] bytes, whether it overlaps an opened range.
+    /// For each cell of [`CELL_BYTES`] bytes, whether it overlaps an opened range.
     cells: Vec<bool>,
 }
 
 /// The cell size. A copy has at most 64 bytes, so it overlaps at most two cells.
-const CELL: usize = 64;
+const CELL_BYTES: usize = 64;
 
-impl<'a> Openings<'a> {
+impl<'a> OpenedRangeIndex<'a> {
     fn new(opened: &'a [OpenedRange]) -> Self {
-        let mut cells = vec![false; opened.last().map_or(0, |last| last.range.end.div_ceil(CELL))];
+        let mut cells = vec![false; opened.last().map_or(0, |last| last.range.end.div_ceil(CELL_BYTES))];
         opened.iter().for_each(|opening| {
-            cells[opening.range.start / CELL..opening.range.end.div_ceil(CELL)].fill(true)
+            cells[opening.range.start / CELL_BYTES..opening.range.end.div_ceil(CELL_BYTES)].fill(true)
         });
         Self { opened, cells }
     }
@@ -51,8 +51,8 @@ impl<'a> Openings<'a> {
     #[inline]
     fn overlapping(&self, range: Range<usize>) -> &'a [OpenedRange] {
         let is_near = |cell: usize| self.cells.get(cell).is_some_and(|near| *near);
-        let first = range.start / CELL;
-        let last = (range.end - 1) / CELL;
+        let first = range.start / CELL_BYTES;
+        let last = (range.end - 1) / CELL_BYTES;
         if is_near(first) || is_near(last) || last > first + 1 && (first..last).any(is_near) {
             self.search(range)
         } else {
@@ -71,10 +71,10 @@ impl<'a> Openings<'a> {
 struct Element {
     /// The position of the element in the block.
     bytes: Range<usize>,
-    kind: Kind,
+    kind: ElementKind,
 }
 
-enum Kind {
+enum ElementKind {
     /// A literal, with the range of its content after the tag.
     Literal(Range<usize>),
     Copy(Match),
@@ -85,31 +85,32 @@ impl Element {
     /// so they are not validated.
     fn read(elements: &[u8], from: usize) -> Option<Self> {
         let (&tag, rest) = elements.get(from..)?.split_first()?;
-        let extra = |count: usize| {
+        let read_operand = |count: usize| {
             rest.iter().take(count).rev().fold(0, |number, &byte| number << 8 | usize::from(byte))
         };
         let tag_value = usize::from(tag >> 2);
-        let copy = |header: usize, copy| Some(Self { bytes: from..from + header, kind: Kind::Copy(copy) });
+        let copy =
+            |header: usize, copy| Some(Self { bytes: from..from + header, kind: ElementKind::Copy(copy) });
         let (header, len) = match tag & 3 {
             0 if tag_value < 60 => (1, tag_value + 1),
-            0 => (tag_value - 58, extra(tag_value - 59) + 1),
+            0 => (tag_value - 58, read_operand(tag_value - 59) + 1),
             1 => {
                 return copy(
                     2,
-                    Match { offset: usize::from(tag >> 5) << 8 | extra(1), len: (tag_value & 7) + 4 },
+                    Match { offset: usize::from(tag >> 5) << 8 | read_operand(1), len: (tag_value & 7) + 4 },
                 );
             }
-            _ => return copy(3, Match { offset: extra(2), len: tag_value + 1 }),
+            _ => return copy(3, Match { offset: read_operand(2), len: tag_value + 1 }),
         };
         let end = (from + header + len).min(elements.len());
-        Some(Self { bytes: from..end, kind: Kind::Literal(from + header..end) })
+        Some(Self { bytes: from..end, kind: ElementKind::Literal(from + header..end) })
     }
 
     /// Returns the uncompressed length.
     fn len(&self) -> usize {
         match &self.kind {
-            Kind::Literal(content) => content.len(),
-            Kind::Copy(copy) => copy.len,
+            ElementKind::Literal(content) => content.len(),
+            ElementKind::Copy(copy) => copy.len,
         }
     }
 }
@@ -118,7 +119,7 @@ impl Element {
 /// so that no hole spans two literals.
 struct Splicer<'a> {
     old: &'a Block,
-    opened: Openings<'a>,
+    opened: OpenedRangeIndex<'a>,
     new: Block,
     /// Unchanged elements that have not been copied yet. Empty during an edit.
     unchanged: Range<usize>,
@@ -129,14 +130,14 @@ struct Splicer<'a> {
     literal: Vec<Symbol>,
     copy: Option<Match>,
     /// The numbers of holes, stamps and numbers consumed from the old block.
-    marks: (usize, usize, usize),
+    consumed_placeholders: (usize, usize, usize),
 }
 
 impl<'a> Splicer<'a> {
     fn new(old: &'a Block, opened: &'a [OpenedRange]) -> Self {
         let mut new = Block::default();
         new.elements.reserve(old.elements.len() + 16 * opened.len());
-        let opened = Openings::new(opened);
+        let opened = OpenedRangeIndex::new(opened);
         Self {
             old,
             opened,
@@ -146,7 +147,7 @@ impl<'a> Splicer<'a> {
             editing: false,
             literal: Vec::new(),
             copy: None,
-            marks: (0, 0, 0),
+            consumed_placeholders: (0, 0, 0),
         }
     }
 
@@ -154,7 +155,7 @@ impl<'a> Splicer<'a> {
     fn process_element(&mut self, element: Element, text: Range<usize>) {
         let overlapping = self.opened.overlapping(text.clone());
         match element.kind {
-            Kind::Literal(content) if self.editing || !overlapping.is_empty() => {
+            ElementKind::Literal(content) if self.editing || !overlapping.is_empty() => {
                 self.begin_edit(element.bytes.start);
                 self.end_copy();
                 let from = self.literal.len();
@@ -165,7 +166,7 @@ impl<'a> Splicer<'a> {
                         .fill(Symbol::HOLE);
                 }
             }
-            Kind::Copy(copy)
+            ElementKind::Copy(copy)
                 if !overlapping.is_empty()
                     || !self
                         .opened
@@ -175,11 +176,11 @@ impl<'a> Splicer<'a> {
                 self.begin_edit(element.bytes.start);
                 text.for_each(|position| self.process_copied_byte(position, copy.offset));
             }
-            Kind::Literal(content) => {
+            ElementKind::Literal(content) => {
                 self.last_literal = Some((element.bytes.start, content));
                 self.unchanged.end = element.bytes.end;
             }
-            Kind::Copy(_) => {
+            ElementKind::Copy(_) => {
                 if self.editing {
                     self.end_edit();
                     self.unchanged = element.bytes.clone();
@@ -243,13 +244,13 @@ impl<'a> Splicer<'a> {
 
     /// Copies the unchanged elements to the new block.
     fn flush_unchanged(&mut self) {
-        let (Range { start, end }, Block { elements, holes, stamps, numbers }) =
+        let (Range { start, end }, Block { elements, holes, timestamp_bytes: stamps, numbers }) =
             (self.unchanged.clone(), self.old);
         let to = self.new.elements.len();
         let position = |at: usize| at - start + to;
-        let (hole_range, stamp_range, number_range) = self.marks_before(end);
+        let (hole_range, stamp_range, number_range) = self.consume_placeholders_before(end);
         self.new.holes.extend(holes[hole_range].iter().map(|&(at, len)| (position(at), len)));
-        self.new.stamps.extend(stamps[stamp_range].iter().map(|&(at, index)| (position(at), index)));
+        self.new.timestamp_bytes.extend(stamps[stamp_range].iter().map(|&(at, index)| (position(at), index)));
         self.new.numbers.extend(numbers[number_range].iter().map(|&(at, id)| (position(at), id)));
         self.new.elements.extend_from_slice(&elements[start..end]);
         self.unchanged = end..end;
@@ -259,26 +260,33 @@ impl<'a> Splicer<'a> {
     fn absorb_literal(&mut self, content: Range<usize>) {
         let from = self.literal.len();
         let position = |at: usize| at - content.start + from;
-        let (hole_range, stamp_range, number_range) = self.marks_before(content.end);
-        let Block { elements, holes, stamps, numbers } = self.old;
+        let (hole_range, stamp_range, number_range) = self.consume_placeholders_before(content.end);
+        let Block { elements, holes, timestamp_bytes: stamps, numbers } = self.old;
         self.literal.extend(elements[content.clone()].iter().map(|&byte| Symbol::byte(byte)));
         holes[hole_range]
             .iter()
             .for_each(|&(at, len)| self.literal[position(at)..][..len].fill(Symbol::HOLE));
-        stamps[stamp_range].iter().for_each(|&(at, index)| self.literal[position(at)] = Symbol::stamp(index));
+        stamps[stamp_range]
+            .iter()
+            .for_each(|&(at, index)| self.literal[position(at)] = Symbol::timestamp_byte(index));
         numbers[number_range].iter().for_each(|&(at, id)| {
             self.literal[position(at)..][..NUMBER_BYTES].copy_from_slice(&Symbol::number(id))
         });
     }
 
     /// Consumes the remaining holes, stamps and numbers before `end`, and returns their index ranges.
-    fn marks_before(&mut self, end: usize) -> (Range<usize>, Range<usize>, Range<usize>) {
-        let (holes, stamps, numbers) = self.marks;
+    fn consume_placeholders_before(&mut self, end: usize) -> (Range<usize>, Range<usize>, Range<usize>) {
+        let (holes, stamps, numbers) = self.consumed_placeholders;
         let count = |positions: &mut dyn Iterator<Item = usize>| positions.take_while(|&at| at < end).count();
-        self.marks.0 += count(&mut self.old.holes[holes..].iter().map(|(at, _)| *at));
-        self.marks.1 += count(&mut self.old.stamps[stamps..].iter().map(|(at, _)| *at));
-        self.marks.2 += count(&mut self.old.numbers[numbers..].iter().map(|(at, _)| *at));
-        (holes..self.marks.0, stamps..self.marks.1, numbers..self.marks.2)
+        self.consumed_placeholders.0 += count(&mut self.old.holes[holes..].iter().map(|(at, _)| *at));
+        self.consumed_placeholders.1 +=
+            count(&mut self.old.timestamp_bytes[stamps..].iter().map(|(at, _)| *at));
+        self.consumed_placeholders.2 += count(&mut self.old.numbers[numbers..].iter().map(|(at, _)| *at));
+        (
+            holes..self.consumed_placeholders.0,
+            stamps..self.consumed_placeholders.1,
+            numbers..self.consumed_placeholders.2,
+        )
     }
 
     fn finish(mut self) -> Block {

@@ -8,7 +8,7 @@ use super::*;
 fn filled(text: &[Symbol], at: usize) -> u8 {
     let symbol = text[at];
     match (symbol.kind(), symbol.number_byte()) {
-        (STAMP, _) => stamp(symbol.0 as u8),
+        (TIMESTAMP, _) => stamp(symbol.0 as u8),
         (_, Some((id, byte))) => number(id)[usize::from(byte)],
         _ if symbol == Symbol::HOLE => hole(at),
         _ => symbol.0 as u8,
@@ -47,7 +47,7 @@ fn check_block(text: &[Symbol], mut block: Block) -> usize {
     for (&(start, len), (from, _)) in block.holes.iter().zip(runs) {
         (0..len).for_each(|i| block.elements[start + i] = hole(from + i));
     }
-    block.stamps.iter().for_each(|&(at, index)| block.elements[at] = stamp(index));
+    block.timestamp_bytes.iter().for_each(|&(at, index)| block.elements[at] = stamp(index));
     block.numbers.iter().for_each(|&(at, id)| block.elements[at..at + 2].copy_from_slice(&number(id)));
     let mut whole = Vec::new();
     super::super::wire::put_varint(&mut whole, text.len() as u64);
@@ -78,7 +78,7 @@ fn literals_of_every_length_form_round_trip() {
     for len in [59, 60, 61, 62, 255, 256, 257, 65_535, 65_536, 65_537, 70_000] {
         // Stamps with a running index never repeat within four symbols at a distance below 256.
         let text: Vec<Symbol> = (0..len)
-            .map(|i| if i % 3 == 0 { Symbol::HOLE } else { Symbol::stamp((i % 251) as u8) })
+            .map(|i| if i % 3 == 0 { Symbol::HOLE } else { Symbol::timestamp_byte((i % 251) as u8) })
             .collect();
         assert!(check(&text) >= len);
     }
@@ -88,9 +88,9 @@ fn literals_of_every_length_form_round_trip() {
 fn copies_of_every_length_and_distance_round_trip() {
     for distance in [8, 100, 2047, 2048, 2049, 65_535, 65_536, 70_000] {
         for len in [4, 5, 11, 12, 63, 64, 65, 67, 68, 128, 129, 200] {
-            let mut text: Vec<Symbol> = (0..len).map(|i| Symbol::stamp((i % 250) as u8)).collect();
+            let mut text: Vec<Symbol> = (0..len).map(|i| Symbol::timestamp_byte((i % 250) as u8)).collect();
             text.resize(distance.max(len), Symbol::HOLE);
-            text.extend((0..len).map(|i| Symbol::stamp((i % 250) as u8)));
+            text.extend((0..len).map(|i| Symbol::timestamp_byte((i % 250) as u8)));
             check(&text);
         }
     }
@@ -120,7 +120,7 @@ fn any_text() -> impl Strategy<Value = Vec<Symbol>> {
         let run = |(kind, len): (u16, usize)| {
             let symbol = move |i: usize| match kind {
                 0 => vec![Symbol::HOLE],
-                1 => vec![Symbol::stamp((i % 6) as u8)],
+                1 => vec![Symbol::timestamp_byte((i % 6) as u8)],
                 2 => vec![Symbol::byte((i * 7) as u8)],
                 3 => vec![Symbol::byte(b'a' + (i % 3) as u8)],
                 4 => vec![Symbol::byte(0)],

@@ -91,7 +91,7 @@ fn details(histograms: &[u32], exemplars: &[u32]) -> Details {
 
 #[test]
 fn histograms_and_exemplars_are_sent_with_templated_samples() {
-    let layout = node_like(600);
+    let layout = node_exporter_layout(600);
     let encoder = Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000);
     for scrape in 0..5 {
         let values = values(&layout, 1.5 + scrape as f64);
@@ -110,7 +110,7 @@ fn histograms_and_exemplars_are_sent_with_templated_samples() {
 
 #[test]
 fn histogram_row_is_never_sent_as_a_sample() {
-    let layout = node_like(20);
+    let layout = node_exporter_layout(20);
     let encoder = Encoder::new(
         Labels::empty(),
         None,
@@ -132,7 +132,7 @@ fn histogram_row_is_never_sent_as_a_sample() {
 
 #[test]
 fn custom_bucket_histograms_are_counted_and_not_sent() {
-    let layout = node_like(20);
+    let layout = node_exporter_layout(20);
     let encoder = Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000);
     let mut details = details(&[3, 5], &[3]);
     details.histograms[0].1.schema = CUSTOM_BUCKETS_SCHEMA;
@@ -144,7 +144,7 @@ fn custom_bucket_histograms_are_counted_and_not_sent() {
 
 #[test]
 fn series_can_switch_between_sample_and_histogram() {
-    let layout = node_like(40);
+    let layout = node_exporter_layout(40);
     let encoder = Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000);
     for scrape in 0..120 {
         let histograms: &[u32] = if (30..80).contains(&scrape) { &[7, 8] } else { &[7] };
@@ -162,7 +162,7 @@ fn series_can_switch_between_sample_and_histogram() {
 
 #[test]
 fn old_and_dropped_details_are_counted_by_kind() {
-    let layout = node_like(16);
+    let layout = node_exporter_layout(16);
     let keep: Relabel = Arc::new(|labels| labels.get("mode") != Some("m1"));
     let encoder = Encoder::new(Labels::empty(), Some(keep), ALL, Message::V1, 2000);
     for scrape in 0..4 {
@@ -181,7 +181,7 @@ fn old_and_dropped_details_are_counted_by_kind() {
 
 #[test]
 fn details_count_toward_request_size() {
-    let layout = node_like(100);
+    let layout = node_exporter_layout(100);
     let encoder = Encoder::new(Labels::empty(), None, ALL, Message::V1, 150);
     let rows: Vec<u32> = (0..100).collect();
     for scrape in 0..4 {
@@ -198,7 +198,7 @@ fn details_count_toward_request_size() {
 
 #[test]
 fn oversized_details_are_split_across_requests() {
-    let layout = node_like(30);
+    let layout = node_exporter_layout(30);
     let encoder =
         Encoder { max_uncompressed: 16 << 10, ..Encoder::new(Labels::empty(), None, ALL, Message::V1, 2000) };
     let large = |row: u32| Histogram {
@@ -230,7 +230,7 @@ proptest! {
         oldest in prop_oneof![Just(i64::MIN), Just(NOW - 3), Just(NOW + 15_000)],
         message in any_message(),
     ) {
-        let layout = node_like(rows as usize);
+        let layout = node_exporter_layout(rows as usize);
         let encoder = Encoder::new(Labels::empty(), None, ALL, message, max_samples);
         for (scrape, (histograms, mut exemplars, seed)) in (0..).zip(scrapes) {
             exemplars.sort_unstable();
@@ -250,7 +250,7 @@ proptest! {
 
 #[test]
 fn exemplar_only_batch_is_sent_without_samples() {
-    let layout = node_like(3);
+    let layout = node_exporter_layout(3);
     let exemplars = (0..3).map(|row| (row, exemplar(f64::from(row), None))).collect();
     let batch = Batch::exemplars_only(1, layout, NOW, exemplars);
     let expected = Tally { exemplars: 3, ..Tally::default() };

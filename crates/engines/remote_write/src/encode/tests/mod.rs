@@ -92,7 +92,7 @@ fn layout(series: &[Vec<(String, String)>]) -> Arc<Layout> {
 }
 
 /// Builds series similar to node_exporter's, with few names and sequential label values.
-fn node_like(count: usize) -> Arc<Layout> {
+fn node_exporter_layout(count: usize) -> Arc<Layout> {
     let names =
         ["node_cpu_seconds_total", "node_disk_read_bytes_total", "node_network_receive_packets_total"];
     let series: Vec<Vec<(String, String)>> = (0..count)
@@ -120,7 +120,7 @@ const NOW: i64 = 1_763_637_480_123;
 
 #[test]
 fn repeated_scrape_encodes_identically_with_template() {
-    let layout = node_like(1000);
+    let layout = node_exporter_layout(1000);
     let encoder = plain(2000);
     for scrape in 0..4 {
         let mut values = values(&layout, 1.5 + scrape as f64);
@@ -144,7 +144,7 @@ fn repeated_scrape_encodes_identically_with_template() {
 
 #[test]
 fn out_of_range_timestamps_are_encoded_without_template() {
-    let layout = node_like(20);
+    let layout = node_exporter_layout(20);
     let encoder = plain(2000);
     let timestamps =
         [NOW, NOW + 1, 1 << 35, (1 << 42) - 1, 0, -1, i64::MIN, i64::MAX, (1 << 35) - 1, 1 << 42, 5, NOW + 2];
@@ -161,7 +161,7 @@ fn out_of_range_timestamps_are_encoded_without_template() {
 
 #[test]
 fn requests_split_between_fragments_without_loss_or_duplicates() {
-    let layout = node_like(600);
+    let layout = node_exporter_layout(600);
     for max_samples in [1, 7, 100, 511, 512, 513, 1024] {
         let encoder = plain(max_samples);
         for _ in 0..3 {
@@ -184,9 +184,9 @@ fn requests_split_between_fragments_without_loss_or_duplicates() {
 
 #[test]
 fn dropped_series_and_old_samples_are_counted_separately() {
-    let layout = node_like(600);
-    let keep_some: Relabel = Arc::new(|labels| labels.get("mode") == Some("m1"));
-    let encoder = Encoder::new(Labels::empty(), Some(keep_some), Content::default(), Message::V1, 2000);
+    let layout = node_exporter_layout(600);
+    let keep_one_mode: Relabel = Arc::new(|labels| labels.get("mode") == Some("m1"));
+    let encoder = Encoder::new(Labels::empty(), Some(keep_one_mode), Content::default(), Message::V1, 2000);
     for _ in 0..3 {
         let batch = Batch::new(1, layout.clone(), NOW, values(&layout, 1.0));
         let request = encode(&encoder, &[batch], NOW).pop().unwrap();
@@ -240,22 +240,22 @@ fn encoded_len(encoder: &Encoder, layout: &Arc<Layout>, values: Vec<f64>) -> usi
 
 #[test]
 fn constant_values_take_no_space() {
-    let layout = node_like(500);
+    let layout = node_exporter_layout(500);
     let (constant, changing) = (plain(2000), plain(2000));
     for scrape in 0..3 {
         encoded_len(&constant, &layout, half_constant(&layout, scrape));
         encoded_len(&changing, &layout, values(&layout, 1.1 + scrape as f64));
     }
-    let (few, many) = (
+    let (constant_len, changing_len) = (
         encoded_len(&constant, &layout, half_constant(&layout, 3)),
         encoded_len(&changing, &layout, values(&layout, 4.1)),
     );
-    assert!(few + 3 * 500 < many, "{few} and {many} bytes");
+    assert!(constant_len + 3 * 500 < changing_len, "{constant_len} and {changing_len} bytes");
 }
 
 #[test]
 fn constant_value_can_change_and_revert() {
-    let layout = node_like(300);
+    let layout = node_exporter_layout(300);
     let encoder = plain(2000);
     let change = |row: usize, to: f64| {
         move |mut values: Vec<f64>| {
@@ -281,7 +281,7 @@ fn constant_value_can_change_and_revert() {
 
 #[test]
 fn template_is_rebuilt_on_restart_and_kept_while_stale() {
-    let layout = node_like(300);
+    let layout = node_exporter_layout(300);
     let encoder = plain(2000);
     let columns = (0..80).map(|scrape| match scrape {
         20 => vec![stale::STALE_NAN; layout.len()],
@@ -301,7 +301,7 @@ fn template_is_rebuilt_on_restart_and_kept_while_stale() {
 
 #[test]
 fn unchanged_values_become_constant_again_after_review() {
-    let layout = node_like(300);
+    let layout = node_exporter_layout(300);
     let encoder = plain(2000);
     let usage = send(&encoder, &layout, (0..80).map(|scrape| half_constant(&layout, scrape.min(20))));
     assert_eq!((usage[30].built, usage[79].built), (1, 2));
@@ -360,7 +360,7 @@ fn series_too_long_for_template_are_still_sent() {
 
 #[test]
 fn node_exporter_sized_template_uses_little_memory() {
-    let layout = node_like(1000);
+    let layout = node_exporter_layout(1000);
     let encoder = plain(2000);
     for _ in 0..2 {
         encode(&encoder, &[Batch::new(1, layout.clone(), NOW, values(&layout, 1.0))], i64::MIN);
@@ -373,7 +373,7 @@ fn node_exporter_sized_template_uses_little_memory() {
 fn templates_are_evicted_with_their_layout() {
     let encoder = plain(2000);
     {
-        let layout = node_like(600);
+        let layout = node_exporter_layout(600);
         for _ in 0..2 {
             encode(&encoder, &[Batch::new(1, layout.clone(), NOW, values(&layout, 1.0))], i64::MIN);
         }
@@ -433,12 +433,12 @@ proptest! {
         max_samples in 1_usize..60,
         message in any_message(),
     ) {
-        let layout = node_like(rows);
+        let layout = node_exporter_layout(rows);
         let encoder = Encoder::new(Labels::empty(), None, Content::default(), message, max_samples);
         let mut values = first[..rows].to_vec();
-        for (scrape, (own, change_kinds)) in scrapes.into_iter().enumerate() {
+        for (scrape, (has_row_timestamps, change_kinds)) in scrapes.into_iter().enumerate() {
             let mut batch = Batch::new(1, layout.clone(), NOW + scrape as i64 * 15_000, values.clone());
-            batch.timestamps = own.then(|| (0..rows as i64).map(|row| NOW - row).collect());
+            batch.timestamps = has_row_timestamps.then(|| (0..rows as i64).map(|row| NOW - row).collect());
             let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
             let received: Vec<DecodedSample> = finish(requests).iter().flat_map(|body| samples_of(read(message, body))).collect();
             prop_assert_eq!(received, expected(&batch, &Labels::empty(), None, i64::MIN));
@@ -450,7 +450,7 @@ proptest! {
     fn encoded_requests_match_reference_implementation(
         series in prop::collection::vec(any_series(), 0..40),
         external in prop::collection::vec(any_label(), 0..3),
-        relabelled: bool,
+        relabeled: bool,
         scrapes in prop::collection::vec((any_timestamp(), any::<f64>(), prop::option::weighted(0.4, prop::collection::vec(any_timestamp(), 40))), 1..5),
         max_samples in 1_usize..60,
         oldest in prop_oneof![Just(i64::MIN), Just(NOW - 50_000)],
@@ -458,16 +458,16 @@ proptest! {
     ) {
         let layout = layout(&series);
         let external: Labels = external.into_iter().collect();
-        let relabel: Option<Relabel> = relabelled.then(|| Arc::new(edit) as Relabel);
+        let relabel: Option<Relabel> = relabeled.then(|| Arc::new(edit) as Relabel);
         let encoder = Encoder::new(external.clone(), relabel.clone(), Content::default(), message, max_samples);
         for (timestamp, seed, timestamps) in scrapes {
             let mut batch = Batch::new(1, layout.clone(), timestamp, values(&layout, seed));
             batch.timestamps = timestamps.map(|all| all[..layout.len()].into());
             let requests = encode(&encoder, std::slice::from_ref(&batch), oldest);
-            let wanted = expected(&batch, &external, relabel.as_ref(), oldest);
-            prop_assert_eq!(requests.iter().map(|request| request.counts.sent.samples).sum::<usize>(), wanted.len());
+            let expected_samples = expected(&batch, &external, relabel.as_ref(), oldest);
+            prop_assert_eq!(requests.iter().map(|request| request.counts.sent.samples).sum::<usize>(), expected_samples.len());
             let received: Vec<DecodedSample> = finish(requests).iter().flat_map(|body| samples_of(read(message, body))).collect();
-            prop_assert_eq!(received, wanted);
+            prop_assert_eq!(received, expected_samples);
         }
     }
 }

@@ -225,7 +225,7 @@ fn exemplars_accompany_samples_and_custom_buckets_are_sent() {
 #[test]
 fn chunks_and_targets_share_the_symbol_table() {
     let encoder = v2(5000);
-    let targets: Vec<Arc<Layout>> = (0..3).map(|_| node_like(1000)).collect();
+    let targets: Vec<Arc<Layout>> = (0..3).map(|_| node_exporter_layout(1000)).collect();
     for scrape in 0..4 {
         let batches: Vec<Batch> = targets
             .iter()
@@ -282,7 +282,7 @@ fn symbol_overflow_splits_requests_or_skips_template() {
 
 #[test]
 fn v2_template_uses_little_memory_and_fewer_bytes_than_v1() {
-    let layout = node_like(1000);
+    let layout = node_exporter_layout(1000);
     let v1_encoder = plain(2000);
     let v2_encoder = v2(2000);
     let mut sizes = [0; 2];

@@ -21,15 +21,15 @@ mod key {
     pub const ZERO_THRESHOLD: u32 = 0x29;
     pub const ZERO_COUNT_INT: u32 = 0x30;
     pub const ZERO_COUNT_FLOAT: u32 = 0x39;
-    pub const NEGATIVE: Side = Side { spans: 0x42, deltas: 0x4a, counts: 0x52 };
-    pub const POSITIVE: Side = Side { spans: 0x5a, deltas: 0x62, counts: 0x6a };
+    pub const NEGATIVE: BucketKeys = BucketKeys { spans: 0x42, deltas: 0x4a, counts: 0x52 };
+    pub const POSITIVE: BucketKeys = BucketKeys { spans: 0x5a, deltas: 0x62, counts: 0x6a };
     pub const RESET_HINT: u32 = 0x70;
     pub const TIMESTAMP: u32 = 0x78;
     pub const CUSTOM_VALUES: u32 = 0x82;
     pub const START_TIMESTAMP: u32 = 0x88;
 
     /// Keys of one side's buckets.
-    pub struct Side {
+    pub struct BucketKeys {
         pub spans: u32,
         pub deltas: u32,
         pub counts: u32,
@@ -241,11 +241,11 @@ mod tests {
         let label = |name: &str, value: &str| prometheus::Label { name: name.into(), value: value.into() };
         let long = "x".repeat(300);
         let labels = [("span_id", "b"), ("trace_id", long.as_str())];
-        for (own, expected) in [(None, 42), (Some(-7), -7)] {
+        for (exemplar_timestamp, expected) in [(None, 42), (Some(-7), -7)] {
             let mut out = Vec::new();
             put_exemplar_field(
                 &mut out,
-                &Exemplar { labels: labels.into_iter().collect(), value: 0.5, timestamp: own },
+                &Exemplar { labels: labels.into_iter().collect(), value: 0.5, timestamp: exemplar_timestamp },
                 42,
             );
             let series = prometheus::TimeSeries::decode(&out[..]).unwrap();

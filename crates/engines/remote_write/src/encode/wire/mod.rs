@@ -17,9 +17,9 @@ const LABEL: u8 = 0x0a;
 /// Key of `TimeSeries.samples` (field 2, length-delimited).
 pub(super) const SAMPLE: u8 = 0x12;
 /// Key of `Label.name` (field 1, length-delimited).
-const NAME: u8 = 0x0a;
+const LABEL_NAME: u8 = 0x0a;
 /// Key of `Label.value` (field 2, length-delimited).
-const TEXT: u8 = 0x12;
+const LABEL_VALUE: u8 = 0x12;
 /// Key of `WriteRequest.metadata` (field 3, length-delimited).
 const METADATA: u8 = 0x1a;
 /// Keys of `MetricMetadata`: type (field 1, varint), name (2), help (4) and unit (5).
@@ -30,7 +30,7 @@ pub(super) const VALUE: u8 = 0x09;
 pub(super) const TIMESTAMP: u8 = 0x10;
 
 /// The size of a sample's body without its timestamp: two keys and the value.
-pub(super) const SAMPLE_FIXED: usize = 2 + size_of::<f64>();
+pub(super) const SAMPLE_FIXED_LEN: usize = 2 + size_of::<f64>();
 
 /// The size of a timestamp in a template.
 pub(super) const TIMESTAMP_LEN: usize = 6;
@@ -41,8 +41,8 @@ pub(super) const TIMESTAMP_RANGE: std::ops::Range<i64> = (1 << 35)..(1 << 42);
 pub(super) fn timestamp_varint(timestamp: i64) -> [u8; TIMESTAMP_LEN] {
     let spread = (0..TIMESTAMP_LEN)
         .fold(0, |spread, byte| spread | (timestamp as u64 >> (7 * byte) & 0x7f) << (8 * byte));
-    let more_follow = 0x80_8080_8080; // all but the last
-    let [varint @ .., _, _] = (spread | more_follow).to_le_bytes();
+    let continuation_bits = 0x80_8080_8080; // all but the last
+    let [varint @ .., _, _] = (spread | continuation_bits).to_le_bytes();
     varint
 }
 
@@ -64,8 +64,8 @@ pub(super) fn varint_len(value: u64) -> usize {
 pub(super) fn put_label(out: &mut Vec<u8>, name: &str, value: &str) {
     out.push(LABEL);
     put_varint(out, (field_len(name) + field_len(value)) as u64);
-    put_text(out, NAME, name);
-    put_text(out, TEXT, value);
+    put_text(out, LABEL_NAME, name);
+    put_text(out, LABEL_VALUE, value);
 }
 
 /// Appends the `TimeSeries.labels` fields of `pairs`, which must be in name order without empty names or
@@ -76,7 +76,7 @@ pub(super) fn put_labels<'a>(out: &mut Vec<u8>, pairs: impl Iterator<Item = (&'a
 
 /// Appends a whole `WriteRequest.timeseries` field: a series of encoded `labels` with one sample.
 pub(super) fn put_series(out: &mut Vec<u8>, labels: &[u8], value: f64, timestamp: i64) {
-    let sample = SAMPLE_FIXED + varint_len(timestamp as u64);
+    let sample = SAMPLE_FIXED_LEN + varint_len(timestamp as u64);
     out.push(SERIES);
     put_varint(out, (labels.len() + 2 + sample) as u64);
     out.extend_from_slice(labels);

@@ -148,12 +148,12 @@ struct State {
 }
 
 #[derive(Clone, Default)]
-pub struct Receiver {
+pub struct MockReceiver {
     state: Arc<Mutex<State>>,
     changed: Arc<Notify>,
 }
 
-impl Receiver {
+impl MockReceiver {
     /// Creates a receiver that follows `script`, and then responds with 200.
     pub fn with_script(script: impl IntoIterator<Item = MockResponse>) -> Self {
         let receiver = Self::default();
@@ -216,11 +216,11 @@ impl Receiver {
         state.received.push(received);
     }
 
-    async fn wait_until(&self, done: impl Fn(&State) -> bool) {
+    async fn wait_until(&self, condition: impl Fn(&State) -> bool) {
         let waiting = async {
             loop {
                 let changed = self.changed.notified();
-                if done(&self.state.lock()) {
+                if condition(&self.state.lock()) {
                     return;
                 }
                 changed.await;
@@ -232,7 +232,7 @@ impl Receiver {
     }
 }
 
-impl Post for Receiver {
+impl Post for MockReceiver {
     async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Response, PostError> {
         let at = Instant::now();
         let response = {
@@ -252,9 +252,11 @@ impl Post for Receiver {
             MockResponse::OnlyV1 if received.is_v2() => (415, None, "unsupported media type"),
             MockResponse::OnlyV1 => (200, None, ""),
             MockResponse::SizeLimit(bytes) => (if received.body.len() > bytes { 413 } else { 200 }, None, ""),
-            MockResponse::RejectSeries(bad) => {
-                let is_bad = samples_of(received.message()).iter().any(|(series, ..)| series.contains(bad));
-                (if is_bad { 400 } else { 200 }, None, "out of bounds\n")
+            MockResponse::RejectSeries(rejected_series) => {
+                let is_rejected = samples_of(received.message())
+                    .iter()
+                    .any(|(series, ..)| series.contains(rejected_series));
+                (if is_rejected { 400 } else { 200 }, None, "out of bounds\n")
             }
             MockResponse::RejectV2AsMalformed => {
                 (if received.is_v2() { 400 } else { 200 }, None, "proto: wrong wireType")
@@ -305,8 +307,8 @@ impl Drop for InFlightGuard {
 
 /// The message of a body.
 pub fn message(body: &[u8]) -> WriteRequest {
-    let plain = snap::raw::Decoder::new().decompress_vec(body).expect("valid snappy block");
-    WriteRequest::decode(&plain[..]).expect("valid write request")
+    let decompressed = snap::raw::Decoder::new().decompress_vec(body).expect("valid snappy block");
+    WriteRequest::decode(&decompressed[..]).expect("valid write request")
 }
 
 /// The samples of a body.
@@ -391,7 +393,7 @@ pub fn config(change: impl FnOnce(&mut Config)) -> Config {
 }
 
 /// A started endpoint, with its registry.
-pub fn start(config: Config, receiver: &Receiver) -> (Delivery, Registry) {
+pub fn start(config: Config, receiver: &MockReceiver) -> (Delivery, Registry) {
     let registry = Registry::new();
     let metrics = Metrics::register(&registry).unwrap();
     let delivery = Delivery::start(config, receiver.clone(), &metrics, &Handle::current()).unwrap();

@@ -1,6 +1,6 @@
 //! Scrapes after the clock has jumped.
 
-use super::ownership::{assigned, slot};
+use super::ownership::{assigned_harness, slot};
 use super::*;
 
 #[tokio::test(start_paused = true)]
@@ -15,7 +15,7 @@ async fn timestamps_follow_backward_clock_jump() {
         harness.clock.offset.store(0, Ordering::Relaxed);
         harness.advance_to(29.0).await;
         assert_eq!(
-            harness.take(),
+            harness.take_samples(),
             ["a @3602.5 1", "up @3602.5 1", "a @12.5 1", "up @12.5 1", "a @22.5 1", "up @22.5 1"]
         );
     }
@@ -23,14 +23,14 @@ async fn timestamps_follow_backward_clock_jump() {
 
 #[tokio::test(start_paused = true)]
 async fn previous_owner_with_wrong_clock_does_not_block_target() {
-    let before = assigned(|_| respond("a 1\n"));
-    before.clock.offset.store(3_600_000, Ordering::Relaxed);
-    before.engine.own(key("t"), slot(3600), None);
-    before.advance_to(5.0).await;
-    let state = before.engine.release(key("t"), 1 << 20).await.state;
+    let old_owner = assigned_harness(|_| respond("a 1\n"));
+    old_owner.clock.offset.store(3_600_000, Ordering::Relaxed);
+    old_owner.engine.own(key("t"), slot(3600), None);
+    old_owner.advance_to(5.0).await;
+    let state = old_owner.engine.release(key("t"), 1 << 20).await.state;
 
-    let after = assigned(|_| respond("a 1\n"));
-    after.engine.own(key("t"), slot(10), state);
-    after.advance_to(13.0).await;
-    assert_eq!(after.take(), ["a @12.5 1", "up @12.5 1"]);
+    let new_owner = assigned_harness(|_| respond("a 1\n"));
+    new_owner.engine.own(key("t"), slot(10), state);
+    new_owner.advance_to(13.0).await;
+    assert_eq!(new_owner.take_samples(), ["a @12.5 1", "up @12.5 1"]);
 }

@@ -94,11 +94,11 @@ async fn changing_histogram_form_marks_old_series_stale() {
     let harness = Harness::new(config(), client_library);
     harness.engine.set_targets(vec![target("t")]);
     harness.advance_to(3.0).await;
-    harness.take();
+    harness.take_samples();
     let labels = [("__address__", "t"), ("__convert_classic_histograms_to_nhcb__", "true")];
     harness.engine.set_targets(vec![labels.into_iter().collect()]);
     harness.advance_to(13.0).await;
-    let lines = harness.take();
+    let lines = harness.take_samples();
     assert!(lines.contains(&"h @12.5 3".to_owned()), "{lines:?}");
     assert!(lines.contains(&"up @12.5 1".to_owned()), "{lines:?}");
     assert_eq!(

@@ -11,13 +11,13 @@ fn variant(shard: &str) -> Labels {
 }
 
 /// A job whose targets have to be assigned, with some variants of one target.
-fn assigned(
+fn assigned_harness(
     variants: &[&str],
     handler: impl FnMut(&Request<Incoming>) -> MockResponse + Send + 'static,
 ) -> Harness {
     let harness = Harness::new(Config { ownership: Ownership::Assigned, ..config() }, handler);
-    let synced = harness.engine.set_targets(variants.iter().map(|shard| variant(shard)).collect());
-    assert_eq!((synced.keys, synced.targets), (vec![(key("t"), 10_000)], variants.len()));
+    let sync_result = harness.engine.set_targets(variants.iter().map(|shard| variant(shard)).collect());
+    assert_eq!((sync_result.keys, sync_result.targets), (vec![(key("t"), 10_000)], variants.len()));
     harness
 }
 
@@ -29,7 +29,7 @@ fn sorted(mut lines: Vec<String>) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn owner_scrapes_all_targets_of_key_in_each_slot() {
-    let harness = assigned(&["1", "2", "3"], |_| respond("a 1\n"));
+    let harness = assigned_harness(&["1", "2", "3"], |_| respond("a 1\n"));
     harness.engine.own(key("t"), SLOT, None);
     harness.advance_to(3.0).await;
     let expected = [
@@ -40,7 +40,7 @@ async fn owner_scrapes_all_targets_of_key_in_each_slot() {
         "up shard=2 @2.5 1",
         "up shard=3 @2.5 1",
     ];
-    assert_eq!(sorted(harness.take()), expected);
+    assert_eq!(sorted(harness.take_samples()), expected);
     assert_eq!(
         *harness.slots.requested.lock(),
         [(key("t"), SLOT); 3],
@@ -48,11 +48,11 @@ async fn owner_scrapes_all_targets_of_key_in_each_slot() {
     );
     assert_eq!((harness.engine.overview().owned, harness.deps.metrics.owned.get()), (3, 3));
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take().len(), 6);
+    assert_eq!(harness.take_samples().len(), 6);
     harness.engine.disown(key("t"));
     harness.advance_to(60.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
-    assert_eq!((harness.engine.overview().owned, harness.deps.metrics.moved.get()), (0, 3));
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
+    assert_eq!((harness.engine.overview().owned, harness.deps.metrics.targets_moved.get()), (0, 3));
     assert_eq!(harness.sink.flushes(), 1, "one flush for all targets");
 }
 
@@ -60,40 +60,40 @@ async fn owner_scrapes_all_targets_of_key_in_each_slot() {
 async fn handover_preserves_staleness_for_all_targets_of_key() {
     let path_of = |request: &Request<Incoming>| request.uri().path().to_owned();
     let mut request_count = 0;
-    let before = assigned(&["1", "2"], move |_| {
+    let old_owner = assigned_harness(&["1", "2"], move |_| {
         request_count += 1;
         respond(&format!("a 1\nb{request_count} 2\n"))
     });
-    before.engine.own(key("t"), SLOT, None);
-    before.advance_to(5.0).await;
+    old_owner.engine.own(key("t"), SLOT, None);
+    old_owner.advance_to(5.0).await;
     let old_series: Vec<String> =
-        sorted(before.take()).into_iter().filter(|line| line.starts_with('b')).collect();
-    let released = before.engine.release(key("t"), 1 << 20).await;
+        sorted(old_owner.take_samples()).into_iter().filter(|line| line.starts_with('b')).collect();
+    let released = old_owner.engine.release(key("t"), 1 << 20).await;
     assert_eq!(released.last_slot, Some(SLOT));
-    before.advance_to(40.0).await;
-    assert_eq!(before.take(), Vec::<String>::new());
+    old_owner.advance_to(40.0).await;
+    assert_eq!(old_owner.take_samples(), Vec::<String>::new());
 
-    let after = assigned(&["1", "2"], move |request| {
+    let new_owner = assigned_harness(&["1", "2"], move |request| {
         assert_eq!(path_of(request), "/metrics");
         respond("a 1\n")
     });
-    after.engine.own(key("t"), SLOT + 1, released.state);
-    after.advance_to(13.0).await;
+    new_owner.engine.own(key("t"), SLOT + 1, released.state);
+    new_owner.advance_to(13.0).await;
     let ended = old_series.iter().map(|line| line.replace("@2.5 2", "@12.5 stale"));
     let expected = ["a shard=1 @12.5 1", "a shard=2 @12.5 1", "up shard=1 @12.5 1", "up shard=2 @12.5 1"]
         .map(str::to_owned);
-    assert_eq!(sorted(after.take()), sorted(expected.into_iter().chain(ended).collect()));
+    assert_eq!(sorted(new_owner.take_samples()), sorted(expected.into_iter().chain(ended).collect()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn new_owner_marks_unknown_targets_stale() {
-    let before = assigned(&["old", "same"], |_| respond("a 1\n"));
-    before.engine.own(key("t"), SLOT, None);
-    before.advance_to(5.0).await;
-    let released = before.engine.release(key("t"), 1 << 20).await;
-    let after = assigned(&["new", "same"], |_| respond("a 2\n"));
-    after.engine.own(key("t"), SLOT + 1, released.state);
-    after.advance_to(13.0).await;
+    let old_owner = assigned_harness(&["old", "same"], |_| respond("a 1\n"));
+    old_owner.engine.own(key("t"), SLOT, None);
+    old_owner.advance_to(5.0).await;
+    let released = old_owner.engine.release(key("t"), 1 << 20).await;
+    let new_owner = assigned_harness(&["new", "same"], |_| respond("a 2\n"));
+    new_owner.engine.own(key("t"), SLOT + 1, released.state);
+    new_owner.advance_to(13.0).await;
     let expected = [
         "a shard=new @12.5 2",
         "a shard=old @12.5 stale",
@@ -102,15 +102,15 @@ async fn new_owner_marks_unknown_targets_stale() {
         "up shard=old @12.5 stale",
         "up shard=same @12.5 1",
     ];
-    assert_eq!(sorted(after.take()), expected);
-    after.advance_to(23.0).await;
-    assert_eq!(after.take().len(), 4, "staleness markers are sent only once");
+    assert_eq!(sorted(new_owner.take_samples()), expected);
+    new_owner.advance_to(23.0).await;
+    assert_eq!(new_owner.take_samples().len(), 4, "staleness markers are sent only once");
 }
 
 #[tokio::test(start_paused = true)]
 async fn release_waits_for_all_running_scrapes() {
     let mut request_count = 0;
-    let harness = assigned(&["1", "2", "3"], move |_| {
+    let harness = assigned_harness(&["1", "2", "3"], move |_| {
         request_count += 1;
         MockResponse::Delayed(Duration::from_secs(request_count), "a 1\n".to_owned())
     });
@@ -120,62 +120,63 @@ async fn release_waits_for_all_running_scrapes() {
     assert_eq!(harness.clock.now_ms() - EPOCH, 5500, "the slowest of the three scrapes takes 3s");
     let handovers = crate::Handover::decode(&released.state.unwrap()).unwrap();
     assert_eq!(handovers.iter().map(|target| target.live.len()).collect::<Vec<_>>(), [1, 1, 1]);
-    assert_eq!((harness.take().len(), harness.engine.overview().owned), (6, 0));
+    assert_eq!((harness.take_samples().len(), harness.engine.overview().owned), (6, 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn handover_state_survives_release_before_first_scrape() {
-    let first = assigned(&["1"], |_| respond("a 1\n"));
+    let first = assigned_harness(&["1"], |_| respond("a 1\n"));
     first.engine.own(key("t"), SLOT, None);
     first.advance_to(5.0).await;
     let released = first.engine.release(key("t"), 1 << 20).await;
-    let second = assigned(&["1"], |_| respond(""));
+    let second = assigned_harness(&["1"], |_| respond(""));
     second.engine.own(key("t"), SLOT + 9, released.state);
     second.advance_to(1.0).await;
     let released = second.engine.release(key("t"), 1 << 20).await;
-    let third = assigned(&["1"], |_| respond("b 1\n"));
+    let third = assigned_harness(&["1"], |_| respond("b 1\n"));
     third.engine.own(key("t"), SLOT + 1, released.state);
     third.advance_to(13.0).await;
-    assert_eq!(third.take(), ["b shard=1 @12.5 1", "a shard=1 @12.5 stale", "up shard=1 @12.5 1"]);
+    assert_eq!(third.take_samples(), ["b shard=1 @12.5 1", "a shard=1 @12.5 stale", "up shard=1 @12.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn label_change_replaces_target_and_keeps_key() {
-    let harness = assigned(&["1"], |_| respond("a 1\n"));
+    let harness = assigned_harness(&["1"], |_| respond("a 1\n"));
     harness.engine.own(key("t"), SLOT, None);
     harness.advance_to(5.0).await;
-    harness.take();
-    let synced = harness.engine.set_targets(vec![variant("2")]);
-    assert_eq!(synced.keys, [(key("t"), 10_000)], "the keys are unchanged");
+    harness.take_samples();
+    let sync_result = harness.engine.set_targets(vec![variant("2")]);
+    assert_eq!(sync_result.keys, [(key("t"), 10_000)], "the keys are unchanged");
     harness.advance_to(12.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new(), "no slot is scraped with both label sets");
+    assert_eq!(harness.take_samples(), Vec::<String>::new(), "no slot is scraped with both label sets");
     harness.advance_to(13.0).await;
     let expected =
         ["a shard=1 @12.5 stale", "a shard=2 @12.5 1", "up shard=1 @12.5 stale", "up shard=2 @12.5 1"];
-    assert_eq!(sorted(harness.take()), expected);
+    assert_eq!(sorted(harness.take_samples()), expected);
     harness.advance_to(23.0).await;
-    assert_eq!(harness.take(), ["a shard=2 @22.5 1", "up shard=2 @22.5 1"]);
+    assert_eq!(harness.take_samples(), ["a shard=2 @22.5 1", "up shard=2 @22.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn target_added_to_owned_key_starts_at_next_slot() {
-    let harness = assigned(&["1"], |_| respond("a 1\n"));
+    let harness = assigned_harness(&["1"], |_| respond("a 1\n"));
     harness.engine.own(key("t"), SLOT, None);
     harness.advance_to(5.0).await;
-    assert_eq!(harness.take().len(), 2);
+    assert_eq!(harness.take_samples().len(), 2);
     harness.engine.set_targets(vec![variant("1"), variant("2")]);
     harness.advance_to(12.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
     harness.advance_to(13.0).await;
     assert_eq!(
-        sorted(harness.take()),
+        sorted(harness.take_samples()),
         ["a shard=1 @12.5 1", "a shard=2 @12.5 1", "up shard=1 @12.5 1", "up shard=2 @12.5 1"]
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn target_released_mid_scrape_gets_no_stale_markers() {
-    let harness = assigned(&["1"], |_| MockResponse::Delayed(Duration::from_secs(4), "a 1\n".to_owned()));
+    let harness =
+        assigned_harness(&["1"], |_| MockResponse::Delayed(Duration::from_secs(4), "a 1\n".to_owned()));
     harness.engine.own(key("t"), SLOT, None);
     harness.advance_to(3.0).await;
     let released = harness.engine.release(key("t"), 1 << 20);
@@ -184,7 +185,7 @@ async fn target_released_mid_scrape_gets_no_stale_markers() {
     assert!(released.await.state.is_some());
     harness.advance_to(60.0).await;
     assert_eq!(
-        harness.take(),
+        harness.take_samples(),
         ["a shard=1 @2.5 1", "up shard=1 @2.5 1"],
         "another node continues the target"
     );
@@ -194,14 +195,14 @@ async fn target_released_mid_scrape_gets_no_stale_markers() {
 async fn key_change_with_same_labels_continues_series() {
     let harness = Harness::with_target("a 1\nb 2\n");
     harness.advance_to(5.0).await;
-    harness.take();
+    harness.take_samples();
     let changed = Config { metrics_path: "/other".to_owned(), ..config() };
-    let synced = harness.engine.reload(changed, None).unwrap();
-    assert_ne!(synced.keys[0].0, key("t"));
+    let sync_result = harness.engine.reload(changed, None).unwrap();
+    assert_ne!(sync_result.keys[0].0, key("t"));
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @12.5 1", "b @12.5 2", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @12.5 1", "b @12.5 2", "up @12.5 1"]);
     harness.advance_to(80.0).await;
-    assert!(harness.take().iter().all(|line| !line.ends_with("stale")), "the series are the same");
+    assert!(harness.take_samples().iter().all(|line| !line.ends_with("stale")), "the series are the same");
     assert!(harness.status().owned);
 }
 
@@ -216,8 +217,8 @@ async fn excluded_url_parameter_does_not_change_key() {
     let [(key, _)] = harness.engine.set_targets(signed("1")).keys[..] else { panic!("expected one key") };
     harness.engine.own(key, SLOT, None);
     harness.advance_to(5.0).await;
-    assert_eq!(harness.take(), ["a q=sig=1 @2.5 1", "up @2.5 1"]);
+    assert_eq!(harness.take_samples(), ["a q=sig=1 @2.5 1", "up @2.5 1"]);
     assert_eq!(harness.engine.set_targets(signed("2")).keys[0].0, key);
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a q=sig=2 @12.5 1", "a q=sig=1 @12.5 stale", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a q=sig=2 @12.5 1", "a q=sig=1 @12.5 stale", "up @12.5 1"]);
 }

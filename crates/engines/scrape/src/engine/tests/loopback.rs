@@ -28,7 +28,7 @@ struct LoopbackJob {
 impl LoopbackJob {
     fn start(server: &Server) -> Self {
         let (sink, clock) = (Arc::new(MockQueue::default()), Arc::new(ManualClock(AtomicI64::new(EPOCH))));
-        let parts = Dependencies {
+        let deps = Dependencies {
             sink: sink.clone(),
             transport: Arc::new(
                 net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap(),
@@ -39,20 +39,20 @@ impl LoopbackJob {
         };
         let config = Config { scrape_interval: INTERVAL, scrape_timeout: INTERVAL, ..config() };
         Self {
-            engine: Engine::start(config, parts).unwrap(),
+            engine: Engine::start(config, deps).unwrap(),
             sink,
             clock,
             target: target(&server.address.to_string()),
         }
     }
 
-    /// Advances through slots until `found` returns a value for the batches.
-    async fn advance_until<T>(&self, found: impl Fn(&Self, &[Batch]) -> Option<T>) -> T {
+    /// Advances through slots until `check` returns a value for the batches.
+    async fn advance_until<T>(&self, check: impl Fn(&Self, &[Batch]) -> Option<T>) -> T {
         loop {
             let notified = self.sink.next_batch();
             let batches = self.sink.batches();
-            if let Some(found) = found(self, &batches) {
-                return found;
+            if let Some(check) = check(self, &batches) {
+                return check;
             }
             self.clock.0.fetch_add(INTERVAL.as_millis() as i64, Ordering::Relaxed);
             // Wake the engine, so that it reads the clock.
@@ -88,10 +88,10 @@ async fn reordered_series_share_one_layout() {
     })
     .await;
     let job = LoopbackJob::start(&server);
-    let found = job.batches(4).await;
-    for batch in &found[1..4] {
+    let batches = job.batches(4).await;
+    for batch in &batches[1..4] {
         assert!(
-            found[0]
+            batches[0]
                 .layout
                 .chunks()
                 .iter()
@@ -115,10 +115,10 @@ async fn adding_or_removing_series_replaces_one_chunk() {
     .await;
     let job = LoopbackJob::start(&server);
     // The third scrape also has the staleness marker for the extra series.
-    let found = job.batches(4).await;
-    let lens: Vec<usize> = found[..4].iter().map(Batch::len).collect();
+    let batches = job.batches(4).await;
+    let lens: Vec<usize> = batches[..4].iter().map(Batch::len).collect();
     assert_eq!(lens, [1500, 1501, 1500, 1]);
-    assert!(is_stale(found[3].values[0]));
+    assert!(is_stale(batches[3].values[0]));
     let shared = |one: &Batch, other: &Batch| {
         one.layout
             .chunks()
@@ -126,9 +126,9 @@ async fn adding_or_removing_series_replaces_one_chunk() {
             .filter(|chunk| other.layout.chunks().iter().any(|c| Arc::ptr_eq(chunk, c)))
             .count()
     };
-    assert_eq!(shared(&found[0], &found[1]), 2, "two of three chunks are shared");
+    assert_eq!(shared(&batches[0], &batches[1]), 2, "two of three chunks are shared");
     assert_eq!(
-        shared(&found[1], &found[2]),
+        shared(&batches[1], &batches[2]),
         4,
         "four of five chunks are shared; the extra series had its own chunk"
     );

@@ -1,6 +1,6 @@
 //! Exemplars and running scrapes of targets that move to another node.
 
-use super::ownership::{assigned, slot};
+use super::ownership::{assigned_harness, slot};
 use super::*;
 use crate::Handover;
 
@@ -16,7 +16,7 @@ fn with_exemplars(exemplars: &[(&str, Option<i64>)]) -> MockResponse {
     MockResponse::Typed("application/openmetrics-text; version=1.0.0", (body + "# EOF\n").into_bytes())
 }
 
-fn take_traces(harness: &Harness) -> Vec<String> {
+fn take_trace_ids(harness: &Harness) -> Vec<String> {
     let batches = harness.sink.take();
     let exemplars =
         batches.iter().filter_map(|batch| batch.details.as_ref()).flat_map(|all| &all.exemplars[..]);
@@ -24,41 +24,42 @@ fn take_traces(harness: &Harness) -> Vec<String> {
 }
 
 async fn state_after_scrape(exemplars: &'static [(&str, Option<i64>)]) -> Option<Bytes> {
-    let before = assigned(move |_| with_exemplars(exemplars));
-    before.engine.own(key("t"), slot(0), None);
-    before.advance_to(5.0).await;
-    assert_eq!(take_traces(&before).len(), exemplars.len());
-    before.engine.release(key("t"), 1 << 20).await.state
+    let old_owner = assigned_harness(move |_| with_exemplars(exemplars));
+    old_owner.engine.own(key("t"), slot(0), None);
+    old_owner.advance_to(5.0).await;
+    assert_eq!(take_trace_ids(&old_owner).len(), exemplars.len());
+    old_owner.engine.release(key("t"), 1 << 20).await.state
 }
 
 #[tokio::test(start_paused = true)]
 async fn exemplars_are_not_resent_after_handover() {
     let state = state_after_scrape(&[("old", Some(-9)), ("untimed", None), ("replaced", Some(-9))]).await;
     // A node that passes the key on without a scrape keeps the exemplars in the state.
-    let intermediate = assigned(|_| MockResponse::Status(500));
+    let intermediate = assigned_harness(|_| MockResponse::Status(500));
     intermediate.engine.own(key("t"), slot(0) + 1, state);
     intermediate.advance_to(13.0).await;
     let state = intermediate.engine.release(key("t"), 1 << 20).await.state;
 
-    let after = assigned(|_| with_exemplars(&[("old", Some(-9)), ("untimed", None), ("new", Some(-8))]));
-    after.engine.own(key("t"), slot(20), state);
-    after.advance_to(40.0).await;
-    assert_eq!(take_traces(&after), ["new"]);
+    let new_owner =
+        assigned_harness(|_| with_exemplars(&[("old", Some(-9)), ("untimed", None), ("new", Some(-8))]));
+    new_owner.engine.own(key("t"), slot(20), state);
+    new_owner.advance_to(40.0).await;
+    assert_eq!(take_trace_ids(&new_owner), ["new"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn handover_without_exemplars_suppresses_older_exemplars() {
     let mut state = Handover::decode(&state_after_scrape(&[("old", Some(-9))]).await.unwrap()).unwrap();
     state[0].exemplars.clear();
-    let after = assigned(|_| with_exemplars(&[("old", Some(-9)), ("new", Some(7))]));
-    after.engine.own(key("t"), slot(10), Handover::encode(&state, 1 << 20));
-    after.advance_to(30.0).await;
-    assert_eq!(take_traces(&after), ["new"]);
+    let new_owner = assigned_harness(|_| with_exemplars(&[("old", Some(-9)), ("new", Some(7))]));
+    new_owner.engine.own(key("t"), slot(10), Handover::encode(&state, 1 << 20));
+    new_owner.advance_to(30.0).await;
+    assert_eq!(take_trace_ids(&new_owner), ["new"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn scrape_canceled_by_shutdown_is_reported_as_interrupted() {
-    let harness = assigned(|_| MockResponse::Hang);
+    let harness = assigned_harness(|_| MockResponse::Hang);
     assert_eq!(harness.engine.longest_timeout(), config().scrape_timeout);
     harness.engine.own(key("t"), slot(0), None);
     harness.advance_to(3.0).await;
@@ -71,11 +72,11 @@ async fn scrape_canceled_by_shutdown_is_reported_as_interrupted() {
 #[tokio::test(start_paused = true)]
 async fn repeated_slot_skips_already_scraped_targets() {
     let state = state_after_scrape(&[]).await;
-    let after = assigned(|_| respond("a 1\n"));
-    after.advance_to(6.0).await;
-    after.engine.own(key("t"), slot(0), state);
-    after.advance_to(13.0).await;
-    assert_eq!(after.take(), ["a @12.5 1", "up @12.5 1"]);
+    let new_owner = assigned_harness(|_| respond("a 1\n"));
+    new_owner.advance_to(6.0).await;
+    new_owner.engine.own(key("t"), slot(0), state);
+    new_owner.advance_to(13.0).await;
+    assert_eq!(new_owner.take_samples(), ["a @12.5 1", "up @12.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -85,18 +86,19 @@ async fn target_load_is_transferred_in_handover() {
     // In the last case, the series do not fit into the state.
     for (body, samples, max_state) in [(&many, 500, 1 << 20), (&timestamped, 2, 1 << 20), (&many, 500, 200)] {
         let body = body.clone();
-        let before = assigned(move |_| MockResponse::Delayed(Duration::from_secs(4), body.clone()));
-        before.engine.own(key("t"), slot(0), None);
-        before.advance_to(13.0).await;
-        let releasing = before.engine.release(key("t"), max_state);
-        before.advance_to(14.0).await;
-        assert_eq!(before.status().load_samples(), samples, "while the last scrape runs");
+        let old_owner =
+            assigned_harness(move |_| MockResponse::Delayed(Duration::from_secs(4), body.clone()));
+        old_owner.engine.own(key("t"), slot(0), None);
+        old_owner.advance_to(13.0).await;
+        let releasing = old_owner.engine.release(key("t"), max_state);
+        old_owner.advance_to(14.0).await;
+        assert_eq!(old_owner.status().load_samples(), samples, "while the last scrape runs");
         let state = releasing.await.state;
-        assert_eq!(before.status().load_samples(), 0);
+        assert_eq!(old_owner.status().load_samples(), 0);
 
-        let after = assigned(|_| MockResponse::Status(500));
-        after.engine.own(key("t"), slot(0) + 2, state);
-        after.advance_to(1.0).await;
-        assert_eq!(after.status().load_samples(), samples, "before the first scrape");
+        let new_owner = assigned_harness(|_| MockResponse::Status(500));
+        new_owner.engine.own(key("t"), slot(0) + 2, state);
+        new_owner.advance_to(1.0).await;
+        assert_eq!(new_owner.status().load_samples(), samples, "before the first scrape");
     }
 }

@@ -54,7 +54,7 @@ async fn failed_scrape_marks_series_stale_and_sets_error() {
     });
     harness.engine.set_targets(vec![target("t")]);
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1", "a @12.5 stale", "up @12.5 0"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1", "a @12.5 stale", "up @12.5 0"]);
     let status = harness.status();
     assert_eq!(
         (status.health, &*status.last_error),
@@ -64,7 +64,7 @@ async fn failed_scrape_marks_series_stale_and_sets_error() {
     assert_eq!((overview.owned, overview.up, overview.down), (1, 0, 1));
     assert_eq!(overview.error, Some(status.last_error));
     harness.advance_to(23.0).await;
-    assert_eq!(harness.take(), ["a @22.5 1", "up @22.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @22.5 1", "up @22.5 1"]);
     let status = harness.status();
     assert_eq!(
         (status.health, &*status.last_error, status.samples, status.body_size),
@@ -94,7 +94,7 @@ async fn exceeded_limits_increment_prometheus_counters() {
     ];
     assert_eq!(counted.map(|counter| counter.get()), [1, 1, 1, 1]);
     assert_eq!(harness.status().body_size, -1);
-    assert!(harness.take().contains(&"up @22.5 1".to_owned()), "duplicates do not fail the scrape");
+    assert!(harness.take_samples().contains(&"up @22.5 1".to_owned()), "duplicates do not fail the scrape");
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,10 +104,13 @@ async fn backpressure_is_reported_and_scraping_continues() {
     harness.advance_to(3.0).await;
     let overview = harness.engine.overview();
     assert_eq!((overview.up, overview.backpressured, overview.backpressure), (1, 1, Some(Capacity::Full)));
-    assert_eq!((harness.deps.metrics.rejected.get(), harness.deps.metrics.rejected_samples.get()), (2, 7));
+    assert_eq!(
+        (harness.deps.metrics.rejected_batches.get(), harness.deps.metrics.rejected_samples.get()),
+        (2, 7)
+    );
     harness.sink.set_capacity(Capacity::Available);
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @12.5 1", "b @12.5 2", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @12.5 1", "b @12.5 2", "up @12.5 1"]);
     assert_eq!(harness.engine.overview().backpressured, 0);
 }
 
@@ -116,10 +119,10 @@ async fn too_many_targets_fail_all_scrapes() {
     let harness = Harness::new(Config { target_limit: 1, ..config() }, |_| respond("a 1\n"));
     harness.engine.set_targets(vec![target("t")]);
     harness.advance_to(3.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1"]);
     harness.engine.set_targets(vec![target("t"), target("u")]);
     harness.advance_to(13.0).await;
-    let mut lines = harness.take();
+    let mut lines = harness.take_samples();
     lines.sort();
     assert_eq!(lines, ["a @12.5 stale", "up @12.5 0", "up @12.5 0"]);
     assert_eq!(
@@ -129,7 +132,7 @@ async fn too_many_targets_fail_all_scrapes() {
     assert_eq!(harness.deps.metrics.exceeded_target_limit.get(), 1);
     harness.engine.set_targets(vec![target("t")]);
     harness.advance_to(23.0).await;
-    assert!(harness.take().contains(&"a @22.5 1".to_owned()));
+    assert!(harness.take_samples().contains(&"a @22.5 1".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -145,7 +148,7 @@ async fn target_limit_and_pool_size_count_only_owned_targets() {
     harness.engine.set_targets(["t", "u", "v"].map(target).into());
     harness.engine.own(key("t"), (EPOCH / 10_000) as u64, None);
     harness.advance_to(3.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1"]);
     assert_eq!(counts(), (1, 3, 0));
     harness.engine.own(key("u"), (EPOCH / 10_000) as u64 + 1, None);
     harness.advance_to(13.0).await;
@@ -160,8 +163,8 @@ async fn target_limit_and_pool_size_count_only_owned_targets() {
 #[tokio::test(start_paused = true)]
 async fn invalid_targets_are_reported() {
     let harness = Harness::new(config(), |_| respond("a 1\n"));
-    let synced = harness.engine.set_targets(vec![Labels::empty(), target("t"), target("t")]);
-    assert_eq!((synced.keys.len(), synced.failures.len(), synced.duplicates), (1, 1, 1));
+    let sync_result = harness.engine.set_targets(vec![Labels::empty(), target("t"), target("t")]);
+    assert_eq!((sync_result.keys.len(), sync_result.failures.len(), sync_result.duplicates), (1, 1, 1));
     let (dropped, count) = harness.engine.dropped();
     assert_eq!((dropped.len(), count), (2, 2));
     assert_eq!(dropped[0].reason.to_string(), "no address (label __address__)");
@@ -177,19 +180,19 @@ async fn panicking_scrape_loses_one_slot() {
     });
     harness.engine.set_targets(vec![target("t")]);
     harness.advance_to(23.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1", "a @22.5 1", "up @22.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1", "a @22.5 1", "up @22.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn removed_target_goes_stale_at_next_slot() {
     let harness = Harness::with_target("a 1\n");
     harness.advance_to(5.0).await;
-    harness.take();
+    harness.take_samples();
     harness.engine.set_targets(vec![]);
     harness.advance_to(12.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new(), "no markers before the next slot");
+    assert_eq!(harness.take_samples(), Vec::<String>::new(), "no markers before the next slot");
     harness.advance_to(60.0).await;
-    assert_eq!(harness.take(), ["a @12.5 stale", "up @12.5 stale"]);
+    assert_eq!(harness.take_samples(), ["a @12.5 stale", "up @12.5 stale"]);
     assert_eq!(harness.deps.metrics.owned.get(), 0);
 }
 
@@ -201,10 +204,10 @@ async fn target_readded_before_next_slot_keeps_state() {
     harness.engine.set_targets(vec![]);
     harness.advance_to(6.0).await;
     harness.engine.set_targets(vec![target("t")]);
-    harness.take();
+    harness.take_samples();
     harness.advance_to(13.0).await;
     assert!(Arc::ptr_eq(&layout, &harness.sink.batches()[0].layout));
-    assert_eq!(harness.take(), ["a @12.5 1", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @12.5 1", "up @12.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -215,10 +218,10 @@ async fn long_interval_target_goes_stale_within_a_minute() {
     harness.advance_to(0.5).await;
     harness.clock.offset.store(3_600_000, Ordering::Relaxed); // some slot has begun
     harness.advance_to(2.0).await;
-    assert_eq!(harness.take().len(), 2);
+    assert_eq!(harness.take_samples().len(), 2);
     harness.engine.set_targets(vec![]);
     harness.advance_to(63.0).await;
-    let lines = harness.take();
+    let lines = harness.take_samples();
     assert!(lines.len() == 2 && lines.iter().all(|line| line.ends_with("stale")), "{lines:?}");
 }
 
@@ -231,7 +234,7 @@ async fn target_removed_mid_scrape_goes_stale_afterwards() {
     harness.advance_to(5.0).await;
     harness.engine.set_targets(vec![]);
     harness.advance_to(30.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1", "a @12.5 stale", "up @12.5 stale"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1", "a @12.5 stale", "up @12.5 stale"]);
 }
 
 #[tokio::test(start_paused = true)]

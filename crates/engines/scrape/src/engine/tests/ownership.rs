@@ -4,7 +4,9 @@ use super::*;
 use crate::Handover;
 
 /// A job whose targets have to be assigned.
-pub(super) fn assigned(handler: impl FnMut(&Request<Incoming>) -> MockResponse + Send + 'static) -> Harness {
+pub(super) fn assigned_harness(
+    handler: impl FnMut(&Request<Incoming>) -> MockResponse + Send + 'static,
+) -> Harness {
     let harness = Harness::new(Config { ownership: Ownership::Assigned, ..config() }, handler);
     harness.engine.set_targets(vec![target("t")]);
     harness
@@ -17,9 +19,9 @@ pub(super) fn slot(seconds: i64) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn unassigned_target_is_not_scraped() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.advance_to(50.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
     assert!(harness.slots.requested.lock().is_empty());
     let overview = harness.engine.overview();
     assert_eq!((overview.targets, overview.owned), (1, 0));
@@ -27,96 +29,96 @@ async fn unassigned_target_is_not_scraped() {
 
 #[tokio::test(start_paused = true)]
 async fn assigned_target_starts_at_first_slot() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.advance_to(1.0).await;
     harness.engine.own(key("t"), slot(20), None);
     harness.advance_to(30.0).await;
-    assert_eq!(harness.take(), ["a @22.5 1", "up @22.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @22.5 1", "up @22.5 1"]);
     assert_eq!(harness.deps.metrics.owned.get(), 1);
     assert!(harness.status().owned);
 }
 
 #[tokio::test(start_paused = true)]
 async fn first_slot_in_the_past_is_scraped_immediately() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.advance_to(7.0).await;
     harness.engine.own(key("t"), slot(-30), None);
     harness.advance_to(8.0).await;
-    assert_eq!(harness.take(), ["a @7 1", "up @7 1"]);
+    assert_eq!(harness.take_samples(), ["a @7 1", "up @7 1"]);
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @12.5 1", "up @12.5 1"]);
-    assert_eq!(harness.deps.metrics.skipped.get(), 0, "earlier slots do not count as skipped");
+    assert_eq!(harness.take_samples(), ["a @12.5 1", "up @12.5 1"]);
+    assert_eq!(harness.deps.metrics.slots_skipped.get(), 0, "earlier slots do not count as skipped");
 }
 
 #[tokio::test(start_paused = true)]
 async fn owned_key_starts_when_discovered() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.engine.own(key("u"), slot(0), None);
     harness.advance_to(20.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
     harness.engine.set_targets(vec![target("t"), target("u")]);
     harness.advance_to(21.0).await;
-    assert_eq!(harness.take(), ["a @20 1", "up @20 1"]);
+    assert_eq!(harness.take_samples(), ["a @20 1", "up @20 1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn disowned_target_gets_no_stale_markers() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.engine.own(key("t"), slot(0), None);
     harness.advance_to(5.0).await;
-    assert_eq!(harness.take().len(), 2);
+    assert_eq!(harness.take_samples().len(), 2);
     harness.engine.disown(key("t"));
     harness.advance_to(60.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
     assert_eq!(harness.sink.flushes(), 1);
     let metrics = &harness.deps.metrics;
-    assert_eq!((metrics.owned.get(), metrics.moved.get(), harness.status().owned), (0, 1, false));
+    assert_eq!((metrics.owned.get(), metrics.targets_moved.get(), harness.status().owned), (0, 1, false));
 }
 
 #[tokio::test(start_paused = true)]
 async fn reowned_target_does_not_repeat_slot() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.engine.own(key("t"), slot(0), None);
     harness.advance_to(5.0).await;
     harness.engine.disown(key("t"));
     harness.advance_to(6.0).await;
     harness.engine.own(key("t"), slot(0), None);
     harness.advance_to(15.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1", "a @12.5 1", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1", "a @12.5 1", "up @12.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn disown_all_stops_all_targets() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.engine.set_targets(vec![target("t"), target("u")]);
     harness.engine.own(key("t"), slot(0), None);
     harness.engine.own(key("u"), slot(0), None);
     harness.advance_to(5.0).await;
     harness.engine.disown_all();
     harness.advance_to(20.0).await;
-    assert_eq!(harness.take().len(), 4);
+    assert_eq!(harness.take_samples().len(), 4);
     assert_eq!(harness.engine.overview().owned, 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn released_target_continues_with_staleness_tracking() {
-    let before = assigned(|_| respond("a 1\nb 2\n"));
-    before.engine.own(key("t"), slot(0), None);
-    before.advance_to(5.0).await;
-    let released = before.engine.release(key("t"), 1 << 20).await;
+    let old_owner = assigned_harness(|_| respond("a 1\nb 2\n"));
+    old_owner.engine.own(key("t"), slot(0), None);
+    old_owner.advance_to(5.0).await;
+    let released = old_owner.engine.release(key("t"), 1 << 20).await;
     assert_eq!(released.last_slot, Some(slot(0)));
-    before.advance_to(40.0).await;
-    assert_eq!(before.take().len(), 3);
+    old_owner.advance_to(40.0).await;
+    assert_eq!(old_owner.take_samples().len(), 3);
 
-    let after = assigned(|_| respond("b 2\nc 3\n"));
-    after.engine.own(key("t"), released.last_slot.unwrap() + 1, released.state);
-    after.advance_to(13.0).await;
-    assert_eq!(after.take(), ["b @12.5 2", "c @12.5 3", "a @12.5 stale", "up @12.5 1"]);
+    let new_owner = assigned_harness(|_| respond("b 2\nc 3\n"));
+    new_owner.engine.own(key("t"), released.last_slot.unwrap() + 1, released.state);
+    new_owner.advance_to(13.0).await;
+    assert_eq!(new_owner.take_samples(), ["b @12.5 2", "c @12.5 3", "a @12.5 stale", "up @12.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn release_waits_for_running_scrape() {
-    let harness = assigned(|_| MockResponse::Delayed(Duration::from_secs(4), "a 1\n".to_owned()));
+    let harness = assigned_harness(|_| MockResponse::Delayed(Duration::from_secs(4), "a 1\n".to_owned()));
     harness.engine.own(key("t"), slot(0), None);
     harness.advance_to(3.0).await;
     let released = harness.engine.release(key("t"), 1 << 20).await;
@@ -126,23 +128,23 @@ async fn release_waits_for_running_scrape() {
         panic!("expected one target")
     };
     assert_eq!((state.live.len(), state.last_timestamp), (1, EPOCH + 2500));
-    assert_eq!(harness.take().len(), 2, "the scrape's samples are forwarded");
+    assert_eq!(harness.take_samples().len(), 2, "the scrape's samples are forwarded");
     assert_eq!(harness.sink.flushes(), 2, "one flush before the scrape ends and one after");
 }
 
 #[tokio::test(start_paused = true)]
 async fn releasing_unowned_key_returns_empty_state() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     assert_eq!(harness.engine.release(key("t"), 100).await, ReleasedState::default());
     assert_eq!(harness.engine.release(12_345, 100).await, ReleasedState::default());
 }
 
 #[tokio::test(start_paused = true)]
 async fn invalid_or_oversized_state_is_ignored() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.engine.own(key("t"), slot(0), Some(Bytes::from_static(b"garbage")));
     harness.advance_to(5.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1"]);
     let released = harness.engine.release(key("t"), 3).await;
     assert_eq!((released.last_slot, released.state), (Some(slot(0)), None));
 }
@@ -159,18 +161,18 @@ async fn timestamps_never_precede_previous_owner() {
         samples: None,
     };
     let state = Handover::encode(&[released_state], 1000);
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.engine.own(key("t"), slot(0), state);
     harness.advance_to(25.0).await;
-    assert_eq!(harness.take(), ["a @22.5 1", "up @22.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @22.5 1", "up @22.5 1"]);
 }
 
 /// Returns a job whose target was scraped at 2.5 s and removed at 5 s. Its samples have been consumed.
 async fn harness_with_removed_target() -> Harness {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.engine.own(key("t"), slot(0), None);
     harness.advance_to(5.0).await;
-    harness.take();
+    harness.take_samples();
     harness.engine.set_targets(vec![]);
     harness
 }
@@ -179,11 +181,11 @@ async fn harness_with_removed_target() -> Harness {
 async fn removed_target_goes_stale_after_retire() {
     let harness = harness_with_removed_target().await;
     harness.advance_to(20.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new(), "another node may still have the target");
+    assert_eq!(harness.take_samples(), Vec::<String>::new(), "another node may still have the target");
     harness.engine.retire(key("t"));
     harness.advance_to(60.0).await;
     assert_eq!(
-        harness.take(),
+        harness.take_samples(),
         ["a @12.5 stale", "up @12.5 stale"],
         "markers use the timestamp of the missed slot"
     );
@@ -191,37 +193,40 @@ async fn removed_target_goes_stale_after_retire() {
 
 #[tokio::test(start_paused = true)]
 async fn removed_target_continues_on_node_that_has_it() {
-    let before = assigned(|_| respond("a 1\nb 2\n"));
-    before.engine.own(key("t"), slot(0), None);
-    before.advance_to(5.0).await;
-    before.take();
-    before.engine.set_targets(vec![]);
-    before.advance_to(6.0).await;
-    let released = before.engine.release(key("t"), 1 << 20).await;
+    let old_owner = assigned_harness(|_| respond("a 1\nb 2\n"));
+    old_owner.engine.own(key("t"), slot(0), None);
+    old_owner.advance_to(5.0).await;
+    old_owner.take_samples();
+    old_owner.engine.set_targets(vec![]);
+    old_owner.advance_to(6.0).await;
+    let released = old_owner.engine.release(key("t"), 1 << 20).await;
     assert_eq!(released.last_slot, Some(slot(0)));
-    before.engine.disown(key("t"));
-    before.advance_to(80.0).await;
-    assert_eq!(before.take(), Vec::<String>::new());
+    old_owner.engine.disown(key("t"));
+    old_owner.advance_to(80.0).await;
+    assert_eq!(old_owner.take_samples(), Vec::<String>::new());
 
-    let after = assigned(|_| respond("b 2\n"));
-    after.engine.own(key("t"), slot(10), released.state);
-    after.advance_to(13.0).await;
-    assert_eq!(after.take(), ["b @12.5 2", "a @12.5 stale", "up @12.5 1"]);
+    let new_owner = assigned_harness(|_| respond("b 2\n"));
+    new_owner.engine.own(key("t"), slot(10), released.state);
+    new_owner.advance_to(13.0).await;
+    assert_eq!(new_owner.take_samples(), ["b @12.5 2", "a @12.5 stale", "up @12.5 1"]);
 }
 
 /// Returns the released state of `t` after a scrape at 2.5 s.
 async fn released_state() -> Option<Bytes> {
-    let before = assigned(|_| respond("a 1\n"));
-    before.engine.own(key("t"), slot(0), None);
-    before.advance_to(5.0).await;
-    before.engine.release(key("t"), 1 << 20).await.state
+    let old_owner = assigned_harness(|_| respond("a 1\n"));
+    old_owner.engine.own(key("t"), slot(0), None);
+    old_owner.advance_to(5.0).await;
+    old_owner.engine.release(key("t"), 1 << 20).await.state
 }
 
 #[tokio::test(start_paused = true)]
 async fn orphaned_state_is_retired_released_or_resumed() {
     let state = released_state().await;
-    let (retired, moved, resumed) =
-        (assigned(|_| respond("a 1\n")), assigned(|_| respond("a 1\n")), assigned(|_| respond("b 1\n")));
+    let (retired, moved, resumed) = (
+        assigned_harness(|_| respond("a 1\n")),
+        assigned_harness(|_| respond("a 1\n")),
+        assigned_harness(|_| respond("b 1\n")),
+    );
     for harness in [&retired, &moved, &resumed] {
         harness.engine.set_targets(vec![target("u")]);
         harness.engine.own(key("t"), slot(10), state.clone());
@@ -231,15 +236,18 @@ async fn orphaned_state_is_retired_released_or_resumed() {
     retired.engine.retire(key("t"));
     resumed.engine.set_targets(vec![target("t")]);
     resumed.advance_to(23.0).await;
-    assert_eq!(resumed.take(), ["b @12.5 1", "a @12.5 stale", "up @12.5 1", "b @22.5 1", "up @22.5 1"]);
-    let ended = retired.take();
+    assert_eq!(
+        resumed.take_samples(),
+        ["b @12.5 1", "a @12.5 stale", "up @12.5 1", "b @22.5 1", "up @22.5 1"]
+    );
+    let ended = retired.take_samples();
     assert!(ended.len() == 2 && ended.iter().all(|line| line.ends_with("stale")), "{ended:?}");
-    assert_eq!(moved.take(), Vec::<String>::new());
+    assert_eq!(moved.take_samples(), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
 async fn target_readded_within_interval_misses_no_slot() {
-    let harness = assigned(|_| respond("a 1\n"));
+    let harness = assigned_harness(|_| respond("a 1\n"));
     harness.engine.own(key("t"), slot(0), None);
     harness.advance_to(5.0).await;
     harness.engine.set_targets(vec![]);
@@ -248,7 +256,7 @@ async fn target_readded_within_interval_misses_no_slot() {
     harness.engine.set_targets(vec![target("t")]);
     harness.engine.own(key("t"), slot(10), state);
     harness.advance_to(33.0).await;
-    let ups: Vec<String> = harness.take().into_iter().filter(|line| line.starts_with("up")).collect();
+    let ups: Vec<String> = harness.take_samples().into_iter().filter(|line| line.starts_with("up")).collect();
     assert_eq!(ups, ["up @2.5 1", "up @12.5 1", "up @22.5 1", "up @32.5 1"]);
 }
 
@@ -261,14 +269,14 @@ async fn readded_target_owned_elsewhere_gets_no_stale_markers() {
     harness.advance_to(7.0).await;
     harness.engine.set_targets(vec![target("t")]);
     harness.advance_to(40.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
     assert!(
         harness.slots.requested.lock().iter().all(|(_, requested)| *requested <= slot(0)),
         "no slot is scheduled for an unowned key"
     );
     harness.engine.own(key("t"), slot(40), state);
     harness.advance_to(43.0).await;
-    assert_eq!(harness.take(), ["a @42.5 1", "up @42.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @42.5 1", "up @42.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -277,37 +285,37 @@ async fn removed_then_disowned_target_gets_no_stale_markers() {
     harness.advance_to(6.0).await;
     harness.engine.disown(key("t"));
     harness.advance_to(80.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
 async fn removed_target_goes_stale_after_a_minute_by_default() {
     let harness = harness_with_removed_target().await;
     harness.advance_to(66.0).await;
-    assert_eq!(harness.take(), ["a @12.5 stale", "up @12.5 stale"]);
+    assert_eq!(harness.take_samples(), ["a @12.5 stale", "up @12.5 stale"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn inherited_state_is_tracked_without_local_scrape() {
-    let before = assigned(|_| respond("a 1\n"));
-    before.engine.own(key("t"), slot(0), None);
-    before.advance_to(5.0).await;
-    let state = before.engine.release(key("t"), 1 << 20).await.state;
+    let old_owner = assigned_harness(|_| respond("a 1\n"));
+    old_owner.engine.own(key("t"), slot(0), None);
+    old_owner.advance_to(5.0).await;
+    let state = old_owner.engine.release(key("t"), 1 << 20).await.state;
 
-    let intermediate = assigned(|_| respond("a 1\n"));
+    let intermediate = assigned_harness(|_| respond("a 1\n"));
     intermediate.engine.own(key("t"), slot(10), state);
     intermediate.advance_to(1.0).await;
     intermediate.engine.set_targets(vec![]);
     let state = intermediate.engine.release(key("t"), 1 << 20).await.state;
 
-    let last = assigned(|_| respond("a 1\n"));
+    let last = assigned_harness(|_| respond("a 1\n"));
     last.engine.own(key("t"), slot(10), state);
     last.advance_to(1.0).await;
     last.engine.set_targets(vec![]);
     last.advance_to(2.0).await;
     last.engine.retire(key("t"));
     last.advance_to(20.0).await;
-    assert_eq!(last.take(), ["a @2.501 stale", "up @2.501 stale"], "markers follow the last sample");
+    assert_eq!(last.take_samples(), ["a @2.501 stale", "up @2.501 stale"], "markers follow the last sample");
 }
 
 #[tokio::test(start_paused = true)]
@@ -317,7 +325,7 @@ async fn target_readded_before_takeover_continues() {
     harness.engine.set_targets(vec![target("t")]);
     harness.engine.own(key("t"), slot(10), None);
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @12.5 1", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @12.5 1", "up @12.5 1"]);
     harness.advance_to(80.0).await;
-    assert!(harness.take().iter().all(|line| !line.ends_with("stale")));
+    assert!(harness.take_samples().iter().all(|line| !line.ends_with("stale")));
 }

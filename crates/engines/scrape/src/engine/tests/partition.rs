@@ -1,20 +1,20 @@
 //! Scrapes that get no response while this node may be cut off.
 
-use super::ownership::{assigned, slot};
+use super::ownership::{assigned_harness, slot};
 use super::*;
 
 /// Returns a job whose first scrape succeeded and whose next two timed out with `network`. Later scrapes
 /// succeed again.
 async fn failed_twice(network: NetworkState) -> Harness {
     let mut scrapes = 0;
-    let harness = assigned(move |_| {
+    let harness = assigned_harness(move |_| {
         scrapes += 1;
         if matches!(scrapes, 2 | 3) { MockResponse::Hang } else { respond("a 1\n") }
     });
     *harness.slots.network.lock() = network;
     harness.engine.own(key("t"), slot(0), None);
     harness.advance_to(30.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1"]);
     assert_eq!(harness.status().health, Health::Down);
     harness
 }
@@ -29,7 +29,7 @@ async fn failures_during_partition_are_discarded() {
         let harness = failed_twice(NetworkState::Isolated).await;
         *harness.slots.network.lock() = network;
         harness.advance_to(33.0).await;
-        assert_eq!(harness.take(), RECOVERY);
+        assert_eq!(harness.take_samples(), RECOVERY);
         assert_eq!(harness.deps.metrics.failures_discarded.get(), 2);
     }
 }
@@ -39,22 +39,22 @@ async fn failures_are_sent_once_network_is_confirmed() {
     let harness = failed_twice(NetworkState::Isolated).await;
     *harness.slots.network.lock() = NetworkState::Working;
     harness.advance_to(31.0).await;
-    assert_eq!(harness.take(), FAILURES);
+    assert_eq!(harness.take_samples(), FAILURES);
 }
 
 #[tokio::test(start_paused = true)]
 async fn unconfirmed_failures_flush_on_recovery_handover_and_shutdown() {
-    let recovers = failed_twice(NetworkState::Unconfirmed).await;
-    recovers.advance_to(33.0).await;
-    assert_eq!(recovers.take(), [&FAILURES[..], &RECOVERY[..]].concat());
+    let recovering = failed_twice(NetworkState::Unconfirmed).await;
+    recovering.advance_to(33.0).await;
+    assert_eq!(recovering.take_samples(), [&FAILURES[..], &RECOVERY[..]].concat());
 
-    let moves = failed_twice(NetworkState::Unconfirmed).await;
-    moves.engine.release(key("t"), 1 << 20).await;
-    assert_eq!(moves.take(), FAILURES);
+    let releasing = failed_twice(NetworkState::Unconfirmed).await;
+    releasing.engine.release(key("t"), 1 << 20).await;
+    assert_eq!(releasing.take_samples(), FAILURES);
 
-    let stops = failed_twice(NetworkState::Unconfirmed).await;
-    stops.engine.stop(StopReason::Continued).await;
-    assert_eq!(stops.take(), FAILURES);
+    let stopping = failed_twice(NetworkState::Unconfirmed).await;
+    stopping.engine.stop(StopReason::Continued).await;
+    assert_eq!(stopping.take_samples(), FAILURES);
 }
 
 #[tokio::test(start_paused = true)]
@@ -64,5 +64,5 @@ async fn failures_of_disowned_key_are_discarded() {
     harness.advance_to(31.0).await;
     *harness.slots.network.lock() = NetworkState::Working;
     harness.advance_to(40.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
 }

@@ -7,11 +7,14 @@ use crate::series::Rules;
 async fn interval_change_reschedules_slots() {
     let harness = Harness::with_target("a 1\n");
     harness.advance_to(5.0).await;
-    let synced =
+    let sync_result =
         harness.engine.reload(Config { scrape_interval: Duration::from_secs(20), ..config() }, None).unwrap();
-    assert_eq!(synced.keys, [(key("t"), 20_000)]);
+    assert_eq!(sync_result.keys, [(key("t"), 20_000)]);
     harness.advance_to(46.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1", "a @25 1", "up @25 1", "a @45 1", "up @45 1"]);
+    assert_eq!(
+        harness.take_samples(),
+        ["a @2.5 1", "up @2.5 1", "a @25 1", "up @25 1", "a @45 1", "up @45 1"]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -19,27 +22,27 @@ async fn limit_change_keeps_series_cache() {
     let harness = Harness::with_target("a 1\nb 2\n");
     harness.advance_to(5.0).await;
     let layout = harness.sink.batches()[0].layout.clone();
-    harness.take();
+    harness.take_samples();
     harness
         .engine
         .reload(Config { rules: Rules { sample_limit: 2, ..Rules::default() }, ..config() }, None)
         .unwrap();
     harness.advance_to(13.0).await;
     assert!(Arc::ptr_eq(&layout, &harness.sink.batches()[0].layout));
-    harness.take();
+    harness.take_samples();
     harness
         .engine
         .reload(Config { rules: Rules { sample_limit: 1, ..Rules::default() }, ..config() }, None)
         .unwrap();
     harness.advance_to(23.0).await;
-    assert_eq!(harness.take(), ["a @22.5 stale", "b @22.5 stale", "up @22.5 0"]);
+    assert_eq!(harness.take_samples(), ["a @22.5 stale", "b @22.5 stale", "up @22.5 0"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn label_change_marks_old_series_stale() {
     let harness = Harness::with_target("a 1\n");
     harness.advance_to(5.0).await;
-    harness.take();
+    harness.take_samples();
     harness.engine.reload(Config { job_name: "other".to_owned(), ..config() }, None).unwrap();
     harness.advance_to(13.0).await;
     let batches = harness.sink.batches();
@@ -61,13 +64,16 @@ async fn label_change_marks_old_series_stale() {
 async fn rule_change_marks_only_changed_series_stale() {
     let harness = Harness::with_target("a{job=\"own\"} 1\nb 2\n");
     harness.advance_to(5.0).await;
-    harness.take();
+    harness.take_samples();
     harness
         .engine
         .reload(Config { rules: Rules { honor_labels: true, ..Rules::default() }, ..config() }, None)
         .unwrap();
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @12.5 1", "b @12.5 2", "a exported_job=own @12.5 stale", "up @12.5 1"]);
+    assert_eq!(
+        harness.take_samples(),
+        ["a @12.5 1", "b @12.5 2", "a exported_job=own @12.5 stale", "up @12.5 1"]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -93,10 +99,10 @@ async fn disabling_extra_metrics_marks_them_stale() {
 async fn invalid_reload_keeps_previous_config() {
     let harness = Harness::with_target("a 1\n");
     harness.advance_to(5.0).await;
-    harness.take();
+    harness.take_samples();
     assert!(harness.engine.reload(Config { job_name: String::new(), ..config() }, None).is_err());
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @12.5 1", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @12.5 1", "up @12.5 1"]);
     let metrics = &harness.deps.metrics;
     assert_eq!((metrics.reloads.get(), metrics.reloads_failed.get()), (1, 1));
 }
@@ -105,24 +111,28 @@ async fn invalid_reload_keeps_previous_config() {
 async fn new_client_applies_from_next_scrape() {
     let harness = Harness::with_target("a 1\n");
     harness.advance_to(5.0).await;
-    harness.take();
+    harness.take_samples();
     let other = MockTransport(Arc::new(MockTargets(Mutex::new(Box::new(|_| respond("a 2\n"))))));
     harness.engine.reload(config(), Some(Arc::new(other))).unwrap();
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @12.5 2", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @12.5 2", "up @12.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn reload_switches_ownership_mode() {
     let harness = Harness::with_target("a 1\n");
     harness.advance_to(5.0).await;
-    assert_eq!(harness.take().len(), 2);
+    assert_eq!(harness.take_samples().len(), 2);
     harness.engine.reload(Config { ownership: Ownership::Assigned, ..config() }, None).unwrap();
     harness.advance_to(25.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new(), "an unowned target produces no samples or markers");
+    assert_eq!(
+        harness.take_samples(),
+        Vec::<String>::new(),
+        "an unowned target produces no samples or markers"
+    );
     harness.engine.reload(config(), None).unwrap();
     harness.advance_to(33.0).await;
-    assert_eq!(harness.take(), ["a @32.5 1", "up @32.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @32.5 1", "up @32.5 1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -130,7 +140,7 @@ async fn meta_label_change_keeps_target_state() {
     let harness = Harness::with_target("a 1\n");
     harness.advance_to(5.0).await;
     let layout = harness.sink.batches()[0].layout.clone();
-    harness.take();
+    harness.take_samples();
     let changed: Labels = [("__address__", "t"), ("__meta_pod", "new")].into_iter().collect();
     harness.engine.set_targets(vec![changed]);
     harness.advance_to(13.0).await;

@@ -7,7 +7,7 @@ async fn targets_are_scraped_at_nominal_slot_times() {
     let harness = Harness::with_target("a 1\n");
     harness.advance_to(31.0).await;
     assert_eq!(
-        harness.take(),
+        harness.take_samples(),
         ["a @2.5 1", "up @2.5 1", "a @12.5 1", "up @12.5 1", "a @22.5 1", "up @22.5 1"]
     );
     let slots: Vec<u64> = harness.slots.requested.lock().iter().map(|(_, slot)| *slot).collect();
@@ -23,7 +23,7 @@ async fn target_can_override_interval() {
         .collect();
     assert_eq!(harness.engine.set_targets(vec![labels]).keys[0].1, 4000);
     harness.advance_to(10.0).await;
-    assert_eq!(harness.take(), ["a @1 1", "up @1 1", "a @5 1", "up @5 1", "a @9 1", "up @9 1"]);
+    assert_eq!(harness.take_samples(), ["a @1 1", "up @1 1", "a @5 1", "up @5 1", "a @9 1", "up @9 1"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -32,9 +32,9 @@ async fn slow_responses_keep_slot_timestamps() {
         Harness::new(config(), |_| MockResponse::Delayed(Duration::from_secs(3), "a 1\n".to_owned()));
     harness.engine.set_targets(vec![target("t")]);
     harness.advance_to(5.0).await;
-    assert_eq!(harness.take(), Vec::<String>::new());
+    assert_eq!(harness.take_samples(), Vec::<String>::new());
     harness.advance_to(20.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1", "a @12.5 1", "up @12.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1", "a @12.5 1", "up @12.5 1"]);
     assert_eq!(harness.status().last_duration, Duration::from_secs(3));
 }
 
@@ -44,10 +44,10 @@ async fn hanging_target_is_scraped_in_every_slot() {
         Harness::new(Config { scrape_timeout: Duration::from_secs(10), ..config() }, |_| MockResponse::Hang);
     harness.engine.set_targets(vec![target("t")]);
     harness.advance_to(63.0).await;
-    let lines = harness.take();
+    let lines = harness.take_samples();
     assert_eq!(lines.len(), 6, "{lines:?}");
     assert!(lines.iter().all(|line| line.starts_with("up @") && line.ends_with(" 0")), "{lines:?}");
-    assert_eq!(harness.deps.metrics.skipped.get(), 0);
+    assert_eq!(harness.deps.metrics.slots_skipped.get(), 0);
     let slots: Vec<u64> = harness.slots.requested.lock().iter().map(|(_, slot)| *slot).collect();
     assert!(slots.windows(2).all(|pair| pair[0] + 1 == pair[1]), "{slots:?}");
 }
@@ -60,9 +60,9 @@ async fn slow_target_does_not_delay_others() {
     let slow: Labels = [("__address__", "s"), ("__metrics_path__", "/slow")].into_iter().collect();
     harness.engine.set_targets(vec![slow, target("t")]);
     harness.advance_to(4.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1"]);
     harness.advance_to(8.0).await;
-    assert_eq!(harness.take(), ["up @2.5 0"]);
+    assert_eq!(harness.take_samples(), ["up @2.5 0"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -72,13 +72,13 @@ async fn forward_clock_jump_skips_slots_without_repeats() {
     harness.clock.offset.store(60_000, Ordering::Relaxed);
     harness.advance_to(9.0).await;
     // The slot of 62.5 has begun before the jump was noticed: it is scraped late, at the real time.
-    let lines = harness.take();
+    let lines = harness.take_samples();
     assert_eq!(lines.len(), 4, "{lines:?}");
     let late: f64 = lines[2].trim_start_matches("a @").trim_end_matches(" 1").parse().unwrap();
     assert!((65.0..66.1).contains(&late), "{lines:?}");
     harness.advance_to(13.0).await;
-    assert_eq!(harness.take(), ["a @72.5 1", "up @72.5 1"]);
-    assert_eq!(harness.deps.metrics.skipped.get(), 5);
+    assert_eq!(harness.take_samples(), ["a @72.5 1", "up @72.5 1"]);
+    assert_eq!(harness.deps.metrics.slots_skipped.get(), 5);
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,7 +89,7 @@ async fn denied_slot_is_skipped() {
     harness.advance_to(13.0).await;
     harness.slots.denied.store(false, Ordering::Relaxed);
     harness.advance_to(23.0).await;
-    assert_eq!(harness.take(), ["a @2.5 1", "up @2.5 1", "a @22.5 1", "up @22.5 1"]);
+    assert_eq!(harness.take_samples(), ["a @2.5 1", "up @2.5 1", "a @22.5 1", "up @22.5 1"]);
     assert_eq!(harness.deps.metrics.slots_denied.get(), 1);
 }
 
@@ -98,8 +98,8 @@ async fn thousands_of_targets_are_scraped_once_per_slot() {
     let harness = Harness::new(config(), |_| respond("a 1\n"));
     harness.engine.set_targets((0..2000).map(|n| target(&format!("t{n}"))).collect());
     harness.advance_to(14.0).await;
-    let lines = harness.take();
+    let lines = harness.take_samples();
     assert_eq!(lines.len(), 2 * 2 * 2000);
     assert_eq!(harness.engine.overview().up, 2000);
-    assert_eq!(harness.deps.metrics.skipped.get(), 0);
+    assert_eq!(harness.deps.metrics.slots_skipped.get(), 0);
 }

@@ -23,7 +23,7 @@ fn empty_body_marks_all_series_stale() {
 }
 
 /// Which chunks of the first layout are in the second.
-fn shared(before: &Batch, after: &Batch) -> Vec<bool> {
+fn shared_chunks(before: &Batch, after: &Batch) -> Vec<bool> {
     before
         .layout
         .chunks()
@@ -43,7 +43,7 @@ fn added_series_replaces_one_chunk() {
     );
     body.insert(700, "new 7\n".to_owned());
     let scraped = target.scrape(&body.concat());
-    assert_eq!(shared(&first, &scraped.batches[0]), [true, false, true, true]);
+    assert_eq!(shared_chunks(&first, &scraped.batches[0]), [true, false, true, true]);
     let names: Vec<_> =
         scraped.batches[0].iter().map(|(series, ..)| series.metric_name().to_owned()).collect();
     assert_eq!(names[699..702], ["m_699", "new", "m_700"], "series keep the body order");
@@ -68,7 +68,7 @@ fn repeated_change_keeps_neighboring_chunks() {
         [300, 1, 211, 489]
     );
     let third = target.scrape(&with("new_3")).batches;
-    assert_eq!(shared(&second, &third[0]), [true, false, true, true]);
+    assert_eq!(shared_chunks(&second, &third[0]), [true, false, true, true]);
     assert_eq!(lines(&third[1..]), ["new_2 @3000 stale"]);
     let names: Vec<_> = third[0].iter().map(|(series, ..)| series.metric_name().to_owned()).collect();
     assert_eq!(names[299..302], ["m_299", "new_3", "m_300"]);
@@ -93,7 +93,7 @@ fn removed_series_replaces_one_chunk() {
     let first = target.scrape(&body.concat()).batches.remove(0);
     body.remove(1100);
     let scraped = target.scrape(&body.concat());
-    assert_eq!(shared(&first, &scraped.batches[0]), [true, true, false, true]);
+    assert_eq!(shared_chunks(&first, &scraped.batches[0]), [true, true, false, true]);
     assert_eq!(lines(&scraped.batches[1..]), ["m_1100 @2000 stale"]);
 }
 
@@ -103,9 +103,9 @@ fn appended_series_do_not_replace_full_chunks() {
     let body = plain("m", 1024);
     let full = target.scrape(&body.concat()).batches.remove(0);
     let one_more = target.scrape(&(body.concat() + "new_1 1\n")).batches.remove(0);
-    assert_eq!(shared(&full, &one_more), [true, true], "full chunks are reused");
+    assert_eq!(shared_chunks(&full, &one_more), [true, true], "full chunks are reused");
     let two_more = target.scrape(&(body.concat() + "new_1 1\nnew_2 2\n")).batches.remove(0);
-    assert_eq!(shared(&one_more, &two_more), [true, true, false]);
+    assert_eq!(shared_chunks(&one_more, &two_more), [true, true, false]);
     assert_eq!(two_more.layout.chunks().len(), 3);
 }
 
@@ -156,6 +156,6 @@ fn failed_first_scrape_marks_inherited_series_stale() {
     before.scrape("a 1\n");
     let mut after = Target::new(Rules::default());
     after.series.inherit(before.series.live(), 0);
-    assert_eq!(after.fail("!\n").1, ["a @1000 stale"]);
+    assert_eq!(after.scrape_failing("!\n").1, ["a @1000 stale"]);
     assert!(after.series.live().is_empty());
 }

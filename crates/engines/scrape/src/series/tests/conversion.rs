@@ -72,7 +72,7 @@ fn failed_conversion_is_counted_and_marked_stale() {
 fn failed_scrape_keeps_conversion_state() {
     let mut target = converting(false);
     let first = target.scrape(&body(3, 5));
-    target.fail(&format!("{}!\n", body(3, 6)));
+    target.scrape_failing(&format!("{}!\n", body(3, 6)));
     {
         let mut session = target.series.begin(2500, Format::PrometheusText, &mut target.scratch);
         session.feed(&body(3, 6).as_bytes()[..40]).unwrap();

@@ -284,7 +284,7 @@ fn details_beyond_sample_limit_are_not_stored() {
 
 #[test]
 fn start_time_yields_one_zero_sample() {
-    let mut target = Target::new(Rules { start_zeros: true, ..Rules::default() });
+    let mut target = Target::new(Rules { ingest_start_zeros: true, ..Rules::default() });
     let mut scrape = |created: i64| {
         let scraped = target.scrape_with("a 0\nc 0\nh 0\n", |appender, rows| {
             appender.sample(rows[0], 1.0, None);
@@ -312,7 +312,7 @@ fn zero_sample_never_precedes_forwarded_samples() {
         appender.sample(rows[0], 1.0, None);
         appender.created(rows[0], 1200);
     };
-    let rules = || Rules { start_zeros: true, ..Rules::default() };
+    let rules = || Rules { ingest_start_zeros: true, ..Rules::default() };
     let mut target = Target::new(rules());
     target.scrape("c 1\n");
     target.scrape("");
@@ -361,7 +361,7 @@ fn zero_sample_never_precedes_forwarded_samples() {
 
 #[test]
 fn start_timestamp_in_1970_gets_no_zero_sample() {
-    let mut target = Target::new(Rules { start_zeros: true, ..Rules::default() });
+    let mut target = Target::new(Rules { ingest_start_zeros: true, ..Rules::default() });
     target.now = 1_800_000_000_000;
     let scraped = target.scrape_with("c 0\n", |appender, rows| {
         appender.sample(rows[0], 1.0, None);

@@ -6,10 +6,10 @@ use super::*;
 fn parse_error_discards_samples_and_marks_series_stale() {
     let mut target = Target::new(Rules::default());
     let first = target.scrape("a 1\nb 2\n");
-    let (error, stale) = target.fail("a 1\nnew 1\nb 2\nc{\n");
+    let (error, stale) = target.scrape_failing("a 1\nnew 1\nb 2\nc{\n");
     assert_eq!(error.to_string(), "failed to parse the response: line 4: expected a label name in \"c{\"");
     assert_eq!(stale, ["a @2000 stale", "b @2000 stale"]);
-    assert!(target.fail("!").1.is_empty(), "series are marked stale only once");
+    assert!(target.scrape_failing("!").1.is_empty(), "series are marked stale only once");
     let recovered = target.scrape("a 3\nb 4\n");
     assert_eq!(lines(&recovered.batches), ["a @4000 3", "b @4000 4"]);
     assert!(Arc::ptr_eq(&recovered.batches[0].layout, &first.batches[0].layout));
@@ -20,7 +20,7 @@ fn parse_error_discards_samples_and_marks_series_stale() {
 fn series_vanishing_during_failures_go_stale_once() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1\nb 2\n");
-    target.fail("!");
+    target.scrape_failing("!");
     assert_eq!(lines(&target.scrape("b 2\n").batches), ["b @3000 2"]);
 }
 
@@ -70,7 +70,7 @@ fn label_limits_fail_the_scrape() {
         let mut target = Target::new(rules);
         let good = format!("{}\n", body.lines().next().unwrap());
         target.scrape(&good);
-        let (error, stale) = target.fail(body);
+        let (error, stale) = target.scrape_failing(body);
         assert!(error.is_label_limit(), "{error}");
         assert_eq!(stale.len(), 1);
         target.scrape(&good);
@@ -99,7 +99,8 @@ fn invalid_names_drop_only_their_series() {
         }
         assert!(target.scrape("good 1\n").dropped_samples.is_none());
     }
-    let mut target = Target::new(Rules { names: super::super::NameValidation::Utf8, ..Rules::default() });
+    let mut target =
+        Target::new(Rules { name_validation: super::super::NameValidation::Utf8, ..Rules::default() });
     assert_eq!(lines(&target.scrape("{\"a.b\",\"c d\"=\"ü\"} 1\n").batches), ["a.b c d=ü @1000 1"]);
 }
 

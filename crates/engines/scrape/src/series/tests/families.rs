@@ -28,14 +28,14 @@ fn series_get_family_metadata() {
     target.scrape(
         "x 1\n# HELP a Help \\\\ a.\n# TYPE a counter\na_total 1\na_created 2\n# TYPE h histogram\nh_bucket{le=\"1\"} 0\nh_sum 0\n",
     );
-    let known = [
+    let expected = [
         "x",
         "a_total: a Counter \"Help \\\\ a.\"",
         "a_created",
         "h_bucket: h Histogram \"\"",
         "h_sum: h Histogram \"\"",
     ];
-    assert_eq!(metadata_lines(&target), known);
+    assert_eq!(metadata_lines(&target), expected);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn failed_scrape_keeps_metadata() {
     let mut target = target_with_metadata();
     (0..3).for_each(|_| drop(target.scrape(BODY)));
     let before = metadata_lines(&target);
-    target.fail(&(BODY.replace("Help a.", "Other.") + "!\n"));
+    target.scrape_failing(&(BODY.replace("Help a.", "Other.") + "!\n"));
     assert_eq!(metadata_lines(&target), before);
 }
 
@@ -205,7 +205,7 @@ type FamilyMetadata = (u8, MetricType, String);
 
 /// Returns the metadata that each series should have after a body.
 fn expected_metadata(
-    known: &BTreeMap<u8, Option<FamilyMetadata>>,
+    cached_metadata: &BTreeMap<u8, Option<FamilyMetadata>>,
     body: &[Line],
 ) -> BTreeMap<u8, Option<FamilyMetadata>> {
     let (mut metadata, mut after): (Option<FamilyMetadata>, BTreeMap<u8, Option<FamilyMetadata>>) =
@@ -228,7 +228,7 @@ fn expected_metadata(
             }
             Line::Series(name) => {
                 let updated = metadata.clone().filter(|metadata| metadata.0 == *name);
-                after.insert(*name, updated.or_else(|| known.get(name).cloned().flatten()));
+                after.insert(*name, updated.or_else(|| cached_metadata.get(name).cloned().flatten()));
             }
         }
     }
@@ -277,16 +277,16 @@ proptest! {
         order in prop::collection::vec(0_usize..4, 1..12),
     ) {
         let mut target = target_with_metadata();
-        let mut known = BTreeMap::new();
+        let mut cached_metadata = BTreeMap::new();
         for index in order {
             let body = &bodies[index % bodies.len()];
-            known = expected_metadata(&known, body);
+            cached_metadata = expected_metadata(&cached_metadata, body);
             target.scrape(&text(body));
-            let got: BTreeMap<u8, Option<FamilyMetadata>> = target.series.layout().iter().map(|series| {
+            let actual: BTreeMap<u8, Option<FamilyMetadata>> = target.series.layout().iter().map(|series| {
                 let name = series.metric_name()[1..].parse().unwrap();
                 (name, series.metadata().map(|metadata| (metadata.family[1..].parse().unwrap(), metadata.kind, metadata.help.to_string())))
             }).collect();
-            prop_assert_eq!(&got, &known, "{}", text(body));
+            prop_assert_eq!(&actual, &cached_metadata, "{}", text(body));
         }
     }
 }

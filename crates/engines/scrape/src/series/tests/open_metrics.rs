@@ -6,7 +6,8 @@ use super::*;
 
 impl Target {
     fn scrape_open_metrics(&mut self, body: &str) -> ScrapeOutput {
-        self.try_read(Format::OpenMetrics, body.as_bytes()).unwrap_or_else(|(error, _)| panic!("{error}"))
+        self.try_scrape_as(Format::OpenMetrics, body.as_bytes())
+            .unwrap_or_else(|(error, _)| panic!("{error}"))
     }
 }
 
@@ -17,7 +18,7 @@ const BODY: &str =
 fn body_requires_eof() {
     let mut target = Target::new(Rules::default());
     assert_eq!(lines(&target.scrape_open_metrics("a 1\n# EOF\n").batches), ["a @1000 1"]);
-    assert!(matches!(target.try_read(Format::OpenMetrics, b"a 1\n"), Err((SeriesError::Syntax(_), _))));
+    assert!(matches!(target.try_scrape_as(Format::OpenMetrics, b"a 1\n"), Err((SeriesError::Syntax(_), _))));
     assert_eq!(lines(&target.series.end(target.now)), ["a @2000 stale"]);
     assert_eq!(lines(&target.scrape_open_metrics("a 1\n# EOF\n").batches), ["a @3000 1"]);
 }
@@ -56,7 +57,7 @@ fn created_lines_are_series_unless_start_zeros() {
     let body = "# TYPE c counter\nc_total 5\nc_created 0.5\n# EOF\n";
     let mut plain = Target::new(Rules::default());
     assert_eq!(lines(&plain.scrape_open_metrics(body).batches), ["c_total @1000 5", "c_created @1000 0.5"]);
-    let mut zeros = Target::new(Rules { start_zeros: true, ..Rules::default() });
+    let mut zeros = Target::new(Rules { ingest_start_zeros: true, ..Rules::default() });
     assert_eq!(lines(&zeros.scrape_open_metrics(body).batches), ["c_total @500 0", "c_total @1000 5"]);
     assert_eq!(lines(&zeros.scrape_open_metrics(body).batches), ["c_total @2000 5"]);
     let reset = zeros.scrape_open_metrics("# TYPE c counter\nc_total 1\nc_created 2.5\n# EOF\n");
@@ -76,7 +77,7 @@ fn help_and_unit_use_open_metrics_escaping() {
         );
     }
     assert!(
-        target.try_read(Format::OpenMetrics, BODY.as_bytes()).is_ok(),
+        target.try_scrape_as(Format::OpenMetrics, BODY.as_bytes()).is_ok(),
         "a unit of another family is accepted"
     );
 }
@@ -111,7 +112,7 @@ fn format_change_invalidates_cached_texts() {
     let mut target = Target::new(Rules::default());
     let body = "# TYPE a untyped\na { x=\"1\" } 1\n";
     (0..3).for_each(|_| drop(target.scrape(body)));
-    let error = target.try_read(Format::OpenMetrics, format!("{body}# EOF\n").as_bytes()).unwrap_err().0;
+    let error = target.try_scrape_as(Format::OpenMetrics, format!("{body}# EOF\n").as_bytes()).unwrap_err().0;
     assert!(error.to_string().contains("line 1"), "{error}");
     assert_eq!(lines(&target.scrape(body).batches), ["a x=1 @5000 1"]);
 }
@@ -119,7 +120,7 @@ fn format_change_invalidates_cached_texts() {
 #[test]
 fn converted_histograms_keep_exemplars_and_start_times() {
     let histograms = crate::series::HistogramForms { convert_classic: true, ..Default::default() };
-    let mut target = Target::new(Rules { histograms, start_zeros: true, ..Rules::default() });
+    let mut target = Target::new(Rules { histograms, ingest_start_zeros: true, ..Rules::default() });
     let body = "# TYPE h histogram\nh_bucket{le=\"1\"} 1 # {t=\"x\"} 0.5 2.5\nh_bucket{le=\"+Inf\"} 2\nh_sum 3\nh_count 2\nh_created 0.5\n# EOF\n";
     let scraped = target.scrape_open_metrics(body);
     assert_eq!(lines(&scraped.batches), ["h @500 0", "h @1000 3"]);

@@ -64,7 +64,7 @@ fn body(families: &[MetricFamily]) -> Vec<u8> {
 
 impl Target {
     fn scrape_protobuf(&mut self, families: &[MetricFamily]) -> ScrapeOutput {
-        self.try_read(Format::Protobuf, &body(families)).unwrap_or_else(|(error, _)| panic!("{error}"))
+        self.try_scrape_as(Format::Protobuf, &body(families)).unwrap_or_else(|(error, _)| panic!("{error}"))
     }
 }
 
@@ -156,13 +156,13 @@ fn bucket_limit_fails_scrape_after_parsing() {
     let custom = HistogramForms { convert_classic: true, ..HistogramForms::default() };
     let mut target = Target::new(Rules { bucket_limit: 1, histograms: custom, ..Rules::default() });
     let (error, counts) =
-        target.try_read(Format::Protobuf, &body(&[histogram("h"), gauge("a", 1.0)])).unwrap_err();
+        target.try_scrape_as(Format::Protobuf, &body(&[histogram("h"), gauge("a", 1.0)])).unwrap_err();
     let text =
         "native_histogram_bucket_limit exceeded (series: {__name__=\"h\", job=\"j\"}, buckets: 2, limit: 1)";
     assert_eq!((error.to_string(), counts.scraped), (text.to_owned(), 2), "all samples are counted");
     let mut both = Target::new(Rules { sample_limit: 1, ..Rules::clone(target.series.rules()) });
     let (error, _) = both
-        .try_read(Format::Protobuf, &body(&[histogram("h"), gauge("a", 1.0), gauge("b", 1.0)]))
+        .try_scrape_as(Format::Protobuf, &body(&[histogram("h"), gauge("a", 1.0), gauge("b", 1.0)]))
         .unwrap_err();
     assert!(matches!(error, SeriesError::SampleLimit { .. }), "{error}");
 }
@@ -208,7 +208,7 @@ fn format_change_keeps_series() {
 
 #[test]
 fn start_time_yields_zero_sample() {
-    let mut target = Target::new(Rules { start_zeros: true, ..native() });
+    let mut target = Target::new(Rules { ingest_start_zeros: true, ..native() });
     target.now = 100_000;
     let scraped = target.scrape_protobuf(&[counter("c_total", 5.0, 99)]);
     assert_eq!(lines(&scraped.batches), ["c_total @99000 0", "c_total @101000 5"]);
@@ -219,7 +219,7 @@ fn start_time_yields_zero_sample() {
 #[test]
 fn invalid_protobuf_fails_scrape() {
     let mut target = Target::new(native());
-    let (error, _) = target.try_read(Format::Protobuf, b"a 1\nb 2\n").unwrap_err();
+    let (error, _) = target.try_scrape_as(Format::Protobuf, b"a 1\nb 2\n").unwrap_err();
     assert!(matches!(error, SeriesError::Protobuf(_)), "{error}");
     assert!(error.to_string().starts_with("failed to parse the response: "), "{error}");
 }

@@ -11,14 +11,14 @@ type Body = Vec<(u16, i32)>;
 
 /// The expected samples and markers by name.
 #[derive(Debug, Default, PartialEq)]
-struct Expected {
+struct ScrapeSummary {
     samples: BTreeMap<u16, i32>,
     stale: Vec<u16>,
     duplicates: usize,
 }
 
-fn expected_result(alive: &mut BTreeMap<u16, ()>, body: &Body) -> Expected {
-    let mut expected = Expected::default();
+fn expected_result(alive: &mut BTreeMap<u16, ()>, body: &Body) -> ScrapeSummary {
+    let mut expected = ScrapeSummary::default();
     for (name, value) in body {
         match expected.samples.entry(*name) {
             std::collections::btree_map::Entry::Occupied(_) => expected.duplicates += 1,
@@ -30,20 +30,21 @@ fn expected_result(alive: &mut BTreeMap<u16, ()>, body: &Body) -> Expected {
     expected
 }
 
-fn got(scraped: &ScrapeOutput) -> Expected {
-    let mut got = Expected { duplicates: scraped.counts.duplicates, ..Expected::default() };
+fn actual_result(scraped: &ScrapeOutput) -> ScrapeSummary {
+    let mut actual_result =
+        ScrapeSummary { duplicates: scraped.counts.duplicates, ..ScrapeSummary::default() };
     for batch in &scraped.batches {
         for (series, _, value) in batch.iter() {
             let name: u16 = series.metric_name()[1..].parse().unwrap();
             if is_stale(value) {
-                got.stale.push(name);
+                actual_result.stale.push(name);
             } else {
-                assert!(got.samples.insert(name, value as i32).is_none(), "duplicate series");
+                assert!(actual_result.samples.insert(name, value as i32).is_none(), "duplicate series");
             }
         }
     }
-    got.stale.sort_unstable();
-    got
+    actual_result.stale.sort_unstable();
+    actual_result
 }
 
 /// Formats a series in one of three spellings.
@@ -84,7 +85,7 @@ proptest! {
             }
             let expected = expected_result(&mut alive, body);
             let scraped = target.scrape(&text);
-            prop_assert_eq!(got(&scraped), expected, "round {}: {}", round, text);
+            prop_assert_eq!(actual_result(&scraped), expected, "round {}: {}", round, text);
             prop_assert_eq!(target.series.layout().len(), alive.len());
         }
     }

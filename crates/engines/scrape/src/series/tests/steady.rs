@@ -10,7 +10,7 @@ fn scrape_yields_batch_with_target_labels() {
     let mut target = Target::new(Rules::default());
     let scraped = target.scrape(BODY);
     assert_eq!(lines(&scraped.batches), ["a x=1 @1000 1", "a x=2 @1000 2", "b @1000 3"]);
-    assert_eq!(scraped.counts, Counts { scraped: 3, added: 3, accepted: 3, ..Counts::default() });
+    assert_eq!(scraped.counts, SampleCounts { scraped: 3, added: 3, accepted: 3, ..SampleCounts::default() });
     let first = scraped.batches[0].layout.iter().next().unwrap().to_labels();
     assert_eq!(first.to_string(), r#"{__name__="a", job="j", x="1"}"#);
 }

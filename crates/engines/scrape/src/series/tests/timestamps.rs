@@ -32,13 +32,13 @@ fn failure_marks_timestamped_series_only_if_tracked() {
     let mut target = Target::new(Rules::default());
     target.scrape("a 1 500\nb 2\n");
     assert_eq!(target.series.live().len(), 1);
-    assert_eq!(target.fail("!").1, ["b @2000 stale"]);
+    assert_eq!(target.scrape_failing("!").1, ["b @2000 stale"]);
     let mut target = Target::new(tracked());
     target.scrape("a 1 500\nb 2\n");
-    assert_eq!(target.fail("!").1, ["a @2000 stale", "b @2000 stale"]);
+    assert_eq!(target.scrape_failing("!").1, ["a @2000 stale", "b @2000 stale"]);
     let mut target = Target::new(Rules::default());
     target.scrape("a 1 500\n");
-    assert!(target.fail("!").1.is_empty());
+    assert!(target.scrape_failing("!").1.is_empty());
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn mixed_explicit_and_implicit_timestamps_stay_ordered() {
 fn samples_must_follow_stale_marker() {
     let mut target = Target::new(tracked());
     target.scrape("a 1 500\n");
-    assert_eq!(target.fail("!").1, ["a @2000 stale"]);
+    assert_eq!(target.scrape_failing("!").1, ["a @2000 stale"]);
     assert!(lines(&target.scrape("a 2 1500\n").batches).is_empty());
     assert_eq!(lines(&target.scrape("a 3 2500\n").batches), ["a @2500 3"]);
 }

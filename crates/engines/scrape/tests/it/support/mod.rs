@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use prometheus::{Registry, TextEncoder};
 use scrape::series::Rules;
 use scrape::{
-    Config, Dependencies, Engine, Health, Metrics, Ownership, StandaloneSlots, Status, SystemClock,
+    Config, Dependencies, Engine, Health, Metrics, Ownership, StandaloneSlots, SystemClock, TargetStatus,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -52,7 +52,7 @@ async fn write_head(stream: &mut TcpStream, headers: &str) -> Option<()> {
 }
 
 /// Starts a target that responds with a fixed body.
-pub async fn fixed(headers: &'static str, body: impl Into<Vec<u8>>) -> String {
+pub async fn fixed_target(headers: &'static str, body: impl Into<Vec<u8>>) -> String {
     let body: Arc<Vec<u8>> = Arc::new(body.into());
     target(move |mut stream| {
         let body = body.clone();
@@ -65,7 +65,7 @@ pub async fn fixed(headers: &'static str, body: impl Into<Vec<u8>>) -> String {
 }
 
 /// Starts a target whose body begins with `first` and repeats `chunk` forever.
-pub async fn endless(headers: &'static str, first: Vec<u8>, chunk: Vec<u8>) -> String {
+pub async fn endless_target(headers: &'static str, first: Vec<u8>, chunk: Vec<u8>) -> String {
     let (first, chunk) = (Arc::new(first), Arc::new(chunk));
     target(move |mut stream| {
         let first = first.clone();
@@ -131,7 +131,7 @@ impl Harness {
             ownership: Ownership::Assigned,
             ..Config::default()
         };
-        let good = fixed(TEXT, "a 1\n").await;
+        let good = fixed_target(TEXT, "a 1\n").await;
         let bad: Labels = [
             ("__address__", bad),
             ("who", "bad"),
@@ -140,22 +140,22 @@ impl Harness {
         ]
         .into_iter()
         .collect();
-        let named = |n: usize| -> Labels {
+        let healthy_target = |n: usize| -> Labels {
             [("__address__", good.as_str()), ("who", &n.to_string())].into_iter().collect()
         };
         let engine = Engine::start(config, deps).unwrap();
-        let synced = engine.set_targets((0..HEALTHY_TARGETS).map(named).chain([bad]).collect());
+        let sync_result = engine.set_targets((0..HEALTHY_TARGETS).map(healthy_target).chain([bad]).collect());
         // A first slot in the past triggers an immediate scrape, so the bad target does not wait an hour for
         // its next slot.
-        synced.keys.iter().for_each(|(key, _)| engine.own(*key, 0, None));
+        sync_result.keys.iter().for_each(|(key, _)| engine.own(*key, 0, None));
         Self { engine, sink, registry }
     }
 
     /// The bad target's status, and those of the others by name.
-    pub fn statuses(&self) -> (Status, BTreeMap<String, Status>) {
+    pub fn statuses(&self) -> (TargetStatus, BTreeMap<String, TargetStatus>) {
         let status =
             |target: &Arc<scrape::Target>| (target.labels.get("who").unwrap().to_owned(), target.status());
-        let mut all: BTreeMap<String, Status> = self.engine.targets().iter().map(status).collect();
+        let mut all: BTreeMap<String, TargetStatus> = self.engine.targets().iter().map(status).collect();
         (all.remove("bad").unwrap(), all)
     }
 
@@ -163,7 +163,7 @@ impl Harness {
     pub async fn wait_until(
         &self,
         description: &str,
-        mut condition: impl FnMut(&Status, &BTreeMap<String, Status>) -> bool,
+        mut condition: impl FnMut(&TargetStatus, &BTreeMap<String, TargetStatus>) -> bool,
     ) {
         let waiting = async {
             loop {
@@ -187,7 +187,7 @@ impl Harness {
         for _ in 0..times {
             let (_, mut waiting) = self.statuses();
             self.wait_until("the healthy targets", |_, good| {
-                let has_progressed = |name: &String, before: &Status| {
+                let has_progressed = |name: &String, before: &TargetStatus| {
                     let now = &good[name];
                     now.health == Health::Up && now.last_scrape > before.last_scrape
                 };
@@ -200,7 +200,7 @@ impl Harness {
     }
 
     /// The error of the bad target's scrapes.
-    pub async fn error(&self) -> String {
+    pub async fn wait_for_error(&self) -> String {
         self.wait_until("an error", |bad, _| bad.health == Health::Down).await;
         self.statuses().0.last_error.to_string()
     }

@@ -25,8 +25,8 @@ fn feed<'a>(
 ) -> Outcome {
     parser.reset_for(format);
     record.next = 0;
-    let fed = chunks.into_iter().try_for_each(|fragment| parser.feed(fragment, record));
-    let result = fed.and_then(|()| parser.finish(record));
+    let feed_result = chunks.into_iter().try_for_each(|fragment| parser.feed(fragment, record));
+    let result = feed_result.and_then(|()| parser.finish(record));
     (std::mem::take(&mut record.log), parser.rejected_exemplars(), result)
 }
 
@@ -51,8 +51,8 @@ fn caching_visitor_receives_same_events() {
             let _ = feed(&mut parser, &mut record, format, [BODY.as_bytes()]);
             let learned = record.learned.len();
             for round in 0..2 {
-                let got = feed(&mut parser, &mut record, format, BODY.as_bytes().chunks(size));
-                assert_eq!(got, expected, "round {round}, chunk size {size}");
+                let actual = feed(&mut parser, &mut record, format, BODY.as_bytes().chunks(size));
+                assert_eq!(actual, expected, "round {round}, chunk size {size}");
                 assert_eq!(record.learned.len(), learned, "each series is learned once");
             }
             assert!(record.skipped > 0, "cached comment runs are skipped");

@@ -19,15 +19,15 @@ fn invalid_messages_are_rejected_with_reason() {
         (make_family(&[("aa", "b")], b"aa", b"a\xff"), ProtobufReason::LabelName),
         (make_family(&[("aa", "b")], b"\x02aa\x12\x01b", b"\x00\x12\x03bbb"), ProtobufReason::LabelName),
         (make_family(&[("a", "bb")], b"bb", b"b\xff"), ProtobufReason::ValueUtf8),
-        (raw(Kind::Gauge, &[0x12, 2, 0x08, 1]), Malformed::WireType { field: 1 }.into()),
-        (raw(Kind::Gauge, &[0x1a, 2, 0x08, 1]), Malformed::WireType { field: 1 }.into()), // an unused counter
-        (raw(Kind::Gauge, &[0x12, 9, 0x09, 1]), Malformed::Truncated.into()),
-        (raw(Kind::Gauge, &[0x12]), Malformed::Truncated.into()),
+        (raw_family(Kind::Gauge, &[0x12, 2, 0x08, 1]), Malformed::WireType { field: 1 }.into()),
+        (raw_family(Kind::Gauge, &[0x1a, 2, 0x08, 1]), Malformed::WireType { field: 1 }.into()), // an unused counter
+        (raw_family(Kind::Gauge, &[0x12, 9, 0x09, 1]), Malformed::Truncated.into()),
+        (raw_family(Kind::Gauge, &[0x12]), Malformed::Truncated.into()),
         (vec![5, 0x0a, 1, b'm'], Malformed::Truncated.into()),
         (vec![0xff, 0xff, 0xff, 0xff, 0xff, 0x01], ProtobufReason::Length),
     ];
     for (bytes, expected) in cases {
-        assert_eq!(reason(CLASSIC, &bytes), expected, "{bytes:02x?}");
+        assert_eq!(error_reason(CLASSIC, &bytes), expected, "{bytes:02x?}");
     }
 }
 
@@ -44,7 +44,7 @@ fn spans_must_match_buckets_in_every_histogram() {
     let make_family = family;
     let family = make_family("h", Kind::Histogram, vec![histogram(native()), histogram(invalid)]);
     assert_eq!(
-        reason(NATIVE, &body(std::slice::from_ref(&family))),
+        error_reason(NATIVE, &body(std::slice::from_ref(&family))),
         ProtobufReason::Buckets { side: "positive", needed: 4, buckets: 1 }
     );
     assert_eq!(samples(CLASSIC, family).len(), 6, "spans are not validated in classic-only mode");
@@ -52,7 +52,10 @@ fn spans_must_match_buckets_in_every_histogram() {
     let oversized = histogram(Histogram { negative_span: huge, ..native() });
     let needed = 3 * u64::from(u32::MAX);
     let bytes = body(&[make_family("h", Kind::Histogram, vec![oversized])]);
-    assert_eq!(reason(NATIVE, &bytes), ProtobufReason::Buckets { side: "negative", needed, buckets: 1 });
+    assert_eq!(
+        error_reason(NATIVE, &bytes),
+        ProtobufReason::Buckets { side: "negative", needed, buckets: 1 }
+    );
 }
 
 #[test]
@@ -63,7 +66,7 @@ fn oversized_histograms_are_rejected_before_allocation() {
         Kind::Histogram,
         vec![histogram(Histogram { positive_span: spans, ..Default::default() })],
     )]);
-    assert_eq!(reason(NATIVE, &bytes), ProtobufReason::TooManyBuckets { max: histogram::MAX_BUCKETS });
+    assert_eq!(error_reason(NATIVE, &bytes), ProtobufReason::TooManyBuckets { max: histogram::MAX_BUCKETS });
 }
 
 #[test]
@@ -71,10 +74,10 @@ fn error_identifies_message_and_family() {
     let good = family("good", Kind::Gauge, vec![gauge(&[], 1.0)]);
     let bad = family("bad", Kind::Gauge, vec![gauge(&[("aa", "b")], 1.0)]);
     let bytes = replaced(body(&[good, bad]), b"aa", b"a\xff");
-    for step in [1, 3, 1000] {
+    for chunk_size in [1, 3, 1000] {
         let mut parser = ProtobufParser::default();
         let mut recorder = Recorder::default();
-        let error = parse(&mut parser, &bytes, step, &mut recorder).unwrap_err();
+        let error = parse(&mut parser, &bytes, chunk_size, &mut recorder).unwrap_err();
         assert_eq!(error_message(&error), "message 2 (family \"bad\"): invalid label name");
         assert_eq!(recorder.samples(), ["good 1"]);
     }
@@ -160,19 +163,19 @@ fn mixed_body() -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn chunking_does_not_change_events(step in 1_usize..200) {
+    fn chunking_does_not_change_events(chunk_size in 1_usize..200) {
         let mut parser = ProtobufParser::default();
         let mut whole = Recorder::default();
         let mut chunked = Recorder::default();
         parser.set_histograms(BOTH);
         parse(&mut parser, &mixed_body(), usize::MAX, &mut whole).unwrap();
-        parse(&mut parser, &mixed_body(), step, &mut chunked).unwrap();
+        parse(&mut parser, &mixed_body(), chunk_size, &mut chunked).unwrap();
         prop_assert_eq!(whole.lines, chunked.lines);
     }
 
     #[test]
     fn chunking_does_not_change_result_of_corrupt_bodies(
-        changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4), step in 1_usize..50, native in any::<bool>(),
+        changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4), chunk_size in 1_usize..50, native in any::<bool>(),
     ) {
         let mut bytes = mixed_body();
         for (at, byte) in changes {
@@ -183,11 +186,11 @@ proptest! {
         parser.set_histograms(HistogramForms { native, keep_classic: true, convert_classic: true });
         let (mut whole, mut chunked) = (Recorder::default(), Recorder::default());
         let outcome = parse(&mut parser, &bytes, usize::MAX, &mut whole);
-        prop_assert_eq!(&parse(&mut parser, &bytes, step, &mut chunked), &outcome);
+        prop_assert_eq!(&parse(&mut parser, &bytes, chunk_size, &mut chunked), &outcome);
         prop_assert_eq!(&whole.lines, &chunked.lines);
         // Cached series must not change the result.
         whole.reset();
-        prop_assert_eq!(&parse(&mut parser, &bytes, step, &mut whole), &outcome);
+        prop_assert_eq!(&parse(&mut parser, &bytes, chunk_size, &mut whole), &outcome);
         prop_assert_eq!(whole.lines, chunked.lines);
     }
 }

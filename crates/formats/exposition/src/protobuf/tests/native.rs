@@ -4,10 +4,10 @@ use super::*;
 
 #[test]
 fn native_histograms_omit_empty_buckets() {
-    let got = samples(NATIVE, family("h", Kind::Histogram, vec![histogram(native())]));
-    assert_eq!(got, ["h schema 3 sum 1.5 count 9 zero 2 [-1:2 4:1] [1, 1, 1] [0:1] [1] threshold 0.001"]);
+    let actual = samples(NATIVE, family("h", Kind::Histogram, vec![histogram(native())]));
+    assert_eq!(actual, ["h schema 3 sum 1.5 count 9 zero 2 [-1:2 4:1] [1, 1, 1] [0:1] [1] threshold 0.001"]);
     let gauge = samples(NATIVE, family("h", Kind::GaugeHistogram, vec![histogram(native())]));
-    assert_eq!(gauge, [format!("{} hint Gauge", got[0])]);
+    assert_eq!(gauge, [format!("{} hint Gauge", actual[0])]);
 }
 
 #[test]
@@ -19,8 +19,8 @@ fn float_histograms_use_float_counts() {
         positive_count: vec![1.0, 0.0, 2.0],
         ..Default::default()
     };
-    let got = samples(NATIVE, family("h", Kind::Histogram, vec![histogram(h)]));
-    assert_eq!(got, ["h schema 0 sum 0 count 3.5 zero 0.5 [1:1 1:1] [1.0, 2.0] [] []"]);
+    let actual = samples(NATIVE, family("h", Kind::Histogram, vec![histogram(h)]));
+    assert_eq!(actual, ["h schema 0 sum 0 count 3.5 zero 0.5 [1:1 1:1] [1.0, 2.0] [] []"]);
 }
 
 #[test]
@@ -35,8 +35,8 @@ fn span_threshold_or_zero_count_marks_histogram_native() {
         (Histogram { zero_count: 1, ..Default::default() }, true),
     ];
     for (h, native) in cases {
-        let got = samples(NATIVE, family("h", Kind::Histogram, vec![histogram(h.clone())]));
-        assert_eq!(got[0].starts_with("h schema"), native, "{h:?}");
+        let actual = samples(NATIVE, family("h", Kind::Histogram, vec![histogram(h.clone())]));
+        assert_eq!(actual[0].starts_with("h schema"), native, "{h:?}");
         let ignored = samples(CLASSIC, family("h", Kind::Histogram, vec![histogram(h)]));
         assert_eq!(ignored.len(), 3, "count, sum and the infinite bucket");
     }
@@ -60,10 +60,10 @@ fn keep_classic_emits_series_beside_native_histogram() {
 #[test]
 fn native_detection_is_per_histogram() {
     let classic = histogram(Histogram { sample_count: 1, ..Default::default() });
-    let got =
+    let actual =
         samples(NATIVE, family("h", Kind::Histogram, vec![classic.clone(), histogram(native()), classic]));
-    assert!(got[3].starts_with("h schema"), "{got:?}");
-    assert_eq!(got.len(), 7);
+    assert!(actual[3].starts_with("h schema"), "{actual:?}");
+    assert_eq!(actual.len(), 7);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn failed_conversion_fails_body() {
     let h = Histogram { sample_count: 1, bucket: vec![bucket(1.0, 2), bucket(2.0, 1)], ..Default::default() };
     let bytes = body(&[family("h", Kind::Histogram, vec![histogram(h)])]);
     assert_eq!(
-        reason(CONVERTED, &bytes),
+        error_reason(CONVERTED, &bytes),
         ProtobufReason::Convert(crate::ConvertError::NotCumulative { le: "2.0".into() })
     );
 }

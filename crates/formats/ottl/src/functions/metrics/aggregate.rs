@@ -10,7 +10,7 @@ use crate::context::EntryPart;
 use crate::error::RunError;
 use crate::points::{self, data_of, encode_packed, fixed64s, varints};
 use crate::scratch::Scratch;
-use crate::write::put_data;
+use crate::write::write_data;
 
 pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
     match arguments.text_literal(0) {
@@ -84,7 +84,7 @@ fn merge(
         Ok(FieldValue::Bytes(encode(&point).into()))
     });
     data.replace(1, merged.collect::<Result<Vec<_>, RunError>>()?);
-    put_data(EntryPart::Item, entry, shape, data);
+    write_data(EntryPart::Item, entry, shape, data);
     Ok(())
 }
 
@@ -181,9 +181,9 @@ fn merge_histograms(
                 counts.map(|(target_value, source_value)| target_value.wrapping_add(source_value)).collect();
             first.set(6, Some(encode_packed(&counts)));
         }
-        let mut all = fields(&first, exemplars);
-        all.extend(fields(&point, exemplars));
-        first.replace(exemplars, all);
+        let mut merged_exemplars = fields(&first, exemplars);
+        merged_exemplars.extend(fields(&point, exemplars));
+        first.replace(exemplars, merged_exemplars);
         first.set(2, Some(FieldValue::Fixed64(first.number(2).min(point.number(2)))));
     }
     Ok(first)
@@ -211,18 +211,18 @@ fn add_buckets(to: &mut Message<'static>, from: &Message<'static>, number: u32) 
         let buckets = Message::new(&content);
         (signed(buckets.number(1)), varints(&buckets, 2))
     };
-    let ((at, target_value), (from_at, source_value)) = (read(to), read(from));
-    if source_value.is_empty() {
+    let ((offset, target_counts), (source_offset, source_counts)) = (read(to), read(from));
+    if source_counts.is_empty() {
         return Ok(());
     }
-    let start = if target_value.is_empty() { from_at } else { at.min(from_at) };
-    if (at.max(from_at) - start) as usize > MAX_GAP {
+    let start = if target_counts.is_empty() { source_offset } else { offset.min(source_offset) };
+    if (offset.max(source_offset) - start) as usize > MAX_GAP {
         return Err("the bucket offsets of the histograms are too far apart".into());
     }
     let mut counts: Vec<u64> = Vec::new();
-    for (at, buckets) in [(at, target_value), (from_at, source_value)] {
+    for (offset, buckets) in [(offset, target_counts), (source_offset, source_counts)] {
         for (index, count) in buckets.into_iter().enumerate() {
-            let bucket_index = (at - start) as usize + index;
+            let bucket_index = (offset - start) as usize + index;
             counts.resize(counts.len().max(bucket_index + 1), 0);
             counts[bucket_index] = counts[bucket_index].wrapping_add(count);
         }

@@ -27,7 +27,7 @@ struct PrototypeItem {
 
 impl Expansion<'_> {
     /// Creates a module for each item of a `foreach`.
-    pub(super) fn items(
+    pub(super) fn expand_foreach(
         &mut self,
         block: Arc<Block>,
         visible_definitions: &Arc<Definitions>,
@@ -44,7 +44,7 @@ impl Expansion<'_> {
         let (id, block, warnings) = (block.id(), Arc::new(block), Warnings::new());
         let scope = names.static_scope(&block.body).map(|scope| scope.with_warnings(&warnings));
         let static_arguments = scope.and_then(|scope| foreach::decode(&block, &scope).ok());
-        if let Some(node) = self.node(&id, Kind::Foreach, block.clone(), &names.module, names) {
+        if let Some(node) = self.add_node(&id, Kind::Foreach, block.clone(), &names.module, names) {
             node.secrets = has_secrets.then(|| Arc::new(["collection".into()].into()));
             // If there were warnings, leave decoding to the evaluation, which reports them.
             node.decoded = static_arguments
@@ -61,12 +61,14 @@ impl Expansion<'_> {
         for (index, (name, variable, value)) in foreach::items(&*arguments).into_iter().enumerate() {
             let scope = names.module.scope().child().with(variable.clone(), value);
             let path = [&*id, "/", &*name].concat();
-            let Some(mut module) = self.module(&path, &block, &template, scope, names) else { return };
+            let Some(mut module) = self.create_child_module(&path, &block, &template, scope, names) else {
+                return;
+            };
             module.exposes_metrics &= foreach::exposes_metrics(&*arguments);
             module.has_dynamic_values |= !is_static;
             let module = Arc::new(module);
             if let Some(prototype) = &prototype {
-                self.copy(prototype, &module);
+                self.copy_prototype(prototype, &module);
                 continue;
             }
             let (nodes, modules, finding_count) = (self.nodes.len(), self.modules, self.collector.count());
@@ -90,7 +92,7 @@ impl Expansion<'_> {
     }
 
     /// Copies the prototype's nodes to another item.
-    fn copy(&mut self, prototype: &PrototypeItem, item: &Arc<Module>) {
+    fn copy_prototype(&mut self, prototype: &PrototypeItem, item: &Arc<Module>) {
         self.modules += prototype.modules;
         let mut remapper = ItemRemapper { from: &prototype.module, to: item, inner: HashMap::new() };
         for position in prototype.nodes.clone() {

@@ -50,12 +50,12 @@ impl Director {
     }
 
     pub fn register(&self, id: &str) -> mpsc::UnboundedReceiver<FakeCommand> {
-        let (commands, received) = mpsc::unbounded_channel();
+        let (commands, receiver) = mpsc::unbounded_channel();
         self.0.commands.lock().insert(id.to_owned(), commands);
-        received
+        receiver
     }
 
-    pub async fn until_released(&self, id: &str) {
+    pub async fn wait_until_released(&self, id: &str) {
         let mut held = self.0.held.subscribe();
         held.wait_for(|held| !held.iter().any(|other| other == id)).await.unwrap();
     }
@@ -86,8 +86,9 @@ impl Director {
     }
 
     /// Returns the recorded events that start with one of the given words.
-    pub fn events_of(&self, words: &[&str]) -> Vec<String> {
-        let is_selected = |line: &String| words.iter().any(|word| line.split(' ').next() == Some(*word));
+    pub fn events_of(&self, event_kinds: &[&str]) -> Vec<String> {
+        let is_selected =
+            |line: &String| event_kinds.iter().any(|event_kind| line.split(' ').next() == Some(*event_kind));
         self.events().into_iter().filter(is_selected).collect()
     }
 
@@ -98,21 +99,21 @@ impl Director {
     /// Waits until this event is recorded.
     pub async fn wait_for(&self, line: &str) {
         let mut events = self.0.events.subscribe();
-        let seen = events.wait_for(|events| events.iter().any(|other| other == line));
-        if timeout(TEST_TIMEOUT, seen).await.is_err() {
+        let recorded = events.wait_for(|events| events.iter().any(|other| other == line));
+        if timeout(TEST_TIMEOUT, recorded).await.is_err() {
             panic!("timed out waiting for {line:?}; recorded events:\n{}", self.events().join("\n"));
         }
     }
 
     pub fn send_command(&self, id: &str, command: FakeCommand) {
         let commands = self.0.commands.lock();
-        let to = commands.get(id).unwrap_or_else(|| panic!("{id} never ran"));
-        to.send(command).unwrap_or_else(|_| panic!("{id} is not running"));
+        let sender = commands.get(id).unwrap_or_else(|| panic!("{id} never ran"));
+        sender.send(command).unwrap_or_else(|_| panic!("{id} is not running"));
     }
 
     /// Makes a fake panic at a step: `build`, `update`, `consume`, `queues` or `serve`, and its ID. With
     /// `reject` it rejects updates, and with `block` it waits in them while it is held.
-    pub fn inject(&self, fault: &str) {
+    pub fn inject_fault(&self, fault: &str) {
         self.0.faults.lock().insert(fault.to_owned());
     }
 

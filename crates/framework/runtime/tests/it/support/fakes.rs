@@ -135,7 +135,7 @@ impl Component for Node {
                     Event::Update(arguments) => {
                         assert!(!self.director.has_fault("update", &id), "fault in update");
                         if self.director.has_fault("block", &id) {
-                            self.director.until_released(&id).await;
+                            self.director.wait_until_released(&id).await;
                         }
                         if self.director.events().contains(&format!("reject {id}")) {
                             context.health().healthy("fine");
@@ -150,7 +150,7 @@ impl Component for Node {
                         if self.arguments.lets_go {
                             context.setup().release_resources();
                         }
-                        self.director.until_released(&id).await;
+                        self.director.wait_until_released(&id).await;
                         self.director.record(format!("end {id}"));
                         return Ok(());
                     }
@@ -167,7 +167,7 @@ impl Component for Node {
                     })),
                     FakeCommand::ExportAfterExit(value) => {
                         tokio::spawn(async move {
-                            self.director.until_released(&id).await;
+                            self.director.wait_until_released(&id).await;
                             self.export(&mut context, value);
                             self.director.record(format!("late-export {id}"));
                         });

@@ -36,12 +36,12 @@ impl Harness {
         Self::with(|_| {})
     }
 
-    pub fn with(change: impl FnOnce(&mut Options)) -> Self {
+    pub fn with(configure: impl FnOnce(&mut Options)) -> Self {
         let director = Director::default();
         let storage = tempfile::tempdir().unwrap();
         let logging = Arc::new(Mutex::new(Vec::new()));
         let mut options = options(&director, storage.path(), logging.clone());
-        change(&mut options);
+        configure(&mut options);
         Self { controller: Controller::start(options).unwrap(), director, logging, storage }
     }
 
@@ -80,7 +80,7 @@ impl Harness {
         let poll = async {
             loop {
                 match self.health(id) {
-                    (found, message) if found == state => return message,
+                    (actual_state, message) if actual_state == state => return message,
                     _ => tokio::time::sleep(Duration::from_millis(1)).await,
                 }
             }

@@ -8,7 +8,7 @@ use super::*;
 
 const SECRET: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 
-fn signed(
+fn signed_request(
     request: http::request::Builder,
     body: &[u8],
     token: Option<&str>,
@@ -34,7 +34,7 @@ fn header<'a>(parts: &'a Parts, name: &str) -> &'a str {
 fn matches_aws_example_signature() {
     let request = Request::get("https://iam.amazonaws.com/?Action=ListUsers&Version=2010-05-08")
         .header("content-type", "application/x-www-form-urlencoded; charset=utf-8");
-    let parts = signed(request, b"", None, "us-east-1", "iam");
+    let parts = signed_request(request, b"", None, "us-east-1", "iam");
     assert_eq!(header(&parts, "x-amz-date"), "20150830T123600Z");
     assert_eq!(
         header(&parts, "authorization"),
@@ -53,7 +53,7 @@ fn signs_remote_write_body_and_session_token() {
         .header("x-amz-security-token", "of an earlier attempt")
         .header("user-agent", "not signed")
         .header("uber-trace-id", "not signed");
-    let parts = signed(request, b"body", Some("TOKEN=="), "eu-central-1", "aps");
+    let parts = signed_request(request, b"body", Some("TOKEN=="), "eu-central-1", "aps");
     assert!(header(&parts, "authorization").ends_with(
         "SignedHeaders=content-encoding;content-type;host;x-amz-date;x-amz-security-token;x-prometheus-remote-write-version, \
          Signature=a154e3f0656227216efd6331101eba267800fad7165cdb73277dec54111fd6cc"
@@ -74,8 +74,8 @@ fn matches_aws_s3_example_signature() {
         secret: Secret::new("wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"),
         session_token: None,
     };
-    let at = "2013-05-24T00:00:00Z".parse().unwrap();
-    sign(&mut parts, b"", &keys, &Scope { region: "us-east-1", service: "s3", time: at }).unwrap();
+    let signing_time = "2013-05-24T00:00:00Z".parse().unwrap();
+    sign(&mut parts, b"", &keys, &Scope { region: "us-east-1", service: "s3", time: signing_time }).unwrap();
     assert!(header(&parts, "authorization").ends_with(
         "SignedHeaders=host;range;x-amz-content-sha256;x-amz-date, \
              Signature=f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"
@@ -88,7 +88,7 @@ fn canonicalizes_paths_query_and_header_values() {
         .header("x-many", "  a   b ")
         .header("x-many", "c")
         .header("host", "h.example");
-    let parts = signed(request, b"", None, "r", "s");
+    let parts = signed_request(request, b"", None, "r", "s");
     assert_eq!(parts.uri, "http://h.example:80/a%20b/%C3%A9?b=2&a=x%20y%2Bz&a=A&e");
     assert!(
         header(&parts, "authorization")
@@ -108,7 +108,11 @@ fn normalizes_paths_and_removes_trailing_slash() {
         ("/./", "/"),
         ("/a/%2e%2e/b", "/a/%2e%2e/b"),
     ] {
-        assert_eq!(clean(&format!("http://h{path}").parse().unwrap()).unwrap().path(), cleaned, "{path}");
+        assert_eq!(
+            normalize_path(&format!("http://h{path}").parse().unwrap()).unwrap().path(),
+            cleaned,
+            "{path}"
+        );
     }
 }
 

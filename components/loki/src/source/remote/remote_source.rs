@@ -1,0 +1,410 @@
+//! Runs a [`Remote`] as a component: tracks which logs this node follows and their durable positions.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use cluster::{ClaimEvent, HANDOVER_TIMEOUT, StopEvent};
+use component::{
+    BuildError, Component, Context, Event, FailureLog, Fanout, NoExports, Permission, RunError, Setup,
+    Stability,
+};
+use model::Labels;
+use model::flow::Downstream as _;
+use parking_lot::Mutex;
+use syntax::Block;
+use tail::{Ledger, Positions, Slot};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::follower::Follower;
+use super::ownership::LogOwnership;
+use super::{Cursor, FollowerContext, LogTarget, Remote, RemoteLog as _};
+use crate::source::file::cursors;
+
+/// How often positions are saved.
+const SAVE_INTERVAL: Duration = Duration::from_millis(250);
+/// How often unused positions are cleaned up.
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
+/// The number of unused positions to keep. A stopped container needs its position when it restarts.
+const MAX_IDLE_POSITIONS: usize = 10_000;
+/// How long shutdown waits for in-flight lines to become durable.
+const ACK_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same before a handover, where the next owner would read these lines again. It covers the default
+/// `max_wait_time` of `stage.multiline` plus the time to reach the disk.
+const HANDOVER_ACK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The component for a [`Remote`].
+pub struct RemoteSource<R: Remote> {
+    remote: R,
+    arguments: R::Arguments,
+    shared: Arc<FollowerContext>,
+    positions: Positions,
+    /// The position slots by log key.
+    slots: HashMap<Box<str>, Slot>,
+    /// Positions imported from other programs.
+    imported: HashMap<String, String>,
+    ownership: LogOwnership,
+    /// All discovered logs, including those that other nodes follow.
+    discovered: HashMap<String, LogTarget<R::RemoteLog>>,
+    running: HashMap<String, FollowedLog>,
+    /// Logs that are no longer wanted but have unread or in-flight lines.
+    draining: HashMap<String, FollowedLog>,
+    /// The errors of invalid targets.
+    target_errors: Vec<String>,
+    failure_log: FailureLog,
+    last_cleanup: Instant,
+}
+
+/// A followed log. It stays after the log has ended for good, so that it is not restarted.
+struct FollowedLog {
+    task: Option<JoinHandle<()>>,
+    slot: Slot,
+    ledger: Arc<Ledger<Cursor>>,
+    streams: Vec<Labels>,
+    /// See [`super::RemoteLog::revision`].
+    revision: String,
+    error: Arc<Mutex<String>>,
+    remove: watch::Sender<bool>,
+}
+
+impl FollowedLog {
+    fn is_finished(&self) -> bool {
+        self.task.as_ref().is_none_or(JoinHandle::is_finished)
+    }
+
+    /// Aborts the task and returns it to be awaited.
+    fn abort(&mut self) -> Option<JoinHandle<()>> {
+        self.task.take().inspect(JoinHandle::abort)
+    }
+}
+
+impl Drop for FollowedLog {
+    fn drop(&mut self) {
+        self.abort();
+    }
+}
+
+/// Waits until all forwarded lines are durable, or until the deadline.
+async fn wait_for_acks(ledger: &Ledger<Cursor>, deadline: Instant) {
+    while !ledger.is_acknowledged() && Instant::now() < deadline {
+        sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// The component's debug information.
+#[derive(Block, Clone, Debug, Default, PartialEq)]
+struct DebugInfo {
+    /// The status of a log.
+    #[syntax(block)]
+    targets_info: Vec<TargetInfo>,
+}
+
+/// The status of a log.
+#[derive(Block, Clone, Debug, Default, PartialEq)]
+struct TargetInfo {
+    id: String,
+    labels: String,
+    is_running: bool,
+    last_error: String,
+    read_offset: String,
+}
+
+impl<R: Remote> Component for RemoteSource<R> {
+    const NAME: &'static str = R::NAME;
+    const STABILITY: Stability = R::STABILITY;
+    type Arguments = R::Arguments;
+    type Exports = NoExports;
+
+    fn permissions(arguments: Option<&R::Arguments>) -> Vec<Permission> {
+        R::permissions(arguments)
+    }
+
+    fn build(arguments: R::Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
+        let mut remote = R::new(&arguments, setup)?;
+        remote.logs(&arguments, &mut Vec::new()).map_err(BuildError::new)?;
+        let next = Fanout::new(R::outputs(&arguments), setup).map_err(BuildError::new)?;
+        let lines = setup
+            .metrics()
+            .counter(R::LINES_METRIC, "Total number of successful entries sent via the component.");
+        let positions = Positions::open(setup.data_path()).map_err(|error| {
+            BuildError::new(format!(
+                "failed to read the positions in {}: {error}",
+                setup.data_path().display()
+            ))
+        })?;
+        let source = Self {
+            remote,
+            imported: cursors(setup.data_path(), R::legacy_positions_file(&arguments))
+                .map_err(BuildError::new)?,
+            arguments,
+            shared: Arc::new(FollowerContext {
+                outputs: ArcSwap::from_pointee(next),
+                lines: lines.map_err(BuildError::new)?,
+            }),
+            slots: positions.iter().map(|(slot, entry)| (entry.key.as_ref().into(), slot)).collect(),
+            positions,
+            ownership: LogOwnership::new(setup),
+            discovered: HashMap::new(),
+            running: HashMap::new(),
+            draining: HashMap::new(),
+            target_errors: Vec::new(),
+            failure_log: FailureLog::default(),
+            last_cleanup: Instant::now(),
+        };
+        Ok((source, NoExports {}))
+    }
+
+    async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
+        self.sync_followers(true, context.setup());
+        loop {
+            tokio::select! {
+                biased;
+                event = context.next() => match event {
+                    Event::Update(arguments) => self.update(arguments, context.setup()),
+                    Event::Debug(reply) => reply.send(&self.debug_info()),
+                    Event::Stop(_) => break,
+                },
+                event = self.ownership.next_event() => self.handle_claim_event(event),
+                () = self.remote.changed() => self.sync_followers(true, context.setup()),
+                () = sleep(SAVE_INTERVAL) => self.save(context.setup()),
+            }
+        }
+        self.stop(context.setup()).await;
+        Ok(())
+    }
+}
+
+impl<R: Remote> RemoteSource<R> {
+    fn update(&mut self, arguments: R::Arguments, setup: &Setup) {
+        // The same check as in `build`, before anything changes.
+        let logs = self.remote.logs(&arguments, &mut Vec::new());
+        match logs.and_then(|_| Fanout::new(R::outputs(&arguments), setup).map_err(|error| error.to_string()))
+        {
+            Ok(next) => {
+                self.shared.outputs.store(Arc::new(next));
+                let can_reuse = R::can_reuse_followers(&self.arguments, &arguments);
+                self.arguments = arguments;
+                self.sync_followers(can_reuse, setup);
+            }
+            Err(error) => setup.health().reject_update(error),
+        }
+    }
+
+    /// Starts and stops followers to match the wanted logs. If `can_reuse` is set, existing followers keep
+    /// running.
+    fn sync_followers(&mut self, can_reuse: bool, setup: &Setup) {
+        self.target_errors.clear();
+        let discovered = match self.remote.logs(&self.arguments, &mut self.target_errors) {
+            Ok(discovered) => discovered,
+            Err(error) => return setup.health().unhealthy(error),
+        };
+        self.ownership
+            .set_logs(R::is_clustered(&self.arguments), discovered.iter().map(|target| target.key.as_str()));
+        self.discovered = discovered.into_iter().map(|target| (target.key.clone(), target)).collect();
+        let mut previous = std::mem::take(&mut self.running);
+        let owned: Vec<String> =
+            self.discovered.keys().filter(|key| self.ownership.is_owned(key)).cloned().collect();
+        for key in owned {
+            match previous.remove(&key) {
+                Some(mut running) if can_reuse && running.streams == self.discovered[&key].streams => {
+                    let revision = self.discovered[&key].log.revision();
+                    if running.revision != revision {
+                        revision.clone_into(&mut running.revision);
+                        running.remove.send_replace(false);
+                    }
+                    self.running.insert(key, running);
+                }
+                replaced => self.start(key, replaced),
+            }
+        }
+        for (key, running) in previous {
+            running.remove.send_replace(true);
+            self.draining.insert(key, running);
+        }
+    }
+
+    /// Handles a change of a log's ownership.
+    fn handle_claim_event(&mut self, event: ClaimEvent) {
+        match event {
+            ClaimEvent::Start(start) => {
+                let Some(key) = self.ownership.acquire(&start) else { return };
+                if let Some(cursor) = self.ownership.cursor(&start, self.stored_cursor(&key)) {
+                    self.draining.remove(&key); // its position is older
+                    self.store_cursor(&key, &cursor);
+                }
+                let replaced = self.running.remove(&key);
+                self.start(key, replaced);
+            }
+            ClaimEvent::Stop(stop) => self.release(stop),
+        }
+    }
+
+    /// Stops following a log, and hands its position to the next owner if there is one.
+    fn release(&mut self, stop: StopEvent) {
+        let Some(key) = self.ownership.release(&stop) else { return };
+        // A log that is no longer discovered here may still be discovered by the next owner.
+        let running = self
+            .running
+            .remove(&key)
+            .or_else(|| stop.handover.as_ref().and_then(|_| self.draining.remove(&key)));
+        let Some(mut running) = running else {
+            if let (Some(handover), Some(cursor)) = (stop.handover, self.stored_cursor(&key)) {
+                handover.with_state(cursor.encode().into());
+            }
+            return;
+        };
+        // An undiscovered log may be reading its last lines, which the next owner cannot request any more.
+        let is_draining = *running.remove.borrow();
+        let task = if is_draining { running.task.take() } else { running.abort() };
+        let ledger = running.ledger.clone();
+        if let Some(handover) = stop.handover {
+            let deadline = Instant::now() + HANDOVER_ACK_TIMEOUT.min(HANDOVER_TIMEOUT.mul_f64(0.8));
+            tokio::spawn(async move {
+                if let Some(mut task) = task
+                    && timeout(ACK_TIMEOUT, &mut task).await.is_err()
+                {
+                    task.abort();
+                    let _ = task.await; // it was aborted
+                }
+                wait_for_acks(&ledger, deadline).await;
+                handover.with_state(ledger.acknowledged().encode().into());
+            });
+        }
+        self.draining.insert(key, running);
+    }
+
+    /// The stored position of a log.
+    fn stored_cursor(&self, key: &str) -> Option<Cursor> {
+        Cursor::parse(&self.positions.get(*self.slots.get(key)?)?.value)
+    }
+
+    /// Stores the position of a log.
+    fn store_cursor(&mut self, key: &str, cursor: &Cursor) -> Slot {
+        match self.slots.get(key) {
+            Some(slot) => {
+                self.positions.set(*slot, &cursor.encode());
+                *slot
+            }
+            None => {
+                let slot = self.positions.add(key, &cursor.encode());
+                self.slots.insert(key.into(), slot);
+                slot
+            }
+        }
+    }
+
+    /// Starts following a log from its last position. `replaced` is the follower to replace, for example after a
+    /// label change.
+    fn start(&mut self, key: String, replaced: Option<FollowedLog>) {
+        let Some(LogTarget { streams, log, .. }) = self.discovered.get(&key) else { return };
+        let (streams, revision, log) = (streams.clone(), log.revision().to_owned(), log.clone());
+        let mut replaced = replaced.or_else(|| self.draining.remove(&key));
+        let stored = self.stored_cursor(&key);
+        let cursor =
+            stored.or_else(|| R::import_cursor(&self.arguments, &key, &self.imported)).unwrap_or_default();
+        let slot = self.store_cursor(&key, &cursor);
+        // Reuse the ledger, so that in-flight lines are not forwarded twice.
+        let ledger = replaced.as_ref().map(|replaced| replaced.ledger.clone());
+        let ledger = ledger.unwrap_or_else(|| Arc::new(Ledger::new(cursor)));
+        let (error, remove) = (Arc::default(), watch::Sender::new(false));
+        let follower = Follower {
+            log,
+            streams: streams.clone(),
+            shared: self.shared.clone(),
+            ledger: ledger.clone(),
+            error: Arc::clone(&error),
+            is_removed: remove.subscribe(),
+            permit: self.ownership.permit(&key),
+            previous_task: replaced.as_mut().and_then(FollowedLog::abort),
+        };
+        let task = Some(component::spawn(follower.run()));
+        self.running.insert(key, FollowedLog { task, slot, ledger, streams, revision, error, remove });
+    }
+
+    /// Saves positions and updates health.
+    fn save(&mut self, setup: &Setup) {
+        for running in self.draining.values().chain(self.running.values()) {
+            self.positions.set(running.slot, &running.ledger.acknowledged().encode());
+        }
+        self.draining.retain(|_, running| !running.is_finished() || !running.ledger.is_acknowledged());
+        if self.last_cleanup.elapsed() >= CLEANUP_INTERVAL {
+            self.last_cleanup = Instant::now();
+            self.remove_idle_positions();
+        }
+        let mut errors = self.target_errors.clone();
+        for (key, running) in &self.running {
+            let error = running.error.lock();
+            if !error.is_empty() {
+                errors.push(format!("{key}: {error}"));
+            }
+        }
+        errors.sort();
+        if let Err(error) = self.positions.save() {
+            errors.push(format!(
+                "failed to save positions in {}: {error}; lines will be sent again after a restart; make \
+                 sure the collector's user owns the directory",
+                setup.data_path().display()
+            ));
+        }
+        let problems = self.remote.problems();
+        let summary = errors.iter().chain(&problems).take(3).cloned().collect::<Vec<_>>().join("; ");
+        self.failure_log.update(setup.id(), &summary);
+        if summary.is_empty() {
+            setup.health().healthy(format!("following {} logs", self.running.len()));
+        } else if errors.is_empty() {
+            setup.health().degraded(format!("{} files are skipped: {summary}", problems.len()));
+        } else {
+            setup.health().unhealthy(format!(
+                "failed to read {} of {} logs: {summary}",
+                errors.len(),
+                self.running.len() + self.target_errors.len()
+            ));
+        }
+    }
+
+    /// Removes the oldest unused positions.
+    fn remove_idle_positions(&mut self) {
+        let is_used = |key: &str| self.running.contains_key(key) || self.draining.contains_key(key);
+        let mut idle: Vec<Slot> =
+            self.slots.iter().filter(|(key, _)| !is_used(key)).map(|(_, slot)| *slot).collect();
+        idle.sort_unstable();
+        idle.truncate(idle.len().saturating_sub(MAX_IDLE_POSITIONS));
+        idle.iter().for_each(|slot| self.positions.remove(*slot));
+        self.slots.retain(|_, slot| idle.binary_search(slot).is_err());
+    }
+
+    fn debug_info(&self) -> DebugInfo {
+        let info = |(key, running): (&String, &FollowedLog)| TargetInfo {
+            id: key.clone(),
+            labels: running.streams.first().map(Labels::to_string).unwrap_or_default(),
+            is_running: !running.is_finished(),
+            last_error: running.error.lock().clone(),
+            read_offset: running.ledger.acknowledged().since().to_string(),
+        };
+        let mut targets_info: Vec<TargetInfo> = self.running.iter().map(info).collect();
+        targets_info.sort_by(|a, b| a.id.cmp(&b.id));
+        DebugInfo { targets_info }
+    }
+
+    /// Stops all followers, and waits until the forwarded lines are durable.
+    async fn stop(mut self, setup: &Setup) {
+        let tasks: Vec<_> = self
+            .running
+            .values_mut()
+            .chain(self.draining.values_mut())
+            .filter_map(FollowedLog::abort)
+            .collect();
+        for task in tasks {
+            let _ = task.await; // it was aborted
+        }
+        self.shared.outputs().for_each_queue((), |queue| queue.flush());
+        let deadline = Instant::now() + ACK_TIMEOUT;
+        for running in self.running.values().chain(self.draining.values()) {
+            wait_for_acks(&running.ledger, deadline).await;
+        }
+        self.save(setup);
+    }
+}

@@ -1,0 +1,59 @@
+//! Copies some lines of a block, so that a line that the receiver rejects does not cost its neighbors.
+
+use std::ops::Range;
+
+use prost::encoding::encode_varint;
+use proto::wire::{Malformed, Reader};
+use proto::write;
+
+use super::block::BlockContent;
+use super::open_blocks::compress_fragment;
+
+/// Fields of Loki's `PushRequest` and `StreamAdapter` (`pkg/push/push.proto`).
+const STREAMS: u32 = 1;
+const LABELS: u32 = 1;
+const ENTRIES: u32 = 2;
+
+/// The labels of a stream, and an encoded entry.
+type Line<'a> = (&'a [u8], &'a [u8]);
+
+/// Returns a block with the lines in `rows`.
+pub(super) fn slice(block: &BlockContent, rows: Range<usize>) -> BlockContent {
+    let mut body = Vec::with_capacity(10 + block.compressed.len());
+    encode_varint(u64::from(block.uncompressed_len), &mut body);
+    body.extend_from_slice(&block.compressed);
+    // This component encoded the block and a checksum protects it on disk, so it decodes.
+    let decompressed = snap::raw::Decoder::new().decompress_vec(&body).unwrap_or_default();
+    let lines = lines(&decompressed).unwrap_or_default();
+    let (mut uncompressed, mut streams) = (Vec::new(), 0);
+    for stream in lines.get(rows.clone()).unwrap_or_default().chunk_by(|a, b| a.0 == b.0) {
+        streams += 1;
+        write::message(STREAMS, &mut uncompressed, |out| {
+            write::bytes(LABELS, stream[0].0, out);
+            stream.iter().for_each(|(_, entry)| write::bytes(ENTRIES, entry, out));
+        });
+    }
+    BlockContent {
+        tenant: block.tenant.clone(),
+        entries: rows.len() as u32,
+        streams: block.streams.min(streams),
+        uncompressed_len: uncompressed.len() as u32,
+        compressed: compress_fragment(&uncompressed),
+        ..*block
+    }
+}
+
+/// Decodes the lines of a block. Labels come first in each of its streams.
+fn lines(request: &[u8]) -> Result<Vec<Line<'_>>, Malformed> {
+    let (mut streams, mut lines) = (Reader::new(request), Vec::new());
+    while let Some((_, stream)) = streams.field()? {
+        let (mut stream, mut labels) = (stream.bytes()?, &[][..]);
+        while let Some((field, value)) = stream.field()? {
+            match field {
+                LABELS => labels = value.bytes()?.rest(),
+                _ => lines.push((labels, value.bytes()?.rest())),
+            }
+        }
+    }
+    Ok(lines)
+}

@@ -1,0 +1,128 @@
+//! Connections for protocols other than HTTP, with or without TLS.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls_pki_types::CertificateDer;
+use tokio::net::UnixStream;
+use tokio::time::Instant;
+
+use crate::client::connect::{ConnectorState, without_zone};
+use crate::client::resolve::Resolver;
+use crate::client::stream::{Io, OpenConnections};
+use crate::config::TlsConfig;
+use crate::error::{ConfigError, Error, Step, StepError};
+use crate::tls::TlsSource;
+
+/// A bidirectional byte stream.
+pub type BoxedStream = Box<dyn Io>;
+
+/// Opens TCP, Unix socket and TLS connections.
+pub struct Dialer(ConnectorState);
+
+/// The negotiated parameters of a TLS connection.
+#[derive(Clone, Debug)]
+pub struct TlsInfo {
+    /// The protocol version in Go's notation, such as `TLS 1.3`.
+    pub version: &'static str,
+    /// The cipher suite, such as `TLS_AES_128_GCM_SHA256`.
+    pub cipher: String,
+    /// The server's certificate chain, starting with the leaf.
+    pub chain: Vec<CertificateDer<'static>>,
+    /// The protocol negotiated with ALPN, if any.
+    pub protocol: Option<Vec<u8>>,
+}
+
+impl fmt::Debug for Dialer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Dialer")
+    }
+}
+
+impl Dialer {
+    /// Creates a dialer without connecting.
+    ///
+    /// # Errors
+    /// Fails if the TLS arguments are unusable.
+    pub fn new(tls: &TlsConfig) -> Result<Self, ConfigError> {
+        Ok(Self(ConnectorState {
+            tls: TlsSource::new(tls, false)?,
+            proxy: None,
+            socket: None,
+            is_http2: false,
+            timeout: Duration::MAX,
+            liveness: None,
+            internal: None,
+            round_robin_dns: false,
+            resolver: Resolver::shared(),
+            open_connections: OpenConnections::new(0),
+        }))
+    }
+
+    /// Disables host name verification. The certificate must still be signed by a trusted CA.
+    #[must_use]
+    pub fn without_name_check(self) -> Self {
+        Self(ConnectorState { tls: self.0.tls.without_name_check(), ..self.0 })
+    }
+
+    /// Connects to a host name or IP address.
+    ///
+    /// # Errors
+    /// The error names the host, the port and the step that failed.
+    pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<BoxedStream, Error> {
+        let result = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
+        let timed_out = || Err(StepError::new(Step::Connect, "connection timed out"));
+        match result.unwrap_or_else(|_| timed_out()) {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => Err(error.with_address(format!("{host}:{port}"))),
+        }
+    }
+
+    /// Connects to a Unix socket.
+    ///
+    /// # Errors
+    /// Fails if nothing listens on the socket or access is denied.
+    pub async fn connect_unix(path: &Path) -> Result<BoxedStream, Error> {
+        match UnixStream::connect(path).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => Err(StepError::new(Step::Connect, error).with_address(path.display())),
+        }
+    }
+
+    /// Upgrades a connection to TLS. `alpn_protocols` lists the ALPN protocols.
+    ///
+    /// # Errors
+    /// Fails if the handshake fails or times out.
+    pub async fn start_tls(
+        &self,
+        io: BoxedStream,
+        host: &str,
+        alpn_protocols: &[&[u8]],
+        deadline: Instant,
+    ) -> Result<(BoxedStream, TlsInfo), Error> {
+        let handshake = async {
+            let mut config = rustls::ClientConfig::clone(&*self.0.tls_config()?);
+            config.alpn_protocols = alpn_protocols.iter().map(|protocol| protocol.to_vec()).collect();
+            self.0.handshake(io, without_zone(host), Arc::new(config)).await
+        };
+        let timed_out = || Err(StepError::new(Step::Tls, "handshake timed out"));
+        let stream = tokio::time::timeout_at(deadline, handshake).await.unwrap_or_else(|_| timed_out());
+        let stream = stream.map_err(|error| error.with_address(host))?;
+        let session = &stream.get_ref().1;
+        let tls_info = TlsInfo {
+            version: match session.protocol_version() {
+                Some(rustls::ProtocolVersion::TLSv1_3) => "TLS 1.3",
+                _ => "TLS 1.2",
+            },
+            cipher: session
+                .negotiated_cipher_suite()
+                .map(|suite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_"))
+                .unwrap_or_default(),
+            chain: session.peer_certificates().unwrap_or_default().to_vec(),
+            protocol: session.alpn_protocol().map(<[u8]>::to_vec),
+        };
+        Ok((Box::new(stream), tls_info))
+    }
+}

@@ -1,0 +1,210 @@
+//! Runs one scrape in its own task, from the request to the last batch.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::flow::{Capacity, Downstream as _};
+use model::{Batch, stale::is_stale};
+use tokio::time::Instant;
+
+use crate::engine::Shared;
+use crate::engine::deferred::DeferredFailure;
+use crate::engine::entry::ScrapeState;
+use crate::fetch::{self, FetchOutcome, ScrapeError};
+use crate::metrics::Metrics;
+use crate::series::{ReportValues, SampleCounts, SeriesError};
+use crate::target::Health;
+use model::duration;
+
+/// The inputs of a scrape.
+pub(super) struct ScrapeTask {
+    pub(super) shared: Arc<Shared>,
+    pub(super) scrape_state: Box<ScrapeState>,
+    /// The time of its samples, in milliseconds since the epoch.
+    pub(super) timestamp: i64,
+    /// If set, the scrape fails with this error without sending a request.
+    pub(super) forced_error: Option<ScrapeError>,
+}
+
+impl ScrapeTask {
+    /// Runs the scrape and returns the target's state. If the engine stops meanwhile, the scrape produces no
+    /// output.
+    pub(super) async fn run(mut self) -> Box<ScrapeState> {
+        let start = Instant::now();
+        let shared = self.shared.clone();
+        let outcome = tokio::select! {
+            biased;
+            () = shared.cancel.cancelled() => {
+                self.scrape_state.is_interrupted = true;
+                return self.scrape_state;
+            }
+            outcome = self.scrape() => outcome,
+        };
+        self.record_interval(start);
+        self.scrape_state.last_timestamp = self.timestamp;
+        self.publish(outcome, start);
+        self.scrape_state
+    }
+
+    async fn scrape(&mut self) -> FetchOutcome {
+        if let Some(error) = self.forced_error.take() {
+            return FetchOutcome::failed(error, SampleCounts::default());
+        }
+        let ScrapeState { target, job, series, request, .. } = &mut *self.scrape_state;
+        fetch::scrape(
+            &*job.transport,
+            request,
+            job.fetch_options(target),
+            (series, self.timestamp),
+            &self.shared.pool,
+        )
+        .await
+    }
+
+    fn record_interval(&mut self, start: Instant) {
+        let ScrapeState { target, last_start, interval_length, .. } = &mut *self.scrape_state;
+        if let Some(last) = last_start.replace(start) {
+            let metrics = &self.shared.deps.metrics;
+            let (interval, histogram) = interval_length.get_or_insert_with(|| {
+                let interval = duration::format(target.interval);
+                let histogram = metrics.interval_length_histogram.with_label_values(&[&interval]);
+                (interval.into(), histogram)
+            });
+            let elapsed = (start - last).as_secs_f64();
+            metrics.interval_length.observe(interval, elapsed);
+            histogram.observe(elapsed);
+        }
+    }
+
+    fn publish(&mut self, outcome: FetchOutcome, start: Instant) {
+        let elapsed = start.elapsed();
+        let FetchOutcome { result, counts, body_size } = outcome;
+        let shared = self.shared.clone();
+        let metrics = &shared.deps.metrics;
+        metrics.record_counts(&counts);
+        let (mut batches, dropped_samples, error) = match result {
+            Ok(scraped) => {
+                metrics.record_dropped(&scraped.dropped);
+                (scraped.batches, scraped.dropped_samples, None)
+            }
+            Err(error) => (self.scrape_state.series.end(self.timestamp), None, Some(error)),
+        };
+        if let Some(error) = &error {
+            count_error(metrics, error);
+            if let Some(failures) = &self.scrape_state.job.failure_log {
+                failures.write(&self.scrape_state.target.url, error);
+            }
+            tracing::debug!(instance = self.scrape_state.target.labels.get("instance"), %error, "scrape failed");
+        }
+        batches.push(self.report(&counts, body_size, error.as_ref(), elapsed));
+        if self.scrape_state.job.config.extra_metrics {
+            metrics.duration.observe(elapsed.as_secs_f64());
+        }
+        attach_live_layouts(&mut batches);
+        let key = self.scrape_state.target.key;
+        if error.as_ref().is_some_and(may_be_network_failure) {
+            let failure =
+                DeferredFailure { start, end: start + elapsed, batches: std::mem::take(&mut batches) };
+            shared.deferred.push(&shared, key, failure);
+            self.scrape_state.has_deferred = true;
+        } else if std::mem::take(&mut self.scrape_state.has_deferred) {
+            shared.deferred.flush(&shared, key);
+        }
+        let backpressure = forward_batches(&shared, batches);
+        let warning =
+            dropped_samples.map_or(Box::default(), |dropped_samples| dropped_samples.to_string().into());
+        self.update_status(&counts, body_size, error, elapsed, (warning, backpressure));
+    }
+
+    fn report(
+        &mut self,
+        counts: &SampleCounts,
+        body_size: i64,
+        error: Option<&ScrapeError>,
+        elapsed: Duration,
+    ) -> Batch {
+        let sample_rejected =
+            matches!(error, Some(ScrapeError::Series(error)) if error.is_caused_by_sample());
+        let ScrapeState { report, target, job, .. } = &mut *self.scrape_state;
+        let values = ReportValues {
+            up: error.is_none(),
+            duration: elapsed.as_secs_f64(),
+            scraped: counts.scraped,
+            post_relabeling: counts.scraped
+                - counts.relabel_dropped
+                - counts.invalid
+                - usize::from(sample_rejected && counts.scraped > counts.invalid),
+            added: counts.added,
+            timeout: target.timeout.as_secs_f64(),
+            sample_limit: job.config.rules.sample_limit,
+            body_size,
+        };
+        report.batch(self.timestamp, &values)
+    }
+
+    fn update_status(
+        &self,
+        counts: &SampleCounts,
+        body_size: i64,
+        error: Option<ScrapeError>,
+        elapsed: Duration,
+        (warning, backpressure): (Box<str>, Option<Capacity>),
+    ) {
+        let mut status = self.scrape_state.target.status.lock();
+        let health = if error.is_none() { Health::Up } else { Health::Down };
+        if std::mem::replace(&mut status.health, health) != health {
+            status.health_changed_at = self.timestamp;
+        }
+        status.failure_kind = error.as_ref().and_then(ScrapeError::kind);
+        status.last_error = error.map_or(Box::default(), |error| error.to_string().into());
+        (status.warning, status.backpressure) = (warning, backpressure);
+        status.last_scrape = self.timestamp;
+        status.last_duration = elapsed;
+        status.samples = counts.scraped;
+        status.body_size = body_size;
+    }
+}
+
+/// Returns whether a network partition can cause the error.
+fn may_be_network_failure(error: &ScrapeError) -> bool {
+    matches!(error, ScrapeError::Timeout { .. } | ScrapeError::Transport(_) | ScrapeError::BodyRead(_))
+}
+
+/// Attaches the layouts of the scrape's live series to its batches of staleness markers.
+fn attach_live_layouts(batches: &mut [Batch]) {
+    // No sample of a scrape has the bits of a marker, and markers have batches of their own.
+    let is_marker_batch = |batch: &Batch| batch.values.first().copied().is_some_and(is_stale);
+    if batches.iter().any(is_marker_batch) {
+        let live_layouts: Arc<[_]> = batches
+            .iter()
+            .filter(|batch| !is_marker_batch(batch))
+            .map(|batch| batch.layout.clone())
+            .collect();
+        for batch in batches.iter_mut().filter(|batch| is_marker_batch(batch)) {
+            batch.live_layouts = Some(live_layouts.clone());
+        }
+    }
+}
+
+/// Forwards batches in order. Returns the downstream state if it has no capacity, in which case queues may
+/// drop the batches.
+pub(super) fn forward_batches(shared: &Shared, batches: Vec<Batch>) -> Option<Capacity> {
+    let capacity = Some(shared.deps.sink.capacity(())).filter(|capacity| *capacity != Capacity::Available);
+    if capacity.is_some() {
+        let samples: usize = batches.iter().map(Batch::len).sum();
+        shared.deps.metrics.rejected_batches.inc_by(batches.len() as u64);
+        shared.deps.metrics.rejected_samples.inc_by(samples as u64);
+    }
+    batches.into_iter().for_each(|batch| shared.deps.sink.consume(batch));
+    capacity
+}
+
+fn count_error(metrics: &Metrics, error: &ScrapeError) {
+    match error {
+        ScrapeError::BodySize { .. } => metrics.exceeded_body_size_limit.inc(),
+        ScrapeError::Series(SeriesError::SampleLimit { .. }) => metrics.exceeded_sample_limit.inc(),
+        ScrapeError::Series(SeriesError::BucketLimit { .. }) => metrics.exceeded_bucket_limit.inc(),
+        ScrapeError::Series(error) if error.is_label_limit() => metrics.exceeded_label_limits.inc(),
+        _ => {}
+    }
+}

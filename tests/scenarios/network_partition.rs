@@ -1,0 +1,207 @@
+//! Network partitions between real processes, each in its own network namespace. The namespaces are
+//! unprivileged; if the kernel forbids that, the test fails with an explanation.
+
+use std::fmt::Write as _;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::{collector, wait_until};
+use loadtest::process::Process;
+use serde_json::Value;
+use tokio::process::{Child, Command};
+
+const NODES: usize = 6;
+const TARGETS: u64 = 24;
+
+/// A bridge and one namespace per node, inside an outer namespace. They are removed when the owning process
+/// exits.
+struct TestNetwork {
+    process: Child,
+}
+
+impl TestNetwork {
+    async fn new() -> Self {
+        let mut command = Command::new("unshare");
+        command
+            .args(["--map-root-user", "--net", "--mount", "sleep", "600"])
+            .kill_on_drop(true)
+            .stdin(Stdio::null());
+        let network = Self { process: command.spawn().expect("failed to run unshare (util-linux)") };
+        let mut script = "mount -t tmpfs tmpfs /run && mkdir /run/netns && ip link add hub type bridge && ip link set hub up".to_owned();
+        for node in 1..=NODES {
+            write!(
+                script,
+                " && ip netns add n{node} && ip link add v{node} type veth peer name eth0 netns n{node} && ip link set v{node} master hub up \
+                 && ip -n n{node} addr add 10.77.0.{node}/24 dev eth0 && ip -n n{node} link set eth0 up && ip -n n{node} link set lo up"
+            )
+            .unwrap();
+        }
+        // Right after its start the process may not have its namespaces yet.
+        wait_until("the namespaces exist", Duration::from_secs(10), || async {
+            std::fs::read_link("/proc/self/ns/net").ok()
+                != std::fs::read_link(format!("/proc/{}/ns/net", network.pid())).ok()
+        })
+        .await;
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        let output = network.enter().args(["sh", "-c", &script]).output().await.unwrap();
+        assert!(
+            output.status.success(),
+            "failed to create network namespaces: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        network
+    }
+
+    fn pid(&self) -> u32 {
+        self.process.id().unwrap()
+    }
+
+    /// Returns a command prefix that runs a program in the outer namespace.
+    fn enter(&self) -> Command {
+        let mut command = Command::new("nsenter");
+        command
+            .args([
+                "--target",
+                &self.pid().to_string(),
+                "--user",
+                "--mount",
+                "--net",
+                "--preserve-credentials",
+            ])
+            .kill_on_drop(true);
+        command
+    }
+
+    /// Returns a command prefix that runs a program in a node's namespace.
+    fn in_node(&self, node: usize) -> Command {
+        let mut command = self.enter();
+        command.args(["ip", "netns", "exec", &format!("n{node}")]);
+        command
+    }
+
+    async fn set_link(&self, node: usize, state: &str) {
+        assert!(
+            self.enter()
+                .args(["ip", "link", "set", &format!("v{node}"), state])
+                .status()
+                .await
+                .unwrap()
+                .success()
+        );
+    }
+
+    fn start(&self, node: usize, policy: &str, dir: &Path) -> Process {
+        let mut command = self.in_node(node);
+        let peers = (1..=NODES).map(|peer| format!("10.77.0.{peer}:12345")).collect::<Vec<_>>().join(",");
+        command
+            .arg(collector())
+            .args(["join", "--cluster.insecure"])
+            .arg(format!("--cluster.partition-policy={policy}"));
+        command.arg(format!("--peers={peers}")).arg(format!("--cluster.wait-for-size={NODES}"));
+        command
+            .arg(format!("--cluster.node-name=node-{node}"))
+            .arg(format!("--server.http.listen-addr=10.77.0.{node}:12345"));
+        command
+            .arg(format!("--storage.path={}", dir.join(format!("data-{node}")).display()))
+            .arg(dir.join("config.alloy"));
+        Process::spawn(&format!("node-{node}"), command, &dir.join(format!("node-{node}.log"))).unwrap()
+    }
+
+    /// Returns the number of targets that a node reports.
+    async fn targets(&self, node: usize) -> Option<u64> {
+        let mut command = self.in_node(node);
+        command
+            .arg(collector())
+            .args(["cluster", "nodes", "--output", "json", "--server"])
+            .arg(format!("10.77.0.{node}:12345"));
+        let entry: Vec<Value> = serde_json::from_slice(&command.output().await.unwrap().stdout).ok()?;
+        let name = format!("node-{node}");
+        entry.iter().find(|entry| entry["name"] == name.as_str())?["targets"].as_u64()
+    }
+
+    async fn targets_of(&self, nodes: RangeInclusive<usize>) -> Option<u64> {
+        let mut sum = 0;
+        for node in nodes {
+            sum += self.targets(node).await?;
+        }
+        Some(sum)
+    }
+}
+
+/// Starts a cluster and waits until it has converged.
+async fn start_cluster(policy: &str, dir: &Path) -> (TestNetwork, Vec<Process>) {
+    let targets: Vec<_> =
+        (1..=TARGETS).map(|port| format!("{{\"__address__\" = \"127.0.0.1:{port}\"}}")).collect();
+    let config = format!(
+        "prometheus.scrape \"dead\" {{\n\ttargets = [{}]\n\tforward_to = []\n\tscrape_interval = \"1s\"\n\tscrape_timeout = \"1s\"\n\t\
+         clustering {{\n\t\tenabled = true\n\t}}\n}}\n",
+        targets.join(", ")
+    );
+    std::fs::write(dir.join("config.alloy"), config).unwrap();
+    let network = TestNetwork::new().await;
+    let nodes: Vec<Process> = (1..=NODES).map(|node| network.start(node, policy, dir)).collect();
+    wait_until("all nodes share the targets", Duration::from_secs(30), || async {
+        network.targets_of(1..=NODES).await == Some(TARGETS)
+            && network.targets(1).await.is_some_and(|share| share > 0)
+    })
+    .await;
+    (network, nodes)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_sides_scrape_everything_and_converge_after_partition() {
+    retry_if_starved(async || {
+        let dir = tempfile::tempdir().unwrap();
+        let (network, _nodes) = start_cluster("both", dir.path()).await;
+        let share = network.targets(1).await.unwrap();
+        network.set_link(1, "down").await;
+        wait_until("each side has all targets", Duration::from_secs(20), || async {
+            network.targets(1).await == Some(TARGETS) && network.targets_of(2..=NODES).await == Some(TARGETS)
+        })
+        .await;
+        network.set_link(1, "up").await;
+        wait_until("all nodes share the targets again", Duration::from_secs(10), || async {
+            network.targets(1).await == Some(share) && network.targets_of(1..=NODES).await == Some(TARGETS)
+        })
+        .await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
+    retry_if_starved(async || {
+        let dir = tempfile::tempdir().unwrap();
+        let (network, nodes) = start_cluster("majority", dir.path()).await;
+        let isolated_node = 1;
+        let share = network.targets(isolated_node).await.unwrap();
+
+        network.set_link(isolated_node, "down").await;
+        let started = Instant::now();
+        loop {
+            let majority_targets = network.targets_of(2..=NODES).await;
+            let isolated_targets = network.targets(isolated_node).await;
+            if majority_targets == Some(TARGETS) {
+                assert_eq!(isolated_targets, Some(0), "the isolated node must stop first");
+                break;
+            }
+            assert!(
+                started.elapsed() < Duration::from_secs(20),
+                "the majority did not take over: {majority_targets:?}, {isolated_targets:?}"
+            );
+        }
+        let log = std::fs::read_to_string(nodes[isolated_node - 1].log()).unwrap();
+        assert!(log.contains("quorum lost"), "{log}");
+
+        network.set_link(isolated_node, "up").await;
+        wait_until("all nodes share the targets again", Duration::from_secs(20), || async {
+            network.targets(isolated_node).await == Some(share)
+                && network.targets_of(1..=NODES).await == Some(TARGETS)
+        })
+        .await;
+    })
+    .await;
+}

@@ -1,0 +1,139 @@
+//! A real cluster scrapes Debian's node_exporter into Debian's Prometheus while its membership changes. A
+//! graceful leave or a join loses nothing, and a crash loses only the slots within the detection time.
+
+use std::time::{Duration, SystemTime};
+
+use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::{Prometheus, TIMEOUT, sleep_secs, wait_until};
+use loadtest::local_cluster::{ClusterOptions, LocalCluster, metric_sum};
+
+const TARGETS: usize = 6;
+const INTERVAL_MS: i64 = 1000;
+/// A crash is detected through lost connections. The new owner must scrape within 5 s of the crash.
+const DETECTION_MS: i64 = 5000;
+
+fn config(targets: &[String], write_url: &str) -> String {
+    let targets: Vec<String> =
+        targets.iter().map(|address| format!("{{\"__address__\" = {address:?}}}")).collect();
+    format!(
+        "prometheus.scrape \"nodes\" {{\n\ttargets = [{}]\n\tjob_name = \"node\"\n\tscrape_interval = \"1s\"\n\tscrape_timeout = \"1s\"\n\t\
+         forward_to = [prometheus.remote_write.out.receiver]\n\tclustering {{\n\t\tenabled = true\n\t}}\n}}\n\n\
+         prometheus.remote_write \"out\" {{\n\tendpoint {{\n\t\turl = {write_url:?}\n\t\tqueue_config {{\n\t\t\t\
+         batch_send_deadline = \"500ms\"\n\t\t}}\n\t}}\n}}\n",
+        targets.join(", ")
+    )
+}
+
+/// Differences between consecutive samples that are not one interval, as (time, slots missed; -1 for a
+/// duplicate).
+fn irregular_intervals(samples: &[(i64, String)], from: i64, to: i64) -> Vec<(i64, i64)> {
+    let timestamps =
+        samples.iter().map(|(at, _)| *at).filter(|at| (from..to).contains(at)).collect::<Vec<_>>();
+    // A scrape that starts late is stamped with its real time: steps are rounded to whole slots.
+    let steps = timestamps
+        .windows(2)
+        .map(|pair| (pair[0], ((pair[1] - pair[0]) as f64 / INTERVAL_MS as f64).round() as i64 - 1));
+    steps.filter(|(_, missed)| *missed != 0).collect()
+}
+
+fn now_ms() -> i64 {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_millis() as i64
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changing_cluster_scrapes_every_target_once_per_interval() {
+    retry_if_starved(async || {
+        let dir = tempfile::tempdir().unwrap();
+        let prometheus = Prometheus::start(dir.path()).await;
+        let mut exporters = Vec::new();
+        for _ in 0..TARGETS {
+            exporters.push(crate::support::node_exporter(dir.path()).await);
+        }
+        let addresses: Vec<String> = exporters.iter().map(|(_, address)| address.clone()).collect();
+        let cluster = LocalCluster::start(ClusterOptions::new(
+            crate::support::collector(),
+            config(&addresses, &prometheus.write_url()),
+        ))
+        .await
+        .unwrap();
+        wait_until("all targets are scraped", Duration::from_secs(30), || async {
+            prometheus.raw_samples("up").await.len() == TARGETS
+        })
+        .await;
+        sleep_secs(3).await;
+
+        let stable_since = now_ms();
+        let stopped = cluster.stop(1).await.unwrap();
+        assert!(
+            stopped.status.success(),
+            "a graceful shutdown exits with 0: {}",
+            cluster.node(1).unwrap().log_tail()
+        );
+        assert!(stopped.duration < Duration::from_secs(25), "took {:?}", stopped.duration);
+        sleep_secs(4).await;
+        cluster.join().await.unwrap();
+        sleep_secs(4).await;
+        let crash = now_ms();
+        cluster.node(2).unwrap().kill();
+        sleep_secs(8).await;
+        let end = now_ms();
+        // The new owners hold their samples until the wait for the crashed node has ended.
+        wait_until("the samples of every target arrive", Duration::from_secs(90), || async {
+            let series = prometheus.raw_samples("up").await;
+            series.values().all(|samples| samples.last().is_some_and(|(at, _)| *at > end + INTERVAL_MS))
+        })
+        .await;
+
+        for selector in ["up", "node_load1"] {
+            let series = prometheus.raw_samples(selector).await;
+            assert_eq!(series.len(), TARGETS, "{selector}: {:?}", series.keys());
+            for (instance, samples) in &series {
+                let irregularities = irregular_intervals(samples, stable_since, crash);
+                assert!(
+                    irregularities.is_empty(),
+                    "{selector} of {instance}: gaps or duplicates in a planned change: {irregularities:?}"
+                );
+                for (at, missed) in irregular_intervals(samples, crash - 2 * INTERVAL_MS, end) {
+                    let bound = DETECTION_MS / INTERVAL_MS;
+                    assert!(
+                        (1..=bound).contains(&missed),
+                        "{selector} of {instance}: {missed} slots missed after the crash, at {at}"
+                    );
+                }
+                let last = samples.last().unwrap().0;
+                assert!(
+                    last > end - 3 * INTERVAL_MS,
+                    "{selector} of {instance} stopped: last sample at {last}, end {end}"
+                );
+            }
+        }
+        assert_eq!(
+            prometheus.counter("prometheus_tsdb_out_of_order_samples_total").await,
+            0.0,
+            "{}",
+            prometheus.log_tail()
+        );
+        for node in cluster.nodes().iter().filter(|node| node.is_alive()) {
+            let metrics = crate::support::metrics(node).await;
+            assert_eq!(
+                metric_sum(&metrics, "prometheus_remote_storage_samples_failed_total").unwrap_or(0.0),
+                0.0,
+                "{}",
+                node.log_tail()
+            );
+            assert!(metric_sum(&metrics, "prometheus_remote_storage_samples_total").unwrap_or(0.0) > 0.0);
+        }
+        assert!(
+            !cluster.node(1).unwrap().log_tail().contains("level=error"),
+            "{}",
+            cluster.node(1).unwrap().log_tail()
+        );
+
+        let live_node = cluster.nodes().into_iter().find(|node| node.is_alive()).unwrap();
+        wait_until("any node lists the targets of the whole cluster", TIMEOUT, || async {
+            live_node.cluster_targets().await.is_ok_and(|targets| targets.len() == TARGETS)
+        })
+        .await;
+    })
+    .await;
+}
