@@ -71,7 +71,8 @@ pub struct Config {
     /// Whether one connection may serve both directions. Upgrade tests disable this to mimic earlier
     /// releases.
     pub duplex: bool,
-    /// The supported peer protocol versions, normally [`Protocols::SUPPORTED`]. Upgrade tests use other values.
+    /// The supported peer protocol versions, normally [`Protocols::SUPPORTED`]. Upgrade tests use other
+    /// values.
     pub protocols: Protocols,
     /// This program's version, for the list of peers.
     pub version: String,

@@ -119,7 +119,8 @@
 //!                 let state =
 //!                     start.state.and_then(|state| state[..].try_into().ok()).map_or(0, u64::from_le_bytes);
 //!                 let schedule = (start.lease, claims.clock().clone(), slots);
-//!                 let task = tokio::spawn(poll_database(schedule, start.first_slot, state, stopped, rows.clone()));
+//!                 let task = tokio::spawn(poll_database(schedule, start.first_slot, state, stopped,
+//! rows.clone()));
 //!                 // If the key was already running, its interval has changed and the old lease permits no
 //!                 // more slots.
 //!                 running.insert(start.key, (stop, task));

@@ -1,5 +1,5 @@
-//! Configures the cluster node from the command line: its name, addresses and peer discovery. `credentials` handles
-//! credentials.
+//! Configures the cluster node from the command line: its name, addresses and peer discovery. `credentials`
+//! handles credentials.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
@@ -121,8 +121,8 @@ fn default_route_address() -> Option<IpAddr> {
     source_address("0.0.0.0", "192.0.2.1").or_else(|| source_address("::", "2001:db8::1"))
 }
 
-/// Returns an address of the first interface in `interface_names` that has one; `all` matches any interface. IPv4 is
-/// preferred. Loopback addresses are skipped, as are link-local ones, which need a zone.
+/// Returns an address of the first interface in `interface_names` that has one; `all` matches any interface.
+/// IPv4 is preferred. Loopback addresses are skipped, as are link-local ones, which need a zone.
 fn choose_interface_address(
     interfaces: &[if_addrs::Interface],
     interface_names: &[String],

@@ -3,7 +3,7 @@
 //! the versions in Debian and Alloy.
 //!
 //! Tests that need programs missing from Debian are ignored by default, because
-//! `real_servers/parts/bring` takes minutes.
+//! `real_servers/parts/install` takes minutes.
 
 mod containers;
 mod data_stores;
@@ -57,8 +57,8 @@ async fn scrape(url: &str) -> Series {
 }
 
 /// Returns the series that our exporter lacks, or reports with a different value while the reference value
-/// was stable. Other tests load the machine, so only persistent differences count. Series that match `excluded`
-/// by name or label are skipped, and at least `min_count` must be compared.
+/// was stable. Other tests load the machine, so only persistent differences count. Series that match
+/// `excluded` by name or label are skipped, and at least `min_count` must be compared.
 async fn differences(reference_url: &str, our_url: &str, min_count: usize, excluded: &[&str]) -> String {
     let is_compared = |name: &str| {
         !SELF_METRIC_PREFIXES.iter().any(|start| name.starts_with(start))
@@ -104,7 +104,7 @@ async fn assert_equal(reference_url: &str, our_url: &str, min_count: usize, excl
 
 /// Returns the directory of a server or exporter that Debian lacks, installing it on first use.
 async fn install_tool(name: &str) -> String {
-    let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/real_servers/parts/bring");
+    let installer = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/real_servers/parts/install");
     let parts = concat!(env!("CARGO_TARGET_TMPDIR"), "/parts");
     let output = Command::new(installer).args([parts, name]).output().await.unwrap();
     let combined_output = [output.stdout, output.stderr].concat();

@@ -358,8 +358,8 @@ impl Members {
         }
     }
 
-    /// Records that the stream to a process closed or could not be opened. `connection_refused` means that the process
-    /// is not at its address. Returns whether other nodes should be notified.
+    /// Records that the stream to a process closed or could not be opened. `connection_refused` means that
+    /// the process is not at its address. Returns whether other nodes should be notified.
     pub(crate) fn record_disconnected(
         &mut self,
         identity: &Identity,

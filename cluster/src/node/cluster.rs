@@ -171,9 +171,9 @@ impl Cluster {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Serves a request whose path matches [`crate::is_cluster_path`]. The response is a stream or an error status (505
-    /// for HTTP/1). The request's extensions should contain the sender's `SocketAddr`, for logs, and its
-    /// [`crate::Channel`], which defaults to plain text.
+    /// Serves a request whose path matches [`crate::is_cluster_path`]. The response is a stream or an error
+    /// status (505 for HTTP/1). The request's extensions should contain the sender's `SocketAddr`, for logs,
+    /// and its [`crate::Channel`], which defaults to plain text.
     #[must_use]
     pub fn serve(&self, request: Request<Incoming>) -> Response<StreamBody> {
         let _runtime = self.shared.handle.enter();

@@ -190,9 +190,9 @@ impl Body for ChannelBody {
     }
 }
 
-/// Serves a request whose path matches [`is_cluster_path`], with a stream or an error response. The sender's address
-/// and its [`Channel`] are read from the request's extensions if present. The [`SocketAddr`] is only used in
-/// logs.
+/// Serves a request whose path matches [`is_cluster_path`], with a stream or an error response. The sender's
+/// address and its [`Channel`] are read from the request's extensions if present. The [`SocketAddr`] is only
+/// used in logs.
 pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<StreamBody> {
     let remote = request.extensions().get::<SocketAddr>().copied();
     if request.uri().path() != PATH {

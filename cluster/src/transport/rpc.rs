@@ -1,5 +1,5 @@
-//! Requests between nodes. The requester waits for responses in [`PendingRequests`], and the receiver dispatches to
-//! [`Handlers`]. The callers define the content; this module enforces timeouts and size limits.
+//! Requests between nodes. The requester waits for responses in [`PendingRequests`], and the receiver
+//! dispatches to [`Handlers`]. The callers define the content; this module enforces timeouts and size limits.
 
 use std::{
     collections::HashMap,

@@ -128,7 +128,8 @@ pub fn list<'a>(response: &'a Value, name: &str) -> Result<&'a [Value], String> 
     }
 }
 
-/// Returns a list that the API omits when it is empty. `marker_field` is a field that every valid response has.
+/// Returns a list that the API omits when it is empty. `marker_field` is a field that every valid response
+/// has.
 pub fn optional_list<'a>(response: &'a Value, name: &str, marker_field: &str) -> Result<&'a [Value], String> {
     match response.get(name) {
         None if response.get(marker_field).is_some() => Ok(&[]),

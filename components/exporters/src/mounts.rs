@@ -25,7 +25,8 @@ pub struct Mount {
     pub mount_point: String,
     pub fs_type: String,
     pub is_read_only: bool,
-    /// Whether `statfs` cannot block: this file system and all those above it are of a `NON_BLOCKING_TYPES` type.
+    /// Whether `statfs` cannot block: this file system and all those above it are of a `NON_BLOCKING_TYPES`
+    /// type.
     is_non_blocking: bool,
 }
 

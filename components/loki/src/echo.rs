@@ -48,7 +48,8 @@ impl Transform for Echo {
         for entry in lines.entries {
             let labels =
                 lines.streams.get(entry.stream as usize).map(ToString::to_string).unwrap_or_default();
-            // The UI excludes this target from a component's recent log lines, because they contain user data.
+            // The UI excludes this target from a component's recent log lines, because they contain user
+            // data.
             tracing::info!(
                 target: "loki_components::echo",
                 component_id = &*self.id,

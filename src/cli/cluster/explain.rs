@@ -70,8 +70,12 @@ fn write_target(text: &mut String, target: &Value) -> fmt::Result {
             "next",
             if next.is_empty() { "none: there is no other node".to_owned() } else { next.join(", ") },
         )?;
-        for stranger in candidates.iter().filter(|candidate| candidate["knowsTarget"] == false) {
-            write_line(text, "", format!("{} has not discovered it", as_str_or_empty(&stranger["node"])))?;
+        for unknown_node in candidates.iter().filter(|candidate| candidate["knowsTarget"] == false) {
+            write_line(
+                text,
+                "",
+                format!("{} has not discovered it", as_str_or_empty(&unknown_node["node"])),
+            )?;
         }
     }
     let (interval, phase) = (

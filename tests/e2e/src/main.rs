@@ -1,4 +1,5 @@
-//! End-to-end tests of the Helm chart on real Kubernetes (`cargo xtask e2e`, see docs/development/testing.md).
+//! End-to-end tests of the Helm chart on real Kubernetes (`cargo xtask e2e`, see
+//! docs/development/testing.md).
 //!
 //! The same binary runs in the cluster as the mock targets, receivers and metrics API.
 

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt as _;
 use loadtest::stats::ProcessStats;
 
-/// The CPU wait within one [`SAMPLE_INTERVAL`] that can violate a guarantee at an interval of one second or less.
+/// The CPU wait within one [`SAMPLE_INTERVAL`] that can violate a guarantee at an interval of one second or
+/// less.
 const STARVATION_THRESHOLD: Duration = Duration::from_millis(300);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 const ATTEMPTS: u32 = 3;

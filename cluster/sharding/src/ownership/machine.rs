@@ -369,8 +369,8 @@ impl Ownership {
                 {
                     PointerTarget::Ended => continue,
                     PointerTarget::Disputed => PointerAction::Disputed,
-                    // A node that was only promised the key received the request like all others, so its response
-                    // is valid.
+                    // A node that was only promised the key received the request like all others, so its
+                    // response is valid.
                     PointerTarget::Alive(_) if !pointer.taken => continue,
                     PointerTarget::Alive(peer) => PointerAction::Requery(peer),
                 };

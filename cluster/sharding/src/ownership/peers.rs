@@ -11,8 +11,8 @@ use super::view::{Name, Node, NodeState};
 const PROVISIONAL_RETENTION_MS: u64 = 4_000;
 /// How long an ended incarnation is remembered.
 const DEPARTED_RETENTION_MS: u64 = 300_000;
-/// The maximum number of provisional peers, and of remembered ended incarnations. Equal to the number of names
-/// that a node remembers.
+/// The maximum number of provisional peers, and of remembered ended incarnations. Equal to the number of
+/// names that a node remembers.
 const MAX_PROVISIONAL_PEERS: usize = 4_096;
 /// The number of names of ended incarnations that are kept to report a claimed key's previous owner.
 const MAX_RETIRED_NAMES: usize = 256;

@@ -23,7 +23,8 @@ const DIFFERS_AFTER: Duration = Duration::from_secs(120);
 /// less than 5 KB/s per node in a cluster of 150 with constantly changing targets.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The number of digests kept per node. At one per [`PUBLISH_INTERVAL`], this covers more than [`DIFFERS_AFTER`].
+/// The number of digests kept per node. At one per [`PUBLISH_INTERVAL`], this covers more than
+/// [`DIFFERS_AFTER`].
 const MAX_DIGESTS: usize = 16;
 
 /// A change to log.
@@ -193,7 +194,7 @@ mod tests {
     ) -> Vec<(u64, MismatchChange)> {
         let mut sets = TargetSets::default();
         let start = Instant::now();
-        let find_changes = |second| {
+        let changes_at = |second| {
             let found = sets.find_changes(
                 &record("me", ours(second)),
                 [&theirs(second)].into_iter(),

@@ -1,5 +1,5 @@
-//! Management of peers. `admission` admits them, `connections` maintains a stream to each, `indirect_probe` checks
-//! them indirectly, and `member_log` and `clock_skew` report on them. The member table combines their
+//! Management of peers. `admission` admits them, `connections` maintains a stream to each, `indirect_probe`
+//! checks them indirectly, and `member_log` and `clock_skew` report on them. The member table combines their
 //! observations to decide which peers are alive.
 
 mod admission;

@@ -87,8 +87,8 @@ async fn describe(
     Ok(resources)
 }
 
-/// Calls the callback for every EC2 resource with one of `ids`. The IDs are passed as a filter, because otherwise a
-/// single deleted ID would fail the whole request.
+/// Calls the callback for every EC2 resource with one of `ids`. The IDs are passed as a filter, because
+/// otherwise a single deleted ID would fail the whole request.
 async fn for_each_ec2_resource(
     ec2_client: &mut ServiceClient,
     (action, filter, list): (&str, &str, &str),

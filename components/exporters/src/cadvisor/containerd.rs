@@ -43,8 +43,8 @@ impl Containerd {
         self.socket.exists()
     }
 
-    /// Looks up a container. Returns `None` if it is not in this namespace. `filter_env` filters its environment
-    /// variables.
+    /// Looks up a container. Returns `None` if it is not in this namespace. `filter_env` filters its
+    /// environment variables.
     pub async fn container(
         &self,
         id: &str,

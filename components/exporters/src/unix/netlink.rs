@@ -33,7 +33,8 @@ impl Netlink {
         Ok(Self { socket, packet: vec![0; MAX_PACKET] })
     }
 
-    /// Requests a dump. `on_message` receives the payload of each message, and returns `None` if it is too short.
+    /// Requests a dump. `on_message` receives the payload of each message, and returns `None` if it is too
+    /// short.
     pub fn dump(
         &mut self,
         kind: u16,

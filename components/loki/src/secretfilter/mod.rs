@@ -173,8 +173,8 @@ impl Transform for SecretFilter {
     }
 }
 
-/// Returns the index of the stream's copy with the timed-out label. It is never one of the first `original_count`
-/// streams, because each of those may have its own receipt.
+/// Returns the index of the stream's copy with the timed-out label. It is never one of the first
+/// `original_count` streams, because each of those may have its own receipt.
 fn timed_out_stream(streams: &mut Vec<Labels>, original_count: usize, stream: u32) -> u32 {
     let Some(labels) = streams.get(stream as usize) else { return stream };
     let mut labels = labels.to_builder();

@@ -335,8 +335,8 @@ impl SpanMetrics {
         }
     }
 
-    /// Writes the metrics of a resource and returns the number of points. If `start_at_zero` is set, new sums are
-    /// written as 0.
+    /// Writes the metrics of a resource and returns the number of points. If `start_at_zero` is set, new sums
+    /// are written as 0.
     fn write(&self, resource: &ResourceSeries, start_at_zero: bool, out: &mut Vec<u8>) -> usize {
         let (end, is_delta) = (now(), self.is_delta());
         let Arguments { namespace, histogram, .. } = &self.arguments;

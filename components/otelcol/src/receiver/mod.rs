@@ -1,4 +1,4 @@
-//! `otelcol.receiver.*`: components that bring telemetry into a pipeline.
+//! `otelcol.receiver.*`: components that receive telemetry.
 
 mod cors;
 pub mod faro;

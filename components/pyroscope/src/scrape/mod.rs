@@ -204,8 +204,8 @@ impl Scrape {
         }
     }
 
-    /// Starts the scrape loops of a target, if this node owns it. `inherited` is the cumulative state from the
-    /// previous owner.
+    /// Starts the scrape loops of a target, if this node owns it. `inherited` is the cumulative state from
+    /// the previous owner.
     fn start(
         &mut self,
         key: u64,
@@ -316,8 +316,8 @@ impl Scrape {
     }
 }
 
-/// Serialises a target's cumulative state for its next owner: an ID, a length and the serialised [`DeltaState`]
-/// for each profile that fits within the size limit.
+/// Serialises a target's cumulative state for its next owner: an ID, a length and the serialised
+/// [`DeltaState`] for each profile that fits within the size limit.
 fn encode_handover_state(states: impl Iterator<Item = (u64, Vec<u8>)>) -> Vec<u8> {
     let mut state = Vec::new();
     for (id, bytes) in states.filter(|(_, bytes)| !bytes.is_empty()) {

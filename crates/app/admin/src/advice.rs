@@ -18,8 +18,8 @@ pub(crate) const fn for_scrape(kind: FailureKind) -> &'static str {
     }
 }
 
-/// Lowercase fragments of errors from the operating system, rustls, hyper and HTTP servers, with their advice.
-/// These errors reach a component's health only as text. The first match wins.
+/// Lowercase fragments of errors from the operating system, rustls, hyper and HTTP servers, with their
+/// advice. These errors reach a component's health only as text. The first match wins.
 ///
 /// A bare status code could be a port or label value, and text such as "no space left" could come from a
 /// remote server, so local errors are matched by their Linux number (`errno.h`).

@@ -190,8 +190,8 @@ impl Body {
         }
     }
 
-    /// Renders the body in Alloy's order. `non_default` lists the non-default statements. Without it, the schema
-    /// determines the defaults.
+    /// Renders the body in Alloy's order. `non_default` lists the non-default statements. Without it, the
+    /// schema determines the defaults.
     fn render(&self, path: &str, schema: Option<&Schema>, non_default: Option<&[Statement]>) -> RenderedText {
         let mut parts: Vec<&BodyItem> = self.parts.iter().collect();
         let in_schema = |name| schema.and_then(|schema| schema_position(schema, name));

@@ -83,7 +83,8 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    /// Starts the relay of `node` on an ephemeral loopback port. Set its upstream with [`Self::set_upstream`].
+    /// Starts the relay of `node` on an ephemeral loopback port. Set its upstream with
+    /// [`Self::set_upstream`].
     pub(crate) fn start(node: &str, partitions: &Partitions) -> std::io::Result<Self> {
         let listener = std::net::TcpListener::bind(LOOPBACK)?;
         listener.set_nonblocking(true)?;

@@ -201,8 +201,8 @@ impl ChunkBuilder {
     /// Adds a series. The labels must be sorted by name, with unique names and non-empty values.
     ///
     /// # Errors
-    /// Returns [`ChunkFull`] and adds nothing if the chunk lacks capacity. A series with more than 32,767 labels
-    /// does not fit even in an empty chunk, so callers must limit the label count first.
+    /// Returns [`ChunkFull`] and adds nothing if the chunk lacks capacity. A series with more than 32,767
+    /// labels does not fit even in an empty chunk, so callers must limit the label count first.
     pub fn push<'a>(
         &mut self,
         labels: impl Iterator<Item = (&'a str, &'a str)> + Clone,

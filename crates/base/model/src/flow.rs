@@ -221,7 +221,8 @@ impl Capacity {
 /// Queries over all queues downstream of a consumer. The blanket implementation ensures that all consumers
 /// aggregate them in the same way.
 pub trait Downstream<S: Signal>: Consume<S> {
-    /// [`Capacity::Blocked`] if any queue is blocked, [`Capacity::Full`] only if all are full, else [`Capacity::Available`].
+    /// [`Capacity::Blocked`] if any queue is blocked, [`Capacity::Full`] only if all are full, else
+    /// [`Capacity::Available`].
     fn capacity(&self, kind: S::Kind) -> Capacity {
         let mut combined: Option<Capacity> = None;
         self.queues(kind, &mut |queue| {

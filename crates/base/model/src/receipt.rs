@@ -142,8 +142,8 @@ impl Receipt {
         self.0.is_some()
     }
 
-    /// Returns whether this receipt is from [`Receipt::replayable`]. A crash does not lose its data, and no source
-    /// blocks on it.
+    /// Returns whether this receipt is from [`Receipt::replayable`]. A crash does not lose its data, and no
+    /// source blocks on it.
     #[must_use]
     pub fn is_replayable(&self) -> bool {
         self.0.as_ref().is_some_and(|state| state.is_replayable)

@@ -1,7 +1,7 @@
 //! Backpressure on a single source, such as one file or one connection.
 //!
-//! [`Capacity`](crate::flow::Capacity) applies to all sources of a component. A stage that delays the data of one
-//! source pauses only that source, through the [`Receipt`](crate::Receipt) of the data.
+//! [`Capacity`](crate::flow::Capacity) applies to all sources of a component. A stage that delays the data of
+//! one source pauses only that source, through the [`Receipt`](crate::Receipt) of the data.
 
 use std::sync::{Arc, Weak};
 

@@ -39,8 +39,8 @@ pub trait FromValue: Sized {
         Vec::new()
     }
 
-    /// Returns a placeholder for a pending value ([`crate::Scope::with_pending`]), so that the rest of the block
-    /// can be checked.
+    /// Returns a placeholder for a pending value ([`crate::Scope::with_pending`]), so that the rest of the
+    /// block can be checked.
     ///
     /// Implement this only for types whose values come from other components and that validation hooks do not
     /// inspect, such as receivers and targets. Without a placeholder, the block cannot be decoded until the

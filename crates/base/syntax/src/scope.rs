@@ -40,8 +40,9 @@ impl Scope {
     /// Marks dotted names, such as `prometheus.remote_write.default`, as pending: their values are not known
     /// yet.
     ///
-    /// Blocks can still be decoded; see [`crate::FromValue::placeholder`]. The scope's value for a pending name
-    /// is only a placeholder that conveys its type, or null if there is none ([`crate::Schema::placeholder`]).
+    /// Blocks can still be decoded; see [`crate::FromValue::placeholder`]. The scope's value for a pending
+    /// name is only a placeholder that conveys its type, or null if there is none
+    /// ([`crate::Schema::placeholder`]).
     #[must_use]
     pub fn with_pending(mut self, names: impl IntoIterator<Item = Arc<str>>) -> Self {
         self.pending = Some(Arc::new(names.into_iter().collect()));

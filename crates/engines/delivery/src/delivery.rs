@@ -154,7 +154,8 @@ impl<P: Payload> Delivery<P> {
 
     /// Stops accepting data and sends the rest without waiting for requests to fill. Returns when everything
     /// is sent, at the `deadline`, or early if the receiver is down and the disk keeps the rest. Requests in
-    /// flight at the deadline get [`FINAL_RESPONSE_TIMEOUT`](crate::FINAL_RESPONSE_TIMEOUT) more, to avoid duplicates.
+    /// flight at the deadline get [`FINAL_RESPONSE_TIMEOUT`](crate::FINAL_RESPONSE_TIMEOUT) more, to avoid
+    /// duplicates.
     pub async fn shutdown(self, deadline: Duration) -> DrainResult {
         self.stop(deadline, Queue::close).await.drained
     }

@@ -68,8 +68,8 @@ pub trait Payload: Clone + Send + Sync + 'static {
     /// Counts the contents.
     fn counts(&self) -> Self::Counts;
 
-    /// Returns whether the sources retain the data until it is acknowledged, without blocking. If so, the disk
-    /// write can be delayed.
+    /// Returns whether the sources retain the data until it is acknowledged, without blocking. If so, the
+    /// disk write can be delayed.
     fn is_retained_by_sources(&self) -> bool {
         false
     }

@@ -35,8 +35,8 @@ impl Backoff {
         Self { next: min, max }
     }
 
-    /// Returns the next delay: at least `requested` if the receiver requested a delay, otherwise 50% to 100% of
-    /// the current step. `random` must be between 0 and 1.
+    /// Returns the next delay: at least `requested` if the receiver requested a delay, otherwise 50% to 100%
+    /// of the current step. `random` must be between 0 and 1.
     pub fn next_delay(&mut self, requested: Option<Duration>, random: f64) -> Duration {
         if let Some(requested) = requested.filter(|requested| !requested.is_zero()) {
             return requested.mul_f64(1.0 + RETRY_AFTER_JITTER * random);

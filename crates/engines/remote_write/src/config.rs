@@ -34,7 +34,8 @@ pub struct Config {
     pub queue: QueueConfig,
     /// Memory and disk limits.
     pub buffer: BufferConfig,
-    /// Whether the caller orders samples across a cluster; see [`delivery::OpenedDelivery::enable_coordination`].
+    /// Whether the caller orders samples across a cluster; see
+    /// [`delivery::OpenedDelivery::enable_coordination`].
     pub is_clustered: bool,
 }
 

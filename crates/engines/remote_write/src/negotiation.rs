@@ -125,8 +125,8 @@ impl Negotiation {
         (state.current, state.confirmed)
     }
 
-    /// Records that the receiver accepted a request in `encoding`. Returns true if that changes the negotiated
-    /// encoding.
+    /// Records that the receiver accepted a request in `encoding`. Returns true if that changes the
+    /// negotiated encoding.
     pub fn record_accepted(&self, encoding: Encoding) -> bool {
         let mut state = self.state.lock();
         state.failing_since = None;

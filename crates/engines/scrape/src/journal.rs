@@ -10,7 +10,8 @@ use model::Labels;
 
 use crate::target::{Health, Target, TargetStatus};
 
-/// The number of single-target lines per kind and [`RATE_LIMIT_WINDOW`]. Beyond it, one line summarizes the targets.
+/// The number of single-target lines per kind and [`RATE_LIMIT_WINDOW`]. Beyond it, one line summarizes the
+/// targets.
 const MAX_LINES_PER_MINUTE: usize = 3;
 const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(60);
 /// How long a repeatedly failing target must be up before its recovery is logged.

@@ -133,8 +133,8 @@ impl TailedFiles {
         self.follow_each(now, |add| targets.into_iter().for_each(|target| add(&target.path, &target.labels)));
     }
 
-    /// Replaces the set of targets with the paths and labels that `enumerate` yields, so that they need not all be
-    /// in memory at once.
+    /// Replaces the set of targets with the paths and labels that `enumerate` yields, so that they need not
+    /// all be in memory at once.
     pub fn follow_each(&mut self, now: Instant, enumerate: impl FnOnce(&mut dyn FnMut(&str, &Labels))) {
         self.followers.iter_mut().for_each(|follower| follower.is_targeted = false);
         let mut last_labels = None;
@@ -147,7 +147,8 @@ impl TailedFiles {
         }
     }
 
-    /// Adds or keeps a target. `last_labels` caches the labels of the previous path, which are usually the same.
+    /// Adds or keeps a target. `last_labels` caches the labels of the previous path, which are usually the
+    /// same.
     fn add_target(
         &mut self,
         path: &str,

@@ -202,8 +202,8 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    /// Matches `parts` under `dir`. `ancestors` lists the directories entered through `**`, to detect symbolic
-    /// link cycles.
+    /// Matches `parts` under `dir`. `ancestors` lists the directories entered through `**`, to detect
+    /// symbolic link cycles.
     fn walk(&mut self, dir: &Path, parts: &[PathSegment], ancestors: &mut Vec<(u64, u64)>) {
         let Some((part, rest)) = parts.split_first() else { return };
         match part {

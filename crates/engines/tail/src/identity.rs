@@ -1,9 +1,9 @@
 //! File identity: which file a stored position belongs to.
 //!
 //! A position belongs to the file that contains the bytes that were read. Two hashes check this: one of the
-//! start of the file ([`Fingerprint`](crate::content::Fingerprint)), and one of the bytes just before the furthest offset
-//! that was read ([`Checkpoint`]). Inodes, names and file times never replace this check. They only select
-//! among files that pass it, and identify rotated files that have no position yet.
+//! start of the file ([`Fingerprint`](crate::content::Fingerprint)), and one of the bytes just before the
+//! furthest offset that was read ([`Checkpoint`]). Inodes, names and file times never replace this check.
+//! They only select among files that pass it, and identify rotated files that have no position yet.
 
 use std::cell::RefCell;
 use std::fs::Metadata;

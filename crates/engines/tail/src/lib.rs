@@ -1,8 +1,8 @@
 //! Tails log files across renames, truncation and compression, and stores the position up to which their
 //! lines are acknowledged.
 //!
-//! The crate has no threads or tasks. The caller repeatedly runs a round on [`TailedFiles`], which polls the files
-//! that are due and forwards their new lines.
+//! The crate has no threads or tasks. The caller repeatedly runs a round on [`TailedFiles`], which polls the
+//! files that are due and forwards their new lines.
 
 mod bundle;
 mod content;

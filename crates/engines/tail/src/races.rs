@@ -115,7 +115,8 @@ struct Case {
     is_restarted: bool,
 }
 
-/// Runs the concurrent steps before access number `access_index`. Returns false if the poll has fewer accesses.
+/// Runs the concurrent steps before access number `access_index`. Returns false if the poll has fewer
+/// accesses.
 fn run(cycle: &'static [Step], case: Case, access_index: usize) -> bool {
     let directory = tempfile::tempdir().unwrap();
     let mut writer = Writer { directory: directory.path().to_owned(), cycle, steps: 0, lines: Vec::new() };

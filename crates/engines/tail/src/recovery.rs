@@ -44,8 +44,8 @@ pub(crate) struct Recovery {
     pub is_consistent: bool,
 }
 
-/// Looks up the files of the `unfinished` positions, and the files that were rotated after them. `current_inode`
-/// is the inode of the file at `path`.
+/// Looks up the files of the `unfinished` positions, and the files that were rotated after them.
+/// `current_inode` is the inode of the file at `path`.
 pub(crate) fn recover(
     index: &mut PositionIndex,
     labels: &str,

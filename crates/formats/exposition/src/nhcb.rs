@@ -46,8 +46,8 @@ const HIDDEN_ROW: u32 = 0;
 /// A cached line is recognized like any other series, without parsing its labels. The cache takes 32 bytes
 /// per line, plus the series text of each histogram.
 ///
-/// For each scrape, call [`ClassicHistograms::begin`], feed the parser inside [`ClassicHistograms::with_converter`],
-/// and then call [`ClassicHistograms::finish`].
+/// For each scrape, call [`ClassicHistograms::begin`], feed the parser inside
+/// [`ClassicHistograms::with_converter`], and then call [`ClassicHistograms::finish`].
 #[derive(Debug, Default)]
 pub struct ClassicHistograms {
     lines: LineCache,
@@ -77,8 +77,8 @@ impl ClassicHistograms {
         self.reset_histogram();
     }
 
-    /// Calls `parse` with a visitor that converts histograms and forwards events to `visitor`. `keep_classic` selects
-    /// whether the classic series are also forwarded.
+    /// Calls `parse` with a visitor that converts histograms and forwards events to `visitor`. `keep_classic`
+    /// selects whether the classic series are also forwarded.
     ///
     /// # Errors
     /// Returns the error of `parse`, or that of `visitor` if it rejects a converted histogram.

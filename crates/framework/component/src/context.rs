@@ -183,8 +183,8 @@ pub enum Stop {
 #[derive(Debug)]
 pub enum Event<A> {
     /// New arguments. If several updates arrived since the last event, only the newest is delivered. A
-    /// component that cannot use them calls [`HealthCell::reject_update`] before it requests the next event. Each
-    /// reload then retries them.
+    /// component that cannot use them calls [`HealthCell::reject_update`] before it requests the next event.
+    /// Each reload then retries them.
     Update(A),
     /// A request for the component's debug info.
     Debug(DebugReply),

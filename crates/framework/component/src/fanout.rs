@@ -125,8 +125,8 @@ impl<S: Signal> Fanout<S> {
         }
     }
 
-    /// Whether every receiver has capacity for this kind of data. [`Downstream::capacity`] requires only one to
-    /// have capacity.
+    /// Whether every receiver has capacity for this kind of data. [`Downstream::capacity`] requires only one
+    /// to have capacity.
     pub fn capacity_in_all(&self, kind: S::Kind) -> Capacity {
         let capacities = self.receivers.iter().map(|receiver| receiver.capacity(kind));
         capacities.fold(Capacity::Available, |worst, capacity| {

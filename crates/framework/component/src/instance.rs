@@ -111,8 +111,8 @@ impl InstanceControl {
         self.stop.send_replace(Some(reason));
     }
 
-    /// Waits until the component has released its exclusive resources with [`Setup::release_resources`]. Most components
-    /// never call it and just return from their run loop.
+    /// Waits until the component has released its exclusive resources with [`Setup::release_resources`]. Most
+    /// components never call it and just return from their run loop.
     pub async fn resources_released(&self) {
         self.setup.hold.released().await;
     }

@@ -228,8 +228,8 @@ pub fn is_same_or_subcomponent(id: &str, parent: &str) -> bool {
 }
 
 impl Setup {
-    /// Builds a subcomponent whose ID is nested under this one ([`is_same_or_subcomponent`]). It shares this component's
-    /// metrics and live debugging tap.
+    /// Builds a subcomponent whose ID is nested under this one ([`is_same_or_subcomponent`]). It shares this
+    /// component's metrics and live debugging tap.
     ///
     /// The caller runs, updates and stops the subcomponent. Only its initial exports are available. If it
     /// fails, this component fails too.

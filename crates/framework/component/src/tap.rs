@@ -55,8 +55,8 @@ impl TapEvent {
 /// A viewer's filter.
 #[derive(Clone, Debug, Default)]
 pub struct TapFilter {
-    /// Text that an item's line or labels must contain (see [`Item::contains_text`]). An empty string matches all
-    /// items.
+    /// Text that an item's line or labels must contain (see [`Item::contains_text`]). An empty string matches
+    /// all items.
     pub text: String,
     /// The outcome to filter for.
     pub outcome: OutcomeFilter,

@@ -133,8 +133,8 @@ impl<T: Transform> Stage<T> {
         })
     }
 
-    /// Reports degraded health if items arrived since the last check but none was forwarded. `forwarded` holds
-    /// the forwarded count at the last check.
+    /// Reports degraded health if items arrived since the last check but none was forwarded. `forwarded`
+    /// holds the forwarded count at the last check.
     fn check_throughput(&self, forwarded: &mut u64, health: &HealthCell) {
         let (received, before) = (self.received.swap(0, Ordering::Relaxed), *forwarded);
         *forwarded = self.next.forwarded();

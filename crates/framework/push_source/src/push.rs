@@ -147,8 +147,8 @@ impl<P: Push> PushState<P> {
         if capacity == Capacity::Available { Ok(()) } else { Err(Rejection::Downstream(capacity)) }
     }
 
-    /// Runs `forward`, which passes data on. [`PushState::process`] and the server apply the same check, so this
-    /// is only needed before a step that requires the data to be accepted.
+    /// Runs `forward`, which passes data on. [`PushState::process`] and the server apply the same check, so
+    /// this is only needed before a step that requires the data to be accepted.
     ///
     /// # Errors
     /// A receiver failed or closed after the check for capacity, so that the sender has to retry.

@@ -21,7 +21,8 @@ impl<S: Owned> Outputs<S> {
         Arc::new(Self { has_endpoints: AtomicBool::new(false), consumers: ArcSwap::default(), dropped })
     }
 
-    /// Replaces the consumers. `has_endpoints` is true if any endpoint is configured, whether or not it works.
+    /// Replaces the consumers. `has_endpoints` is true if any endpoint is configured, whether or not it
+    /// works.
     pub(crate) fn set(&self, consumers: Vec<Arc<dyn Consume<S>>>, has_endpoints: bool) {
         self.has_endpoints.store(has_endpoints, Ordering::Relaxed);
         self.consumers.store(Arc::new(consumers));

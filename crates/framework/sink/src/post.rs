@@ -281,8 +281,8 @@ mod tests {
         );
     }
 
-    /// Sends a request with these configured headers to a server that responds with `response`. Returns the raw
-    /// request and the parsed response.
+    /// Sends a request with these configured headers to a server that responds with `response`. Returns the
+    /// raw request and the parsed response.
     async fn exchange(configured: &[(&str, &str)], response: &str) -> (String, HttpResponse) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url: HttpUrl = format!("http://{}/write", listener.local_addr().unwrap()).parse().unwrap();

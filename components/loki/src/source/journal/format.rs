@@ -42,7 +42,8 @@ const XZ_MEMORY: u32 = 128 << 10;
 const INITIAL_READ_BYTES: usize = 512;
 /// The number of entry offsets that are read at a time.
 const OFFSETS_PER_READ: u64 = 512;
-/// Entries share most of their fields. The cache holds this many, each of at most [`INITIAL_READ_BYTES`] bytes.
+/// Entries share most of their fields. The cache holds this many, each of at most [`INITIAL_READ_BYTES`]
+/// bytes.
 const CACHED_FIELDS: usize = 512;
 
 /// The header fields that the reader uses.

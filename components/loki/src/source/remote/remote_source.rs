@@ -296,8 +296,8 @@ impl<R: Remote> RemoteSource<R> {
         }
     }
 
-    /// Starts following a log from its last position. `replaced` is the follower to replace, for example after a
-    /// label change.
+    /// Starts following a log from its last position. `replaced` is the follower to replace, for example
+    /// after a label change.
     fn start(&mut self, key: String, replaced: Option<FollowedLog>) {
         let Some(LogTarget { streams, log, .. }) = self.discovered.get(&key) else { return };
         let (streams, revision, log) = (streams.clone(), log.revision().to_owned(), log.clone());

@@ -5,8 +5,8 @@ use bytes::{Buf as _, Bytes, BytesMut};
 /// Longer messages are split.
 pub(super) const MAX_MESSAGE: usize = 1 << 20;
 
-/// Removes the next message from the buffer, or returns `None` if it is incomplete. `delimiter` is the delimiter of
-/// messages without a length prefix.
+/// Removes the next message from the buffer, or returns `None` if it is incomplete. `delimiter` is the
+/// delimiter of messages without a length prefix.
 pub(super) fn next(buffer: &mut BytesMut, delimiter: u8, is_raw: bool) -> Option<Bytes> {
     while buffer.first().is_some_and(|byte| byte.is_ascii_whitespace() || *byte == 0) {
         buffer.advance(1); // left over from the last delimiter

@@ -23,8 +23,8 @@ pub(super) struct TimedHistogram {
 }
 
 impl TimedHistogram {
-    /// Adds a row to the current series, unless the histogram is invalid or too far in the future. A staleness
-    /// marker becomes a float sample.
+    /// Adds a row to the current series, unless the histogram is invalid or too far in the future. A
+    /// staleness marker becomes a float sample.
     pub fn push(
         self,
         max_timestamp: i64,

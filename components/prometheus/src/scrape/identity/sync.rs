@@ -1,4 +1,5 @@
-//! Keeps this node's claims equal to the coordinator's, and responds to peers when this node is the coordinator.
+//! Keeps this node's claims equal to the coordinator's, and responds to peers when this node is the
+//! coordinator.
 
 use std::collections::HashMap;
 use std::sync::Arc;

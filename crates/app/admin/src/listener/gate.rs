@@ -238,8 +238,8 @@ impl Gate {
         }
     }
 
-    /// Returns the response for a rejected request. `meets_tls_policy` is whether its connection meets the block's TLS
-    /// requirements.
+    /// Returns the response for a rejected request. `meets_tls_policy` is whether its connection meets the
+    /// block's TLS requirements.
     pub fn rejection<B, A: Default>(
         &self,
         request: &Request<B>,

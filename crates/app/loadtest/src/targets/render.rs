@@ -76,8 +76,8 @@ fn push_labels(text: &mut String, series: &Series, generation: Option<u64>) {
     text.push('}');
 }
 
-/// Returns the value of a family's `index`-th series. `family_offset` is the family's offset in the shape. Counters
-/// never decrease between ticks.
+/// Returns the value of a family's `index`-th series. `family_offset` is the family's offset in the shape.
+/// Counters never decrease between ticks.
 fn value(pattern: ValuePattern, index: u64, family_offset: u64, version: TextVersion) -> f64 {
     let TextVersion { seed, group, tick, .. } = version;
     let series_hash = mix(seed ^ (group << 32), family_offset + index);

@@ -117,7 +117,8 @@ impl LatestSamples {
         }
     }
 
-    /// Records a sample that is [`SampleOrder::Newer`]. Returns `None` if the series is new and the ledger is full.
+    /// Records a sample that is [`SampleOrder::Newer`]. Returns `None` if the series is new and the ledger is
+    /// full.
     pub(crate) fn write(&mut self, identity: u64, target: u32, ts_ms: i64, bits: u64) -> Option<Anomalies> {
         let stale = bits == STALE_NAN_BITS;
         let Some(entry) = self.entries.get_mut(&identity) else {

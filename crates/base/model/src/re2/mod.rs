@@ -114,8 +114,8 @@ impl Translation {
     /// Returns the syntax tree, for analyzing what the pattern can match.
     ///
     /// # Errors
-    /// Returns [`SyntaxErrorKind::TooLarge`] if `regex_syntax` rejects the pattern, which should not happen after
-    /// translation.
+    /// Returns [`SyntaxErrorKind::TooLarge`] if `regex_syntax` rejects the pattern, which should not happen
+    /// after translation.
     pub(crate) fn hir(&self) -> Result<regex_syntax::hir::Hir, SyntaxError> {
         let mut parser = regex_syntax::ParserBuilder::new().nest_limit(MAX_TRANSLATED_NESTING).build();
         parser.parse(&self.pattern).map_err(|_| SyntaxError::new(SyntaxErrorKind::TooLarge, &self.pattern))

@@ -77,7 +77,7 @@ pub struct Container {
     /// The ports that it declares.
     #[serde(deserialize_with = "nullable")]
     pub ports: Box<[ContainerPort]>,
-    /// `Always` for an init container that runs beside the others.
+    /// `Always` for an init container that runs alongside the others.
     #[serde(rename = "restartPolicy", deserialize_with = "nullable")]
     pub restart_policy: Box<str>,
 }

@@ -290,7 +290,8 @@ async fn view_converges_after_random_events_and_faults() {
     futures_util::future::join_all((0..24).map(run_schedule)).await;
 }
 
-/// Responds to a streaming list with `stream_response`, to a list request with one pod, and ends other watches.
+/// Responds to a streaming list with `stream_response`, to a list request with one pod, and ends other
+/// watches.
 async fn server_with_streaming_list(stream_response: (u16, String)) -> (Server, View<Pod>) {
     let server = Server::start(move |request| match request.uri().query().unwrap_or_default() {
         query if query.contains("sendInitialEvents") => {

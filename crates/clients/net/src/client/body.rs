@@ -92,8 +92,8 @@ where
     Ok(None)
 }
 
-/// Discards the rest of a body so that its connection can be reused. If more than `max_bytes` bytes remain, the
-/// connection is given up instead.
+/// Discards the rest of a body so that its connection can be reused. If more than `max_bytes` bytes remain,
+/// the connection is given up instead.
 pub(crate) async fn drain<B: Body<Data = Bytes> + Unpin>(mut body: B, max_bytes: u64) {
     if body.size_hint().lower() > max_bytes {
         return;

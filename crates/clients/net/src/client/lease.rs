@@ -22,7 +22,8 @@ pub(crate) struct Lease<T> {
 }
 
 impl<T> Lease<T> {
-    /// Creates a lease that is renewed `renewal_margin` before `lifetime` ends. With `None`, it never expires.
+    /// Creates a lease that is renewed `renewal_margin` before `lifetime` ends. With `None`, it never
+    /// expires.
     pub(crate) fn new(value: T, lifetime: Option<Duration>, renewal_margin: Duration) -> Self {
         let deadline = |lifetime| Instant::now() + lifetime;
         Self {

@@ -86,8 +86,8 @@ impl Server {
         self.address
     }
 
-    /// Whether [`Server::reconfigure`] can apply `config`, which requires that the server is listening on the same
-    /// address.
+    /// Whether [`Server::reconfigure`] can apply `config`, which requires that the server is listening on the
+    /// same address.
     #[must_use]
     pub fn listens_on(&self, config: &HttpServerConfig) -> bool {
         self.released.is_some() && self.config.address() == config.address()
@@ -122,7 +122,8 @@ impl Server {
         }
     }
 
-    /// Stops accepting connections, waits for requests in progress, and aborts those that exceed `grace_period`.
+    /// Stops accepting connections, waits for requests in progress, and aborts those that exceed
+    /// `grace_period`.
     pub async fn shutdown(mut self, grace_period: Duration) {
         self.phase.send_replace(Phase::Closing(grace_period));
         let _ = (&mut self.accept_loop).await; // a panic in the task has already been reported

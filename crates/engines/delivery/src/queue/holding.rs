@@ -94,7 +94,8 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Ends the explicit pause of `source`. In a cluster, its data still waits for [`Queue::apply_peer_limits`].
+    /// Ends the explicit pause of `source`. In a cluster, its data still waits for
+    /// [`Queue::apply_peer_limits`].
     pub fn resume(&mut self, source: u64) -> Wake {
         let Some(hold) = self.holds.get_mut(source) else { return Wake::default() };
         hold.pause = None;

@@ -224,7 +224,8 @@ impl<P: Payload> Queue<P> {
     /// Adds a batch.
     ///
     /// # Errors
-    /// Returns [`EnqueueError::Full`] at the memory limit, and [`EnqueueError::Closed`] after [`Queue::close`].
+    /// Returns [`EnqueueError::Full`] at the memory limit, and [`EnqueueError::Closed`] after
+    /// [`Queue::close`].
     pub fn enqueue(&mut self, payload: P, now: Instant) -> Result<Wake, EnqueueError> {
         if self.closed {
             return Err(EnqueueError::Closed);

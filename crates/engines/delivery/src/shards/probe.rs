@@ -8,8 +8,9 @@ use hashbrown::HashMap;
 use crate::payload::{OrderRequirement, Payload};
 use crate::queue::{Position, Slice};
 
-/// How many payloads of its source a probe of [`OrderRequirement::ByRow`] may overtake. If the receiver recovers exactly
-/// between the failure and the probe, it may reject the overtaken samples of that one series.
+/// How many payloads of its source a probe of [`OrderRequirement::ByRow`] may overtake. If the receiver
+/// recovers exactly between the failure and the probe, it may reject the overtaken samples of that one
+/// series.
 const MAX_OVERTAKEN: usize = 8;
 
 /// The state of one source during a pass over a lane.
@@ -40,8 +41,8 @@ impl SourceState {
 
 /// Selects a row from `lane`, the unresolved slices in order.
 ///
-/// Each `probe_index` selects another row, because the previous one may have been invalid too. `failing` is the
-/// failing request, which is never selected as a whole. `may_overtake` permits a row to overtake earlier
+/// Each `probe_index` selects another row, because the previous one may have been invalid too. `failing` is
+/// the failing request, which is never selected as a whole. `may_overtake` permits a row to overtake earlier
 /// rows of its source, although the receiver may depend on their order.
 pub(super) fn select<P: Payload>(
     lane: &[Slice<P>],

@@ -20,8 +20,8 @@ pub(super) struct Request<R: Protocol> {
 }
 
 impl<R: Protocol> Request<R> {
-    /// Builds a request that starts with `first` and may continue with `next_slice`. Only payloads of one partition
-    /// and one group share a request. Payloads of other groups are skipped and stay in the lane.
+    /// Builds a request that starts with `first` and may continue with `next_slice`. Only payloads of one
+    /// partition and one group share a request. Payloads of other groups are skipped and stay in the lane.
     pub fn build(
         protocol: &R,
         first: Slice<R::Payload>,

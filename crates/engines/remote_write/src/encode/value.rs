@@ -3,7 +3,8 @@
 //! bytes.
 
 /// The little-endian byte range `first..end` of a value that may change. It can be empty. All lower bytes are
-/// zero. Above the range, at most the [`FIXED_TOP_BYTES`] byte is fixed, because other bytes rarely stay constant.
+/// zero. Above the range, at most the [`FIXED_TOP_BYTES`] byte is fixed, because other bytes rarely stay
+/// constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Hole {
     first: u8,

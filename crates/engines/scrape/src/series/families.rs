@@ -150,7 +150,8 @@ impl MetadataTracker {
         }
     }
 
-    /// Like [`MetadataTracker::matches`], but caches a match, because the following series share the same value.
+    /// Like [`MetadataTracker::matches`], but caches a match, because the following series share the same
+    /// value.
     fn matches_and_share(&mut self, existing: &Arc<Metadata>) -> bool {
         if self.shared.as_ref().is_some_and(|shared| Arc::ptr_eq(shared, existing)) {
             return true;

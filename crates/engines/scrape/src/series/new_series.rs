@@ -44,8 +44,8 @@ impl NewSeries {
         self.by_text.find(text, |number| self.texts[*number as usize] == text).copied()
     }
 
-    /// Adds a series that was found before row `insert_before`, with its family's metadata. `len` is the text length
-    /// for matching at the expected position, or 0 to disable that.
+    /// Adds a series that was found before row `insert_before`, with its family's metadata. `len` is the text
+    /// length for matching at the expected position, or 0 to disable that.
     pub(super) fn push(
         &mut self,
         (text, len): (&[u8], u16),

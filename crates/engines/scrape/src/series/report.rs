@@ -83,8 +83,8 @@ pub struct ReportSeries {
 }
 
 impl ReportSeries {
-    /// Creates the report series with the target's labels: five, or eight with `extra_metrics`. With `metadata`, they
-    /// carry family metadata.
+    /// Creates the report series with the target's labels: five, or eight with `extra_metrics`. With
+    /// `metadata`, they carry family metadata.
     #[must_use]
     pub fn new(source: u64, labels: &Labels, extra_metrics: bool, metadata: bool) -> Self {
         let mut builder = LayoutBuilder::default();

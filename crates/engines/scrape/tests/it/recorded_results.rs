@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::Labels;
 use scrape::series::{Format, Rules, SampleCounts, Scratch, TargetSeries};
 
-const RECORDED_RESULTS: &str = include_str!("../prometheus-2.42-verdicts.tsv");
+const RECORDED_RESULTS: &str = include_str!("../prometheus-2.42-results.tsv");
 
 /// Decodes a body from the table's escaped form.
 fn body(text: &str) -> Vec<u8> {

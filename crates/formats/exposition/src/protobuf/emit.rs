@@ -347,7 +347,8 @@ impl<V: Visitor> MetricEmitter<'_, V> {
         )
     }
 
-    /// Emits the exemplar in `parts`. If `require_timestamp` is set, an exemplar without a timestamp is skipped.
+    /// Emits the exemplar in `parts`. If `require_timestamp` is set, an exemplar without a timestamp is
+    /// skipped.
     fn exemplar(
         &mut self,
         row: u32,

@@ -52,8 +52,8 @@ struct Flattener<'v> {
 }
 
 impl<'v> Flattener<'v> {
-    /// Flattens up to `depth` levels. `list_key` is the key of the list that contains the value. When conflicts
-    /// are resolved, scalar elements use that key.
+    /// Flattens up to `depth` levels. `list_key` is the key of the list that contains the value. When
+    /// conflicts are resolved, scalar elements use that key.
     fn put(&mut self, key: Cow<'v, str>, value: Value<'v>, depth: i64, list_key: Option<&str>) {
         match value {
             Value::Map(pairs) if depth > 0 => {

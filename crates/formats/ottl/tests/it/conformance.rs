@@ -10,7 +10,7 @@ use ottl::{Condition, Context, Scratch, Statement};
 use serde_json::Value;
 
 const RECORDS: &str = include_str!("reference/records.json");
-const REFERENCE_RESULTS: &str = include_str!("reference/answers.jsonl");
+const REFERENCE_RESULTS: &str = include_str!("reference/results.jsonl");
 /// Intentional deviations: statement prefixes and their reasons.
 const DEVIATIONS: &str = include_str!("reference/deviations.txt");
 

@@ -6,7 +6,7 @@ use otlp::{Kind, Telemetry, from_json};
 use ottl::{Condition, Context, Scratch, Statement};
 use proptest::prelude::*;
 
-const REFERENCE_RESULTS: &str = include_str!("reference/answers.jsonl");
+const REFERENCE_RESULTS: &str = include_str!("reference/results.jsonl");
 
 /// Generates statements from the recorded reference cases.
 fn texts() -> impl Strategy<Value = String> {

@@ -10,8 +10,8 @@ use crate::client::USER_AGENT as DEFAULT_USER_AGENT;
 /// The maximum size of the response head for a CONNECT request.
 const MAX_HEAD: usize = 8 << 10;
 
-/// Opens a tunnel to the host over `io`, which is connected to the proxy. `extra_headers` contains the additional
-/// headers from the configuration.
+/// Opens a tunnel to the host over `io`, which is connected to the proxy. `extra_headers` contains the
+/// additional headers from the configuration.
 ///
 /// # Errors
 /// Fails if the proxy rejects the request or its response is invalid.

@@ -64,8 +64,8 @@ impl<P: Payload> Log<P> {
         Ok(())
     }
 
-    /// Scans segment `index`, reports all of its corruption and missing records at once, and marks those records
-    /// as done. The lost rows are the difference between the rows written and the rows found.
+    /// Scans segment `index`, reports all of its corruption and missing records at once, and marks those
+    /// records as done. The lost rows are the difference between the rows written and the rows found.
     pub(super) fn audit(&mut self, index: usize, losses: &mut Losses) -> io::Result<()> {
         // Reading starts again, because the reader's buffer can differ from what the scan finds.
         self.reader = None;

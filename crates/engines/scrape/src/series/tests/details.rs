@@ -30,8 +30,8 @@ fn exemplar(trace: &str, timestamp: Option<i64>) -> Exemplar {
 }
 
 impl Target {
-    /// Runs a scrape in which a closure makes the visitor calls. It receives the rows of the series in `body`,
-    /// in order. The samples in `body` are ignored.
+    /// Runs a scrape in which a closure makes the visitor calls. It receives the rows of the series in
+    /// `body`, in order. The samples in `body` are ignored.
     fn scrape_with(&mut self, body: &str, emit: impl FnOnce(&mut Emitter<'_, '_>, &[u32])) -> ScrapeOutput {
         self.now += 1000;
         let mut session = self.series.begin(self.now, Format::PrometheusText, &mut self.scratch);
