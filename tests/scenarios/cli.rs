@@ -326,7 +326,7 @@ async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
     let logged = |trigger: &str| {
         let log = running.log();
         log.lines()
-            .filter(|line| line.contains(&format!("asked_by={trigger} ")))
+            .filter(|line| line.contains(&format!("trigger={trigger} ")))
             .map(str::to_owned)
             .collect::<Vec<_>>()
     };

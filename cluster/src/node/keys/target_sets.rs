@@ -202,7 +202,7 @@ mod tests {
             );
             found.into_iter().map(move |change| (second, change)).collect::<Vec<_>>()
         };
-        (0..seconds).flat_map(find_changes).collect()
+        (0..seconds).flat_map(changes_at).collect()
     }
 
     #[test]

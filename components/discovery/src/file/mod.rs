@@ -141,7 +141,7 @@ impl FileDiscovery {
         let unwatched = self.watcher.watch(dirs);
         if !unwatched.is_empty() && !self.had_watch_error {
             metrics.watcher_errors.inc();
-            tracing::warn!(folder = %unwatched[0].dir.display(), error = unwatched[0].cause, "failed to watch directory; changes are detected only at refresh_interval");
+            tracing::warn!(dir = %unwatched[0].dir.display(), error = unwatched[0].cause, "failed to watch directory; changes are detected only at refresh_interval");
         }
         self.had_watch_error = !unwatched.is_empty();
     }

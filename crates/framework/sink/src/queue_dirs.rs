@@ -97,7 +97,7 @@ pub(crate) fn reconcile_orphans<P: Payload>(component: &str, data_path: &Path, c
         }
     }
     for (dir, on_disk) in orphans {
-        tracing::warn!(component_id = component, on_disk, folder = %dir.display(), "{}", orphaned_endpoint_message(P::ROW_NAME));
+        tracing::warn!(component_id = component, on_disk, dir = %dir.display(), "{}", orphaned_endpoint_message(P::ROW_NAME));
     }
 }
 
@@ -152,7 +152,7 @@ pub(crate) fn report_orphaned_components<P: Payload>(kind: &str, data_path: &Pat
     for component in sibling_component_dirs(kind, data_path) {
         for (dir, on_disk) in queues::<P>(&component, |dir| !delivery::is_in_use(dir)) {
             if REPORTED_ORPHANS.lock().insert(dir.clone()) {
-                tracing::warn!(on_disk, folder = %dir.display(), "{}", orphaned_component_message(P::ROW_NAME));
+                tracing::warn!(on_disk, dir = %dir.display(), "{}", orphaned_component_message(P::ROW_NAME));
                 first.get_or_insert_with(|| {
                     format!("{}: {on_disk} {}", dir.display(), orphaned_component_message(P::ROW_NAME))
                 });

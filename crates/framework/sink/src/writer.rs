@@ -345,7 +345,7 @@ impl<'a> EndpointLogFields<'a> {
     fn report(&self, DrainResult { lost, on_disk }: DrainResult, advice: &str) {
         if lost > 0 || on_disk > 0 {
             let Self { remote_name, url, dir } = self;
-            tracing::warn!(remote_name, url, lost, on_disk, folder = %dir.display(), "{advice}");
+            tracing::warn!(remote_name, url, lost, on_disk, dir = %dir.display(), "{advice}");
         }
     }
 }
