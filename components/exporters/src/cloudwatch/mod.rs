@@ -91,8 +91,14 @@ impl Exporter for CloudWatch {
     }
 }
 
+/// Hashes the `Debug` text of the arguments. The result is the `instance` label, so it must not change
+/// between versions: types that were renamed are hashed under their original names.
 fn hash(arguments: &Arguments) -> String {
-    let digest = Sha256::digest(format!("{arguments:?}"));
+    let text = format!("{arguments:?}")
+        .replace("JobOptions { regions: ", "Where { regions: ")
+        .replace("StaticJob { name: ", "Fixed { name: ")
+        .replace("CustomNamespaceJob { name: ", "Custom { name: ");
+    let digest = Sha256::digest(text);
     digest[..16].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -117,5 +123,21 @@ impl CloudWatch {
         };
         let result = stream::iter(runs).map(run).buffered(MAX_CONCURRENCY).concat().await;
         (result, std::mem::take(&mut self.aws.errors.lock()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn instance_label_is_stable() {
+        let job = "namespace = \"n\"\nregions = [\"r\"]\nmetric {\nname = \"m\"\nstatistics = [\"Sum\"]\n}";
+        let source = format!(
+            "sts_region = \"r\"\nstatic \"s\" {{\ndimensions = {{}}\n{job}\n}}\n\
+             custom_namespace \"c\" {{\n{job}\n}}"
+        );
+        let arguments: Arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
+        assert_eq!(hash(&arguments), "1cff47a89179f845fc7b2ff95c42af4b", "{arguments:?}");
     }
 }
