@@ -48,7 +48,10 @@ const ADVICE: &[(&[&str], &str)] = &[
         &["certificate"],
         "Certificate verification failed. Check ca_file and server_name in tls_config, and the expiry date.",
     ),
-    (&["no response within"], "The request timed out. Check the server's load, or raise the timeout."),
+    (
+        &["no response within", "no reply within", "timed out after"],
+        "The request timed out. Check the server's load, or raise the timeout.",
+    ),
     (
         &["401 unauthorized", "status 401"],
         "The server rejected the credentials. Check basic_auth, authorization or bearer_token.",
@@ -116,6 +119,8 @@ mod tests {
             "Connection refused"
         ));
         assert!(starts("server returned HTTP status 404 Not Found", "The path does not exist"));
+        assert!(starts("http://a/sd: the request timed out after 60s", "The request timed out"));
+        assert!(starts("no reply within 15s", "The request timed out"));
         assert!(starts(
             "429 Too Many Requests: ingestion rate limit exceeded",
             "The receiver is rate limiting"
