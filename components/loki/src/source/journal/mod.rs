@@ -44,7 +44,7 @@ pub struct Arguments {
     /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Labels to add to every line.
+    /// Labels to add to every line. `job` defaults to the component's ID.
     pub labels: BTreeMap<String, String>,
     /// A position of Promtail or Grafana Agent to resume from.
     #[syntax(block)]

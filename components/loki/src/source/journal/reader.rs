@@ -75,6 +75,8 @@ pub(super) struct Reader {
 impl Reader {
     pub fn new(arguments: &Arguments, journal: &Journal) -> Result<Self, String> {
         let labels = arguments.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        // An empty `job` counts as unset, because lines without any label are dropped.
+        let job = arguments.labels.get("job").filter(|job| !job.is_empty()).unwrap_or(&journal.id);
         let dirs = match arguments.path.as_str() {
             "" => DIRS.map(PathBuf::from).into(),
             path => vec![PathBuf::from(path)],
@@ -84,7 +86,7 @@ impl Reader {
             matches: Matches::new(&arguments.matches)?,
             max_age: arguments.max_age,
             as_json: arguments.format_as_json,
-            labels: labels.chain([("job", &*journal.id)]).collect(),
+            labels: labels.chain([("job", job.as_str())]).collect(),
             rules: arguments.relabel_rules.clone(),
             errors: journal.errors.clone(),
             skipped_files: journal.skipped_files.clone(),

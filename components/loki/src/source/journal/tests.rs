@@ -65,6 +65,19 @@ async fn entries_arrive_once_across_growth_and_restart() {
 }
 
 #[tokio::test]
+async fn configured_job_label_overrides_the_component_id() {
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), BEFORE);
+    for (labels, expected) in [
+        (r#"labels = {job = "systemd-journal"}"#, r#"{job="systemd-journal"} line 3."#),
+        (r#"labels = {a = "b"}"#, r#"{a="b", job="j"} line 3."#),
+    ] {
+        let (lines, _) = read(&mut log(dir.path(), labels), &Cursor::default(), 40).await;
+        assert_eq!(lines[3], expected);
+    }
+}
+
+#[tokio::test]
 async fn matches_filter_entries_and_json_includes_fields() {
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), BEFORE);
