@@ -10,6 +10,8 @@ use syntax::Block;
 
 use crate::LogsReceiver;
 
+const DEFAULT_IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+
 syntax::text_enum! {
     /// The transport protocol.
     pub enum Protocol {
@@ -56,8 +58,8 @@ pub struct Listener {
     /// Transport protocol: `tcp` or `udp`.
     #[syntax(default = Protocol::Tcp)]
     pub protocol: Protocol,
-    /// How long a TCP connection may be idle before it is closed.
-    #[syntax(default = Duration::from_secs(120))]
+    /// How long a TCP connection may be idle before it is closed. `0s` selects the default.
+    #[syntax(default = DEFAULT_IDLE_TIMEOUT)]
     pub idle_timeout: Duration,
     /// Whether to expose structured data to the rules as `__syslog_message_sd_<id>_<name>` labels.
     pub label_structured_data: bool,
@@ -133,6 +135,11 @@ impl Listener {
         }
         crate::labels::check_names(self.labels.keys().map(String::as_str))
             .map_err(|error| format!("labels: {error}"))
+    }
+
+    /// The idle timeout. Zero selects the default, because Alloy's converter writes `0s` for an unset value.
+    pub fn effective_idle_timeout(&self) -> Duration {
+        if self.idle_timeout.is_zero() { DEFAULT_IDLE_TIMEOUT } else { self.idle_timeout }
     }
 
     /// Whether the format is `raw`.

@@ -108,7 +108,7 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, (listener, proce
     loop {
         processor.wait_for_capacity(&throttle).await;
         buffer.reserve(READ_BYTES);
-        let read = timeout(listener.idle_timeout, stream.read_buf(&mut buffer)).await;
+        let read = timeout(listener.effective_idle_timeout(), stream.read_buf(&mut buffer)).await;
         let is_closed = !matches!(read, Ok(Ok(length)) if length > 0);
         let mut batch = Batch::default();
         let sender = processor.sender_labels(peer).await;

@@ -74,6 +74,15 @@ async fn messages_arrive_over_tcp_and_udp() {
 }
 
 #[tokio::test]
+async fn zero_idle_timeout_keeps_connections_open() {
+    let fixture = Fixture::new("listener {\naddress = \"127.0.0.1:0\"\nidle_timeout = \"0s\"\n}");
+    let mut stream = TcpStream::connect(fixture.syslog.listeners[0].address).await.unwrap();
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    stream.write_all(b"<13>1 - - - - - - late\n").await.unwrap();
+    assert_eq!(fixture.lines(1).await[0].text, "late");
+}
+
+#[tokio::test]
 async fn relabel_rules_see_message_and_sender_labels() {
     let mut fixture = Fixture::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
     let rule = |source: &str, target: &str| component::RuleBlock {
