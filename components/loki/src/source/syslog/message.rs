@@ -116,7 +116,9 @@ impl<'a> Message<'a> {
         };
         (self.counter, self.sequence, self.host, self.time) = (counter, sequence, host, Some(time));
         let (zone, after) = rest.split_once(": ").unwrap_or((" ", ""));
-        if zone.chars().all(|char| char.is_ascii_uppercase()) {
+        // Only Cisco's format has a time zone here. In other messages, an uppercase word is a tag.
+        let is_cisco = !counter.is_empty() || !host.is_empty() || after.starts_with('%');
+        if zone.is_empty() || (is_cisco && zone.chars().all(|char| char.is_ascii_uppercase())) {
             self.text = after;
         } else if self.host.is_empty()
             && let Some((host, rest)) = rest.split_once(' ')
@@ -300,6 +302,17 @@ mod tests {
         assert_eq!(message.time, Some(1_767_225_600 * SECOND));
         let message = Message::parse("<13>2026-01-02T03:04:05+01:00 host app: text", NOW);
         assert_eq!((message.host, message.app, message.text), ("host", "app", "text"));
+    }
+
+    #[test]
+    fn uppercase_tag_is_not_a_time_zone() {
+        for tag in ["ERROR", "CRON", "DHCP"] {
+            let text = format!("<30>Jan  2 03:04:05 {tag}: disk failed");
+            let message = Message::parse(&text, NOW);
+            assert_eq!((message.host, message.app, message.text), ("", tag, "disk failed"));
+        }
+        let message = Message::parse("<189>Jan  2 03:04:05 CET: %SYS-5-X: y", NOW);
+        assert_eq!((message.app, message.text), ("", "%SYS-5-X: y"));
     }
 
     #[test]
