@@ -19,6 +19,8 @@ const FACILITIES: [&str; 24] = [
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 const SECOND: i64 = 1_000_000_000;
+/// The maximum length of a tag that no colon and space follow, as in go-syslog.
+const MAX_TAG_LEN: usize = 48;
 
 /// A parsed message. Missing fields are empty.
 #[derive(Debug, Default, PartialEq)]
@@ -135,17 +137,25 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// `app[123]: text`
+    /// Parses `app[123]: text`. The tag ends at the first colon or bracket. It is removed from the text only
+    /// if a colon and a space follow, so that formats such as `CEF:0|...` stay intact.
     fn parse_tag(&mut self, text: &'a str) {
         self.text = text;
-        let Some((tag, rest)) = text.split_once(": ") else { return };
-        let (app, process) = match tag.split_once('[') {
-            Some((app, process)) => (app, process.strip_suffix(']').unwrap_or(" ")),
-            None => (tag, ""),
-        };
-        let is_word = |word: &str| !word.contains(char::is_whitespace);
-        if !app.is_empty() && is_word(app) && is_word(process) {
+        let end = text.find(|char: char| char.is_whitespace() || char == ':' || char == '[');
+        let (app, rest) = text.split_at(end.unwrap_or(text.len()));
+        if app.is_empty() || !rest.starts_with([':', '[']) {
+            return;
+        }
+        let (process, rest) = rest
+            .strip_prefix('[')
+            .and_then(|rest| rest.split_once(']'))
+            .filter(|(process, _)| !process.contains(char::is_whitespace))
+            .unwrap_or(("", rest));
+        if let Some(rest) = rest.strip_prefix(": ") {
             (self.app, self.process, self.text) = (app, process, rest);
+        } else if self.time.is_some() && app.len() <= MAX_TAG_LEN {
+            // Without a timestamp, the message is not RFC 3164 and its first word is unlikely to be a tag.
+            (self.app, self.process) = (app, process);
         }
     }
 }
@@ -340,6 +350,22 @@ mod tests {
         }
         let message = Message::parse("<13>Dec 22 17:59:00 myapp[12]: hello", NOW);
         assert_eq!((message.host, message.app, message.process, message.text), ("", "myapp", "12", "hello"));
+    }
+
+    #[test]
+    fn tag_ends_at_the_first_colon_or_bracket() {
+        for (content, app, process) in [
+            ("CEF:0|Maker|Router|msg=a: b", "CEF", ""),
+            ("backup[12] has ended", "backup", "12"),
+            ("backup[12]:done", "backup", "12"),
+            ("two words: text", "", ""),
+            ("[12] text", "", ""),
+        ] {
+            let text = format!("<14>Jan  2 03:04:05 gate {content}");
+            let message = Message::parse(&text, NOW);
+            assert_eq!((message.app, message.process, message.text), (app, process, content));
+        }
+        assert_eq!(Message::parse("http://x", NOW).app, "");
     }
 
     #[test]
