@@ -44,7 +44,7 @@ impl FileSearch {
     /// # Errors
     /// Fails if a pattern is invalid.
     pub fn new(pattern: &str, exclude: &str, max_age: Duration) -> Result<Self, String> {
-        let exclude = (!exclude.is_empty()).then(|| Glob::new(exclude)).transpose()?;
+        let exclude = (!exclude.is_empty()).then(|| Glob::exclusion(exclude)).transpose()?;
         Ok(Self { pattern: Glob::new(pattern)?, exclude, max_age })
     }
 
@@ -79,9 +79,23 @@ pub struct Matches {
 impl Glob {
     /// Parses a pattern. A relative pattern starts at the working directory.
     fn new(pattern: &str) -> Result<Self, String> {
+        Self::parse(pattern, false)
+    }
+
+    /// Parses an exclusion. It is matched against whole paths, so a leading `**` starts at the root.
+    fn exclusion(pattern: &str) -> Result<Self, String> {
+        Self::parse(pattern, true)
+    }
+
+    fn parse(pattern: &str, is_exclusion: bool) -> Result<Self, String> {
         let invalid = |error: &str| format!("pattern {pattern:?}: {error}");
         let mut patterns = Vec::new();
         expand(pattern, &mut patterns).map_err(invalid)?;
+        for expanded in &mut patterns {
+            if is_exclusion && Path::new(expanded.as_str()).starts_with("**") {
+                expanded.insert(0, '/');
+            }
+        }
         let parts = patterns.iter().map(|pattern| parts(pattern).map_err(|error| invalid(&error)));
         parts.collect::<Result<_, _>>().map(Self)
     }
@@ -338,6 +352,19 @@ mod tests {
             matches.files.len()
         };
         assert_eq!([find("", 0), find(&compressed, 0), find(&compressed, 50), find("", 500)], [4, 3, 2, 4]);
+    }
+
+    #[test]
+    fn exclusion_with_leading_stars_applies_in_any_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["app.log", "debug.log", "trace.log"] {
+            fs::write(dir.path().join(name), "").unwrap();
+        }
+        let pattern = dir.path().join("*.log").display().to_string();
+        for (exclude, expected) in [("**/debug.log", 2), ("{**/debug.log,**/t*}", 1), ("debug.log", 3)] {
+            let matches = FileSearch::new(&pattern, exclude, Duration::ZERO).unwrap().find();
+            assert_eq!(matches.files.len(), expected, "{exclude}");
+        }
     }
 
     #[test]
