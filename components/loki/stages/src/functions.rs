@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
 use gotmpl::{FuncMap, TemplateError, Value};
@@ -38,15 +39,48 @@ pub(super) fn is_function(name: &str) -> bool {
 fn build_functions() -> FuncMap {
     let mut by_name = FuncMap::new();
     for (name, function) in STRING_FUNCTIONS {
+        let typed = typed_parameters(name);
         by_name.insert(
             (*name).into(),
-            Arc::new(|arguments: &[Value]| Ok(function(&Arguments(arguments)).into_value())),
+            Arc::new(move |arguments: &[Value]| {
+                reject_missing(name, &typed, arguments).map(|()| function(&Arguments(arguments)).into_value())
+            }),
         );
     }
     for (name, function) in OTHER_FUNCTIONS {
-        by_name.insert((*name).into(), Arc::new(|arguments: &[Value]| function(&Arguments(arguments))));
+        let typed = typed_parameters(name);
+        by_name.insert(
+            (*name).into(),
+            Arc::new(move |arguments: &[Value]| {
+                reject_missing(name, &typed, arguments).and_then(|()| function(&Arguments(arguments)))
+            }),
+        );
     }
     by_name
+}
+
+/// Returns the positions of the parameters that Go declares as a string, an integer or a boolean.
+fn typed_parameters(name: &str) -> Range<usize> {
+    const ALL: Range<usize> = 0..usize::MAX;
+    match name {
+        "quote" | "squote" | "cat" | "toString" => Range::default(),
+        "join" => 0..1,
+        "get" | "hasKey" | "round" => 1..2,
+        "ternary" => 2..3,
+        "contains" | "hasPrefix" | "hasSuffix" | "atoi" | "split" | "splitList" | "fromJson" => ALL,
+        _ if name.starts_with("regex") || STRING_FUNCTIONS.iter().any(|(other, _)| *other == name) => ALL,
+        _ => Range::default(),
+    }
+}
+
+/// Fails if a typed parameter has a missing value, which Go does not convert to a zero value.
+fn reject_missing(name: &str, typed: &Range<usize>, arguments: &[Value]) -> gotmpl::Result<()> {
+    for (index, value) in arguments.iter().enumerate() {
+        if matches!(value, Value::Nil) && typed.contains(&index) {
+            return Err(exec_error(format!("argument {} of {name} has no value", index + 1)));
+        }
+    }
+    Ok(())
 }
 
 trait IntoValue {
@@ -73,6 +107,11 @@ impl Arguments<'_> {
             None | Some(Value::Nil) => String::new(),
             Some(value) => value.to_string(),
         }
+    }
+
+    /// Returns the arguments that are not missing, as strings.
+    fn texts(&self) -> Vec<String> {
+        self.0.iter().filter(|value| !matches!(value, Value::Nil)).map(ToString::to_string).collect()
     }
 
     fn last(&self) -> Value {
@@ -189,9 +228,9 @@ const STRING_FUNCTIONS: &[(&str, TextFunction)] = &[
     }),
     ("indent", |a| indent(&a.text(1), a.number(0))),
     ("nindent", |a| format!("\n{}", indent(&a.text(1), a.number(0)))),
-    ("quote", |a| a.0.iter().map(|value| syntax::quoted(&value.to_string())).collect::<Vec<_>>().join(" ")),
-    ("squote", |a| a.0.iter().map(|value| format!("'{value}'")).collect::<Vec<_>>().join(" ")),
-    ("cat", |a| a.0.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")),
+    ("quote", |a| a.texts().into_iter().map(|text| syntax::quoted(&text)).collect::<Vec<_>>().join(" ")),
+    ("squote", |a| a.texts().iter().map(|text| format!("'{text}'")).collect::<Vec<_>>().join(" ")),
+    ("cat", |a| a.texts().join(" ")),
     ("snakecase", |a| words::join_lowercase(&a.text(0), "_")),
     ("kebabcase", |a| words::join_lowercase(&a.text(0), "-")),
     ("camelcase", |a| words::camel_case(&a.text(0))),

@@ -278,6 +278,20 @@ mod tests {
     }
 
     #[test]
+    fn missing_value_fails_functions_that_require_a_string() {
+        for template in [
+            "id-{{ .none | ToLower }}",
+            "id-{{ trunc 2 .none }}",
+            "id-{{ contains \"a\" .none }}",
+            "id-{{ regexReplaceAll \"a\" .none \"b\" }}",
+        ] {
+            assert_eq!(render(template, "Warn x"), "Warn", "{template}");
+        }
+        assert_eq!(render("{{ .none | default \"D\" | lower }}", "Warn x"), "d");
+        assert_eq!(render("{{ cat .none .Value \"y\" }}{{ quote .none }}", "Warn x"), "Warn y");
+    }
+
+    #[test]
     fn groups_are_replaced() {
         let lines = ["ip 10.0.0.1 pw=secret ip 10.0.0.2"];
         let replaced = |block: &str| run(&format!("stage.replace {{\n{block}\n}}"), &lines).lines().remove(0);
