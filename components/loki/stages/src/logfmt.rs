@@ -118,7 +118,8 @@ fn parse_quoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
     });
     let (literal, after) = text.split_at(end?.0 + 1);
     let inner = &literal[1..literal.len() - 1];
-    if !inner.contains('\\') && !inner.contains(|char: char| char < ' ') {
+    // `go-logfmt` accepts control characters in a value without escapes, but a newline ends the record.
+    if !inner.contains(['\\', '\n']) {
         return Some((inner.into(), after));
     }
     Some((serde_json::from_str::<String>(literal).ok()?.into(), after))
@@ -145,6 +146,13 @@ mod tests {
         let out = run(stages, &["level=info id=7 zone=b other=1"]);
         assert_eq!(out.labels(0), r#"{app="a", id="7", lvl="info", zone="b"}"#);
         assert!(config_error("stage.logfmt {}").contains("mapping or regex"));
+    }
+
+    #[test]
+    fn quoted_values_may_contain_control_characters() {
+        let text = "a=\"one\ttwo\" b=\"\u{1b}[0m\" c=3";
+        let values: Vec<String> = pairs(text).map(|(_, value)| value.into_owned()).collect();
+        assert_eq!(values, ["one\ttwo", "\u{1b}[0m", "3"]);
     }
 
     proptest! {
