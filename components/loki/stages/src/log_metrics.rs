@@ -4,6 +4,7 @@
 //! `prometheus` crate cannot be used.
 
 use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,8 +14,7 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType};
 use syntax::{Block, BlockEnum};
 
-use super::formats::stream_key;
-use super::row::{Row, Value};
+use super::row::{Row, Text, Value};
 use super::stage::{BuildContext, Edit};
 use super::warning::Warning;
 use crate::names::is_name;
@@ -326,11 +326,28 @@ impl CustomMetric {
         MetricHandle(self)
     }
 
+    /// Returns the sorted labels of a row's series. Names that the metric itself uses are omitted, because a
+    /// duplicate label name invalidates the whole exposition.
+    fn series_labels<'a>(&self, row: &Row<'a>, is_histogram: bool) -> Vec<(Text<'a>, Text<'a>)> {
+        let is_reserved = |name: &str| {
+            name.starts_with("__")
+                || (is_histogram && name == "le")
+                || self.desc.const_label_pairs.iter().any(|pair| pair.name() == name)
+        };
+        let mut labels = row.labels.all();
+        labels.retain(|(name, _)| is_name(name) && !is_reserved(name));
+        labels.sort_unstable();
+        labels
+    }
+
     /// Returns false if the row needs a new series and the metric is at its limit.
     fn apply(&self, row: &Row<'_>, apply: MetricUpdate) -> bool {
+        let labels = self.series_labels(row, matches!(apply, MetricUpdate::Observe(_)));
+        let mut hasher = DefaultHasher::new();
+        labels.hash(&mut hasher);
+        let key = hasher.finish();
         let mut state = self.state.lock();
         let MetricState { block, series_by_key, .. } = &mut *state;
-        let key = stream_key(row);
         if series_by_key.len() >= MAX_SERIES && !series_by_key.contains_key(&key) {
             return false;
         }
@@ -339,11 +356,8 @@ impl CustomMetric {
             _ => &[],
         };
         let series = series_by_key.entry(key).or_insert_with(|| {
-            let labels =
-                row.labels.all().into_iter().filter(|(name, _)| is_name(name) && !name.starts_with("__"));
-            let mut labels: Vec<(String, String)> =
-                labels.map(|(name, value)| (name.into_owned(), value.into_owned())).collect();
-            labels.sort();
+            let labels: Vec<(String, String)> =
+                labels.into_iter().map(|(name, value)| (name.into_owned(), value.into_owned())).collect();
             Series { labels, value: 0.0, buckets: Vec::new(), count: 0, updated_at: Instant::now() }
         });
         series.updated_at = Instant::now();
@@ -499,5 +513,24 @@ mod tests {
             config_error("stage.metrics {\nmetric.counter {\nname = \"a b\"\naction = \"inc\"\n}\n}")
                 .contains("invalid metric name")
         );
+    }
+
+    #[test]
+    fn lines_with_equal_exposed_labels_share_a_series() {
+        let stages = r#"
+            stage.logfmt { mapping = {id = "", le = "", n = ""} }
+            stage.labels { values = {id = "", le = ""} }
+            stage.label_drop { values = ["id"] }
+            stage.metrics {
+                metric.histogram {
+                    name    = "n"
+                    buckets = [1]
+                }
+            }
+        "#;
+        let metrics = run(stages, &["n=1 id=7", "n=1", "n=1 le=x"]).metrics();
+        let counts: Vec<&str> =
+            metrics.lines().filter(|line| line.starts_with("loki_process_custom_n_count")).collect();
+        assert_eq!(counts, ["loki_process_custom_n_count{app=\"a\"} 3"]);
     }
 }
