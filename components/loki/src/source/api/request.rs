@@ -11,6 +11,8 @@ use net::{BodyEncoding, DecompressError, Encoding};
 use proto::wire::{Malformed, Reader, Value};
 use push_source::Rejection;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 
 /// The maximum number of lines in a request, since even short lines use memory. At this limit, the lines of a
 /// 100 MiB request average 50 bytes.
@@ -253,10 +255,11 @@ struct Message<'a> {
 #[derive(Deserialize)]
 struct JsonStream<'a> {
     #[serde(borrow, default)]
-    stream: BTreeMap<Text<'a>, Text<'a>>,
-    /// Required, so that the pre-1.0 format with `entries` is rejected instead of read as empty.
-    #[serde(borrow, deserialize_with = "Option::deserialize")]
+    stream: BTreeMap<Text<'a>, &'a RawValue>,
+    #[serde(borrow, default)]
     values: Option<Vec<Option<JsonEntry<'a>>>>,
+    /// Identifies the pre-1.0 format, which is rejected instead of read as empty.
+    entries: Option<IgnoredAny>,
 }
 
 /// Encoded as an array of two or three elements.
@@ -288,10 +291,21 @@ fn decode_json(body: &[u8]) -> Result<Decoded<'_>, String> {
     Ok((streams, label_error))
 }
 
+/// Decodes a label value. As in Loki, a value that is not a string becomes its JSON text.
+fn label_value(json: &str) -> Result<Cow<'_, str>, String> {
+    if !json.starts_with('"') {
+        return Ok(Cow::Borrowed(json));
+    }
+    serde_json::from_str::<Text<'_>>(json).map(|text| text.0).map_err(|error| error.to_string())
+}
+
 fn decode_json_stream(stream: JsonStream<'_>) -> Result<Stream<'_>, String> {
+    if stream.values.is_none() && stream.entries.is_some() {
+        return Err("missing field `values`; the legacy format with `entries` is not supported".to_owned());
+    }
     let mut labels = LabelsBuilder::default();
     for (name, value) in &stream.stream {
-        labels.set(&name.0, &value.0);
+        labels.set(&name.0, &label_value(value.get())?);
     }
     let entries = stream.values.unwrap_or_default().into_iter().flatten().map(|entry| {
         let time = entry.time.0.parse();
@@ -344,6 +358,15 @@ mod tests {
         ] {
             assert!(lines(invalid_body.as_bytes(), JSON).is_err(), "{invalid_body}");
         }
+    }
+
+    #[test]
+    fn json_labels_may_have_any_type_and_values_may_be_absent() {
+        let body = br#"{"streams":[{"stream":{"a": 200,"b":true,"c":null},"values":[["7","x"]]},{"stream":{"a":"b"}}]}"#;
+        let labels = r#"{a="200", b="true", c="null"}"#;
+        assert_eq!(lines(body, JSON).unwrap(), [(labels.into(), Some(7), "x".into(), 0)]);
+        let legacy = br#"{"streams":[{"labels":"{}","entries":[{"line":"x"}]}]}"#;
+        assert!(lines(legacy, JSON).unwrap_err().contains("legacy format"));
     }
 
     #[test]
