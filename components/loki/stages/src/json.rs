@@ -120,7 +120,7 @@ impl Edit for JsonStage {
             Text::Owned(text) => self.extract_values(text).map(owned),
         };
         let extracted = extracted.or_else(|error| {
-            if !input.contains("\\ud") {
+            if !input.contains("\\ud") && !input.contains("\\uD") {
                 return Err(error);
             }
             let repaired = model::repair_json(input.as_bytes());
@@ -389,5 +389,6 @@ mod tests {
     fn lone_surrogate_does_not_prevent_extraction() {
         let stages = "stage.json { expressions = {a = \"\"} }\nstage.output { source = \"a\" }";
         assert_eq!(run(stages, &[r#"{"a":"cut \ud83d"}"#]).lines(), ["cut \u{fffd}"]);
+        assert_eq!(run(stages, &[r#"{"a":"cut \uD83D"}"#]).lines(), ["cut \u{fffd}"]);
     }
 }

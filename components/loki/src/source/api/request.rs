@@ -113,8 +113,9 @@ pub(super) fn decompress(body: &[u8], format: Format, max: usize) -> Result<Cow<
         Format::Raw => body.into(),
         Format::Json(encoding) => {
             let text = encoding.decompress(body, max).map_err(malformed)?;
-            let is_text =
-                std::str::from_utf8(&text).is_ok() && memchr::memmem::find(&text, b"\\ud").is_none();
+            let may_have_surrogate = memchr::memmem::find_iter(&text, b"\\u")
+                .any(|at| matches!(text.get(at + 2), Some(b'd' | b'D')));
+            let is_text = std::str::from_utf8(&text).is_ok() && !may_have_surrogate;
             if is_text { text } else { model::repair_json(&text).into() }
         }
         Format::Protobuf(encoding) => {
@@ -381,6 +382,14 @@ mod tests {
         assert!(decompress(&compressed, PROTOBUF, 1000).is_ok());
         let error = decompress(&compressed, PROTOBUF, 999).unwrap_err();
         assert!(error.to_string().contains("larger than 999 bytes"), "{error}");
+    }
+
+    #[test]
+    fn lone_surrogates_are_replaced_in_either_case() {
+        for body in [r#""\ud83d""#, r#""\uD83D""#] {
+            let repaired = decompress(body.as_bytes(), JSON, 1000).unwrap();
+            assert_eq!(String::from_utf8_lossy(&repaired), r#""\ufffd""#);
+        }
     }
 
     proptest! {
