@@ -107,7 +107,7 @@ pub(super) struct GeoIpStage {
 
 impl Edit for GeoIpStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        let address = row.text(&self.source).and_then(|text| text.trim().parse::<IpAddr>().ok());
+        let address = row.text(&self.source).and_then(|text| parse_address(&text));
         let result = address.and_then(|address| self.reader.lookup(address).ok()?.decode::<Json>().ok()?);
         let Some(record) = result else { return true };
         let fields = match self.database {
@@ -142,6 +142,11 @@ impl Edit for GeoIpStage {
     }
 }
 
+/// Parses an address. IPv4-mapped addresses become IPv4, because not every database has an alias for them.
+fn parse_address(text: &str) -> Option<IpAddr> {
+    text.trim().parse::<IpAddr>().ok().map(|address| address.to_canonical())
+}
+
 fn to_value(value: &Json) -> Option<Value<'static>> {
     Some(match value {
         Json::Null => return None,
@@ -151,4 +156,15 @@ fn to_value(value: &Json) -> Option<Value<'static>> {
         Json::Bool(is_true) => Value::Bool(*is_true),
         other => other.to_string().into(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_address;
+
+    #[test]
+    fn ipv4_mapped_address_is_looked_up_as_ipv4() {
+        assert_eq!(parse_address("::ffff:192.0.2.1").unwrap().to_string(), "192.0.2.1");
+        assert_eq!(parse_address("2001:db8::1").unwrap().to_string(), "2001:db8::1");
+    }
 }
