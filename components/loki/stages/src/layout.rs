@@ -2,7 +2,7 @@
 //! (<https://pkg.go.dev/time#Layout>).
 
 use jiff::SignedDuration;
-use jiff::civil::DateTime;
+use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 
 const NANOS: i64 = 1_000_000_000;
@@ -385,9 +385,9 @@ impl<'t> Parser<'t> {
             }
         }
         if let Some(day) = self.day_of_year {
-            (civil.month, civil.day) = (1, 1);
-            let first = days(civil)?;
-            return Some(((first + day - 1) * 86_400 + seconds_of_day(civil)) * NANOS + civil.nanos);
+            let new_year = Date::new(civil.year.try_into().ok()?, 1, 1).ok()?;
+            let date = new_year.with().day_of_year(day.try_into().ok()?).build().ok()?;
+            (civil.month, civil.day) = (i64::from(date.month()), i64::from(date.day()));
         }
         let seconds = days(civil)?.checked_mul(86_400)? + seconds_of_day(civil);
         let offset = self.offset.or_else(|| offset_in(zone, civil, self.zone))?;
@@ -463,6 +463,7 @@ mod tests {
             ("Jan 2 15:04:05", "Jan 4 21:00:57", "2027-01-04T21:00:57Z"),
             ("Jan 2 15:04:05", "Dec 4 21:00:57", "2026-12-04T21:00:57Z"),
             ("2006 002 15", "2010 035 21", "2010-02-04T21:00:00Z"),
+            ("2006 002 15 -0700", "2010 035 21 +0200", "2010-02-04T19:00:00Z"),
             ("20060102150405", "20100204210057", "2010-02-04T21:00:57Z"),
             ("2006-01-02 15:04:05 MST", "2010-02-04 21:00:57 GMT+3", "2010-02-04T18:00:57Z"),
             ("2006-01-02 15:04:05 -0700 MST", "2010-02-04 21:00:57 +0300 +03", "2010-02-04T18:00:57Z"),
@@ -471,6 +472,7 @@ mod tests {
         }
         for (layout, text) in [
             ("2006-01-02", "2010-02-30"),
+            ("2006 002", "2010 366"),
             ("2006-01-02", "2010-2-3"),
             ("2006-01-02", "2010-02-03 "),
             ("15:04 2006", "24:00 2010"),
