@@ -413,6 +413,15 @@ fn infer_year(now: i64, month: i64) -> Option<i64> {
 /// Returns the UTC offset of `zone` at this time. As in Go, an abbreviation that the zone does not use means
 /// UTC.
 fn offset_in(zone: &TimeZone, civil: &CivilTime, name: &str) -> Option<i64> {
+    if name.is_empty() {
+        // Go's `time.Date` estimates the offset by reading the local time as UTC, then corrects it once. This
+        // determines the result for times that a clock change skips or repeats.
+        let offset_at = |seconds: i64| {
+            jiff::Timestamp::from_second(seconds).ok().map(|time| i64::from(zone.to_offset(time).seconds()))
+        };
+        let local = days(civil)? * 86_400 + seconds_of_day(civil);
+        return offset_at(local - offset_at(local)?);
+    }
     let date = DateTime::new(
         civil.year.try_into().ok()?,
         civil.month.try_into().ok()?,
@@ -428,7 +437,7 @@ fn offset_in(zone: &TimeZone, civil: &CivilTime, name: &str) -> Option<i64> {
     let offset_seconds = [0, 1, -91, 91, -182, 182].into_iter().find_map(|days: i64| {
         let nearby_time = timestamp.checked_add(SignedDuration::from_hours(days * 24)).ok()?;
         let info = zone.to_offset_info(nearby_time);
-        (name.is_empty() || info.abbreviation() == name).then_some(info.offset().seconds())
+        (info.abbreviation() == name).then_some(info.offset().seconds())
     });
     Some(offset_seconds.map_or(0, i64::from))
 }
@@ -497,6 +506,21 @@ mod tests {
                 expected,
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn local_times_during_a_clock_change_resolve_as_in_go() {
+        let (east, west) = ("CET-1CEST,M3.5.0,M10.5.0/3", "EST5EDT,M3.2.0,M11.1.0");
+        for (zone, text, expected) in [
+            (east, "2026-03-29 02:30", "2026-03-29T01:30:00Z"),
+            (east, "2026-10-25 02:30", "2026-10-25T01:30:00Z"),
+            (west, "2026-03-08 02:30", "2026-03-08T06:30:00Z"),
+            (west, "2026-11-01 01:30", "2026-11-01T05:30:00Z"),
+        ] {
+            let zone = TimeZone::posix(zone).unwrap();
+            let time = Layout::new("2006-01-02 15:04").parse(text, &zone, NOW).unwrap();
+            assert_eq!(jiff::Timestamp::from_nanosecond(time.into()).unwrap().to_string(), expected);
         }
     }
 
