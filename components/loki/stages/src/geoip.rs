@@ -79,8 +79,8 @@ impl GeoIp {
     fn lookups(&self) -> Result<Vec<(String, Expression<'static>)>, String> {
         let lookup = |(name, expression): (&String, &Option<String>)| {
             let text = super::labels::source(name, expression);
-            let compiled =
-                jmespath::compile(text).map_err(|_| format!("invalid JMESPath expression {text:?}"))?;
+            let compiled = super::json_functions::compile(text)
+                .map_err(|_| format!("invalid JMESPath expression {text:?}"))?;
             Ok((name.clone(), compiled))
         };
         self.custom_lookups.iter().map(lookup).collect()

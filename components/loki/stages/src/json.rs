@@ -76,7 +76,7 @@ impl Json {
             } else {
                 // Alloy's JMESPath treats the hyphen as a subtraction, which yields null for strings.
                 let effective = if is_subtraction(expression) { "`null`" } else { expression };
-                let search = jmespath::compile(effective).map_err(|error| {
+                let search = super::json_functions::compile(effective).map_err(|error| {
                     format!("invalid JMESPath expression {expression:?}: {}", first_line(&error))
                 })?;
                 searches.push((name.clone(), search));

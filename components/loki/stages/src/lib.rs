@@ -8,6 +8,7 @@ mod formats;
 mod functions;
 mod geoip;
 mod json;
+mod json_functions;
 mod labels;
 mod layout;
 mod limit;
