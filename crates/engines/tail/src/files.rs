@@ -117,7 +117,9 @@ impl TailedFiles {
 
     /// Changes the options. Open files are kept unless the format or the encoding changes.
     pub fn set_options(&mut self, options: Options, now: Instant) {
-        let is_same = options.format == self.options.format && options.encoding == self.options.encoding;
+        let is_same = options.format == self.options.format
+            && options.encoding == self.options.encoding
+            && options.code_page == self.options.code_page;
         self.options = Options { started_at: self.options.started_at, ..options };
         if !is_same {
             // Removed targets finish with their old options.

@@ -412,7 +412,7 @@ impl Follower {
         if claim.path == self.path {
             claim.path = self.path.clone(); // share the allocation
         }
-        self.readers.push_back(FileReader::new(content, claim, mark, options.encoding));
+        self.readers.push_back(FileReader::new(content, claim, mark, options.encoding, options.code_page));
     }
 
     /// Starts reading a file that has no stored position.

@@ -5,6 +5,7 @@
 //! files that are due and forwards their new lines.
 
 mod bundle;
+mod code_page;
 mod content;
 mod files;
 mod follow;
@@ -23,6 +24,7 @@ mod reader;
 mod recovery;
 mod slots;
 
+pub use code_page::CodePage;
 pub use content::Format;
 pub use encoding_rs::Encoding;
 pub use files::{FileState, Observer, TailedFiles, Target};

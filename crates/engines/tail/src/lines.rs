@@ -2,9 +2,11 @@
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use memchr::{memchr, memchr_iter, memrchr};
 use model::logs::Entry;
+
+use crate::code_page::CodePage;
 
 /// A problem with a file's encoding or line endings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +46,8 @@ pub(crate) struct TextEncoding {
     encoding: &'static Encoding,
     /// The size of a code unit, and therefore of a newline, in bytes.
     width: u8,
+    /// If set, it decodes the bytes, and `encoding` is an arbitrary single-byte encoding.
+    code_page: Option<CodePage>,
 }
 
 impl TextEncoding {
@@ -51,13 +55,21 @@ impl TextEncoding {
     pub fn detect(head: &[u8], configured: &'static Encoding) -> Self {
         let bom_encoding = Encoding::for_bom(head).map_or(configured, |(encoding, _)| encoding);
         match head {
-            [0xff, 0xfe, 0, 0, ..] => Self { encoding: UTF_16LE, width: 4 },
-            [0, 0, 0xfe, 0xff, ..] => Self { encoding: UTF_16BE, width: 4 },
+            [0xff, 0xfe, 0, 0, ..] => Self { encoding: UTF_16LE, width: 4, code_page: None },
+            [0, 0, 0xfe, 0xff, ..] => Self { encoding: UTF_16BE, width: 4, code_page: None },
             _ if bom_encoding == UTF_16LE || bom_encoding == UTF_16BE => {
-                Self { encoding: bom_encoding, width: 2 }
+                Self { encoding: bom_encoding, width: 2, code_page: None }
             }
-            _ => Self { encoding: bom_encoding, width: 1 },
+            _ => Self { encoding: bom_encoding, width: 1, code_page: None },
         }
+    }
+
+    /// Selects a code page, unless the file starts with a byte-order mark.
+    pub fn with_code_page(self, head: &[u8], code_page: Option<CodePage>) -> Self {
+        if code_page.is_none() || Self::bom_len(head) > 0 {
+            return self;
+        }
+        Self { encoding: WINDOWS_1252, width: 1, code_page }
     }
 
     /// Returns the encoded newline.
@@ -107,6 +119,9 @@ impl TextEncoding {
     }
 
     fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
+        if let Some(code_page) = self.code_page {
+            return Cow::Owned(code_page.decode(bytes));
+        }
         if self.newline().len() < 4 {
             return self.encoding.decode_without_bom_handling(bytes).0;
         }
@@ -225,9 +240,22 @@ mod tests {
             assert_eq!(read(&bytes, UTF_8), expected(&[(0, "a"), (12, "😀"), (20, "b")]));
             assert_eq!(TextEncoding::detect(&bytes, UTF_8).complete_len(&bytes), 24);
         }
-        assert_eq!(read(b"\xfc\nb\n", encoding_rs::WINDOWS_1252), expected(&[(0, "ü"), (2, "b")]));
+        assert_eq!(read(b"\xfc\nb\n", WINDOWS_1252), expected(&[(0, "ü"), (2, "b")]));
         assert_eq!(read(b"a\xff\nb\n", UTF_8), expected(&[(0, "a\u{fffd}"), (3, "b")]));
         assert_eq!(read(b"\0\0\n\0a\0b\n", UTF_8), expected(&[(3, "a\0b")]));
+    }
+
+    #[test]
+    fn dos_code_page_applies_to_files_without_a_byte_order_mark() {
+        let first_line = |bytes: &[u8], name: &str| -> String {
+            let encoding = TextEncoding::detect(bytes, UTF_8).with_code_page(bytes, CodePage::for_name(name));
+            let text = encoding.split(&bytes[TextEncoding::bom_len(bytes)..]);
+            let entries = text.entries(0);
+            entries[0].line.to_owned()
+        };
+        assert_eq!(first_line(b"Gr\x94\xe1e \x9b\r\n", "IBM850"), "Größe ø");
+        assert_eq!(first_line(b"\x9b\n", "CP437"), "¢");
+        assert_eq!(first_line("\u{feff}ü\n".as_bytes(), "IBM850"), "ü");
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use encoding_rs::{Encoding, UTF_8};
 use model::Labels;
 
+use crate::code_page::CodePage;
 use crate::content::Format;
 
 /// Returns the start for a file without a stored position, given its path and labels, or `None` if it is
@@ -32,6 +33,8 @@ pub struct Options {
     pub format_key: fn(&Labels) -> String,
     /// The encoding of files without a byte-order mark.
     pub encoding: &'static Encoding,
+    /// A DOS code page for files without a byte-order mark. If it is set, `encoding` must be UTF-8.
+    pub code_page: Option<CodePage>,
     /// The compression of all files. If set, each file is read once and not tailed.
     pub format: Option<Format>,
     /// How long a file must be unmodified before it is first read.
@@ -56,6 +59,7 @@ impl Default for Options {
             path_label: "filename",
             format_key: Labels::to_string,
             encoding: UTF_8,
+            code_page: None,
             format: None,
             initial_delay: Duration::ZERO,
             from_end: false,

@@ -12,6 +12,7 @@ use model::logs::{Lines, Logs};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bundle::{Bundle, MAX_PIECE_BYTES};
+use crate::code_page::CodePage;
 use crate::content::{Buffer, FileContent, Fingerprint, HEAD_LEN, read_full_at};
 use crate::identity::{CHECKPOINT_WINDOW, Checkpoint, MAX_HEADER};
 use crate::ledger::Ledger;
@@ -93,6 +94,7 @@ pub(crate) struct FileReader {
     /// The encoding, which is known once the file is not empty.
     encoding: Option<TextEncoding>,
     configured_encoding: &'static Encoding,
+    code_page: Option<CodePage>,
     pub at_end: bool,
     /// When the path stopped referring to this file.
     pub rotated_at: Option<Instant>,
@@ -107,6 +109,7 @@ impl FileReader {
         claim: PositionClaim,
         mark: Mark,
         configured_encoding: &'static Encoding,
+        code_page: Option<CodePage>,
     ) -> Self {
         OPEN_FILES.fetch_add(1, Ordering::Relaxed);
         Self {
@@ -117,6 +120,7 @@ impl FileReader {
             ledger: None,
             encoding: None,
             configured_encoding,
+            code_page,
             at_end: false,
             rotated_at: None,
             last_stat: (0, 0),
@@ -189,7 +193,8 @@ impl FileReader {
         if self.encoding.is_none() {
             self.content.read(0, 4, buffer)?;
             if !buffer.is_empty() {
-                let encoding = TextEncoding::detect(buffer, self.configured_encoding);
+                let encoding = TextEncoding::detect(buffer, self.configured_encoding)
+                    .with_code_page(buffer, self.code_page);
                 self.text_problem = encoding.is_unmarked_utf16(buffer).then_some(TextProblem::Utf16);
                 self.encoding = Some(encoding);
                 self.offset = self.offset.max(TextEncoding::bom_len(buffer) as u64);

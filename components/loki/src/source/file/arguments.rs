@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use component::Target;
 use syntax::Block;
-use tail::{Encoding, Format};
+use tail::{CodePage, Encoding, Format};
 
 use crate::LogsReceiver;
 
@@ -20,7 +20,8 @@ pub struct Arguments {
     /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// IANA name of the character encoding of files without a byte-order mark. Defaults to UTF-8.
+    /// IANA name of the character encoding of files without a byte-order mark, such as `UTF-16LE`,
+    /// `ISO-8859-1` or `IBM850`. Defaults to UTF-8.
     pub encoding: String,
     /// Reads compressed files. Each file is read once.
     #[syntax(block)]
@@ -115,10 +116,15 @@ impl Arguments {
         self.encoding().map(drop)
     }
 
-    /// Resolves the `encoding` argument.
+    /// Returns the DOS code page that the `encoding` argument names, if any.
+    pub(super) fn code_page(&self) -> Option<CodePage> {
+        CodePage::for_name(&self.encoding)
+    }
+
+    /// Resolves the `encoding` argument. A code page takes precedence over the result.
     pub(super) fn encoding(&self) -> Result<&'static Encoding, String> {
         match self.encoding.as_str() {
-            "" => Ok(encoding_rs::UTF_8),
+            name if name.is_empty() || self.code_page().is_some() => Ok(encoding_rs::UTF_8),
             // UTF-16 without a byte-order mark is big-endian (RFC 2781, section 4.3).
             name if name.eq_ignore_ascii_case("utf-16") => Ok(encoding_rs::UTF_16BE),
             name => Encoding::for_label_no_replacement(name.as_bytes()).ok_or_else(|| {

@@ -354,6 +354,7 @@ fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options
     Ok(Options {
         format_key: |labels| crate::labels::text(labels.iter()),
         encoding: arguments.encoding()?,
+        code_page: arguments.code_page(),
         format: arguments.format(),
         initial_delay: decompression.map(|decompression| decompression.initial_delay).unwrap_or_default(),
         from_end: arguments.tail_from_end,
