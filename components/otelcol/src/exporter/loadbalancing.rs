@@ -75,7 +75,7 @@ pub struct Protocol {
 /// Settings for OTLP over gRPC, applied to every backend.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct OtlpConfig {
-    /// Timeout of each export request.
+    /// Timeout of each export request. 0 means no timeout.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
     /// gRPC client settings for all backends. They match those of `otelcol.exporter.otlp`, without

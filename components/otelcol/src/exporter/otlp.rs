@@ -18,7 +18,7 @@ use crate::output::DebugMetrics;
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Timeout of each export request.
+    /// Timeout of each export request. 0 means no timeout.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
     /// The server's address and the gRPC client settings.

@@ -66,7 +66,7 @@ pub struct Client {
     /// Sets the compression level. Without this block, the level is 1.
     #[syntax(block)]
     pub compression_params: Option<CompressionParams>,
-    /// Timeout of each export request.
+    /// Timeout of each export request. 0 means no timeout.
     #[syntax(default = Duration::from_secs(30))]
     pub timeout: Duration,
     /// Headers added to every request. The values are treated as secrets because they may contain

@@ -41,6 +41,7 @@ pub(super) struct Options {
     pub wire_format: WireFormat,
     pub encoding: BodyEncoding,
     pub level: Option<i32>,
+    /// The timeout of each request. Zero disables it.
     pub timeout: Duration,
     /// The `Host` header, if it differs from the endpoint's address.
     pub host: Option<HeaderValue>,
@@ -183,7 +184,9 @@ impl Sender {
         };
         let request_timeout = self.options.timeout;
         let started = Instant::now();
-        let result = timeout(request_timeout, self.poster.post(headers, body)).await;
+        let post = self.poster.post(headers, body);
+        let result =
+            if request_timeout.is_zero() { Ok(post.await) } else { timeout(request_timeout, post).await };
         if self.options.wire_format == WireFormat::Grpc {
             let (code, response) = match &result {
                 // Exclude the gRPC frame header from the size.
@@ -245,7 +248,9 @@ impl Sender {
         if self.options.wire_format == WireFormat::Grpc {
             headers.insert(header::TE, HeaderValue::from_static("trailers"));
             let request_timeout = format!("{}m", self.options.timeout.as_millis().min(99_999_999));
-            if let Ok(value) = HeaderValue::from_str(&request_timeout) {
+            if !self.options.timeout.is_zero()
+                && let Ok(value) = HeaderValue::from_str(&request_timeout)
+            {
                 headers.insert(HeaderName::from_static("grpc-timeout"), value);
             }
         }

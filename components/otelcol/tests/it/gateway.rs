@@ -50,6 +50,24 @@ async fn json_encoded_requests_arrive() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn zero_timeout_waits_for_a_slow_server() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let exporter = http(listener.local_addr().unwrap(), "timeout = \"0s\"");
+    exporter.input.consume(telemetry(Kind::Traces, 3));
+    let accepted = tokio::time::timeout(Duration::from_secs(10), listener.accept()).await;
+    let (mut stream, _) = accepted.unwrap().unwrap();
+    let mut buffer = [0_u8; 4096];
+    assert!(stream.read(&mut buffer).await.unwrap() > 0);
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await.unwrap();
+    let is_counted =
+        |line: &str| line.starts_with("otelcol_exporter_sent_spans_total{") && line.ends_with("} 3");
+    until(|| exporter.setup.metrics().text().lines().any(is_counted)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn oversized_requests_are_split() {
     let receiver = TestReceiver::new("grpc {\nendpoint = \"127.0.0.1:0\"\nmax_recv_msg_size = \"20KiB\" }");
     let exporter = grpc(receiver.addresses()[0], "compression = \"none\"");
