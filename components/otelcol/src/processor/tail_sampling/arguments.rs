@@ -291,8 +291,7 @@ pub struct Composite {
     /// Maximum number of spans per second that all sub-policies together may sample.
     #[syntax(required)]
     pub max_total_spans_per_second: u64,
-    /// Names of the sub-policies in evaluation order. The first one that matches decides, subject to its
-    /// rate. Unlisted sub-policies are not evaluated.
+    /// Has no effect, as in Alloy: all sub-policies are evaluated in the order of their blocks.
     #[syntax(required)]
     pub policy_order: Vec<String>,
     /// A sub-policy. Repeat the block for more sub-policies.
@@ -322,7 +321,7 @@ pub struct RateAllocation {
     /// Name of the sub-policy.
     #[syntax(required)]
     pub policy: String,
-    /// Percentage of `max_total_spans_per_second`, from 0 to 100.
+    /// Percentage of `max_total_spans_per_second`, up to 100. 0 selects the default share.
     #[syntax(required)]
     pub percent: u64,
 }

@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use regex::Regex;
 
 use super::arguments::{
-    And, BasePolicy, BooleanAttribute, Composite, Latency, NumericAttribute, Policy, Probabilistic, SpanCount,
+    And, BasePolicy, BooleanAttribute, Composite, CompositeSubPolicy, Latency, NumericAttribute, Policy,
+    Probabilistic, SpanCount,
 };
 use crate::processor::select::pattern;
 use crate::processor::statements::{ErrorMode, StatementFailures};
@@ -172,25 +173,25 @@ fn compile_all(policies: &[BasePolicy]) -> Result<Vec<CompiledPolicy>, String> {
 }
 
 fn compile_composite(composite: &Composite) -> Result<CompiledPolicy, String> {
+    // Alloy ignores `policy_order` and evaluates all sub-policies in the order of their blocks.
     let Composite {
         max_total_spans_per_second: total,
-        policy_order,
         composite_sub_policy: sub_policies,
         rate_allocation,
+        ..
     } = composite;
-    let part = |name: &String| {
-        let sub_policy = sub_policies.iter().find(|sub_policy| sub_policy.shared.name == *name);
-        let sub_policy = sub_policy
-            .ok_or_else(|| format!("policy_order names {name:?}, which is not a composite_sub_policy"))?;
+    let part = |sub_policy: &CompositeSubPolicy| {
+        let name = &sub_policy.shared.name;
         let compiled_policy = match (&*sub_policy.shared.kind, &sub_policy.and) {
             ("and", Some(And { and_sub_policy })) => compile_all(and_sub_policy).map(CompiledPolicy::And)?,
             _ => compile_simple(&sub_policy.shared)?,
         };
         let share = rate_allocation.iter().find(|share| share.policy == *name).map(|share| share.percent);
+        let share = share.filter(|percent| *percent > 0);
         let rate = share.map_or(total / sub_policies.len().max(1) as u64, |percent| total * percent / 100);
         Ok((compiled_policy, TokenBucket::new(rate, rate)))
     };
-    let parts = policy_order.iter().map(part).collect::<Result<_, String>>()?;
+    let parts = sub_policies.iter().map(part).collect::<Result<_, String>>()?;
     Ok(CompiledPolicy::Composite { total: TokenBucket::new(*total, *total), parts })
 }
 

@@ -180,3 +180,40 @@ fn limits_cause_early_decisions_and_drop_large_traces() {
     harness.sampling.release(false, &harness.next);
     assert_eq!(harness.kept(), [1]);
 }
+
+#[test]
+fn composite_evaluates_sub_policies_regardless_of_policy_order() {
+    for order in ["[]", r#"["failed"]"#, r#"["removed"]"#] {
+        let harness = Harness::new(&format!(
+            r#"policy {{
+                name = "p"
+                type = "composite"
+                composite {{
+                    max_total_spans_per_second = 1000
+                    policy_order = {order}
+                    composite_sub_policy {{
+                        name = "failed"
+                        type = "status_code"
+                        status_code {{ status_codes = ["ERROR"] }}
+                    }}
+                    composite_sub_policy {{
+                        name = "slow"
+                        type = "latency"
+                        latency {{ threshold_ms = 500 }}
+                    }}
+                    rate_allocation {{
+                        policy = "slow"
+                        percent = 0
+                    }}
+                }}
+            }}"#
+        ));
+        harness.send(&[
+            span(1, 1, json!({"status": {"code": 2}})),
+            span(2, 900, json!({})),
+            span(3, 1, json!({})),
+        ]);
+        harness.sampling.release(true, &harness.next);
+        assert_eq!(harness.kept(), [1, 2], "{order}");
+    }
+}
