@@ -85,8 +85,8 @@ pub struct BasePolicy {
     /// Name of the policy, used in metrics and in the settings of a `composite` policy.
     #[syntax(required)]
     pub name: String,
-    /// Type of the policy: `always_sample`, or the name of the nested block that configures it, such as
-    /// `latency`.
+    /// Type of the policy: `always_sample`, `trace_flags`, or the name of the nested block that configures
+    /// it, such as `latency`. `trace_flags` matches if any span has the `sampled` trace flag.
     #[syntax(name = "type", required)]
     pub kind: String,
     /// Settings for the type `latency`, which matches by the time from the start of the first span to the end

@@ -22,9 +22,13 @@ const START: u32 = 7;
 const END: u32 = 8;
 const ATTRIBUTES: u32 = 9;
 const STATUS: u32 = 15;
+const FLAGS: u32 = 16;
+
+/// The `sampled` bit of the W3C trace flags.
+const SAMPLED_FLAG: u64 = 1;
 
 /// The policy types.
-const TYPES: [&str; 16] = [
+const TYPES: [&str; 17] = [
     "always_sample",
     "and",
     "boolean_attribute",
@@ -40,6 +44,7 @@ const TYPES: [&str; 16] = [
     "span_count",
     "status_code",
     "string_attribute",
+    "trace_flags",
     "trace_state",
 ];
 
@@ -82,6 +87,7 @@ impl Trace<'_> {
 /// A compiled policy.
 pub(super) enum CompiledPolicy {
     Always,
+    SampledFlag,
     Latency(Latency),
     Numeric(NumericAttribute),
     Text {
@@ -200,6 +206,7 @@ fn compile_simple(policy: &BasePolicy) -> Result<CompiledPolicy, String> {
     let missing = || format!("policy {name:?}: type {:?} requires a {} block", policy.kind, policy.kind);
     Ok(match &*policy.kind {
         "always_sample" => CompiledPolicy::Always,
+        "trace_flags" => CompiledPolicy::SampledFlag,
         "latency" => CompiledPolicy::Latency(policy.latency.clone().ok_or_else(missing)?),
         "numeric_attribute" => CompiledPolicy::Numeric(policy.numeric_attribute.clone().ok_or_else(missing)?),
         "boolean_attribute" => CompiledPolicy::Boolean(policy.boolean_attribute.clone().ok_or_else(missing)?),
@@ -277,6 +284,7 @@ impl CompiledPolicy {
         let inverted = |inverted: bool, has: bool| keep(has != inverted);
         match self {
             Self::Always => Decision::Keep,
+            Self::SampledFlag => keep(trace.any(|_, span| span.number(FLAGS) & SAMPLED_FLAG != 0)),
             Self::Latency(settings) => keep(matches_latency(trace, settings)),
             Self::Numeric(settings) => {
                 // As upstream, 0 means no bound.

@@ -150,6 +150,18 @@ fn policies_decide_for_whole_traces() {
 }
 
 #[test]
+fn trace_flags_policy_keeps_traces_with_a_sampled_span() {
+    let harness = Harness::new("policy {\nname = \"p\"\ntype = \"trace_flags\"\n}");
+    harness.send(&[
+        span(1, 1, json!({"flags": 257})),
+        span(1, 1, json!({})),
+        span(2, 1, json!({"flags": 256})),
+    ]);
+    harness.sampling.release(true, &harness.next);
+    assert_eq!(harness.kept(), [1, 1]);
+}
+
+#[test]
 fn late_span_follows_decision_for_its_trace() {
     let harness =
         Harness::new("policy {\nname = \"p\"\ntype = \"span_count\"\nspan_count { min_spans = 2 }\n}");
