@@ -41,6 +41,8 @@ pub(super) struct Row<'a> {
 struct Family<'a> {
     name: String,
     labels: Rc<Vec<(Cow<'a, str>, String)>>,
+    /// The number of leading `labels` that the attributes of a point override.
+    overridable: usize,
 }
 
 impl Row<'_> {
@@ -48,11 +50,16 @@ impl Row<'_> {
     pub fn labels(&self) -> Labels {
         let mut labels = LabelsBuilder::default();
         labels.set("__name__", &format!("{}{}", self.family.name, self.suffix));
+        // As in Alloy, point attributes override `job`, `instance` and the scope labels, and converted
+        // resource attributes override point attributes.
+        let (defaults, overrides) = self.family.labels.split_at(self.family.overridable);
+        for (name, value) in defaults {
+            labels.set(name, value);
+        }
         for (key, value) in self.attributes.attributes(self.attributes_field) {
             labels.set(&names::label(&key), &value.to_text());
         }
-        // Resource labels take precedence, as in Alloy.
-        for (name, value) in self.family.labels.iter().filter(|(_, value)| !value.is_empty()) {
+        for (name, value) in overrides.iter().filter(|(_, value)| !value.is_empty()) {
             labels.set(name, value);
         }
         if let Some((name, value)) = self.extra_label {
@@ -136,7 +143,7 @@ impl<'a, 'r> Rows<'a, 'r> {
 
     fn info(&mut self, name: &'static str, help: &str, labels: Vec<(Cow<'a, str>, String)>, identity: u64) {
         let metadata = self.metadata(name, MetricType::Gauge, help, "");
-        let family = Rc::new(Family { name: name.to_owned(), labels: Rc::new(labels) });
+        let family = Rc::new(Family { name: name.to_owned(), labels: Rc::new(labels), overridable: 0 });
         let identity = xxh3_64_with_seed(name.as_bytes(), identity);
         self.rows.push(Row { time: self.now, value: 1.0, metadata, ..Row::new(identity, family) });
     }
@@ -191,7 +198,9 @@ impl<'a, 'r> Rows<'a, 'r> {
         };
         let metadata = self.metadata(&name, kind, &metric.text(2), &unit);
         let identity = xxh3_64_with_seed(name.as_bytes(), scope);
-        let family = Rc::new(Family { name, labels: labels.clone() });
+        // `job` and `instance` come first, followed by the two scope labels.
+        let overridable = if self.arguments.include_scope_labels { 4 } else { 2 };
+        let family = Rc::new(Family { name, labels: labels.clone(), overridable });
         for point in points.iter() {
             let point = Point::new(Message::new(point), points.shape, &family, identity, metadata.clone());
             self.point(&point, is_counter);

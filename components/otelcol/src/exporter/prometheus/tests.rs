@@ -107,3 +107,15 @@ fn deltas_are_dropped_and_no_value_flag_marks_staleness() {
         [r#"{__name__="g", job="shop"} NaN 1"#]
     );
 }
+
+#[test]
+fn point_attributes_override_job_and_scope_labels() {
+    let metric = r#"{"name":"g","gauge":{"dataPoints":[
+        {"asInt":"1","timeUnixNano":"1000000","attributes":[{"key":"job","value":{"stringValue":"backup"}}]},
+        {"asInt":"2","timeUnixNano":"1000000","attributes":[{"key":"otel_scope_name","value":{"stringValue":"own"}}]}]}}"#;
+    let expected = [
+        r#"{__name__="g", job="backup", otel_scope_name="lib", otel_scope_version="1"} 1 1"#,
+        r#"{__name__="g", job="shop", otel_scope_name="own", otel_scope_version="1"} 2 1"#,
+    ];
+    assert_eq!(samples("include_target_info = false", &request(metric)), expected);
+}
