@@ -127,6 +127,13 @@ fn is_reserved_label(name: &str) -> bool {
     name.starts_with("__") || matches!(name, "job" | "instance") || scope.contains(&name)
 }
 
+/// Returns whether relabeling has moved a histogram or summary series out of the family in its metadata.
+/// Such a series cannot be merged into a point, so it is converted as if it had no metadata.
+fn is_renamed(name: &str, kind: MetricType, family: &str) -> bool {
+    matches!(kind, MetricType::Histogram | MetricType::Summary)
+        && !matches!(name.strip_prefix(family), Some("" | "_bucket" | "_sum" | "_count" | "_created"))
+}
+
 impl<'a> Target<'a> {
     fn new(key: [&'a str; 2]) -> Self {
         Self { key, info: Vec::new(), families: Vec::new() }
@@ -140,7 +147,8 @@ impl<'a> Target<'a> {
         }
         let scope =
             ["otel_scope_name", "otel_scope_version"].map(|label| series.get(label).unwrap_or_default());
-        let metadata = series.metadata();
+        let metadata =
+            series.metadata().filter(|metadata| !is_renamed(name, metadata.kind, &metadata.family));
         let kind = metadata.map_or(MetricType::Unknown, |metadata| metadata.kind);
         // Classic histogram series have a suffix, so a series with the bare family name is a native
         // histogram.
@@ -258,6 +266,7 @@ mod tests {
         let mut layout = LayoutBuilder::default();
         for (name, kind, labels, _) in samples {
             let family = name.trim_end_matches("_bucket").trim_end_matches("_sum").trim_end_matches("_count");
+            let family = family.trim_start_matches("renamed_");
             let metadata = Metadata { family: family.into(), kind: *kind, ..Metadata::default() }.shared();
             let base_labels = [("__name__", *name), ("instance", "a:80"), ("job", "shop")];
             let labels: model::Labels = base_labels.into_iter().chain(labels.iter().copied()).collect();
@@ -310,5 +319,18 @@ mod tests {
         let histogram = r#"{"timeUnixNano":"5000000","count":"6","sum":9.5,"bucketCounts":["1","2","3"],"explicitBounds":[0.5,1.0]}"#;
         let summary = r#"{"timeUnixNano":"5000000","count":"3","sum":4.0,"quantileValues":[{"quantile":0.9,"value":2.0}]}"#;
         assert!(actual.contains(histogram) && actual.contains(summary), "{actual}");
+    }
+
+    #[test]
+    fn renamed_histogram_and_summary_series_become_gauges() {
+        let samples: [TestSample<'_>; 3] = [
+            ("renamed_d_bucket", MetricType::Histogram, &[("le", "+Inf")], 6.0),
+            ("renamed_d_count", MetricType::Histogram, &[], 6.0),
+            ("renamed_q", MetricType::Summary, &[("quantile", "0.9")], 2.0),
+        ];
+        let actual = metrics(&samples);
+        for (name, ..) in samples {
+            assert!(actual.contains(&format!(r#""name":"{name}","gauge":"#)), "{actual}");
+        }
     }
 }
