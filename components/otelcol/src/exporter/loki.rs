@@ -43,7 +43,7 @@ const OBSERVED: u32 = 11;
 
 /// Converts OTLP log records to Loki entries and forwards them to `loki.*` components. The attributes listed
 /// in the hints `loki.attribute.labels` and `loki.resource.labels` become labels. Lines are JSON unless the
-/// attribute `loki.format` is `logfmt`.
+/// attribute `loki.format` is `logfmt` or `raw`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
     /// Receivers to forward the log entries to.
@@ -150,17 +150,20 @@ impl EntryBatch {
         if !resource.has_tenant {
             promote(find(&attributes, TENANT_HINT), &attributes, &mut promoted);
         }
-        let is_logfmt = [&resource.attributes, &attributes]
+        let format = [&resource.attributes, &attributes]
             .into_iter()
             .find_map(|attributes| find(attributes, FORMAT))
-            .is_some_and(|format| format.to_text() == "logfmt");
+            .map(Value::to_text);
+        let (is_raw, is_logfmt) = (format.as_deref() == Some("raw"), format.as_deref() == Some("logfmt"));
         let stays_in_line = |(key, _): &(Cow<'_, str>, Value<'_>)| {
             !HINTS.contains(&&**key) && !promoted.iter().any(|(name, _)| name == key)
         };
         attributes.retain(stays_in_line);
         let resource_attributes =
             resource.attributes.iter().filter(|pair| stays_in_line(pair)).cloned().collect::<Vec<_>>();
-        let line = if is_logfmt {
+        let line = if is_raw {
+            record.value(BODY).unwrap_or_default().to_text().into_owned()
+        } else if is_logfmt {
             logfmt(record, &attributes, &resource_attributes, scope)
         } else {
             json(record, &attributes, &resource_attributes, scope)
@@ -460,5 +463,14 @@ mod tests {
             r#"msg="hello you" attribute_k=v resource_host.name="a b""#
         );
         assert_eq!(line(&[("loki.format", "logfmt")], &[], "a=1 b=2", 0).1, "a=1 b=2");
+    }
+
+    #[test]
+    fn raw_format_emits_only_the_body() {
+        let record = [("loki.format", "raw"), ("loki.attribute.labels", "k"), ("k", "v"), ("other", "1")];
+        let (labels, text) = line(&[], &record, "hello you", 0);
+        assert_eq!(labels, r#"{exporter="OTLP", k="v"}"#);
+        assert_eq!(text, "hello you");
+        assert_eq!(line(&[("loki.format", "raw")], &[("loki.format", "json")], "hello", 0).1, "hello");
     }
 }
