@@ -57,9 +57,24 @@ struct ResourceSeries {
     events: Table<u64>,
 }
 
+/// Series, keyed by their attributes with all values as strings. `200` and `"200"` become the same
+/// Prometheus label, so they must share a series.
 type Table<T> = HashMap<EncodedAttributes, Series<T>>;
 
+/// Converts all attribute values to strings.
+fn with_string_values(pairs: &EncodedAttributes) -> EncodedAttributes {
+    let mut bytes = Vec::with_capacity(pairs.size());
+    pairs.write(1, &mut bytes);
+    let mut converted = EncodedAttributes::default();
+    for (name, value) in Message::new(&bytes).attributes(1) {
+        converted.push(&name, &otlp::Value::Text(value.to_text()));
+    }
+    converted
+}
+
 struct Series<T> {
+    /// The attributes of the first span with their original types, if they differ from the key.
+    typed: Option<EncodedAttributes>,
     value: T,
     start: u64,
     last_used: Instant,
@@ -306,11 +321,20 @@ impl SpanMetrics {
             0 => MAX_SERIES,
             limit => limit,
         };
-        if table.len() >= limit && !table.contains_key(&pairs) {
-            pairs.clear();
-            pairs.push(OVERFLOW, &otlp::Value::Bool(true));
+        let mut typed = None;
+        if !table.contains_key(&pairs) {
+            let mut key = with_string_values(&pairs);
+            if table.len() >= limit && !table.contains_key(&key) {
+                pairs.clear();
+                pairs.push(OVERFLOW, &otlp::Value::Bool(true));
+                key = with_string_values(&pairs);
+            }
+            if key != pairs {
+                typed = Some(std::mem::replace(&mut pairs, key));
+            }
         }
         let series = table.entry(pairs).or_insert_with(|| Series {
+            typed,
             value: new(),
             start: now(),
             last_used: Instant::now(),
@@ -347,7 +371,8 @@ impl SpanMetrics {
                 return;
             }
             encode::metric(&metric_name(name), ["", ""], (MetricKind::Sum, is_delta), out, |out| {
-                for (pairs, Series { value, start, exemplars, is_new, .. }) in table {
+                for (key, Series { typed, value, start, exemplars, is_new, .. }) in table {
+                    let pairs = typed.as_ref().unwrap_or(key);
                     // A sum starts at 0 because Prometheus could not otherwise detect the first increase.
                     let value = if *is_new && start_at_zero { 0 } else { *value };
                     encode::count(pairs, TimeRange { start: *start, end }, value, exemplars, out);
@@ -359,7 +384,8 @@ impl SpanMetrics {
             if let Some(first) = resource.durations.values().next() {
                 let shape = (first.value.shape(), is_delta);
                 encode::metric(&metric_name("duration"), ["", histogram.unit.as_str()], shape, out, |out| {
-                    for (pairs, Series { value, start, exemplars, .. }) in &resource.durations {
+                    for (key, Series { typed, value, start, exemplars, .. }) in &resource.durations {
+                        let pairs = typed.as_ref().unwrap_or(key);
                         value.write(pairs, TimeRange { start: *start, end }, exemplars, &self.bounds, out);
                     }
                 });

@@ -88,6 +88,23 @@ fn spanmetrics_counts_spans_and_records_durations() {
 }
 
 #[test]
+fn spanmetrics_merges_dimension_values_with_the_same_string_form() {
+    let with_code = |value: Value| {
+        let mut span = span("0000000000000001", "", 2, 5);
+        span["attributes"] = json!([{"key": "code", "value": value}]);
+        ("web", span)
+    };
+    let spans = [with_code(json!({"intValue": "200"})), with_code(json!({"stringValue": "200"}))];
+    let settings = "histogram {\nexplicit { buckets = [\"1s\"] }\n}\ndimension { name = \"code\" }";
+    let metrics = metrics(&run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans), 0);
+    let points = metrics[0]["sum"]["dataPoints"].as_array().unwrap();
+    assert_eq!(points.len(), 1);
+    assert_eq!(points[0]["asInt"], "2");
+    let dimension = points[0]["attributes"].as_array().unwrap().last().unwrap();
+    assert_eq!(dimension["value"]["intValue"], "200");
+}
+
+#[test]
 fn servicegraph_pairs_client_and_server_spans() {
     let spans = [
         ("shop", span("0000000000000001", "", 3, 20)),
