@@ -11,6 +11,10 @@ use super::statements::{ErrorMode, StatementFailures};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
+/// The maximum size of a later generation of new metrics, as a multiple of the first. Several statements that
+/// match their own output would otherwise grow exponentially.
+const MAX_ADDED_GROWTH: usize = 32;
+
 /// Modifies traces, metrics and logs with statements in the OpenTelemetry Transformation Language (OTTL).
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
@@ -133,6 +137,58 @@ impl StatementGroup {
         Ok(Self { context, conditions, statements: compiled, mode })
     }
 
+    /// Runs the statements on every record. Returns the edited telemetry and the metrics that the statements
+    /// created. Clears `is_ok` if the whole batch must be dropped.
+    fn apply(
+        &self,
+        telemetry: Telemetry,
+        failures: &StatementFailures,
+        is_ok: &mut bool,
+    ) -> (Telemetry, Option<Telemetry>) {
+        let mut scratch = Scratch::default();
+        let edited = telemetry.rewrite(self.context.level(), &mut |entry| {
+            if self.context == Context::SpanEvent {
+                entry.retain_events(|entry, number| {
+                    scratch.next_event(number);
+                    *is_ok = *is_ok && self.run(entry, &mut scratch, failures);
+                    true
+                });
+            } else {
+                scratch.next();
+                *is_ok = *is_ok && self.run(entry, &mut scratch, failures);
+            }
+            true
+        });
+        (edited, scratch.take_added())
+    }
+
+    /// Runs the statements on the metrics that they created, and on those that this creates in turn.
+    ///
+    /// A statement that matches its own output, such as `copy_metric` without a condition, would never
+    /// finish. In that case, `added` is returned unchanged.
+    fn apply_to_added(&self, added: Telemetry, failures: &StatementFailures, is_ok: &mut bool) -> Telemetry {
+        let mut result = Telemetry::empty(Kind::Metrics);
+        let mut pending = Telemetry::empty(Kind::Metrics);
+        for part in added.parts() {
+            pending.push(part.content());
+        }
+        // Without a cycle, there is at most one generation of new metrics per statement.
+        for _ in 0..self.statements.len() {
+            let (edited, created) = self.apply(pending, failures, is_ok);
+            for part in edited.into_parts() {
+                // Validation recounts the points, because aggregation changes their number.
+                let recounted = Telemetry::validate(Kind::Metrics, part.bytes.clone());
+                result.append(recounted.unwrap_or_else(|_| Telemetry::from_part(Kind::Metrics, part)));
+            }
+            let Some(created) = created else { return result };
+            if created.len() > added.len().saturating_mul(MAX_ADDED_GROWTH) {
+                break;
+            }
+            pending = created;
+        }
+        added
+    }
+
     /// Runs the statements on one record. Returns `false` if the whole batch must be dropped.
     fn run(&self, entry: &mut Entry<'_>, scratch: &mut Scratch, failures: &StatementFailures) -> bool {
         match super::any_matches(&self.conditions, entry, scratch, self.mode, failures) {
@@ -182,25 +238,13 @@ impl Transform for TransformProcessor {
     fn apply(&self, mut telemetry: Telemetry, next: &Fanout<Otlp>) {
         let mut is_ok = true;
         for group in &self.groups[telemetry.kind() as usize] {
-            let mut scratch = Scratch::default();
-            telemetry = telemetry.rewrite(group.context.level(), &mut |entry| {
-                if group.context == Context::SpanEvent {
-                    entry.retain_events(|entry, number| {
-                        scratch.next_event(number);
-                        is_ok = is_ok && group.run(entry, &mut scratch, &self.failures);
-                        true
-                    });
-                } else {
-                    scratch.next();
-                    is_ok = is_ok && group.run(entry, &mut scratch, &self.failures);
-                }
-                true
-            });
+            let (edited, added) = group.apply(telemetry, &self.failures, &mut is_ok);
+            telemetry = edited;
+            if let Some(added) = added {
+                telemetry.append(group.apply_to_added(added, &self.failures, &mut is_ok));
+            }
             if !is_ok {
                 return Otlp::acknowledge(telemetry); // A retry would fail again.
-            }
-            if let Some(added) = scratch.take_added() {
-                telemetry.append(added);
             }
         }
         next.consume(telemetry);

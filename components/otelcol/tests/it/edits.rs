@@ -168,6 +168,24 @@ fn transform_edits_records_events_and_resources() {
 }
 
 #[test]
+fn new_metrics_run_through_the_statements_of_their_block() {
+    let point = |value: u32| {
+        format!(r#"{{"timeUnixNano":"7","asInt":"{value}",{}}}"#, attributes(&[("k", &value.to_string())]))
+    };
+    let before = metrics(&format!(r#""name":"m","gauge":{{"dataPoints":[{},{}]}}"#, point(3), point(4)));
+    let values = |statements: &str| {
+        let settings = format!("metric_statements {{\ncontext = \"metric\"\nstatements = [{statements}]\n}}");
+        let after = process::<TransformProcessor>(&settings, Kind::Metrics, &before);
+        points(&after).into_iter().map(|(_, _, value)| value).collect::<Vec<_>>()
+    };
+    let copy = r#"`copy_metric(name="all") where name == "m"`"#;
+    let aggregate = r#"`aggregate_on_attributes("sum", []) where name == "all"`"#;
+    assert_eq!(values(&format!("{copy}, {aggregate}")), ["3", "4", "7"]);
+    // A statement that matches its own output makes one copy.
+    assert_eq!(values(r#"`copy_metric(name="all")`"#), ["3", "4", "3", "4"]);
+}
+
+#[test]
 fn failed_statement_is_handled_by_error_mode() {
     let before = logs("", &[r#""body":{"stringValue":"no JSON"}"#]);
     for (mode, after) in [("ignore", &*before), ("silent", &before), ("propagate", "")] {
