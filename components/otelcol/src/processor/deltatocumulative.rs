@@ -113,14 +113,13 @@ impl Transform for DeltaToCumulative {
             let mut is_new = false;
             let sum = streams.get_or_insert(entry, max, || {
                 is_new = true;
-                AccumulatedSeries {
-                    value: delta.clone(),
-                    start: if start == 0 { time } else { start },
-                    last_time: time,
-                }
+                AccumulatedSeries { value: delta.clone(), start, last_time: time }
             });
             let sum = sum.ok_or("limit")?;
             if !is_new {
+                if start < sum.start {
+                    return Err("delta.ErrOlderStart");
+                }
                 if time <= sum.last_time {
                     return Err("delta.ErrOutOfOrder");
                 }

@@ -375,6 +375,19 @@ fn deltatocumulative_accumulates_deltas() {
 }
 
 #[test]
+fn deltatocumulative_drops_older_starts_and_keeps_missing_ones() {
+    let run = |deltas: &[(u64, u64, &str)]| {
+        points(&process::<DeltaToCumulative>("", Kind::Metrics, &sum(1, "a", deltas)))
+    };
+    let value = r#""asInt":"5""#;
+    let older = run(&[(10, 20, value), (5, 30, value), (20, 40, value)]);
+    assert_eq!(older, owned_points(&[("2", "10", "5"), ("2", "10", "10")]));
+    let missing = run(&[(0, 20, value), (0, 30, value)]);
+    assert_eq!(missing.len(), 2);
+    assert!(missing.iter().all(|(_, start, _)| start == "0" || start == "null"), "{missing:?}");
+}
+
+#[test]
 fn resource_attribute_order_does_not_change_the_series() {
     let build_request = |resource: &[(&str, &str)], time: u64| {
         let sum = sum(1, "a", &[(10, time, r#""asInt":"5""#)]);
