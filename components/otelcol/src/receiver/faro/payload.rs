@@ -96,7 +96,7 @@ parts! {
     Log { message: String, level: String, context: StringMap, timestamp: Time, trace: Trace }
     Exception { kind: String = "type", value: String, stacktrace: Option<Stack>, timestamp: Time, trace: Trace, context: StringMap }
     Stack { frames: Vec<Frame> }
-    Frame { function: String, module: String, filename: String, lineno: u32, colno: u32 }
+    Frame { function: String, module: String, filename: String, lineno: i64, colno: i64 }
     Measurement { kind: String = "type", values: BTreeMap<String, f64>, timestamp: Time, trace: Trace, context: StringMap }
     Event { name: String, domain: String, attributes: StringMap, timestamp: Time, trace: Trace }
     Meta { sdk: Sdk, app: App, user: User, session: Session, page: Page, browser: Browser, view: View }
@@ -375,5 +375,18 @@ impl Meta {
         );
         pairs.set("view_name", &view.name);
         pairs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn negative_frame_positions_are_accepted() {
+        let json = r#"{"exceptions": [{"stacktrace": {"frames": [{"lineno": -1, "colno": -1}]}}]}"#;
+        let payload: Payload = serde_json::from_str(json).unwrap();
+        let frame = &payload.exceptions[0].stacktrace.as_ref().unwrap().frames[0];
+        assert_eq!((frame.lineno, frame.colno), (-1, -1));
     }
 }

@@ -352,15 +352,17 @@ fn origin(url: &str) -> String {
 
 /// Maps one frame to its source location. Line numbers start at 1 in browsers and at 0 in source maps.
 fn resolve(map: &SourceMap, url: Option<&Url>, frame: &mut Frame) {
-    let token = frame.lineno.checked_sub(1).and_then(|line| map.lookup_token(line, frame.colno));
+    let Ok(line) = u32::try_from(frame.lineno.saturating_sub(1)) else { return };
+    let Ok(column) = u32::try_from(frame.colno) else { return };
+    let token = map.lookup_token(line, column);
     let Some((token, source)) = token.and_then(|token| Some((token, token.get_source()?))) else { return };
     let is_absolute = source.starts_with('/') || source.contains("://");
     let joined = url.filter(|_| !is_absolute).and_then(|url| url.join(source).ok());
     *frame = Frame {
         function: token.get_name().unwrap_or("?").to_owned(),
         filename: joined.map_or_else(|| source.to_owned(), String::from),
-        lineno: token.get_src_line() + 1,
-        colno: token.get_src_col(),
+        lineno: i64::from(token.get_src_line()) + 1,
+        colno: i64::from(token.get_src_col()),
         ..Frame::default()
     };
 }
