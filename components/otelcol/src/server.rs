@@ -16,7 +16,8 @@ const DEFAULT_GRPC_IDLE_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "GrpcServer::validate")]
 pub struct GrpcServer {
-    /// Network transport. Only `tcp` is supported.
+    /// Network transport: `tcp`, `tcp4` or `tcp6`. The last two select the IP version if the endpoint's host
+    /// is empty or `localhost`. Unix sockets are not supported.
     #[syntax(default = "tcp")]
     pub transport: String,
     /// Maximum size of a request after decompression.
@@ -167,10 +168,10 @@ pub struct ServerTls {
 
 impl GrpcServer {
     fn validate(&self) -> Result<(), String> {
-        if self.transport == "tcp" {
+        if matches!(self.transport.as_str(), "tcp" | "tcp4" | "tcp6") {
             Ok(())
         } else {
-            Err(format!("transport {:?} is not supported; use \"tcp\"", self.transport))
+            Err(format!("transport {:?} is not supported; use tcp, tcp4 or tcp6", self.transport))
         }
     }
 
@@ -182,6 +183,16 @@ impl GrpcServer {
     pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
         let mut config = listener_config(endpoint, self.tls.as_ref())?;
+        let address = match (self.transport.as_str(), config.listen_address.as_str()) {
+            ("tcp4", "") => Some("0.0.0.0"),
+            ("tcp4", "localhost") => Some("127.0.0.1"),
+            ("tcp6", "") => Some("::"),
+            ("tcp6", "localhost") => Some("::1"),
+            _ => None,
+        };
+        if let Some(address) = address {
+            config.listen_address = address.to_owned();
+        }
         let keepalive = &self.keepalive.server_parameters;
         let or_default =
             |configured: Duration, default| if configured.is_zero() { default } else { configured };
@@ -232,4 +243,22 @@ fn listener_config(endpoint: &str, tls: Option<&ServerTls>) -> Result<HttpServer
         ..ServerTlsConfig::default()
     });
     Ok(config)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transport_selects_the_ip_version() {
+        for (transport, endpoint, expected) in [
+            ("tcp4", ":4317", "0.0.0.0"),
+            ("tcp4", "127.0.0.2:4317", "127.0.0.2"),
+            ("tcp6", "localhost:4317", "::1"),
+        ] {
+            let source = format!("transport = {transport:?}");
+            let server: GrpcServer = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
+            assert_eq!(server.config(endpoint).unwrap().listen_address, expected, "{transport}");
+        }
+    }
 }
