@@ -3,8 +3,6 @@
 //! The blocks are accepted so that existing configurations load. Other detectors, such as `env`, can supply
 //! the same attributes.
 
-use std::collections::BTreeMap;
-
 use syntax::{Block, Secret};
 
 use super::arguments::Switch;
@@ -46,8 +44,8 @@ pub struct Other {
     pub token_file: String,
     /// Has no effect.
     pub namespace: String,
-    /// Has no effect.
-    pub meta: BTreeMap<String, String>,
+    /// Has no effect. Accepts a list, as in Alloy, or a map.
+    pub meta: syntax::Value,
     /// Has no effect.
     pub labels: Vec<String>,
     /// Has no effect.
@@ -159,4 +157,16 @@ attributes! {
     service_name = "service.name"
     /// Has no effect: no supported detector sets this attribute.
     service_version = "service.version"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn meta_accepts_a_list_or_a_map() {
+        for source in [r#"meta = ["rack"]"#, r#"meta = { rack = "a" }"#] {
+            assert!(syntax::decode_str::<Other>(source, &syntax::Scope::new()).is_ok(), "{source}");
+        }
+    }
 }
