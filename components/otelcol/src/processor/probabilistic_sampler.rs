@@ -46,8 +46,7 @@ syntax::text_enum! {
 pub struct Arguments {
     /// Sampling mode. `proportional` keeps the percentage of incoming items. `equalizing` keeps the
     /// percentage of the original items, taking earlier sampling into account. `hash_seed` decides by a
-    /// seeded hash of the trace ID. The default is `hash_seed` if `hash_seed` is set and for logs with
-    /// `attribute_source = "record"`, and `proportional` otherwise.
+    /// seeded hash of the trace ID. The default is `hash_seed`.
     pub mode: Option<Mode>,
     /// Percentage of items to keep, from 0 to 100.
     pub sampling_percentage: f64,
@@ -95,8 +94,9 @@ impl Arguments {
 /// The `otelcol.processor.probabilistic_sampler` component.
 pub struct Sampler {
     arguments: Arguments,
-    /// The mode and the configured threshold, for traces and for logs.
-    settings_by_kind: [(Mode, u64); 2],
+    mode: Mode,
+    /// The threshold that corresponds to `sampling_percentage`.
+    base_threshold: u64,
     /// Counters of dropped and kept items, for traces and for logs.
     counts: [[IntCounter; 2]; 2],
 }
@@ -106,13 +106,11 @@ impl Sampler {
     fn randomness(&self, kind: Kind, item: &Message<'_>, sampling_state: SamplingState) -> Option<u64> {
         let Arguments { hash_seed, attribute_source, from_attribute, .. } = &self.arguments;
         let id = item.bytes(if kind == Kind::Traces { 1 } else { LOG_TRACE_ID });
-        let by_hash = self.settings_for(kind).0 == Mode::HashSeed;
+        let by_hash = self.mode == Mode::HashSeed;
         let by_trace = kind == Kind::Traces || *attribute_source == AttributeSource::TraceId || !by_hash;
         let from_trace_id = match by_hash {
-            // As upstream, a missing trace ID is hashed as all zeros.
-            true => {
-                Some(consistent::hashed_randomness(if id.is_empty() { &[0; 16] } else { &id }, *hash_seed))
-            }
+            // As upstream, an ID that is empty or all zeros counts as missing.
+            true => id.iter().any(|byte| *byte != 0).then(|| consistent::hashed_randomness(&id, *hash_seed)),
             false => sampling_state.randomness.or_else(|| consistent::trace_randomness(&id)),
         };
         if let Some(randomness) = from_trace_id.filter(|_| by_trace) {
@@ -129,9 +127,9 @@ impl Sampler {
     }
 
     /// Returns the threshold that an item's randomness must reach.
-    fn threshold(&self, kind: Kind, sampling_state: SamplingState) -> u64 {
+    fn threshold(&self, sampling_state: SamplingState) -> u64 {
         let Arguments { sampling_percentage, sampling_precision, .. } = &self.arguments;
-        let (mode, threshold) = self.settings_for(kind);
+        let (mode, threshold) = (self.mode, self.base_threshold);
         match (mode, sampling_state.threshold) {
             (Mode::Proportional, Some(previous)) if threshold < NEVER => {
                 let fraction = consistent::probability(previous) * (sampling_percentage / 100.0).min(1.0);
@@ -139,10 +137,6 @@ impl Sampler {
             }
             _ => threshold,
         }
-    }
-
-    fn settings_for(&self, kind: Kind) -> (Mode, u64) {
-        self.settings_by_kind[usize::from(kind == Kind::Logs)]
     }
 
     /// Returns whether an item is kept, and updates its sampling state if so.
@@ -156,10 +150,10 @@ impl Sampler {
         // An item whose randomness is below its recorded threshold has an inconsistent state.
         let is_consistent =
             |randomness: &u64| sampling_state.threshold.is_none_or(|previous| previous <= *randomness);
-        let by_hash = self.settings_for(kind).0 == Mode::HashSeed;
+        let by_hash = self.mode == Mode::HashSeed;
         let valid_randomness = randomness.filter(|randomness| by_hash || is_consistent(randomness));
         let mut threshold = match valid_randomness {
-            Some(_) => self.threshold(kind, sampling_state),
+            Some(_) => self.threshold(sampling_state),
             None if self.arguments.fail_closed => NEVER,
             None => 0,
         };
@@ -252,16 +246,12 @@ impl Transform for Sampler {
         // Use single precision, as upstream does: the spans of one trace may pass through both
         // implementations.
         let buckets = (arguments.sampling_percentage.min(100.0) as f32 * 163.84) as u64;
-        let settings_for = |kind: Kind| {
-            let has_attribute = kind == Kind::Logs && arguments.attribute_source == AttributeSource::Record;
-            let by_hash = arguments.hash_seed != 0 || has_attribute;
-            let mode = arguments.mode.unwrap_or(if by_hash { Mode::HashSeed } else { Mode::Proportional });
-            let threshold = match mode {
-                _ if fraction == 0.0 => NEVER,
-                Mode::HashSeed => (0x4000 - buckets) << 42,
-                _ => consistent::threshold(fraction, arguments.sampling_precision),
-            };
-            (mode, threshold)
+        // Alloy's documentation names `proportional` as the default, but its code uses `hash_seed`.
+        let mode = arguments.mode.unwrap_or(Mode::HashSeed);
+        let threshold = match mode {
+            _ if fraction == 0.0 => NEVER,
+            Mode::HashSeed => (0x4000 - buckets) << 42,
+            _ => consistent::threshold(fraction, arguments.sampling_precision),
         };
         // The names match the OpenTelemetry Collector's
         // (`processor/probabilisticsamplerprocessor/metadata.yaml`).
@@ -273,7 +263,8 @@ impl Transform for Sampler {
         };
         Ok(Self {
             arguments: arguments.clone(),
-            settings_by_kind: [settings_for(Kind::Traces), settings_for(Kind::Logs)],
+            mode,
+            base_threshold: threshold,
             counts: [count("traces")?, count("logs")?],
         })
     }

@@ -278,11 +278,29 @@ fn probabilistic_sampler_keeps_configured_percentage() {
         spans("", &[&prioritized])
     );
     let state = process::<Sampler>(
-        "sampling_percentage = 25",
+        "sampling_percentage = 25\nmode = \"proportional\"",
         Kind::Traces,
         &spans("", &[&format!(r#"{},"traceState":"ot=th:8""#, span(1023))]),
     );
     assert!(state.contains(r#""traceState":"ot=th:e""#), "{state}");
+}
+
+#[test]
+fn probabilistic_sampler_defaults_to_hash_seed() {
+    let span_list: Vec<String> = (1..100).map(|id: u32| format!(r#""traceId":"{id:032x}""#)).collect();
+    let before = spans("", &span_list.iter().map(String::as_str).collect::<Vec<_>>());
+    let run =
+        |mode: &str| process::<Sampler>(&format!("sampling_percentage = 50\n{mode}"), Kind::Traces, &before);
+    assert!(run("").contains("traceId"));
+    assert_eq!(run(""), run("mode = \"hash_seed\""));
+
+    // Without a trace ID, `fail_closed` decides.
+    let record = logs("", &[r#""severityText":"WARN""#]);
+    assert_eq!(process::<Sampler>("sampling_percentage = 100", Kind::Logs, &record), "");
+    assert_eq!(
+        process::<Sampler>("sampling_percentage = 1\nfail_closed = false", Kind::Logs, &record),
+        record
+    );
 }
 
 /// Builds a sum with the attribute `k`. `temporality` is 1 for delta and 2 for cumulative.
