@@ -1,6 +1,8 @@
 //! `otelcol.exporter.otlphttp`: sends telemetry over HTTP.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
 use std::time::Duration;
 
 use net::{HttpUrl, OptionalUrl, ProxyConfig};
@@ -50,12 +52,38 @@ syntax::text_enum! {
     }
 }
 
+/// A base URL, or the reason why the text is not one. The argument is required, so configurations with an
+/// endpoint per signal often set it to a placeholder.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BaseUrl(Result<OptionalUrl, String>);
+
+impl FromStr for BaseUrl {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Ok(Self(text.parse()))
+    }
+}
+
+impl fmt::Display for BaseUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Ok(url) => fmt::Display::fmt(url, f),
+            // The text may contain a password.
+            Err(_) => f.write_str("(not a URL)"),
+        }
+    }
+}
+
+syntax::impl_text_value!(BaseUrl);
+
 /// The server's URL and the HTTP client settings.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Client {
     /// Base URL of the server, such as `https://otlp.example.com:4318`. The signal's path is appended to it.
+    /// It need not be a URL if a signal has its own endpoint; signals without a URL are then not exported.
     #[syntax(required)]
-    pub endpoint: OptionalUrl,
+    pub endpoint: BaseUrl,
     /// URL of an HTTP proxy. If unset, the environment variables `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`
     /// apply.
     pub proxy_url: net::ProxyUrl,
@@ -150,7 +178,10 @@ pub struct Cookies {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if self.url(Kind::Traces).or(self.url(Kind::Metrics)).or(self.url(Kind::Logs)).is_none() {
-            return Err("at least one endpoint must be specified".to_owned());
+            return Err(match &self.client.endpoint.0 {
+                Ok(_) => "at least one endpoint must be specified".to_owned(),
+                Err(error) => format!("client: endpoint {error}"),
+            });
         }
         self.client.level()?;
         self.client.tls.http_client(self.client.auth.as_ref(), &self.client.headers)?.0.check_tls()
@@ -163,7 +194,7 @@ impl Arguments {
             Kind::Logs => &self.logs_endpoint,
         };
         let base = || {
-            let base = self.client.endpoint.0.as_ref()?;
+            let base = self.client.endpoint.0.as_ref().ok()?.0.as_ref()?;
             format!("{}/v1/{}", base.as_written().trim_end_matches('/'), kind.name()).parse().ok()
         };
         signal_url.0.clone().or_else(base)
@@ -184,6 +215,10 @@ impl OtlpExporter for Http {
 
 fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
     let client = &arguments.client;
+    if let (Err(error), None) = (&client.endpoint.0, arguments.url(kind)) {
+        let signal = kind.name();
+        tracing::warn!("otelcol.exporter.otlphttp does not export {signal}: the client's endpoint {error}");
+    }
     let (mut http, auth) = client.tls.http_client(client.auth.as_ref(), &client.headers).ok()?;
     // This follows the OpenTelemetry Collector ("Proxy Support" in its `exporter/README.md`).
     let proxy_from_environment = client.proxy_url == net::ProxyUrl::default();
@@ -226,6 +261,9 @@ mod tests {
         let source = "client { endpoint = \"http://a/x/\" }\nmetrics_endpoint = \"http://b/\"";
         assert_eq!(urls(source).unwrap(), expected);
         assert!(urls("client { endpoint = \"\" }").is_err());
+        assert!(urls("client { endpoint = \"unused\" }").is_err());
+        let source = "client { endpoint = \"unused\" }\nmetrics_endpoint = \"http://b/\"";
+        assert_eq!(urls(source).unwrap(), ["", "http://b/", ""]);
         assert_eq!(
             urls("client { endpoint = \"\" }\nlogs_endpoint = \"http://b/\"").unwrap()[2],
             "http://b/"
