@@ -50,6 +50,8 @@ enum SnmpRequest<'a> {
     Get(&'a [Oid]),
     /// Requests up to this many values after an OID.
     Next(&'a Oid, u32),
+    /// Requests the root of a walk that found no values.
+    Root(&'a Oid),
 }
 
 impl Session {
@@ -122,37 +124,32 @@ impl Session {
     async fn walk_subtree(&mut self, root: &[u32], values: &mut Values) -> Result<(), String> {
         let mut last = Oid::from_slice(root);
         let (mut is_subtree_empty, mut seen) = (true, HashSet::new());
-        loop {
+        // Stop at a repeated request, because the walk would loop forever.
+        'walk: while seen.insert(last.clone()) {
+            let requested = last.clone();
             let varbinds =
-                self.send_with_retries(SnmpRequest::Next(&last, self.walk.max_repetitions)).await?;
-            let mut ended = varbinds.is_empty();
+                self.send_with_retries(SnmpRequest::Next(&requested, self.walk.max_repetitions)).await?;
             for VarBind { oid, value } in varbinds {
-                let is_end = matches!(value, Value::EndOfMibView) || !oid.arcs().starts_with(root);
-                if is_end {
-                    ended = true;
-                    break;
+                if value.is_exception() || !oid.arcs().starts_with(root) || oid.arcs() == root {
+                    break 'walk;
                 }
-                if oid.arcs() <= last.arcs() && !self.walk.allow_nonincreasing_oids {
+                // The order within a response does not affect progress, so gosnmp does not check it either.
+                if oid.arcs() <= requested.arcs() && !self.walk.allow_nonincreasing_oids {
                     return Err(format!(
-                        "the device returned a non-increasing OID after {last}; set \
+                        "the device returned a non-increasing OID after {requested}; set \
                          allow_nonincreasing_oids"
                     ));
                 }
                 is_subtree_empty = false;
-                // Stop at a repeated OID, because the walk would loop forever.
-                let is_repeated = self.walk.allow_nonincreasing_oids && !seen.insert(oid.clone());
                 values.insert(oid.arcs().to_vec(), value);
-                if values.len() > MAX_VALUES || is_repeated {
+                if values.len() > MAX_VALUES {
                     return Ok(());
                 }
                 last = oid;
             }
-            if ended {
-                break;
-            }
         }
         if is_subtree_empty {
-            store_values(self.send_with_retries(SnmpRequest::Get(&[Oid::from_slice(root)])).await?, values);
+            store_values(self.send_with_retries(SnmpRequest::Root(&last)).await?, values);
         }
         Ok(())
     }
@@ -177,6 +174,11 @@ impl Session {
                 }
                 // SNMPv1 reports a missing value as an error.
                 Err(error) if is_missing(&error) && self.version == Version::V1 => return Ok(Vec::new()),
+                // As in gosnmp, an error status ends only the walk that caused it.
+                Err(error) if has_error_status(&error) && !matches!(request, SnmpRequest::Get(_)) => {
+                    tracing::debug!(%error, "an error status ended an SNMP walk");
+                    return Ok(Vec::new());
+                }
                 Err(error) => return Err(error.to_string()),
             }
         }
@@ -190,9 +192,14 @@ async fn send_request<T: async_snmp::Transport + 'static>(
 ) -> async_snmp::Result<Vec<VarBind>> {
     match request {
         SnmpRequest::Get(oids) => Ok(client.get_many(oids).await?.varbinds),
+        SnmpRequest::Root(oid) => Ok(client.get_many(std::slice::from_ref(*oid)).await?.varbinds),
         SnmpRequest::Next(oid, _) if version == Version::V1 => Ok(client.get_next(oid).await?.varbinds),
         SnmpRequest::Next(oid, batch_size) => client.get_bulk(&[(*oid).clone()], 0, *batch_size).await,
     }
+}
+
+fn has_error_status(error: &async_snmp::Error) -> bool {
+    matches!(error, async_snmp::Error::Snmp { .. })
 }
 
 fn is_missing(error: &async_snmp::Error) -> bool {
@@ -205,4 +212,99 @@ fn store_values(varbinds: Vec<VarBind>, values: &mut Values) {
         |value: &Value| !matches!(value, Value::NoSuchObject | Value::NoSuchInstance | Value::EndOfMibView);
     let varbinds = varbinds.into_iter().filter(|varbind| is_present(&varbind.value));
     values.extend(varbinds.map(|VarBind { oid, value }| (oid.arcs().to_vec(), value)));
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::UdpSocket;
+
+    use super::super::config::Config;
+    use super::*;
+
+    /// The column, row and encoded value of an OID `1.3.<column>.<row>`.
+    type Row = (u8, u8, &'static [u8]);
+
+    const INTEGER: &[u8] = &[2, 1, 7];
+    const NO_SUCH_INSTANCE: &[u8] = &[0x81, 0];
+    const NEXT_SUBTREE: Row = (9, 1, INTEGER);
+
+    /// Encodes a BER element of less than 128 bytes.
+    fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+        let content = parts.concat();
+        [vec![tag, u8::try_from(content.len()).unwrap()], content].concat()
+    }
+
+    /// Splits a BER element of less than 128 bytes into its children.
+    fn children(parent: &[u8]) -> Vec<&[u8]> {
+        let (mut rest, mut found) = (&parent[2..], Vec::new());
+        while !rest.is_empty() {
+            let (child, tail) = rest.split_at(2 + usize::from(rest[1]));
+            found.push(child);
+            rest = tail;
+        }
+        found
+    }
+
+    /// Responds with one row for each column except column 2, which has the given rows or error status.
+    fn mock_response(request: &[u8], second_column: Result<Vec<Row>, u8>) -> Vec<u8> {
+        let message = children(request);
+        let pdu = children(message[2]);
+        let column = children(children(pdu[3])[0])[0][3];
+        let rows = if column == 2 { second_column } else { Ok(vec![(column, 1, INTEGER), NEXT_SUBTREE]) };
+        let (status, varbinds) = match rows {
+            Ok(rows) => {
+                let mut content = Vec::new();
+                for (column, row, value) in rows {
+                    content.extend(element(0x30, &[&[6, 3, 0x2b, column, row], value]));
+                }
+                (0, element(0x30, &[&content]))
+            }
+            Err(status) => (status, pdu[3].to_vec()),
+        };
+        let pdu = element(0xa2, &[pdu[0], &[2, 1, status, 2, 1, u8::from(status > 1)], &varbinds]);
+        element(0x30, &[message[0], message[1], &pdu])
+    }
+
+    /// Fetches a module from a mock device and returns the column and row of each value.
+    async fn fetch(module: &str, second_column: Result<Vec<Row>, u8>) -> Result<Vec<(u32, u32)>, String> {
+        let device = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let address = device.local_addr().unwrap().to_string();
+        tokio::spawn(async move {
+            let mut buffer = [0; 256];
+            while let Ok((length, sender)) = device.recv_from(&mut buffer).await {
+                let response = mock_response(&buffer[..length], second_column.clone());
+                device.send_to(&response, sender).await.unwrap();
+            }
+        });
+        let config = Config::parse(&format!("modules:\n  m:\n    {module}\n")).unwrap();
+        let module = &config.modules["m"];
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
+        let mut session = Session::open(&address, Auth::v2c("public"), &module.walk_params, deadline).await?;
+        Ok(session.fetch_module(module).await?.keys().map(|oid| (oid[2], oid[3])).collect())
+    }
+
+    const THREE_WALKS: &str = "walk: [1.3.1, 1.3.2, 1.3.3]";
+
+    #[tokio::test]
+    async fn error_status_ends_only_its_walk() {
+        // tooBig, noSuchName, genErr and authorizationError.
+        for status in [1, 2, 5, 16] {
+            assert_eq!(fetch(THREE_WALKS, Err(status)).await, Ok(vec![(1, 1), (3, 1)]), "{status}");
+        }
+        assert!(fetch("get: [1.3.2]", Err(5)).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn exception_ends_only_its_walk() {
+        let rows = vec![(2, 1, INTEGER), (2, 1, NO_SUCH_INSTANCE)];
+        assert_eq!(fetch(THREE_WALKS, Ok(rows)).await, Ok(vec![(1, 1), (2, 1), (3, 1)]));
+    }
+
+    #[tokio::test]
+    async fn rows_may_be_unordered_within_a_response() {
+        let rows = vec![(2, 2, INTEGER), (2, 1, INTEGER), NEXT_SUBTREE];
+        assert_eq!(fetch(THREE_WALKS, Ok(rows)).await, Ok(vec![(1, 1), (2, 1), (2, 2), (3, 1)]));
+        let error = fetch(THREE_WALKS, Ok(vec![(2, 1, INTEGER)])).await.unwrap_err();
+        assert!(error.contains("non-increasing"), "{error}");
+    }
 }
