@@ -1,11 +1,15 @@
 //! Sequential SNMP requests to one device. Retries are implemented here so that they can be counted.
 
 use std::collections::HashSet;
+use std::convert::Infallible;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use async_snmp::client::Retry;
 use async_snmp::{
-    Auth, Client, ErrorKind, ErrorStatus, Oid, TcpTransport, UdpHandle, Value, VarBind, Version,
+    Auth, Client, DesSaltState, ErrorKind, ErrorStatus, Oid, PersistedDesSaltState, TcpTransport, UdpHandle,
+    Value, VarBind, Version,
 };
 
 use super::Values;
@@ -68,6 +72,8 @@ impl Session {
         let timeout = walk.timeout.min(deadline.saturating_duration_since(tokio::time::Instant::now()));
         let timeout = timeout.max(Duration::from_millis(1));
         let builder = Client::builder((host, port), auth).request_timeout(timeout).retry(Retry::none());
+        let builder =
+            if version == Version::V3 { builder.des_salt_state(des_salt_state()?) } else { builder };
         let connection = match transport {
             "udp" | "udp4" | "udp6" => builder.connect().await.map(Connection::Udp),
             "tcp" | "tcp4" | "tcp6" => builder.connect_tcp().await.map(Connection::Tcp),
@@ -183,6 +189,19 @@ impl Session {
             }
         }
     }
+}
+
+/// Creates the DES salt generator of a session. A salt consists of an epoch and a message counter (RFC 3414,
+/// 8.1.1.1). Each session gets its own epoch. Epochs are not persisted: a random first epoch makes reuse
+/// after a restart or by another collector unlikely.
+fn des_salt_state() -> Result<DesSaltState, String> {
+    /// `restart` increments the epoch, and the result must fit in 31 bits.
+    const MAX_PREVIOUS_EPOCH: u32 = (1 << 31) - 2;
+    static SESSIONS: LazyLock<AtomicU32> = LazyLock::new(|| AtomicU32::new(rand::random()));
+    let previous = SESSIONS.fetch_add(1, Ordering::Relaxed) % MAX_PREVIOUS_EPOCH + 1;
+    PersistedDesSaltState::new(previous)
+        .and_then(|previous| DesSaltState::restart(previous, |_| Ok::<(), Infallible>(())))
+        .map_err(|error| error.to_string())
 }
 
 async fn send_request<T: async_snmp::Transport + 'static>(

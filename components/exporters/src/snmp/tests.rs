@@ -97,3 +97,14 @@ fn inline_config_is_secret() {
     let rendered = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));
     assert!(!rendered.contains("hunter2"), "{rendered}");
 }
+
+#[tokio::test]
+async fn session_opens_with_des_privacy() {
+    let text = "auths: {a: {version: 3, username: b, security_level: authPriv, password: secret99, \
+                priv_password: secret88}}";
+    let auth = Config::parse(text).unwrap().auths["a"].credentials("").unwrap();
+    let device = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let address = device.local_addr().unwrap().to_string();
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
+    assert_eq!(Session::open(&address, auth, &WalkParams::default(), deadline).await.err(), None);
+}
