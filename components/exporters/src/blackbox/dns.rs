@@ -77,6 +77,9 @@ impl RecordRules {
                 return Err(format!("{record:?} matches {}", pattern.0));
             }
         }
+        if records.is_empty() && !self.fail_if_not_matches_regexp.is_empty() {
+            return Err("fail_if_not_matches_regexp is set, but the section is empty".to_owned());
+        }
         for pattern in &self.fail_if_not_matches_regexp {
             if let Some(record) = records.iter().find(|record| !pattern.0.is_match(record)) {
                 return Err(format!("{record:?} does not match {}", pattern.0));
@@ -210,4 +213,18 @@ async fn query_tcp(
     let response = exchange.await.map_err(|error: std::io::Error| error.to_string());
     measurements.phase_seconds[2] = start.elapsed().as_secs_f64();
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_section_fails_if_a_match_is_required() {
+        let pattern = super::super::config::Pattern(regex::Regex::new("192.0.2.1").unwrap(), Vec::new());
+        let rules = RecordRules { fail_if_not_matches_regexp: vec![pattern], ..RecordRules::default() };
+        assert!(rules.check(&[]).is_err());
+        assert!(rules.check(&["192.0.2.1".to_owned()]).is_ok());
+        assert!(RecordRules::default().check(&[]).is_ok());
+    }
 }
