@@ -111,9 +111,29 @@ fn format_record(record: &Record) -> String {
             let parts = text.txt_data.iter().map(|part| format!("{:?}", String::from_utf8_lossy(part)));
             parts.collect::<Vec<_>>().join(" ")
         }
-        other => other.to_string(),
+        // `Display` decodes Punycode, but blackbox_exporter matches names as they are transmitted.
+        other => domain_names(other)
+            .into_iter()
+            .fold(other.to_string(), |text, name| text.replacen(&name.to_string(), &name.to_ascii(), 1)),
     };
-    format!("{}\t{}\t{}\t{}\t{data}", record.name, record.ttl, record.dns_class, record.record_type())
+    let name = record.name.to_ascii();
+    format!("{name}\t{}\t{}\t{}\t{data}", record.ttl, record.dns_class, record.record_type())
+}
+
+/// Returns the domain names in a record's data, in zone file order.
+fn domain_names(data: &RData) -> Vec<&Name> {
+    match data {
+        RData::CNAME(data) => vec![&data.0],
+        RData::NS(data) => vec![&data.0],
+        RData::PTR(data) => vec![&data.0],
+        RData::MX(data) => vec![&data.exchange],
+        RData::SRV(data) => vec![&data.target],
+        RData::SOA(data) => vec![&data.mname, &data.rname],
+        RData::NAPTR(data) => vec![&data.replacement],
+        RData::SVCB(data) => vec![&data.target_name],
+        RData::HTTPS(data) => vec![&data.0.target_name],
+        _ => Vec::new(),
+    }
 }
 
 async fn run_probe(
@@ -226,5 +246,15 @@ mod tests {
         assert!(rules.check(&[]).is_err());
         assert!(rules.check(&["192.0.2.1".to_owned()]).is_ok());
         assert!(RecordRules::default().check(&[]).is_ok());
+    }
+
+    #[test]
+    fn internationalized_names_stay_in_punycode() {
+        let name = Name::from_ascii("xn--bcher-kva.test.").unwrap();
+        let data = RData::MX(hickory_proto::rr::rdata::MX::new(10, name.clone()));
+        assert_eq!(
+            format_record(&Record::from_rdata(name, 60, data)),
+            "xn--bcher-kva.test.\t60\tIN\tMX\t10 xn--bcher-kva.test."
+        );
     }
 }
