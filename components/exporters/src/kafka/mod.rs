@@ -229,3 +229,6 @@ impl Exporter for Kafka {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

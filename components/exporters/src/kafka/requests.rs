@@ -2,9 +2,12 @@
 //! (<https://kafka.apache.org/protocol#protocol_api_keys>).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::client::{Broker, error};
 use bytes::Buf as _;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
@@ -51,6 +54,10 @@ pub struct Group {
 const NEWEST: i64 = -1;
 const OLDEST: i64 = -2;
 
+/// The bounds of the time to wait for a bootstrap broker before the next one is queried as well.
+const MIN_BOOTSTRAP_DELAY: Duration = Duration::from_millis(10);
+const MAX_BOOTSTRAP_DELAY: Duration = Duration::from_secs(1);
+
 impl Kafka {
     pub(super) async fn fetch_cluster(&self, deadline: Instant) -> Result<ClusterState, String> {
         let metadata = self.metadata(deadline).await?;
@@ -77,20 +84,33 @@ impl Kafka {
         Ok(cluster)
     }
 
-    /// Fetches the cluster metadata from the first bootstrap broker that responds.
+    /// Fetches the cluster metadata from the first bootstrap broker that responds. Attempts are staggered and
+    /// overlap, so an unresponsive broker does not use up the deadline and a slow one is not cut off.
     async fn metadata(&self, deadline: Instant) -> Result<MetadataResponse, String> {
-        let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
+        let mut uris = self.arguments.kafka_uris.iter();
+        // All attempts start within the first half of the remaining time.
+        let delay = deadline.saturating_duration_since(Instant::now()) / (2 * uris.len().max(1) as u32);
+        let delay = delay.clamp(MIN_BOOTSTRAP_DELAY, MAX_BOOTSTRAP_DELAY);
+        let mut attempts = FuturesUnordered::new();
         let mut errors = Vec::new();
-        for uri in &self.arguments.kafka_uris {
-            let (host, port) = crate::host_and_port(uri, 9092)?;
-            let response =
-                async { self.client.connect(&host, port, deadline).await?.send(5, &request).await };
-            match response.await {
-                Ok(response) => return Ok(response),
-                Err(error) => errors.push(error),
+        loop {
+            if let Some(uri) = uris.next() {
+                attempts.push(self.metadata_from(uri, deadline));
+            }
+            match tokio::time::timeout(delay, attempts.next()).await {
+                Ok(Some(Ok(response))) => return Ok(response),
+                Ok(Some(Err(error))) => errors.push(error),
+                Ok(None) => return Err(errors.join("; ")),
+                Err(_) => {}
             }
         }
-        Err(errors.join("; "))
+    }
+
+    async fn metadata_from(&self, uri: &str, deadline: Instant) -> Result<MetadataResponse, String> {
+        let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
+        let (host, port) = crate::host_and_port(uri, 9092)?;
+        let mut broker = self.client.connect(&host, port, deadline).await?;
+        broker.send(5, &request).await
     }
 
     fn cluster_from_metadata(&self, metadata: &MetadataResponse) -> ClusterState {
