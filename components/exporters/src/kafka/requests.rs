@@ -1,5 +1,5 @@
-//! Requests to the brokers. All use API versions that Kafka 2.0 to 4.x support
-//! (<https://kafka.apache.org/protocol#protocol_api_keys>).
+//! Requests to the brokers. Except for `ConsumerGroupDescribe`, all use API versions that Kafka 2.0 to 4.x
+//! support (<https://kafka.apache.org/protocol#protocol_api_keys>).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,10 +12,10 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{
-    DescribeGroupsRequest, ListGroupsRequest, ListOffsetsRequest, MetadataRequest, OffsetFetchRequest,
-    TopicName,
+    ApiVersionsRequest, ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, ListGroupsRequest,
+    ListOffsetsRequest, MetadataRequest, OffsetFetchRequest, TopicName,
 };
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Request as _, StrBytes};
 use tokio::time::Instant;
 
 use super::Kafka;
@@ -177,16 +177,13 @@ impl Kafka {
         if ids.is_empty() {
             return Ok(());
         }
-        let described = broker.send(1, &DescribeGroupsRequest::default().with_groups(ids)).await?;
-        for group in described.groups {
-            let id = group.group_id.as_str().to_owned();
-            let assigned_partitions = group
-                .members
-                .iter()
-                .filter_map(|member| decode_assignment(&member.member_assignment))
-                .flatten();
-            let assigned_partitions: BTreeSet<TopicPartition> =
-                assigned_partitions.filter(|(topic, _)| self.filters.includes_topic(topic)).collect();
+        for group in describe_groups(broker, ids).await? {
+            let id = group.id.as_str().to_owned();
+            let assigned_partitions: BTreeSet<TopicPartition> = group
+                .partitions
+                .into_iter()
+                .filter(|(topic, _)| self.filters.includes_topic(topic))
+                .collect();
             let topic_partitions = if self.arguments.offset_show_all {
                 by_topic(cluster.partitions.keys())
             } else {
@@ -196,7 +193,7 @@ impl Kafka {
                 OffsetFetchRequestTopic::default().with_name(topic).with_partition_indexes(partitions)
             });
             let request = OffsetFetchRequest::default()
-                .with_group_id(group.group_id)
+                .with_group_id(group.id)
                 .with_topics(Some(cluster_from_metadata.collect()));
             let response = broker.send(3, &request).await?;
             if let Some(error) = error(response.error_code) {
@@ -209,10 +206,54 @@ impl Kafka {
                     ((topic.name.as_str().to_owned(), partition.partition_index), partition.committed_offset)
                 })
             });
-            groups.insert(id, Group { members: group.members.len(), offsets: offsets.collect() });
+            groups.insert(id, Group { members: group.members, offsets: offsets.collect() });
         }
         Ok(())
     }
+}
+
+/// The members of a group and the partitions that are assigned to them.
+struct Membership {
+    id: GroupId,
+    members: usize,
+    partitions: Vec<TopicPartition>,
+}
+
+async fn describe_groups(broker: &mut Broker, ids: Vec<GroupId>) -> Result<Vec<Membership>, String> {
+    let described = broker.send(1, &DescribeGroupsRequest::default().with_groups(ids)).await?;
+    let mut memberships = Vec::new();
+    let mut dead_ids = Vec::new();
+    for group in described.groups {
+        // `DescribeGroups` reports groups that use the consumer protocol of Kafka 4 (KIP-848) as dead.
+        if group.group_state.as_str() == "Dead" {
+            dead_ids.push(group.group_id.clone());
+        }
+        let assignments =
+            group.members.iter().filter_map(|member| decode_assignment(&member.member_assignment));
+        let partitions = assignments.flatten().collect();
+        memberships.push(Membership { id: group.group_id, members: group.members.len(), partitions });
+    }
+    if dead_ids.is_empty() {
+        return Ok(memberships);
+    }
+    // A broker closes the connection if it receives a request that it does not support.
+    let versions = broker.send(0, &ApiVersionsRequest::default()).await?;
+    if !versions.api_keys.iter().any(|api| api.api_key == ConsumerGroupDescribeRequest::KEY) {
+        return Ok(memberships);
+    }
+    let described = broker.send(0, &ConsumerGroupDescribeRequest::default().with_group_ids(dead_ids)).await?;
+    // A group with an error, such as a deleted one, has no members.
+    for group in described.groups {
+        let Some(membership) = memberships.iter_mut().find(|entry| entry.id == group.group_id) else {
+            continue;
+        };
+        membership.members = group.members.len();
+        for topic in group.members.iter().flat_map(|member| &member.assignment.topic_partitions) {
+            let name = topic.topic_name.as_str();
+            membership.partitions.extend(topic.partitions.iter().map(|index| (name.to_owned(), *index)));
+        }
+    }
+    Ok(memberships)
 }
 
 fn by_topic<'a>(

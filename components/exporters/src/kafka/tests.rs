@@ -3,8 +3,15 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
-use kafka_protocol::messages::MetadataResponse;
-use kafka_protocol::protocol::Encodable;
+use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::consumer_group_describe_response::{DescribedGroup, Member};
+use kafka_protocol::messages::list_groups_response::ListedGroup;
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use kafka_protocol::messages::{
+    ApiVersionsResponse, ConsumerGroupDescribeResponse, DescribeGroupsResponse, GroupId, ListGroupsResponse,
+    ListOffsetsResponse, MetadataResponse, OffsetFetchResponse, describe_groups_response,
+};
+use kafka_protocol::protocol::{Encodable, StrBytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
@@ -63,4 +70,47 @@ async fn unresponsive_bootstrap_broker_is_skipped() {
     let start = Instant::now();
     let cluster = fetch_cluster(&[unresponsive.local_addr().unwrap().to_string(), healthy]).await;
     assert!(cluster.errors.is_empty() && start.elapsed() < Duration::from_secs(9));
+}
+
+/// Responds like a Kafka 4 broker with one group that uses the consumer protocol.
+fn consumer_protocol_response(api_key: i16, port: u16) -> Vec<u8> {
+    let id = GroupId(StrBytes::from_static_str("g"));
+    match api_key {
+        2 => encode(&ListOffsetsResponse::default(), 2),
+        3 => {
+            let broker = MetadataResponseBroker::default()
+                .with_host(StrBytes::from_static_str("127.0.0.1"))
+                .with_port(i32::from(port));
+            encode(&MetadataResponse::default().with_brokers(vec![broker]), 5)
+        }
+        9 => encode(&OffsetFetchResponse::default(), 3),
+        15 => {
+            let group = describe_groups_response::DescribedGroup::default()
+                .with_group_id(id)
+                .with_group_state(StrBytes::from_static_str("Dead"));
+            encode(&DescribeGroupsResponse::default().with_groups(vec![group]), 1)
+        }
+        16 => {
+            let group = ListedGroup::default().with_group_id(id);
+            encode(&ListGroupsResponse::default().with_groups(vec![group]), 1)
+        }
+        18 => {
+            let api = ApiVersion::default().with_api_key(69);
+            encode(&ApiVersionsResponse::default().with_api_keys(vec![api]), 0)
+        }
+        69 => {
+            let group = DescribedGroup::default().with_group_id(id).with_members(vec![Member::default()]);
+            let body = encode(&ConsumerGroupDescribeResponse::default().with_groups(vec![group]), 0);
+            // The header of this response ends with an empty list of tagged fields.
+            [vec![0], body].concat()
+        }
+        other => panic!("unexpected API key {other}"),
+    }
+}
+
+#[tokio::test]
+async fn groups_with_the_consumer_protocol_have_members() {
+    let cluster = fetch_cluster(&[mock_broker(consumer_protocol_response).await]).await;
+    assert!(cluster.errors.is_empty(), "{:?}", cluster.errors);
+    assert_eq!(cluster.groups["g"].members, 1);
 }
