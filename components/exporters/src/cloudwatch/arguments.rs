@@ -19,7 +19,7 @@ const MIN_DEFAULT_LENGTH: Duration = Duration::from_secs(300);
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Region of the Security Token Service, which is used to look up the account.
+    /// Region of the Security Token Service, which is used to assume roles and to look up the account.
     #[syntax(required)]
     pub sts_region: String,
     /// Has no effect.

@@ -9,7 +9,9 @@ use component::exporter::{Families, Kind};
 use http::Request;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http_body_util::Full;
-use net::{Client, ClientOptions, CloudAuthConfig, FetchError, HttpClientConfig, SigV4Config, xml};
+use net::{
+    Client, ClientOptions, CloudAuthConfig, FetchError, HttpClientConfig, ProxyConfig, SigV4Config, xml,
+};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use url::form_urlencoded::Serializer;
@@ -134,6 +136,15 @@ impl Aws {
         .add_unlabeled(billed_metrics);
     }
 
+    /// Like the AWS SDKs, honors the proxy environment variables. Roles are assumed in `sts_region`, which
+    /// may be the only STS endpoint that a private network can reach.
+    fn http_config(&self) -> HttpClientConfig {
+        let mut config =
+            HttpClientConfig { proxy: ProxyConfig::from_environment(), ..HttpClientConfig::default() };
+        config.further.session.region.clone_from(&self.sts_region);
+        config
+    }
+
     fn client(&self, api: Api, scope: &RegionRole) -> Result<Client, String> {
         let mut clients = self.clients.lock();
         if let Some(client) = clients.get(&(api, scope.clone())) {
@@ -150,7 +161,7 @@ impl Aws {
             service_name: api.descriptor().0.to_owned(),
         };
         let cloud = CloudAuthConfig { sigv4: Some(sigv4), ..CloudAuthConfig::default() };
-        let client = Client::with_cloud_auth(&HttpClientConfig::default(), &cloud, ClientOptions::default());
+        let client = Client::with_cloud_auth(&self.http_config(), &cloud, ClientOptions::default());
         let client = client.map_err(|error| error.to_string())?;
         clients.insert((api, scope.clone()), client.clone());
         Ok(client)
@@ -388,4 +399,20 @@ fn element(response: &[u8], name: &str) -> Option<String> {
     let document = xml::parse(&text).ok()?;
     let matched = document.descendants().find(|node| node.tag_name().name() == name)?;
     matched.text().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn aws() -> Aws {
+        Aws::new(&syntax::decode_str("sts_region = \"us-east-2\"", &syntax::Scope::new()).unwrap())
+    }
+
+    #[test]
+    fn clients_use_the_proxy_variables_and_sts_region() {
+        let config = aws().http_config();
+        assert!(config.proxy.proxy_from_environment);
+        assert_eq!(config.further.session.region, "us-east-2");
+    }
 }
