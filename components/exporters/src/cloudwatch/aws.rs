@@ -14,6 +14,7 @@ use net::{
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use url::form_urlencoded::Serializer;
 
 use super::arguments::{Arguments, Role};
@@ -22,6 +23,9 @@ use super::arguments::{Arguments, Role};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for the optional account alias. IAM is unreachable from private networks.
 const ALIAS_TIMEOUT: Duration = Duration::from_secs(2);
+/// The backoff after a repeated failure of the alias lookup. It doubles up to `MAX_ALIAS_DOUBLINGS` times.
+const ALIAS_BACKOFF: Duration = Duration::from_secs(30);
+const MAX_ALIAS_DOUBLINGS: u32 = 6;
 /// The page limit of a listing, far above what real accounts need.
 pub const MAX_PAGES: usize = 10_000;
 
@@ -34,6 +38,17 @@ const MAX_ATTEMPTS: u32 = 5;
 pub struct Account {
     pub id: String,
     pub alias: String,
+}
+
+/// The result of the last alias lookup.
+#[derive(Clone)]
+enum CachedAlias {
+    /// Empty if the account has no alias.
+    Known(String),
+    Failed {
+        failures: u32,
+        retry_at: Instant,
+    },
 }
 
 /// The region and role of a request.
@@ -73,7 +88,8 @@ pub struct Aws {
     fips: bool,
     sts_region: String,
     clients: Mutex<HashMap<(Api, RegionRole), Client>>,
-    accounts: Mutex<HashMap<Role, Account>>,
+    account_ids: Mutex<HashMap<Role, String>>,
+    aliases: Mutex<HashMap<Role, CachedAlias>>,
     /// The total and failed requests, by API and action.
     counts: Mutex<RequestCounts>,
     /// The number of series requested from `GetMetricData`, which AWS bills for.
@@ -88,7 +104,8 @@ impl Aws {
             fips: !arguments.fips_disabled,
             sts_region: arguments.sts_region.clone(),
             clients: Mutex::default(),
-            accounts: Mutex::default(),
+            account_ids: Mutex::default(),
+            aliases: Mutex::default(),
             counts: Mutex::default(),
             billed_metrics: AtomicU64::default(),
             errors: Mutex::default(),
@@ -266,23 +283,54 @@ impl Aws {
 
     /// Looks up and caches the account of a role.
     pub async fn account(&self, role: &Role) -> Result<Account, String> {
-        if let Some(cached) = self.accounts.lock().get(role) {
-            return Ok(cached.clone());
-        }
         let mut scope = RegionRole { region: self.sts_region.clone(), role: role.clone() };
-        let response = self.call_form(Api::Sts, &scope, "GetCallerIdentity", "").await?;
-        let id =
-            element(&response, "Account").ok_or("GetCallerIdentity: the response contains no account")?;
+        let id = self.account_id(&scope).await?;
         if !scope.region.starts_with("cn-") {
             scope.region = "us-east-1".to_owned(); // IAM's signing region
         }
-        // The role may lack permission for this.
-        let alias = self.call_form(Api::Iam, &scope, "ListAccountAliases", "");
-        let alias = tokio::time::timeout(ALIAS_TIMEOUT, alias).await;
-        let alias = alias.ok().and_then(|response| element(&response.ok()?, "member")).unwrap_or_default();
-        let account = Account { id, alias };
-        self.accounts.lock().insert(role.clone(), account.clone());
-        Ok(account)
+        let alias = self.alias(role, self.call_form(Api::Iam, &scope, "ListAccountAliases", "")).await;
+        Ok(Account { id, alias })
+    }
+
+    async fn account_id(&self, scope: &RegionRole) -> Result<String, String> {
+        if let Some(cached) = self.account_ids.lock().get(&scope.role) {
+            return Ok(cached.clone());
+        }
+        let response = self.call_form(Api::Sts, scope, "GetCallerIdentity", "").await?;
+        let id =
+            element(&response, "Account").ok_or("GetCallerIdentity: the response contains no account")?;
+        self.account_ids.lock().insert(scope.role.clone(), id.clone());
+        Ok(id)
+    }
+
+    /// Returns the cached alias, or awaits `lookup`. A failed lookup results in an empty alias. It is retried
+    /// with backoff, because the role may lack permission or IAM may be permanently unreachable.
+    async fn alias(&self, role: &Role, lookup: impl Future<Output = Result<Bytes, String>>) -> String {
+        let cached = self.aliases.lock().get(role).cloned();
+        let failures = match cached {
+            Some(CachedAlias::Known(alias)) => return alias,
+            Some(CachedAlias::Failed { retry_at, .. }) if Instant::now() < retry_at => return String::new(),
+            Some(CachedAlias::Failed { failures, .. }) => failures,
+            None => 0,
+        };
+        let response = tokio::time::timeout(ALIAS_TIMEOUT, lookup).await;
+        let mut aliases = self.aliases.lock();
+        if let Ok(Ok(response)) = response {
+            let alias = element(&response, "member").unwrap_or_default();
+            aliases.insert(role.clone(), CachedAlias::Known(alias.clone()));
+            return alias;
+        }
+        // The lookup of a concurrent job may have succeeded.
+        if let Some(CachedAlias::Known(alias)) = aliases.get(role) {
+            return alias.clone();
+        }
+        let backoff = match failures {
+            0 => Duration::ZERO,
+            _ => ALIAS_BACKOFF * 2_u32.pow((failures - 1).min(MAX_ALIAS_DOUBLINGS)),
+        };
+        let retry_at = Instant::now() + backoff;
+        aliases.insert(role.clone(), CachedAlias::Failed { failures: failures + 1, retry_at });
+        String::new()
     }
 
     /// Lists the resources of the given kinds that have all of these tags.
@@ -414,5 +462,17 @@ mod tests {
         let config = aws().http_config();
         assert!(config.proxy.proxy_from_environment);
         assert_eq!(config.further.session.region, "us-east-2");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_alias_lookup_is_retried_with_backoff() {
+        let (aws, role) = (aws(), Role::default());
+        let success = || std::future::ready(Ok(Bytes::from_static(b"<R><member>shop</member></R>")));
+        assert_eq!(aws.alias(&role, std::future::pending()).await, "");
+        assert_eq!(aws.alias(&role, std::future::ready(Err("denied".to_owned()))).await, "");
+        assert_eq!(aws.alias(&role, success()).await, "");
+        tokio::time::advance(ALIAS_BACKOFF).await;
+        assert_eq!(aws.alias(&role, success()).await, "shop");
+        assert_eq!(aws.alias(&role, std::future::pending()).await, "shop");
     }
 }
