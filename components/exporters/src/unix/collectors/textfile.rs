@@ -59,8 +59,14 @@ fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
     if metadata.len() > MAX_BYTES {
         return Err(format!("the file is larger than {MAX_BYTES} bytes"));
     }
-    let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
-    let families = parse(&text)?;
+    let bytes = fs::read(path).map_err(|error| error.to_string())?;
+    // As in node_exporter, comments and help texts may use any encoding, but samples must be UTF-8.
+    let is_invalid =
+        |line: &[u8]| !line.trim_ascii_start().starts_with(b"#") && std::str::from_utf8(line).is_err();
+    if let Some(index) = bytes.split(|byte| *byte == b'\n').position(is_invalid) {
+        return Err(format!("line {}: invalid UTF-8", index + 1));
+    }
+    let families = parse(&String::from_utf8_lossy(&bytes))?;
     if families.iter().flat_map(|family| &family.metrics).any(|metric| metric.timestamp.is_some()) {
         return Err("timestamps are not supported".to_owned());
     }
@@ -111,5 +117,15 @@ mod tests {
                 && !text.contains("other")
         );
         assert_eq!(text.matches("node_textfile_mtime_seconds{").count(), 2);
+    }
+
+    #[test]
+    fn only_samples_must_be_utf8() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.prom");
+        fs::write(&path, b" # caf\xe9\n# HELP orders Caf\xe9 orders.\norders 1\n").unwrap();
+        assert_eq!(read(&path).unwrap().0.len(), 1);
+        fs::write(&path, b"# Orders\norders{shop=\"caf\xe9\"} 1\n").unwrap();
+        assert_eq!(read(&path).err().as_deref(), Some("line 2: invalid UTF-8"));
     }
 }
