@@ -341,7 +341,7 @@ pub struct Tapestats {
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Textfile {
     /// Directory whose `*.prom` files are read on every scrape. They must be in the text exposition format,
-    /// without timestamps.
+    /// without timestamps. A glob pattern with `*`, `?` or `[a-z]` selects several directories.
     pub directory: String,
 }
 

@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use component::exporter::{Family, Page, text};
+use regex::Regex;
 
 use super::super::host::{Host, names};
 use crate::text::parse;
@@ -14,18 +15,25 @@ use crate::text::parse;
 /// The maximum file size. A larger file is almost certainly an error.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// Reads the `*.prom` files in a directory. An unreadable file is logged and does not affect the others.
-pub fn textfile(dir: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
+/// Reads the `*.prom` files in the directories that match a pattern. An unreadable file is logged and does
+/// not affect the others.
+pub fn textfile(pattern: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut has_failed = false;
     let mut mtimes = Vec::new();
     let (mut family_indexes, mut merged) = (HashMap::new(), Vec::new());
-    let files = if dir.is_empty() { Ok(Vec::new()) } else { names(Path::new(dir)) };
-    if let Err(error) = &files {
-        has_failed = true;
-        tracing::warn!(dir, %error, "failed to read the textfile directory");
+    let mut paths = Vec::new();
+    for dir in directories(pattern) {
+        match names(&dir) {
+            Ok(files) => {
+                paths.extend(files.iter().filter(|name| name.ends_with(".prom")).map(|name| dir.join(name)));
+            }
+            Err(error) => {
+                has_failed = true;
+                tracing::warn!(dir = %dir.display(), %error, "failed to read the textfile directory");
+            }
+        }
     }
-    for name in files.unwrap_or_default().iter().filter(|name| name.ends_with(".prom")) {
-        let path = Path::new(dir).join(name);
+    for path in paths {
         match read(&path) {
             Ok((families, mtime)) => {
                 families
@@ -48,6 +56,66 @@ pub fn textfile(dir: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
     let help = "Whether a file could not be read.";
     out.gauge("node_textfile_scrape_error", help).add_unlabeled(f64::from(u8::from(has_failed)));
     Ok(())
+}
+
+/// Expands a glob pattern. An existing directory is used literally, and so is a pattern that is invalid or
+/// has no matches, so that reading it reports an error.
+fn directories(pattern: &str) -> Vec<PathBuf> {
+    if pattern.is_empty() {
+        return Vec::new();
+    }
+    let literal = PathBuf::from(pattern);
+    if literal.is_dir() {
+        return vec![literal];
+    }
+    expand_glob(&literal).filter(|paths| !paths.is_empty()).unwrap_or_else(|| vec![literal])
+}
+
+/// Returns the existing paths that match a pattern, like Go's `filepath.Glob`, or `None` if it is invalid.
+fn expand_glob(pattern: &Path) -> Option<Vec<PathBuf>> {
+    let mut paths = vec![PathBuf::new()];
+    for element in pattern {
+        let element = element.to_str()?;
+        if !element.contains(['*', '?', '[', '\\']) {
+            paths = paths.iter().map(|path| path.join(element)).collect();
+            continue;
+        }
+        let matcher = glob_to_regex(element)?;
+        for parent in std::mem::take(&mut paths) {
+            // The first parent of a relative pattern is empty, which is not a valid directory.
+            let children = names(&Path::new(".").join(&parent)).unwrap_or_default();
+            paths.extend(children.iter().filter(|name| matcher.is_match(name)).map(|name| parent.join(name)));
+        }
+    }
+    paths.retain(|path| path.exists());
+    Some(paths)
+}
+
+/// Translates one path element with `*`, `?`, character classes and backslash escapes.
+fn glob_to_regex(element: &str) -> Option<Regex> {
+    let mut source = String::from("(?s)^");
+    let mut is_in_class = false;
+    let mut characters = element.chars().peekable();
+    while let Some(character) = characters.next() {
+        match character {
+            '*' if !is_in_class => source.push_str(".*"),
+            '?' if !is_in_class => source.push('.'),
+            '[' if !is_in_class => {
+                is_in_class = true;
+                source.push('[');
+                source.extend(characters.next_if_eq(&'^'));
+            }
+            ']' if is_in_class => {
+                is_in_class = false;
+                source.push(']');
+            }
+            '-' if is_in_class => source.push('-'),
+            '\\' => source.push_str(&regex::escape(&characters.next()?.to_string())),
+            other => source.push_str(&regex::escape(&other.to_string())),
+        }
+    }
+    source.push('$');
+    Regex::new(&source).ok()
 }
 
 fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
@@ -127,5 +195,33 @@ mod tests {
         assert_eq!(read(&path).unwrap().0.len(), 1);
         fs::write(&path, b"# Orders\norders{shop=\"caf\xe9\"} 1\n").unwrap();
         assert_eq!(read(&path).err().as_deref(), Some("line 2: invalid UTF-8"));
+    }
+
+    #[test]
+    fn directory_may_be_a_glob_pattern() {
+        let root = tempfile::tempdir().unwrap();
+        for (index, name) in ["job1", "job2", "other", "x[1]"].into_iter().enumerate() {
+            let dir = root.path().join(name).join("out");
+            fs::create_dir_all(&dir).unwrap();
+            fs::write(dir.join("a.prom"), format!("metric_{index} 1\n")).unwrap();
+        }
+        for (pattern, expected) in [
+            ("job*/out", vec![0, 1]),
+            ("job[2-9]/o?t", vec![1]),
+            ("[^jx]*/out", vec![2]),
+            ("x[1]/out", vec![3]),
+            ("x\\[*/out", vec![3]),
+            ("missing*", vec![]),
+            ("job[", vec![]),
+        ] {
+            let mut out = Page::default();
+            let path = root.path().join(pattern);
+            textfile(path.to_str().unwrap(), &mut Host::new("", "", "", ""), &mut out).unwrap();
+            let text = out.finish();
+            let found: Vec<i32> =
+                (0..4).filter(|index| text.contains(&format!("metric_{index} 1"))).collect();
+            assert_eq!(found, expected, "{pattern}");
+            assert_eq!(text.contains("node_textfile_scrape_error 1"), found.is_empty(), "{pattern}");
+        }
     }
 }
