@@ -117,10 +117,15 @@ fn write_instance_info(fields: &HashMap<&str, &str>, writer: &mut MetricWriter<'
     }
 }
 
-/// Converts the output of `CLUSTER INFO`.
-pub fn write_cluster_info(text: &str, writer: &mut MetricWriter<'_>) {
+/// Converts the output of `CLUSTER INFO`. Skips the fields that are also in `info_text`, the output of
+/// `INFO`, because Valkey 9.1 reports many in both.
+pub fn write_cluster_info(text: &str, info_text: &str, writer: &mut MetricWriter<'_>) {
+    let info_fields: HashMap<&str, &str> =
+        info_text.lines().filter_map(|line| line.trim().split_once(':')).collect();
     for (field, value) in text.lines().filter_map(|line| line.trim().split_once(':')) {
-        write_field(field, value, false, writer);
+        if !info_fields.contains_key(field) {
+            write_field(field, value, false, writer);
+        }
     }
 }
 

@@ -287,7 +287,7 @@ impl Redis {
         let databases = server::collect_config(&arguments.config_command, &mut connection, writer).await?;
         let databases = if info_text.contains("cluster_enabled:1") {
             if let Ok(reply) = connection.command(&["CLUSTER", "INFO"]).await {
-                info::write_cluster_info(&reply.text(), writer);
+                info::write_cluster_info(&reply.text(), &info_text, writer);
             }
             1 // A cluster has only one database.
         } else {

@@ -51,3 +51,16 @@ fn info_output_is_converted_to_metrics() {
         assert!(text.lines().any(|actual| actual == line), "{line} is not in\n{text}");
     }
 }
+
+#[test]
+fn cluster_fields_in_both_replies_are_written_once() {
+    let info_text = "# Cluster\r\ncluster_enabled:1\r\ncluster_size:3\r\n";
+    let mut families = Families::default();
+    let mut writer = MetricWriter { families: &mut families, namespace: "redis" };
+    info::write_cluster_info("cluster_state:ok\r\ncluster_size:3\r\n", info_text, &mut writer);
+    info::write_info(info_text, false, &mut writer);
+    let text = component::exporter::text(&families.0);
+    for line in ["redis_cluster_size 3", "redis_cluster_state 1"] {
+        assert_eq!(text.lines().filter(|actual| *actual == line).count(), 1, "{text}");
+    }
+}
