@@ -7,6 +7,7 @@ mod config;
 mod metrics;
 mod session;
 mod text;
+mod udp;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

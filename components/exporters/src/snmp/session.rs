@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 
 use async_snmp::client::Retry;
 use async_snmp::{
-    Auth, Client, DesSaltState, ErrorKind, ErrorStatus, Oid, PersistedDesSaltState, TcpTransport, UdpHandle,
-    Value, VarBind, Version,
+    Auth, Client, ClientBuilder, DesSaltState, ErrorKind, ErrorStatus, Oid, PersistedDesSaltState,
+    TcpTransport, Value, VarBind, Version,
 };
 
 use super::Values;
 use super::config::{Filter, Module, WalkParams};
 use super::text;
+use super::udp::LenientUdp;
 
 /// The maximum number of values per module, which ends a walk that would never finish.
 const MAX_VALUES: usize = 1_000_000;
@@ -38,7 +39,7 @@ impl RequestStats {
 }
 
 enum Connection {
-    Udp(Client<UdpHandle>),
+    Udp(Client<LenientUdp>),
     Tcp(Client<TcpTransport>),
 }
 
@@ -71,12 +72,15 @@ impl Session {
         // A request's timeout never exceeds the time left for the scrape.
         let timeout = walk.timeout.min(deadline.saturating_duration_since(tokio::time::Instant::now()));
         let timeout = timeout.max(Duration::from_millis(1));
-        let builder = Client::builder((host, port), auth).request_timeout(timeout).retry(Retry::none());
+        let builder = ClientBuilder::new(auth).request_timeout(timeout).retry(Retry::none());
         let builder =
             if version == Version::V3 { builder.des_salt_state(des_salt_state()?) } else { builder };
         let connection = match transport {
-            "udp" | "udp4" | "udp6" => builder.connect().await.map(Connection::Udp),
-            "tcp" | "tcp4" | "tcp6" => builder.connect_tcp().await.map(Connection::Tcp),
+            "udp" | "udp4" | "udp6" => {
+                let socket = LenientUdp::open(&host, port).await?;
+                builder.build_with_transport(socket).map(Connection::Udp)
+            }
+            "tcp" | "tcp4" | "tcp6" => builder.target((host, port)).connect_tcp().await.map(Connection::Tcp),
             other => return Err(format!("unsupported transport {other}://; expected udp:// or tcp://")),
         };
         let connection = connection.map_err(|error| error.to_string())?;
@@ -325,5 +329,12 @@ mod tests {
         assert_eq!(fetch(THREE_WALKS, Ok(rows)).await, Ok(vec![(1, 1), (2, 1), (2, 2), (3, 1)]));
         let error = fetch(THREE_WALKS, Ok(vec![(2, 1, INTEGER)])).await.unwrap_err();
         assert!(error.contains("non-increasing"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn empty_ip_address_is_accepted() {
+        const EMPTY_ADDRESS: &[u8] = &[0x40, 0];
+        let rows = vec![(2, 1, EMPTY_ADDRESS), (2, 2, INTEGER), NEXT_SUBTREE];
+        assert_eq!(fetch(THREE_WALKS, Ok(rows)).await, Ok(vec![(1, 1), (2, 1), (2, 2), (3, 1)]));
     }
 }
