@@ -10,6 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_postgres::config::SslMode as DriverSslMode;
+use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 use super::source::{DataSource, SslMode};
@@ -99,6 +100,18 @@ impl Connection {
             }
         }
         Ok(rows)
+    }
+
+    /// Returns the types of a query's columns without running it. Returns `None` if the query cannot be
+    /// prepared, for example because it has several statements.
+    pub async fn column_types(&self, query: &str) -> Option<Vec<Type>> {
+        let timeout = self.query_deadline.saturating_duration_since(Instant::now()) * 3 / 4;
+        let Ok(prepared) = tokio::time::timeout(timeout, self.client.prepare(query)).await else {
+            self.cancel();
+            return None;
+        };
+        let statement = prepared.ok()?;
+        Some(statement.columns().iter().map(|column| column.type_().clone()).collect())
     }
 
     /// Cancels the running query. A backend that waits for a lock does not notice a closed connection, so

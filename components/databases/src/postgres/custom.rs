@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use component::exporter::{Families, Kind, Metric, Points};
 use parking_lot::Mutex;
 use serde::Deserialize;
+use tokio_postgres::types::Type;
 
 use super::connection::Connection;
 use super::server::merge;
@@ -126,7 +127,13 @@ impl CustomQueries {
             return Ok(families.clone());
         }
         let mut families = Families::default();
-        query.convert(name, &connection.query(&query.query).await?, &mut families);
+        let mut rows = connection.query(&query.query).await?;
+        if query.has_ambiguous_labels(&rows)
+            && let Some(types) = connection.column_types(&query.query).await
+        {
+            format_typed_cells(&mut rows, &types);
+        }
+        query.convert(name, &rows, &mut families);
         if query.cache_seconds > 0 {
             self.cache.lock().insert(key, (Instant::now(), families.clone()));
         }
@@ -135,6 +142,17 @@ impl CustomQueries {
 }
 
 impl Query {
+    /// Returns whether a label looks like a boolean or a timestamp. Results carry no types, so only an extra
+    /// round trip can distinguish such a value from text.
+    fn has_ambiguous_labels(&self, rows: &Rows) -> bool {
+        let is_label = |name: &str| {
+            self.metrics.iter().filter_map(|columns| columns.get(name)).any(|column| column.usage == "LABEL")
+        };
+        rows.iter()
+            .flat_map(|row| row.cells())
+            .any(|(name, text)| is_label(name) && (matches!(text, "t" | "f") || unix_seconds(text).is_some()))
+    }
+
     fn convert(&self, prefix: &str, rows: &Rows, out: &mut Families) {
         let columns: BTreeMap<&str, &Column> =
             self.metrics.iter().flatten().map(|(name, column)| (&**name, column)).collect();
@@ -163,13 +181,44 @@ impl Query {
                     }
                     // NULL is exposed as NaN.
                     _ if text.is_empty() => Some(Points::Single(f64::NAN)),
-                    _ => number(text).map(Points::Single),
+                    _ => number(text)
+                        .or_else(|| unix_seconds(text).map(|seconds| seconds as f64))
+                        .map(Points::Single),
                 };
                 let Some(points) = points else { continue };
                 let help = columns.get(name).map_or_else(String::new, |column| column.description.clone());
                 let unit = if is_duration { "_milliseconds" } else { "" };
                 let family = out.get_or_create(format!("{prefix}_{name}{unit}"), help, kind);
                 family.metrics.push(Metric { labels: labels.clone(), timestamp: None, points });
+            }
+        }
+    }
+}
+
+/// Converts a date or a timestamp in ISO style to Unix seconds. Values without an offset are in UTC.
+fn unix_seconds(text: &str) -> Option<i64> {
+    // The parser also accepts compact dates such as `20240102`, which are numbers here.
+    if text.as_bytes().get(4) != Some(&b'-') {
+        return None;
+    }
+    if let Ok(timestamp) = text.parse::<jiff::Timestamp>() {
+        return Some(timestamp.as_second());
+    }
+    let civil = text.parse::<jiff::civil::DateTime>().ok()?;
+    Some(civil.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_second())
+}
+
+/// Formats booleans as `true` or `false` and timestamps as Unix seconds, as `postgres_exporter` does.
+fn format_typed_cells(rows: &mut Rows, types: &[Type]) {
+    for row in &mut rows.rows {
+        for (cell, column_type) in row.iter_mut().zip(types) {
+            let Some(text) = cell else { continue };
+            if *column_type == Type::BOOL {
+                *text = (text.as_str() == "t").to_string();
+            } else if [Type::DATE, Type::TIMESTAMP, Type::TIMESTAMPTZ].contains(column_type)
+                && let Some(seconds) = unix_seconds(text)
+            {
+                *text = seconds.to_string();
             }
         }
     }
@@ -245,5 +294,32 @@ mod tests {
         ] {
             assert!(text.lines().any(|actual| actual == line), "{line} is not in\n{text}");
         }
+    }
+
+    #[test]
+    fn timestamp_values_are_unix_seconds() {
+        let query: Query = serde_saphyr::from_str("query: SELECT\nmetrics:\n- at: {usage: GAUGE}\n").unwrap();
+        for value in
+            ["1970-01-02", "1970-01-02 00:00:00", "1970-01-02 00:00:00.75+00", "1970-01-02 05:30:00+05:30"]
+        {
+            let rows = Rows { columns: vec!["at".to_owned()], rows: vec![vec![Some(value.to_owned())]] };
+            let mut out = Families::default();
+            query.convert("shop", &rows, &mut out);
+            assert!(text(&out.0).lines().any(|line| line == "shop_at 86400"), "{value}");
+        }
+    }
+
+    #[test]
+    fn labels_are_formatted_by_column_type() {
+        let query: Query = serde_saphyr::from_str("query: SELECT\nmetrics:\n- a: {usage: LABEL}\n").unwrap();
+        let row = |cells: [&str; 4]| Rows {
+            columns: ["a", "b", "c", "d"].map(str::to_owned).to_vec(),
+            rows: vec![cells.map(|cell| Some(cell.to_owned())).to_vec()],
+        };
+        assert!(!query.has_ambiguous_labels(&row(["open", "t", "1970-01-02", "1"])));
+        let mut rows = row(["t", "t", "1970-01-02", "1970-01-02"]);
+        assert!(query.has_ambiguous_labels(&rows));
+        format_typed_cells(&mut rows, &[Type::BOOL, Type::TEXT, Type::DATE, Type::TEXT]);
+        assert_eq!(rows, row(["true", "t", "86400", "1970-01-02"]));
     }
 }
