@@ -88,6 +88,10 @@ pub const fn gauge(name: &'static str) -> MetricColumn {
     MetricColumn { name, kind: Kind::Gauge, ..counter(name) }
 }
 
+pub const fn untyped(name: &'static str) -> MetricColumn {
+    MetricColumn { name, kind: Kind::Untyped, ..counter(name) }
+}
+
 /// Maps rows to metrics: the first columns are labels and the rest are values. NULL values are skipped.
 #[derive(Clone, Copy, Debug)]
 pub struct Table {

@@ -4,7 +4,7 @@ use component::exporter::{Families, Kind};
 
 use super::Arguments;
 use super::connection::Connection;
-use crate::table::{Rows, Table, counter, gauge};
+use crate::table::{Rows, Table, counter, gauge, untyped};
 
 /// The WAL position that a primary has written or a standby has received.
 const WAL_POSITION_SQL: &str =
@@ -13,8 +13,8 @@ const WAL_POSITION_SQL: &str =
 const TABLES: &[(&str, &str, Table)] = &[
     (
         "pg_stat_database_conflicts",
-        "SELECT datid, datname, confl_tablespace, confl_lock, confl_snapshot, confl_bufferpin, confl_deadlock \
-         FROM pg_stat_database_conflicts",
+        "SELECT datid, datname, confl_tablespace, confl_lock, confl_snapshot, confl_bufferpin, confl_deadlock, \
+         {logical_conflicts} FROM pg_stat_database_conflicts",
         Table {
             labels: &["datid", "datname"],
             values: &[
@@ -23,16 +23,20 @@ const TABLES: &[(&str, &str, Table)] = &[
                 counter("confl_snapshot"),
                 counter("confl_bufferpin"),
                 counter("confl_deadlock"),
+                untyped("confl_active_logicalslot"),
             ],
         },
     ),
     (
         "pg_stat_replication",
-        "SELECT application_name, client_addr, state, pg_wal_lsn_diff({position}, '0/0'), \
-         COALESCE(pg_wal_lsn_diff({position}, replay_lsn)::text, 'NaN') FROM pg_stat_replication",
+        // As in `postgres_exporter`, `slot_name` holds the PID of the WAL sender. It distinguishes standbys
+        // that share an address and an application name.
+        "SELECT application_name, client_addr, state, pid, pg_wal_lsn_diff({position}, '0/0'), \
+         COALESCE(pg_wal_lsn_diff({position}, replay_lsn)::text, 'NaN'), {reply_time} \
+         FROM pg_stat_replication",
         Table {
-            labels: &["application_name", "client_addr", "state"],
-            values: &[gauge("pg_current_wal_lsn_bytes"), gauge("pg_wal_lsn_diff")],
+            labels: &["application_name", "client_addr", "state", "slot_name"],
+            values: &[gauge("pg_current_wal_lsn_bytes"), gauge("pg_wal_lsn_diff"), untyped("reply_time")],
         },
     ),
     (
@@ -74,6 +78,15 @@ const TABLES: &[(&str, &str, Table)] = &[
     ),
 ];
 
+/// Fills in the placeholders of a query. Columns that the server's version lacks are NULL.
+fn expand_query(query: &str, version: u32) -> String {
+    let reply_time = "COALESCE(FLOOR(EXTRACT(EPOCH FROM reply_time))::text, 'NaN')";
+    query
+        .replace("{position}", WAL_POSITION_SQL)
+        .replace("{reply_time}", if version >= 120_000 { reply_time } else { "NULL" })
+        .replace("{logical_conflicts}", if version >= 160_000 { "confl_active_logicalslot" } else { "NULL" })
+}
+
 /// Collects the server-wide metrics. Returns whether all queries succeeded.
 pub async fn collect(
     arguments: &Arguments,
@@ -85,7 +98,8 @@ pub async fn collect(
     let mut families = Families::default();
     let mut is_complete = true;
     for (prefix, query, table) in TABLES.iter().filter(|(prefix, ..)| !is_custom(prefix)) {
-        match connection.query(&query.replace("{position}", WAL_POSITION_SQL)).await {
+        let query = expand_query(query, connection.version);
+        match connection.query(&query).await {
             Ok(rows) => table.add_metrics(prefix, &rows, &mut families),
             Err(error) => {
                 is_complete = false;
@@ -185,5 +199,32 @@ mod tests {
             ]
         );
         assert_eq!(unit("furlong"), None);
+    }
+
+    #[test]
+    fn standbys_behind_one_address_are_separate_series() {
+        let (prefix, _, table) = TABLES.iter().find(|entry| entry.0 == "pg_stat_replication").unwrap();
+        let row = |pid: &str, lag: &str| {
+            ["a", "b", "streaming", pid, "100", lag, "5"].map(|cell| Some(cell.to_owned())).to_vec()
+        };
+        let rows = Rows { columns: Vec::new(), rows: vec![row("11", "0"), row("12", "13")] };
+        let mut out = Families::default();
+        table.add_metrics(prefix, &rows, &mut out);
+        let text = component::exporter::text(&out.0);
+        for (name, end) in [
+            ("pg_wal_lsn_diff", "slot_name=\"11\"} 0"),
+            ("pg_wal_lsn_diff", "slot_name=\"12\"} 13"),
+            ("reply_time", "slot_name=\"12\"} 5"),
+        ] {
+            assert!(text.lines().any(|line| line.contains(name) && line.ends_with(end)), "{text}");
+        }
+    }
+
+    #[test]
+    fn newer_columns_are_queried_only_where_they_exist() {
+        let query = "{reply_time}, {logical_conflicts}";
+        assert_eq!(expand_query(query, 110_000), "NULL, NULL");
+        assert!(expand_query(query, 150_000).ends_with("'NaN'), NULL"));
+        assert!(expand_query(query, 160_000).ends_with("'NaN'), confl_active_logicalslot"));
     }
 }
