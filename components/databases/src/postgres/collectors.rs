@@ -60,11 +60,12 @@ pub const COLLECTORS: &[Collector] = &[
         min_version: 0,
         query: |arguments, _| {
             let excluded = sql_list(&arguments.autodiscovery.database_denylist);
-            // Reading the size of a database requires the CONNECT privilege.
+            // Reading the size of a database requires the CONNECT privilege or `pg_read_all_stats`, which
+            // `pg_monitor` includes. Without the check, one inaccessible database would fail the query.
             format!(
                 "SELECT datname, datconnlimit, \
-                 CASE WHEN has_database_privilege(oid, 'CONNECT') THEN pg_database_size(oid) END \
-                 FROM pg_database WHERE datname NOT IN ({excluded})"
+                 CASE WHEN has_database_privilege(oid, 'CONNECT') OR pg_has_role('pg_read_all_stats', 'USAGE') \
+                 THEN pg_database_size(oid) END FROM pg_database WHERE datname NOT IN ({excluded})"
             )
         },
         convert: Converter::Table(Table {
@@ -512,5 +513,20 @@ fn add_statements(rows: &Rows, out: &mut Families) {
             let help = "Text of a statement. The value is always 1.";
             out.get_or_create("pg_stat_statements_query_id", help, Kind::Counter).add(&labels, 1.0);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn database_size_is_read_with_the_statistics_role() {
+        let arguments: Arguments =
+            syntax::decode_str("data_source_names = [\"host=db\"]", &syntax::Scope::new()).unwrap();
+        let collector = COLLECTORS.iter().find(|collector| collector.name == "database").unwrap();
+        assert!(
+            (collector.query)(&arguments, 150_000).contains("OR pg_has_role('pg_read_all_stats', 'USAGE')")
+        );
     }
 }
