@@ -505,7 +505,12 @@ fn add_statements(rows: &Rows, out: &mut Families) {
             counter("block_write_seconds_total"),
         ],
     };
-    TABLE.add_metrics("pg_stat_statements", rows, out);
+    // With `pg_stat_statements.track = all`, a statement can have a top-level row and a nested row with the
+    // same labels. The first has the larger total time.
+    let mut series = std::collections::HashSet::new();
+    let mut unique = rows.clone();
+    unique.rows.retain(|row| series.insert(row.iter().take(TABLE.labels.len()).cloned().collect::<Vec<_>>()));
+    TABLE.add_metrics("pg_stat_statements", &unique, out);
     let mut seen = std::collections::HashSet::new();
     for row in rows.iter().filter(|row| !row.cell(8).is_empty()) {
         if seen.insert(row.cell(2)) {
@@ -528,5 +533,18 @@ mod tests {
         assert!(
             (collector.query)(&arguments, 150_000).contains("OR pg_has_role('pg_read_all_stats', 'USAGE')")
         );
+    }
+
+    #[test]
+    fn nested_statements_do_not_duplicate_series() {
+        let row =
+            |id: &str, calls: &str| ["me", "shop", id, calls].map(|cell| Some(cell.to_owned())).to_vec();
+        let rows = Rows { columns: Vec::new(), rows: vec![row("1", "7"), row("2", "8"), row("1", "9")] };
+        let mut out = Families::default();
+        add_statements(&rows, &mut out);
+        let text = component::exporter::text(&out.0);
+        let samples = text.lines().filter(|line| !line.starts_with('#'));
+        let values: Vec<&str> = samples.filter_map(|line| line.rsplit(' ').next()).collect();
+        assert_eq!(values, ["7", "8"]);
     }
 }
