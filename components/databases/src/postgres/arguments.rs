@@ -16,8 +16,8 @@ pub struct Arguments {
     pub data_source_names: Vec<Secret>,
     /// Omit the `pg_settings_*` metrics.
     pub disable_settings_metrics: bool,
-    /// Expose only the metrics of custom queries. Requires `custom_queries_config_path`, and excludes
-    /// `enabled_collectors`.
+    /// Expose only the metrics of custom queries and, unless `disable_settings_metrics` is true, the
+    /// `pg_settings_*` metrics. Requires `custom_queries_config_path`, and excludes `enabled_collectors`.
     pub disable_default_metrics: bool,
     /// Path of a YAML file with custom queries, in the format of `postgres_exporter`. The file is read on
     /// every scrape.

@@ -151,11 +151,11 @@ impl Postgres {
             None => None,
         };
         let mut is_complete = queries.is_some() || self.custom.is_none();
-        if !self.arguments.disable_default_metrics && context.is_new_server {
+        if context.is_new_server {
             let is_custom = |name: &str| queries.as_ref().is_some_and(|queries| queries.contains(name));
             is_complete &=
                 server::collect(&self.arguments, &source.address(), is_custom, &mut connection, out).await;
-            if context.is_first {
+            if context.is_first && !self.arguments.disable_default_metrics {
                 self.run_collectors(&mut connection, out).await;
             }
         }

@@ -97,7 +97,8 @@ pub async fn collect(
 ) -> bool {
     let mut families = Families::default();
     let mut is_complete = true;
-    for (prefix, query, table) in TABLES.iter().filter(|(prefix, ..)| !is_custom(prefix)) {
+    let tables: &[_] = if arguments.disable_default_metrics { &[] } else { TABLES };
+    for (prefix, query, table) in tables.iter().filter(|(prefix, ..)| !is_custom(prefix)) {
         let query = expand_query(query, connection.version);
         match connection.query(&query).await {
             Ok(rows) => table.add_metrics(prefix, &rows, &mut families),
@@ -117,7 +118,9 @@ pub async fn collect(
             }
         }
     }
-    if let Ok(version) = connection.query("SELECT version()").await {
+    if !arguments.disable_default_metrics
+        && let Ok(version) = connection.query("SELECT version()").await
+    {
         let number = connection.version;
         let short_version = format!("{}.{}.0", number / 10_000, number % 10_000);
         let labels = [("version", version.first().unwrap_or_default()), ("short_version", &short_version)];

@@ -1,4 +1,9 @@
-//! Tests that need no server.
+//! Tests of connection strings, and of scrapes against a mock server.
+
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 
@@ -34,4 +39,80 @@ fn invalid_source_error_does_not_leak_password() {
         let error = DataSource::parse(text).unwrap_err();
         assert!(error.contains("data_source_names") && !error.contains("hunter2"), "{text}: {error}");
     }
+}
+
+/// Maps a query to the cells of a single row. An empty list produces no row.
+type Responder = fn(&str) -> Vec<&'static str>;
+
+/// Starts a mock server that accepts every login, and returns its port.
+async fn mock_server(respond: Responder) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(serve_session(stream, respond));
+        }
+    });
+    port
+}
+
+async fn serve_session(mut stream: TcpStream, respond: Responder) -> std::io::Result<()> {
+    read_message(&mut stream).await?;
+    stream.write_all(&[message(b'R', &[0; 4]), message(b'Z', b"I")].concat()).await?;
+    while stream.read_u8().await? == b'Q' {
+        let query = read_message(&mut stream).await?;
+        let cells = respond(&String::from_utf8_lossy(&query));
+        let mut description = (cells.len() as u16).to_be_bytes().to_vec();
+        let mut row = description.clone();
+        for cell in &cells {
+            // The column's name is followed by 18 bytes of type information.
+            description.extend_from_slice(b"value\0");
+            description.extend_from_slice(&[0; 18]);
+            row.extend_from_slice(&(cell.len() as u32).to_be_bytes());
+            row.extend_from_slice(cell.as_bytes());
+        }
+        let row = if cells.is_empty() { Vec::new() } else { message(b'D', &row) };
+        let response = [message(b'T', &description), row, message(b'C', b"SELECT 1\0"), message(b'Z', b"I")];
+        stream.write_all(&response.concat()).await?;
+    }
+    Ok(())
+}
+
+async fn read_message(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
+    let length = stream.read_u32().await? as usize;
+    let mut body = vec![0_u8; length - 4];
+    stream.read_exact(&mut body).await?;
+    Ok(body)
+}
+
+fn message(tag: u8, body: &[u8]) -> Vec<u8> {
+    let mut bytes = vec![tag];
+    bytes.extend_from_slice(&(body.len() as u32 + 4).to_be_bytes());
+    bytes.extend_from_slice(body);
+    bytes
+}
+
+#[tokio::test]
+async fn disable_default_metrics_keeps_settings() {
+    let port = mock_server(|query| {
+        if query.contains("pg_settings") { vec!["max_connections", "100", "", "integer"] } else { vec!["1"] }
+    })
+    .await;
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("queries.yaml");
+    std::fs::write(&path, "shop:\n  query: SELECT 1\n").unwrap();
+    let config = format!(
+        "data_source_names = [\"host=127.0.0.1 port={port} password=p sslmode=disable\"]\n\
+         disable_default_metrics = true\ncustom_queries_config_path = {path:?}"
+    );
+    let arguments: Arguments = syntax::decode_str(&config, &syntax::Scope::new()).unwrap();
+    let setup =
+        Setup::detached("prometheus.exporter.postgres.a", directory.path(), component::Services::default());
+    let exporter = Postgres::new(&arguments, &setup).map_err(|error| error.to_string()).unwrap();
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+    let context = SourceContext { is_first: true, is_new_server: true, deadline };
+    let (mut is_up, mut out) = (false, Families::default());
+    assert!(exporter.collect_source(&exporter.sources[0], context, &mut is_up, &mut out).await.unwrap());
+    let names: Vec<String> = out.0.iter().map(|family| family.name.to_string()).collect();
+    assert_eq!(names, ["pg_exporter_user_queries_load_error", "pg_settings_max_connections", "shop_value"]);
 }
