@@ -39,12 +39,57 @@ impl Drop for Connection {
 }
 
 impl Connection {
+    /// Opens a session with the first host that accepts it and matches `target_session_attrs`.
     pub async fn open(
         source: &DataSource,
         dialer: &Arc<Dialer>,
         query_deadline: Instant,
     ) -> Result<Self, String> {
-        let source = &source.with_env_defaults();
+        let hosts = source.with_env_defaults().split_hosts();
+        if let [only] = hosts.as_slice() {
+            return Self::open_host(only, dialer, query_deadline).await;
+        }
+        let wanted = source.get("target_session_attrs").unwrap_or("any");
+        let (mut errors, mut fallback) = (Vec::new(), None);
+        for (index, host) in hosts.iter().enumerate() {
+            // Each host gets a share of the remaining time, so that a hanging one cannot starve the rest.
+            let share =
+                query_deadline.saturating_duration_since(Instant::now()) / (hosts.len() - index) as u32;
+            let attempt = async {
+                let mut session = Self::open_host(host, dialer, query_deadline).await?;
+                let is_match = session.has_attributes(wanted).await?;
+                Ok::<_, String>((session, is_match))
+            };
+            let outcome = tokio::time::timeout(share, attempt).await;
+            match outcome.unwrap_or_else(|_| Err("timed out".to_owned())) {
+                Ok((session, true)) => return Ok(session),
+                Ok((session, false)) if wanted == "prefer-standby" => fallback = fallback.or(Some(session)),
+                Ok(_) => errors.push(format!("{}: the server is not {wanted}", host.address())),
+                Err(error) => errors.push(format!("{}: {error}", host.address())),
+            }
+        }
+        fallback.ok_or_else(|| errors.join("; "))
+    }
+
+    /// Returns whether the session matches a value of `target_session_attrs`.
+    async fn has_attributes(&mut self, wanted: &str) -> Result<bool, String> {
+        let (query, expected) = match wanted {
+            "any" => return Ok(true),
+            "read-write" => ("SHOW transaction_read_only", "off"),
+            "read-only" => ("SHOW transaction_read_only", "on"),
+            "primary" => ("SELECT pg_is_in_recovery()", "f"),
+            "standby" | "prefer-standby" => ("SELECT pg_is_in_recovery()", "t"),
+            _ => return Err(format!("unknown target_session_attrs {wanted:?}")),
+        };
+        let rows = self.query(query).await?;
+        Ok(rows.first() == Some(expected))
+    }
+
+    async fn open_host(
+        source: &DataSource,
+        dialer: &Arc<Dialer>,
+        query_deadline: Instant,
+    ) -> Result<Self, String> {
         let timeout = source.get("connect_timeout").and_then(|seconds| seconds.parse().ok());
         let timeout =
             timeout.filter(|seconds| *seconds > 0).map_or(DEFAULT_CONNECT_TIMEOUT, Duration::from_secs);

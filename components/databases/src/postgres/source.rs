@@ -33,11 +33,32 @@ impl DataSource {
                     .ok_or_else(|| format!("data_source_names: invalid connection string; {FORMAT_HINT}"))?,
             )
         };
-        if source.get("port").is_some_and(|port| port.parse::<u16>().is_err()) {
-            return Err("data_source_names: the port is not a valid number".to_owned());
-        }
-        source.ssl_mode()?;
+        source.check()?;
         Ok(source)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let ports: Vec<&str> = self.get("port").unwrap_or_default().split(',').collect();
+        if ports.iter().any(|port| !port.is_empty() && port.parse::<u16>().is_err()) {
+            return Err(format!("data_source_names: the port is not a valid number; {FORMAT_HINT}"));
+        }
+        if ports.len() > 1 && self.get("host").is_some_and(|hosts| hosts.split(',').count() != ports.len()) {
+            return Err("data_source_names: set either one port or one port for each host".to_owned());
+        }
+        self.ssl_mode().map(drop)
+    }
+
+    /// Returns one source for each entry of the comma-separated host list. A single port applies to all.
+    pub fn split_hosts(&self) -> Vec<Self> {
+        let ports = self.get("port").unwrap_or_default().split(',').cycle();
+        let mut sources = Vec::new();
+        for (host, port) in self.host().split(',').zip(ports) {
+            let mut source = self.clone();
+            source.0.insert("host".to_owned(), host.to_owned());
+            source.0.insert("port".to_owned(), port.to_owned());
+            sources.push(source);
+        }
+        sources
     }
 
     /// Fills in missing parameters from the libpq environment variables
@@ -80,7 +101,7 @@ impl DataSource {
 
     /// Returns `HOST:PORT`, the value of the `server` label.
     pub fn address(&self) -> String {
-        format!("{}:{}", self.host(), self.port())
+        format!("{}:{}", self.host(), self.get("port").unwrap_or("5432"))
     }
 
     /// Returns the `instance` label, in the format that existing dashboards expect.
@@ -130,7 +151,7 @@ impl DataSource {
 
     /// Iterates over the parameters that are session settings for the server.
     pub fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
-        const CLIENT_PARAMETERS: [&str; 17] = [
+        const CLIENT_PARAMETERS: &[&str] = &[
             "host",
             "port",
             "user",
@@ -147,6 +168,7 @@ impl DataSource {
             "fallback_application_name",
             "binary_parameters",
             "target_session_attrs",
+            "load_balance_hosts",
             "options",
         ];
         self.0
@@ -157,12 +179,18 @@ impl DataSource {
 }
 
 fn parse_url(text: &str) -> Result<BTreeMap<String, String>, String> {
-    let url = Url::parse(text).map_err(|error| format!("data_source_names: {error}; {FORMAT_HINT}"))?;
+    // The URL parser rejects a list of hosts, and a user without a host, so the hosts are parsed separately.
+    let (scheme, rest) = text.split_once("://").unwrap_or_default();
+    let (authority, tail) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let (login, addresses) = authority.split_at(authority.rfind('@').map_or(0, |index| index + 1));
+    let (hosts, ports): (Vec<&str>, Vec<&str>) = addresses.split(',').map(split_host_and_port).unzip();
+    let url = Url::parse(&format!("{scheme}://{login}placeholder{tail}"))
+        .map_err(|error| format!("data_source_names: {error}; {FORMAT_HINT}"))?;
     let decoded = |text: &str| percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned();
     let mut parameters: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
-    let port = url.port().map(|port| port.to_string());
+    let port = ports.iter().any(|port| !port.is_empty()).then(|| ports.join(","));
     for (name, value) in [
-        ("host", url.host_str().map(|host| decoded(host.trim_matches(['[', ']'])))),
+        ("host", Some(decoded(&hosts.join(",")))),
         ("port", port),
         ("user", Some(decoded(url.username()))),
         ("password", url.password().map(decoded)),
@@ -173,6 +201,14 @@ fn parse_url(text: &str) -> Result<BTreeMap<String, String>, String> {
         }
     }
     Ok(parameters)
+}
+
+/// Splits `host:port` or `[address]:port`. Both parts are optional.
+fn split_host_and_port(address: &str) -> (&str, &str) {
+    match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((host, port)) => (host, port.strip_prefix(':').unwrap_or(port)),
+        None => address.split_once(':').unwrap_or((address, "")),
+    }
 }
 
 /// Parses `key=value` pairs such as `host=db password='a b\'c'`.

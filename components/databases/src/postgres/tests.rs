@@ -116,3 +116,37 @@ async fn disable_default_metrics_keeps_settings() {
     let names: Vec<String> = out.0.iter().map(|family| family.name.to_string()).collect();
     assert_eq!(names, ["pg_exporter_user_queries_load_error", "pg_settings_max_connections", "shop_value"]);
 }
+
+#[test]
+fn parses_sockets_and_host_lists() {
+    assert_eq!(source("postgresql://me@/shop?host=/run/pg"), source("user=me dbname=shop host=/run/pg"));
+    assert_eq!(source("postgresql://me:p@:5433/shop"), source("user=me password=p dbname=shop port=5433"));
+    for (text, expected) in [
+        ("postgresql://me@/shop?host=a,b&port=1,2", "a:1 b:2"),
+        ("postgresql://me@a:1,[::1]:2,c/shop", "a:1 ::1:2 c:5432"),
+        ("postgresql://%2Frun%2Fpg/shop", "/run/pg:5432"),
+        ("host=a,b port=1", "a:1 b:1"),
+    ] {
+        let addresses: Vec<String> = source(text).split_hosts().iter().map(DataSource::address).collect();
+        assert_eq!(addresses.join(" "), expected);
+    }
+    assert!(DataSource::parse("host=a,b,c port=1,2").is_err());
+}
+
+#[tokio::test]
+async fn connects_to_first_matching_host() {
+    let primary = mock_server(|query| vec![if query.contains("recovery") { "f" } else { "1" }]).await;
+    let standby = mock_server(|query| vec![if query.contains("recovery") { "t" } else { "2" }]).await;
+    let directory = tempfile::tempdir().unwrap();
+    let dialer = Arc::new(Dialer::new(&net::TlsConfig::default()).unwrap());
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+    for (wanted, version) in [("any", 1), ("primary", 1), ("standby", 2), ("prefer-standby", 2)] {
+        // The first host is a directory without a socket.
+        let hosts = source(&format!(
+            "host='{},127.0.0.1,127.0.0.1' port=1,{primary},{standby} password=p sslmode=disable \
+             target_session_attrs={wanted}",
+            directory.path().display()
+        ));
+        assert_eq!(Connection::open(&hosts, &dialer, deadline).await.unwrap().version, version, "{wanted}");
+    }
+}
