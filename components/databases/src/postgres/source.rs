@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use net::TlsConfig;
+use net::{TlsConfig, TlsVersion};
 use url::Url;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -45,6 +45,7 @@ impl DataSource {
         if ports.len() > 1 && self.get("host").is_some_and(|hosts| hosts.split(',').count() != ports.len()) {
             return Err("data_source_names: set either one port or one port for each host".to_owned());
         }
+        self.min_tls_version()?;
         self.ssl_mode().map(drop)
     }
 
@@ -76,6 +77,7 @@ impl DataSource {
             ("sslrootcert", "PGSSLROOTCERT"),
             ("sslcert", "PGSSLCERT"),
             ("sslkey", "PGSSLKEY"),
+            ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION"),
             ("connect_timeout", "PGCONNECT_TIMEOUT"),
         ] {
             if self.get(name).is_none()
@@ -133,7 +135,19 @@ impl DataSource {
 
     /// Returns whether the server's certificate must match the hostname.
     pub fn verifies_hostname(&self) -> bool {
-        self.get("sslmode") == Some("verify-full")
+        // Anyone can get a certificate from a public CA, so only the hostname identifies the server.
+        self.get("sslmode") == Some("verify-full") || self.get("sslrootcert") == Some("system")
+    }
+
+    fn min_tls_version(&self) -> Result<Option<TlsVersion>, String> {
+        match self.get("ssl_min_protocol_version") {
+            // Versions before 1.2 are never used.
+            None | Some("TLSv1" | "TLSv1.0" | "TLSv1.1" | "TLSv1.2") => Ok(None),
+            Some("TLSv1.3") => Ok(Some(TlsVersion::Tls13)),
+            Some(_) => {
+                Err("data_source_names: ssl_min_protocol_version must be TLSv1.0 to TLSv1.3".to_owned())
+            }
+        }
     }
 
     pub fn tls(&self) -> TlsConfig {
@@ -141,7 +155,12 @@ impl DataSource {
         let verifies = matches!(self.get("sslmode"), Some("verify-ca" | "verify-full"))
             || self.get("sslrootcert").is_some();
         TlsConfig {
-            ca_file: file("sslrootcert"),
+            ca_file: if self.get("sslrootcert") == Some("system") {
+                String::new()
+            } else {
+                file("sslrootcert")
+            },
+            min_version: self.min_tls_version().unwrap_or_default(),
             cert_file: file("sslcert"),
             key_file: file("sslkey"),
             insecure_skip_verify: !verifies,
@@ -163,6 +182,9 @@ impl DataSource {
             "sslkey",
             "sslsni",
             "sslinline",
+            "sslnegotiation",
+            "ssl_min_protocol_version",
+            "ssl_max_protocol_version",
             "connect_timeout",
             "application_name",
             "fallback_application_name",

@@ -150,3 +150,13 @@ async fn connects_to_first_matching_host() {
         assert_eq!(Connection::open(&hosts, &dialer, deadline).await.unwrap().version, version, "{wanted}");
     }
 }
+
+#[test]
+fn tls_parameters_configure_the_client() {
+    let secure = source("host=db sslrootcert=system ssl_min_protocol_version=TLSv1.3");
+    let expected = net::TlsConfig { min_version: Some(net::TlsVersion::Tls13), ..net::TlsConfig::default() };
+    assert_eq!(secure.tls(), expected);
+    assert!(secure.verifies_hostname());
+    assert_eq!(secure.settings().count(), 0);
+    assert!(DataSource::parse("ssl_min_protocol_version=1.3").is_err());
+}
