@@ -13,6 +13,7 @@ use tokio_postgres::config::SslMode as DriverSslMode;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
+use super::passfile;
 use super::source::{DataSource, SslMode};
 use crate::table::Rows;
 
@@ -94,12 +95,21 @@ impl Connection {
         let timeout =
             timeout.filter(|seconds| *seconds > 0).map_or(DEFAULT_CONNECT_TIMEOUT, Duration::from_secs);
         let deadline = Instant::now() + timeout;
+        let password = match source.get("password") {
+            Some(password) => Ok(Some(password.to_owned())),
+            None => passfile::password(source).await,
+        };
+        // The server may not require a password, so an unusable file matters only if the login fails.
+        let (password, hint) = match password {
+            Ok(password) => (password, String::new()),
+            Err(error) => (None, format!("; {error}")),
+        };
         let stream = open_stream(source, dialer, deadline).await?;
         let (client, connection) =
-            tokio::time::timeout_at(deadline, config(source).connect_raw(stream, NoTls))
+            tokio::time::timeout_at(deadline, config(source, password).connect_raw(stream, NoTls))
                 .await
                 .map_err(|_| format!("{}: failed to open a session within {timeout:?}", source.address()))?
-                .map_err(|error| format_error(&error))?;
+                .map_err(|error| format!("{}{hint}", format_error(&error)))?;
         let driver = tokio::spawn(async move {
             // A connection error surfaces in the pending query.
             let _ = connection.await;
@@ -181,12 +191,11 @@ fn format_error(error: &tokio_postgres::Error) -> String {
     }
 }
 
-fn config(source: &DataSource) -> Config {
+fn config(source: &DataSource, password: Option<String>) -> Config {
     let mut config = Config::new();
-    let default_user = std::env::var("USER").unwrap_or_else(|_| "postgres".to_owned());
-    config.user(source.get("user").unwrap_or(&default_user)).ssl_mode(DriverSslMode::Disable);
+    config.user(source.user()).ssl_mode(DriverSslMode::Disable);
     config.application_name(source.get("application_name").unwrap_or("collector"));
-    if let Some(password) = source.get("password") {
+    if let Some(password) = password {
         config.password(password);
     }
     if let Some(database) = source.get("dbname") {

@@ -72,6 +72,7 @@ impl DataSource {
             ("port", "PGPORT"),
             ("user", "PGUSER"),
             ("password", "PGPASSWORD"),
+            ("passfile", "PGPASSFILE"),
             ("dbname", "PGDATABASE"),
             ("sslmode", "PGSSLMODE"),
             ("sslrootcert", "PGSSLROOTCERT"),
@@ -95,6 +96,13 @@ impl DataSource {
 
     pub fn host(&self) -> &str {
         self.get("host").unwrap_or("localhost")
+    }
+
+    pub fn user(&self) -> String {
+        match self.get("user") {
+            Some(user) => user.to_owned(),
+            None => std::env::var("USER").unwrap_or_else(|_| "postgres".to_owned()),
+        }
     }
 
     pub fn port(&self) -> u16 {
@@ -175,6 +183,7 @@ impl DataSource {
             "port",
             "user",
             "password",
+            "passfile",
             "dbname",
             "sslmode",
             "sslrootcert",
