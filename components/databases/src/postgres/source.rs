@@ -2,6 +2,7 @@
 //! (<https://pkg.go.dev/github.com/lib/pq#hdr-Connection_String_Parameters>).
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use net::{TlsConfig, TlsVersion};
 use url::Url;
@@ -60,6 +61,28 @@ impl DataSource {
             sources.push(source);
         }
         sources
+    }
+
+    /// Fills in missing parameters from the section that `service` names in the first file that has it
+    /// (<https://www.postgresql.org/docs/current/libpq-pgservice.html>).
+    pub fn with_service(mut self, files: &[PathBuf]) -> Result<Self, String> {
+        let Some(service) = self.0.remove("service").filter(|name| !name.is_empty()) else { return Ok(self) };
+        for path in files {
+            let content = match std::fs::read(path) {
+                Ok(content) => content,
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                Err(error) => {
+                    return Err(format!("data_source_names: failed to read {}: {error}", path.display()));
+                }
+            };
+            if let Some(mut parameters) = parse_service(&String::from_utf8_lossy(&content), &service) {
+                parameters.append(&mut self.0);
+                let source = Self(parameters);
+                source.check()?;
+                return Ok(source);
+            }
+        }
+        Err(format!("data_source_names: service {service:?} is not defined in {files:?}"))
     }
 
     /// Fills in missing parameters from the libpq environment variables
@@ -207,6 +230,24 @@ impl DataSource {
             .map(|(name, value)| (&**name, &**value))
             .filter(|(name, _)| !CLIENT_PARAMETERS.contains(name))
     }
+}
+
+/// Returns the user's and the system's connection service files, in order of precedence.
+pub fn service_files() -> Vec<PathBuf> {
+    let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let user =
+        variable("PGSERVICEFILE").or_else(|| std::env::home_dir().map(|home| home.join(".pg_service.conf")));
+    let system = variable("PGSYSCONFDIR").map(|directory| directory.join("pg_service.conf"));
+    user.into_iter().chain(system).collect()
+}
+
+/// Returns the parameters in the section `[service]` of a connection service file.
+fn parse_service(content: &str, service: &str) -> Option<BTreeMap<String, String>> {
+    let header = format!("[{service}]");
+    let mut lines = content.lines().map(str::trim).filter(|line| !line.starts_with('#'));
+    lines.find(|line| *line == header)?;
+    let pairs = lines.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once('='));
+    Some(pairs.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect())
 }
 
 fn parse_url(text: &str) -> Result<BTreeMap<String, String>, String> {

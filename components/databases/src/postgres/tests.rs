@@ -160,3 +160,14 @@ fn tls_parameters_configure_the_client() {
     assert_eq!(secure.settings().count(), 0);
     assert!(DataSource::parse("ssl_min_protocol_version=1.3").is_err());
 }
+
+#[test]
+fn service_file_supplies_missing_parameters() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = [directory.path().join("missing"), directory.path().join("services")];
+    let content = "[a]\nhost=a\n\n[mon]\n# port=1\nhost=db\nuser=me\n[b]\nport=2\n";
+    std::fs::write(&files[1], content).unwrap();
+    let resolved = source("postgresql://?service=mon&user=you").with_service(&files);
+    assert_eq!(resolved.unwrap(), source("host=db user=you"));
+    assert!(source("service=other").with_service(&files).unwrap_err().contains("is not defined"));
+}
