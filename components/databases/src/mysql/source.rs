@@ -42,7 +42,7 @@ const GO_DRIVER_PARAMETERS: [&str; 24] = [
 pub struct DataSource {
     user: String,
     password: String,
-    /// `tcp` or `unix`.
+    /// `tcp`, `tcp4`, `tcp6` or `unix`.
     network: String,
     address: String,
     database: String,
@@ -82,11 +82,12 @@ impl DataSource {
         };
         let network = if network.is_empty() { "tcp" } else { network };
         let address = match (network, address) {
-            ("tcp", "") => "127.0.0.1:3306".to_owned(),
+            ("tcp" | "tcp4", "") => "127.0.0.1:3306".to_owned(),
+            ("tcp6", "") => "[::1]:3306".to_owned(),
             ("unix", "") => "/tmp/mysql.sock".to_owned(),
-            ("tcp", address) if !has_port(address) => format!("{address}:3306"),
-            ("tcp" | "unix", address) => address.to_owned(),
-            _ => return invalid("has a network that is neither tcp nor unix"),
+            ("tcp" | "tcp4" | "tcp6", address) if !has_port(address) => format!("{address}:3306"),
+            ("tcp" | "tcp4" | "tcp6" | "unix", address) => address.to_owned(),
+            _ => return invalid("has a network other than tcp, tcp4, tcp6 or unix"),
         };
         let mut source = Self {
             user: user.to_owned(),

@@ -21,6 +21,8 @@ fn instance_label_omits_credentials() {
         ("root@/", "tcp(127.0.0.1:3306)/"),
         ("a:b@unix(/run/mysqld/mysqld.sock)/", "unix(/run/mysqld/mysqld.sock)/"),
         ("a@tcp([::1]:3306)/", "tcp([::1]:3306)/"),
+        ("a@tcp6([::1]:3307)/", "tcp6([::1]:3307)/"),
+        ("a@tcp4(db)/", "tcp4(db:3306)/"),
     ] {
         assert_eq!(exporter(&format!("data_source_name = {source:?}")).unwrap().source.instance(), instance);
     }
