@@ -2,7 +2,10 @@
 //! (<https://github.com/go-sql-driver/mysql#dsn-data-source-name>):
 //! `[user[:password]@][net[(address)]]/database[?name=value&…]`.
 
+use std::path::PathBuf;
+
 use mysql_async::{Opts, OptsBuilder, SslOpts};
+use net::Environment;
 
 use super::Arguments;
 
@@ -163,15 +166,34 @@ impl DataSource {
             options.ip_or_hostname(host.trim_matches(['[', ']'])).tcp_port(port.parse().unwrap_or(3306));
         if self.tls != TlsMode::None {
             let skip_verify = self.tls != TlsMode::Verified;
-            let roots = SYSTEM_ROOTS.iter().find(|path| std::path::Path::new(path).exists());
+            let roots = if skip_verify { Vec::new() } else { root_files(&Environment::from_process()) };
             let tls = SslOpts::default()
-                .with_root_certs(roots.map(|path| std::path::Path::new(*path).into()).into_iter().collect())
+                .with_root_certs(roots.into_iter().map(Into::into).collect())
                 .with_danger_accept_invalid_certs(skip_verify)
                 .with_danger_skip_domain_validation(skip_verify);
             options = options.ssl_opts(tls);
         }
         options.into()
     }
+}
+
+/// Returns the files with trusted CAs: `SSL_CERT_FILE`, those in `SSL_CERT_DIR` and the system's bundle.
+fn root_files(environment: &Environment) -> Vec<PathBuf> {
+    let mut files: Vec<PathBuf> = environment.get("SSL_CERT_FILE").map(PathBuf::from).into_iter().collect();
+    let directories = environment.get("SSL_CERT_DIR").unwrap_or_default();
+    for directory in directories.split(':').filter(|directory| !directory.is_empty()) {
+        if let Ok(entries) = std::fs::read_dir(directory) {
+            files.extend(entries.flatten().map(|entry| entry.path()));
+        }
+    }
+    // The driver fails the connection if any file is unreadable or has no certificate.
+    files.retain(|path| {
+        path.is_file()
+            && std::fs::read(path)
+                .is_ok_and(|pem| String::from_utf8_lossy(&pem).contains("-----BEGIN CERTIFICATE-----"))
+    });
+    files.extend(SYSTEM_ROOTS.into_iter().map(PathBuf::from).find(|path| path.exists()));
+    files
 }
 
 fn has_port(address: &str) -> bool {
@@ -182,4 +204,25 @@ fn has_port(address: &str) -> bool {
 
 fn percent_decode(text: &str) -> String {
     percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn roots_include_certificates_from_the_environment() {
+        let directory = tempfile::tempdir().unwrap();
+        let (file, certificates) = (directory.path().join("ca.pem"), directory.path().join("certs"));
+        std::fs::create_dir(&certificates).unwrap();
+        std::fs::write(&file, "-----BEGIN CERTIFICATE-----\n").unwrap();
+        std::fs::copy(&file, certificates.join("other.pem")).unwrap();
+        std::fs::write(certificates.join("README"), "text").unwrap();
+        let mut roots = root_files(&Environment::from_pairs([
+            ("SSL_CERT_FILE", file.to_str().unwrap()),
+            ("SSL_CERT_DIR", certificates.to_str().unwrap()),
+        ]));
+        roots.retain(|path| path.starts_with(directory.path()));
+        assert_eq!(roots, [file, certificates.join("other.pem")]);
+    }
 }
