@@ -6,7 +6,9 @@ use component::Setup;
 use component::remote::Remote;
 use http::{Request, StatusCode};
 use http_body_util::Full;
-use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig, HttpUrl, SigV4Config, TlsConfig};
+use net::{
+    Client, ClientOptions, CloudAuthConfig, Environment, HttpClientConfig, HttpUrl, SigV4Config, TlsConfig,
+};
 use percent_encoding::utf8_percent_encode;
 use prometheus::{IntCounter, IntGauge};
 use syntax::{Block, OptionalSecret, Secret};
@@ -130,7 +132,7 @@ impl Remote for S3 {
             service_name: "s3".to_owned(),
         };
         let cloud = CloudAuthConfig { sigv4: Some(sigv4), ..CloudAuthConfig::default() };
-        let tls_config = TlsConfig { insecure_skip_verify: *disable_ssl, ..TlsConfig::default() };
+        let tls_config = tls_settings(*disable_ssl, &Environment::from_process());
         let proxy = net::ProxyConfig::from_environment();
         let config = HttpClientConfig { tls_config, proxy, ..HttpClientConfig::default() };
         let client = Client::with_cloud_auth(&config, &cloud, ClientOptions::default());
@@ -182,6 +184,12 @@ impl S3 {
     }
 }
 
+/// Returns the TLS settings. As in the AWS tools, `AWS_CA_BUNDLE` replaces the system's roots.
+fn tls_settings(skip_verify: bool, environment: &Environment) -> TlsConfig {
+    let ca_file = environment.get("AWS_CA_BUNDLE").filter(|_| !skip_verify).unwrap_or_default();
+    TlsConfig { ca_file, insecure_skip_verify: skip_verify, ..TlsConfig::default() }
+}
+
 /// Extracts the code and message from an error body such as
 /// `<Error><Code>NoSuchKey</Code><Message>…</Message>…` (Amazon S3 API reference, "Error responses").
 fn error_details(body: &str) -> String {
@@ -227,5 +235,12 @@ mod tests {
         let body = "<?xml version=\"1.0\"?><Error><Code>NoSuchKey</Code><Message>The key does not exist.</Message></Error>";
         assert_eq!(error_details(body), ": NoSuchKey: The key does not exist.");
         assert_eq!(error_details("<html>"), "");
+    }
+
+    #[test]
+    fn ca_bundle_comes_from_the_environment() {
+        let environment = Environment::from_pairs([("AWS_CA_BUNDLE", "ca.pem")]);
+        assert_eq!(tls_settings(false, &environment).ca_file, "ca.pem");
+        assert_eq!(tls_settings(true, &environment).ca_file, "");
     }
 }
