@@ -228,9 +228,21 @@ impl Vault {
         text
     }
 
-    /// Sends a request to a path under `/v1/`, retrying transient failures.
+    /// Sends a request in the component's namespace.
     async fn request(
         &self,
+        method: Method,
+        path: &str,
+        body: Option<Value>,
+        token: Option<&Secret>,
+    ) -> Result<Value, RequestError> {
+        self.request_in(&self.arguments.namespace, method, path, body, token).await
+    }
+
+    /// Sends a request to a path under `/v1/`, retrying transient failures.
+    async fn request_in(
+        &self,
+        namespace: &str,
         method: Method,
         path: &str,
         body: Option<Value>,
@@ -241,7 +253,8 @@ impl Vault {
         let mut attempt = 0;
         loop {
             let result =
-                timeout(request_timeout, self.request_once(&method, path, body.as_ref(), token)).await;
+                timeout(request_timeout, self.request_once(namespace, &method, path, body.as_ref(), token))
+                    .await;
             let result = result.unwrap_or_else(|_| {
                 Err(RequestError::transient(format!("no response within {request_timeout:?}")))
             });
@@ -262,6 +275,7 @@ impl Vault {
     /// Sends a request once.
     async fn request_once(
         &self,
+        namespace: &str,
         method: &Method,
         path: &str,
         body: Option<&Value>,
@@ -275,8 +289,8 @@ impl Vault {
         if let Some(token) = token {
             request = request.header("x-vault-token", token.expose());
         }
-        if !self.arguments.namespace.is_empty() {
-            request = request.header("x-vault-namespace", &self.arguments.namespace);
+        if !namespace.is_empty() {
+            request = request.header("x-vault-namespace", namespace);
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
         let request = request.body(Full::new(body)).map_err(RequestError::permanent)?;

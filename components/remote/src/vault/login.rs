@@ -109,7 +109,8 @@ pub struct AuthCustom {
     /// Key-value pairs to send as the body of the login request.
     #[syntax(required)]
     pub data: BTreeMap<String, Secret>,
-    /// Has no effect: the component's `namespace` argument is used instead.
+    /// Vault namespace to log in to. If empty, the component's `namespace` is used. Other requests always use
+    /// the component's `namespace`.
     pub namespace: String,
 }
 
@@ -155,7 +156,11 @@ impl AuthBlock {
                 (path.trim_matches('/').to_owned(), Value::Object(data.collect()))
             }
         };
-        let response = vault.request(Method::POST, &path, Some(body), None).await?;
+        let namespace = match self {
+            Self::Custom(custom) if !custom.namespace.is_empty() => &custom.namespace,
+            _ => &vault.arguments.namespace,
+        };
+        let response = vault.request_in(namespace, Method::POST, &path, Some(body), None).await?;
         let token = response["auth"]["client_token"].as_str().map(Secret::new);
         Ok((token.ok_or_else(|| format!("the response from {path} contains no token"))?, response))
     }

@@ -85,3 +85,19 @@ fn exactly_one_auth_block_is_required() {
     assert!(start("").contains("found none"));
     assert!(start("auth.token { token = \"a\" }\nauth.token { token = \"b\" }").contains("found 2"));
 }
+
+#[tokio::test]
+async fn custom_login_uses_its_own_namespace() {
+    let server = server().await;
+    let body = format!(
+        "server = {:?}\npath = \"kv/app/db\"\nnamespace = \"parent/team\"\n\
+         auth.custom {{\npath = \"auth/machines/login\"\nnamespace = \"parent\"\n\
+         data = {{ role_id = \"me\" }}\n}}",
+        server.url("")
+    );
+    let mut running = RunningComponent::start(remote_components::COMPONENTS, "remote.vault", &body).unwrap();
+    running.next().await;
+    let requests = server.take();
+    assert_eq!(requests[0].headers()["x-vault-namespace"], "parent");
+    assert_eq!(requests[1].headers()["x-vault-namespace"], "parent/team");
+}
