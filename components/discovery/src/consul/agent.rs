@@ -58,7 +58,7 @@ impl Polled for ConsulAgent {
     }
 
     fn source(&self) -> String {
-        self.api.url.to_string()
+        self.arguments.common.source(&self.api)
     }
 
     /// Fetches the agent, its services and its checks

@@ -4,17 +4,18 @@
 pub mod agent;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use component::Target;
 use component::discovery::check_interval;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::HeaderName;
-use net::{Api, ApiError, BasicAuth, HttpClientConfig};
+use net::{Api, ApiError, BasicAuth, ClientOptions, CloudAuthConfig, HttpClientConfig};
 use serde_json::Value;
 use syntax::{Block, Secret};
 
-use crate::polled::{PollResult, Polled, api, query, request_timeout};
+use crate::polled::{PollResult, Polled, cloud_api, query, request_timeout};
 use crate::target_builder::{TargetBuilder, string_at, strings_at};
 
 /// The maximum number of services that are queried concurrently.
@@ -61,7 +62,7 @@ pub struct CommonArguments {
     /// Scheme for requests to the agent: `http` or `https`.
     #[syntax(default = "http")]
     pub scheme: String,
-    /// Address of the Consul agent, as `host:port` or as a URL.
+    /// Address of the Consul agent, as `host:port`, as a URL, or as `unix:///path/to/socket`.
     #[syntax(default = "localhost:8500")]
     pub server: String,
     /// Separator that surrounds each tag in the label that lists a service's tags.
@@ -91,6 +92,11 @@ impl CommonArguments {
         check_interval(self.refresh_interval)
     }
 
+    /// Describes the agent for messages. The URL of a socket connection is only a placeholder.
+    fn source(&self, api: &Api) -> String {
+        if self.server.starts_with("unix://") { self.server.clone() } else { api.url.to_string() }
+    }
+
     fn api(&self, client: &HttpClientConfig) -> Result<Api, String> {
         let mut client = client.clone();
         if !self.username.is_empty() || !self.password.is_empty() {
@@ -98,11 +104,16 @@ impl CommonArguments {
             client.basic_auth = Some(BasicAuth { username, password, ..BasicAuth::default() });
         }
         // The official Consul client also accepts a URL here.
-        let url = match self.server.contains("://") {
-            true => self.server.clone(),
-            false => format!("{}://{}", self.scheme, self.server),
+        let socket = self.server.strip_prefix("unix://").map(PathBuf::from);
+        let url = if socket.is_some() {
+            format!("{}://localhost", self.scheme)
+        } else if self.server.contains("://") {
+            self.server.clone()
+        } else {
+            format!("{}://{}", self.scheme, self.server)
         };
-        let mut api = api(&client, &url)?;
+        let options = ClientOptions { socket, ..ClientOptions::default() };
+        let mut api = cloud_api(&client, &CloudAuthConfig::default(), options, &url)?;
         let token = Some(&self.token).filter(|token| !token.is_empty()).cloned();
         // The official Consul client uses the same fallback.
         if let Some(token) = token.or_else(|| net::secret_from_env("CONSUL_HTTP_TOKEN")) {
@@ -149,7 +160,7 @@ impl Polled for Consul {
     }
 
     fn source(&self) -> String {
-        self.api.url.to_string()
+        self.arguments.common.source(&self.api)
     }
 
     /// Lists the services (<https://developer.hashicorp.com/consul/api-docs/catalog#list-services>), then the
@@ -239,6 +250,7 @@ fn join_tags(tags: &[String], separator: &str) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use tokio::net::{TcpStream, UnixListener};
 
     use super::*;
     use crate::test_support::{arguments, formatted, mock_service};
@@ -268,5 +280,23 @@ mod tests {
         let requests = server.take();
         assert_eq!(requests[0].headers()["x-consul-token"], "t");
         assert_eq!(requests[0].headers()["authorization"], "Basic dTo=");
+    }
+
+    #[tokio::test]
+    async fn connects_through_unix_socket() {
+        let server =
+            mock_service(|_| json!([{"Node": {"Address": "10.0.0.1"}, "Service": {"Port": 80}}])).await;
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("consul.sock");
+        let (listener, address) = (UnixListener::bind(&path).unwrap(), server.address());
+        tokio::spawn(async move {
+            let (mut client, _) = listener.accept().await.unwrap();
+            let mut upstream = TcpStream::connect(address).await.unwrap();
+            let _ = tokio::io::copy_bidirectional(&mut client, &mut upstream).await;
+        });
+        let text = format!("server = \"unix://{}\"\nservices = [\"web\"]\ntoken = \"t\"", path.display());
+        let mut consul = Consul::new(arguments(&text)).unwrap();
+        assert!(consul.source().ends_with("consul.sock"));
+        assert!(formatted(consul.find().await)[0].contains("10.0.0.1:80"));
     }
 }
