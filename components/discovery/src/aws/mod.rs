@@ -9,6 +9,7 @@ mod fields;
 pub mod lightsail;
 mod msk;
 mod rds;
+mod retry;
 
 use std::time::Duration;
 
@@ -16,10 +17,11 @@ use bytes::Bytes;
 use component::discovery::check_interval;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, Request};
-use net::{Api, ClientOptions, CloudAuthConfig, HttpClientConfig, SigV4Config, xml};
+use net::{Api, ApiError, ClientOptions, CloudAuthConfig, HttpClientConfig, SigV4Config, xml};
 use serde_json::Value;
 use syntax::{Block, Secret};
 
+use self::retry::Retry;
 use crate::polled::{cloud_api, query, request_timeout};
 use crate::target_builder::string_at;
 
@@ -118,13 +120,20 @@ impl ServiceClient {
     ) -> Result<Bytes, String> {
         self.region().await?;
         let (_, api) = self.resolved.as_ref().ok_or("the region is not resolved")?;
-        let mut request = Request::post(api.url.parsed().as_str()).header(CONTENT_TYPE, content_type);
-        for (name, value) in headers {
-            request = request.header(name, *value);
+        let (body, timeout) = (Bytes::from(body), request_timeout(self.account.refresh_interval));
+        let mut retry = Retry::new(timeout);
+        loop {
+            let mut request = Request::post(api.url.parsed().as_str()).header(CONTENT_TYPE, content_type);
+            for (name, value) in headers {
+                request = request.header(name, *value);
+            }
+            let request = request.body(body.clone().into()).map_err(|error| error.to_string())?;
+            let delay = match api.client.fetch(request, timeout).await {
+                Ok(response) => return Ok(response.body),
+                Err(error) => retry.backoff(&error).ok_or_else(|| error.to_string())?,
+            };
+            tokio::time::sleep(delay).await;
         }
-        let request = request.body(body.into()).map_err(|error| error.to_string())?;
-        let response = api.client.fetch(request, request_timeout(self.account.refresh_interval)).await;
-        response.map(|response| response.body).map_err(|error| error.to_string())
     }
 
     /// Calls an action of an XML API and returns the response.
@@ -170,12 +179,19 @@ impl ServiceClient {
     async fn get_pages(&mut self, path: &[&str]) -> Result<Vec<Value>, String> {
         self.region().await?;
         let (_, api) = self.resolved.as_ref().ok_or("the region is not resolved")?;
-        let pages =
-            api.pages(api.url_for(path, ""), request_timeout(self.account.refresh_interval), |_, _, page| {
+        let timeout = request_timeout(self.account.refresh_interval);
+        let mut retry = Retry::new(timeout);
+        loop {
+            let pages = api.pages(api.url_for(path, ""), timeout, |_, _, page| {
                 let next = string_at(page, "/nextToken");
                 (!next.is_empty()).then(|| api.url_for(path, &query([("nextToken", next)])))
             });
-        pages.await.map_err(|error| error.to_string())
+            let delay = match pages.await {
+                Err(ApiError::Request(error)) => retry.backoff(&error).ok_or_else(|| error.to_string())?,
+                result => return result.map_err(|error| error.to_string()),
+            };
+            tokio::time::sleep(delay).await;
+        }
     }
 }
 

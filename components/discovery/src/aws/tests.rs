@@ -163,3 +163,21 @@ async fn discovers_selected_caches_at_their_endpoint_port() {
         ]
     );
 }
+
+#[tokio::test]
+async fn throttling_and_transient_errors_are_retried() {
+    // The `rds` role sends POST requests, and the `msk` role sends GET requests.
+    for (role, status, body, attempts) in [
+        ("rds", 400_u16, "<Code>Throttling</Code>", 3_usize),
+        ("rds", 403, "<Code>AccessDenied</Code>", 1),
+        ("msk", 503, "", 3),
+    ] {
+        let server = Server::start(move |_| build_response(status, body)).await;
+        let url = server.url("");
+        let text = format!(
+            "role = {role:?}\nendpoint = {url:?}\nregion = \"z\"\naccess_key = \"a\"\nsecret_key = \"s\""
+        );
+        assert!(Aws::new(arguments(&text)).unwrap().find().await.is_err());
+        assert_eq!(server.take().len(), attempts, "{role} {status}");
+    }
+}
