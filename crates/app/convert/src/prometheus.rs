@@ -46,6 +46,21 @@ const INHERITED_KEYS: [&str; 13] = [
     "label_name_length_limit",
     "label_value_length_limit",
 ];
+/// The top-level settings that only a Prometheus server uses, each with the reason or an alternative.
+const SERVER_KEYS: [(&str, &str); 7] = [
+    ("rule_files", "the collector does not evaluate rules; load them into the backend's ruler"),
+    ("alerting", "the collector does not send alerts; configure Alertmanager in the backend's ruler"),
+    ("remote_read", NO_QUERIES),
+    ("storage", "the collector has no local time series database"),
+    ("otlp", "to receive OTLP, add otelcol.receiver.otlp and otelcol.exporter.prometheus"),
+    ("runtime", "it only tunes the Go runtime"),
+    ("tracing", "to export the collector's own traces, add a tracing block"),
+];
+/// The `global` settings that only a Prometheus server uses.
+const GLOBAL_SERVER_KEYS: [(&str, &str); 3] =
+    [("evaluation_interval", NO_RULES), ("rule_query_offset", NO_RULES), ("query_log_file", NO_QUERIES)];
+const NO_RULES: &str = "the collector does not evaluate rules";
+const NO_QUERIES: &str = "the collector does not run queries";
 /// Alloy's converter writes them for every endpoint.
 const ALWAYS_WRITTEN: [&str; 2] = ["queue_config", "metadata_config"];
 
@@ -116,10 +131,21 @@ pub fn jobs(mut config: Section, prefix: &str, receiver: &str, report: &mut Repo
     for job in config.take_list("scrape_configs") {
         scrape(job, &defaults, [prefix, receiver], &mut blocks, report);
     }
+    omit_server_keys("global ", &mut global, &GLOBAL_SERVER_KEYS, report);
+    omit_server_keys("", &mut config, &SERVER_KEYS, report);
     report.unsupported_keys("global", global);
     report.unsupported_keys("", config);
     let Blocks { discoveries, relabeled, scrapes, metrics, .. } = blocks;
     [discoveries, relabeled, scrapes, metrics].concat()
+}
+
+/// Removes settings that do not affect scraping or remote write, with a warning for each.
+fn omit_server_keys(prefix: &str, section: &mut Section, keys: &[(&str, &str)], report: &mut Report) {
+    for (key, reason) in keys {
+        if let Some(node) = section.take(key) {
+            report.warn_omitted(&format!("{prefix}{key}"), node.line, reason);
+        }
+    }
 }
 
 fn write_remote_write(config: &mut Section, label: &str, out: &mut Vec<String>, report: &mut Report) {

@@ -29,7 +29,7 @@ fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<Strin
 fn converts_prometheus_job_and_reports_unsupported_keys() {
     let (text, report) = converted(
         Format::Prometheus,
-        "global: {scrape_interval: 1d, evaluation_interval: 1m}\n\
+        "global: {scrape_interval: 1d, unknown_key: 1m}\n\
          scrape_configs:\n- job_name: shop-1\n  static_configs: [{targets: [a]}]\n  \
          relabel_configs: [{action: labeldrop, regex: x}]\n  bearer_token: t\n\
          remote_write: [{url: http://m}]\n",
@@ -42,7 +42,22 @@ fn converts_prometheus_job_and_reports_unsupported_keys() {
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
-    assert_eq!(report, ["(Error) line 1: global evaluation_interval cannot be converted"]);
+    assert_eq!(report, ["(Error) line 1: global unknown_key cannot be converted"]);
+}
+
+#[test]
+fn server_settings_are_omitted_with_a_warning() {
+    let (_, report) = converted(
+        Format::Prometheus,
+        "global: {evaluation_interval: 15s, rule_query_offset: 1m, query_log_file: q}\n\
+         rule_files: [a.yml]\nalerting: {alertmanagers: []}\nremote_read: [{url: http://m}]\n\
+         storage: {tsdb: {}}\notlp: {}\nruntime: {gogc: 50}\ntracing: {endpoint: t}\n\
+         scrape_configs: [{job_name: a}]\nremote_write: [{url: http://m}]",
+    );
+    assert_eq!(report.len(), 10, "{report:?}");
+    assert!(report.iter().all(|line| line.starts_with("(Warning) ")), "{report:?}");
+    assert!(report[0].contains("line 1: global evaluation_interval is omitted"), "{report:?}");
+    assert!(report[3].contains("line 2: rule_files is omitted"), "{report:?}");
 }
 
 #[test]
