@@ -3,7 +3,7 @@
 
 use model::Labels;
 use model::labels::METRIC_NAME;
-use model::relabel::{Action, Config, DEFAULT_REGEX, NameScheme, Rule};
+use model::relabel::{Action, Config, DEFAULT_REGEX, NameScheme, Rule, is_valid_label_name};
 
 use super::Report;
 use super::yaml::{Node, Section};
@@ -35,8 +35,15 @@ const LIMITS: [&str; 4] =
 /// Reports the differences of a job that has already inherited the `global` settings.
 pub fn warn(job: &Section, report: &mut Report) {
     let name = text(job, "job_name").unwrap_or_default();
-    let mut differences =
-        [unset_labels(job), params(job), generated_series(job), limits(job), bucket_bounds(job)].concat();
+    let mut differences = [
+        unset_labels(job),
+        params(job),
+        generated_series(job),
+        limits(job),
+        bucket_bounds(job),
+        utf8_metric_labels(job),
+    ]
+    .concat();
     differences.sort_by_key(|(line, _)| *line);
     for (line, difference) in differences {
         report.warn(&format!("line {line}: job {name:?}: {difference}"));
@@ -228,6 +235,32 @@ fn bucket_bounds(job: &Section) -> Differences {
         Some((line, format!("{label} {number} is {number}.0 here, as in Prometheus 3: update the regex")))
     };
     rules(job, "metric_relabel_configs").into_iter().filter_map(difference).collect()
+}
+
+/// Whether the job gives its targets a label that the legacy name scheme would omit.
+pub fn has_utf8_target_labels(job: &Section) -> bool {
+    let in_static = static_labels(job).iter().any(|labels| labels.0.iter().any(|(name, _)| needs_utf8(name)));
+    in_static || rules(job, "relabel_configs").iter().any(|(_, rule)| needs_utf8(&rule.config().target_label))
+}
+
+/// Finds metric rules whose target label is invalid in `prometheus.relabel`, which uses the legacy scheme.
+fn utf8_metric_labels(job: &Section) -> Differences {
+    let mut differences = Differences::new();
+    for (line, rule) in rules(job, "metric_relabel_configs") {
+        let label = &rule.config().target_label;
+        if needs_utf8(label) {
+            let difference =
+                format!("prometheus.relabel cannot set the label {label:?}: use letters, digits and _ only");
+            differences.push((line, difference));
+        }
+    }
+    differences
+}
+
+/// Whether a label name is valid only in the UTF-8 scheme. Templates and internal labels are not checked.
+fn needs_utf8(name: &str) -> bool {
+    let is_literal = !name.is_empty() && !name.contains('$') && !name.starts_with("__");
+    is_literal && !is_valid_label_name(name, NameScheme::Legacy)
 }
 
 /// Applies a rule. Returns `None` if it drops the labels.

@@ -31,7 +31,7 @@ pub const KEY_MAPPING: KeyMapping = KeyMapping {
 /// <https://prometheus.io/docs/prometheus/latest/configuration/configuration/>
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The settings that jobs inherit from `global`.
-const INHERITED_KEYS: [&str; 13] = [
+const INHERITED_KEYS: [&str; 15] = [
     "scrape_interval",
     "scrape_timeout",
     "scrape_protocols",
@@ -45,6 +45,8 @@ const INHERITED_KEYS: [&str; 13] = [
     "label_limit",
     "label_name_length_limit",
     "label_value_length_limit",
+    "metric_name_validation_scheme",
+    "metric_name_escaping_scheme",
 ];
 /// The top-level settings that only a Prometheus server uses, each with the reason or an alternative.
 const SERVER_KEYS: [(&str, &str); 7] = [
@@ -200,6 +202,10 @@ fn scrape(
     job.inherit(defaults.clone());
     if !has_timeout {
         cap_timeout(&mut job);
+    }
+    // A job with such labels is valid only in Prometheus 3, where `utf8` is the default.
+    if !job.has("metric_name_validation_scheme") && differences::has_utf8_target_labels(&job) {
+        job.put("metric_name_validation_scheme", Value::text("utf8"));
     }
     differences::warn(&job, report);
     let job_name = match job.take("job_name").map(|node| node.value) {

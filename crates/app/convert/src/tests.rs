@@ -99,6 +99,24 @@ fn actions_are_case_insensitive_and_differences_warn() {
 }
 
 #[test]
+fn utf8_label_names_set_the_validation_scheme() {
+    for (global, job, is_utf8) in [
+        ("", "static_configs: [{targets: [a], labels: {service.name: x}}]", true),
+        ("", "relabel_configs: [{target_label: service.name, replacement: x}]", true),
+        ("metric_name_validation_scheme: utf8", "scheme: https", true),
+        ("", "static_configs: [{targets: [a], labels: {service_name: x}}]", false),
+    ] {
+        let file = format!("global: {{{global}}}\nscrape_configs: [{{job_name: a, {job}}}]");
+        let (text, _) = converted(Format::Prometheus, &file);
+        assert_eq!(text.contains("\"utf8\""), is_utf8, "{text}");
+    }
+    let file = "scrape_configs: [{job_name: a, metric_relabel_configs: [{target_label: a.b}]}]";
+    let mut report = Report::new(catalog::test_families());
+    convert(file, None, "", false, &mut report).unwrap();
+    assert!(report.lines.concat().contains("cannot set the label \"a.b\""), "{:?}", report.lines);
+}
+
+#[test]
 fn errors_have_source_line_numbers() {
     let file = "remote_write:\n- url: http://m\n  queue_config:\n    capacity: x\nscrape_configs:\n\
                 - job_name: a\n  static_configs: [{targets: [a, b]}]\n  relabel_configs:\n  \
