@@ -333,6 +333,24 @@ fn connector_is_written_once_and_links_pipelines() {
 }
 
 #[test]
+fn alias_and_canonical_type_get_different_labels() {
+    let (text, report) = converted(
+        Format::Otelcol,
+        "receivers: {otlp: {protocols: {grpc: }}}\nexporters: {debug: , logging: }\n\
+         service:\n  pipelines:\n    traces: {receivers: [otlp], exporters: [debug]}\n    \
+         logs: {receivers: [otlp], exporters: [logging]}",
+    );
+    assert_contains_all(
+        &text,
+        &[
+            "traces = [otelcol.exporter.debug.default.input]",
+            "logs = [otelcol.exporter.debug.default_logging.input]",
+        ],
+    );
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
 fn converts_agent_server_traces_and_next_integrations() {
     let (text, report) = converted_with(
         Format::Static,

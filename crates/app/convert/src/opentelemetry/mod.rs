@@ -194,11 +194,24 @@ impl Converter {
     /// The label of a component in the pipelines of a group.
     fn label(&self, group: &str, id: &str) -> String {
         let name = id.split_once('/').map_or("", |(_, name)| name);
-        let base_label = match [group, name].map(|part| if part.is_empty() { "default" } else { part }) {
+        let mut base_label = match [group, name].map(|part| if part.is_empty() { "default" } else { part }) {
             _ if group.is_empty() && name.is_empty() => "default".to_owned(),
             [group, name] => format!("{group}_{name}"),
         };
+        if self.collides_with_canonical(group, id) {
+            base_label = format!("{base_label}_{}", component_type(id));
+        }
         prometheus::prefixed_label(&self.prefix, &base_label)
+    }
+
+    /// Whether the type of `id` is an alias, and the group also uses the canonical type with the same name.
+    fn collides_with_canonical(&self, group: &str, id: &str) -> bool {
+        let alias = component_type(id);
+        let canonical = id.replacen(alias, canonical_type(alias), 1);
+        let uses = |pipeline: &Pipeline| {
+            pipeline.processors.contains(&canonical) || pipeline.exporters.contains(&canonical)
+        };
+        canonical != id && self.groups.get(group).is_some_and(|pipelines| pipelines.values().any(uses))
     }
 
     fn pipelines(&mut self, report: &mut Report) {
@@ -389,6 +402,14 @@ fn component_name(catalog: Catalog, kind: ComponentKind, id: &str) -> Option<Str
         "prometheusremotewrite" => "prometheus",
         // The source exporter is not equivalent to the forwarding component of the same name.
         "prometheus" | "loki" if kind.section == "exporters" => return None,
+        other => canonical_type(other),
+    };
+    Some(format!("{}.{name}", kind.family)).filter(|name| catalog.schema(name).is_some())
+}
+
+/// Maps an alias to the type that names the component.
+fn canonical_type(name: &str) -> &str {
+    match name {
         "otlp_http" => "otlphttp",
         "otlp_grpc" => "otlp",
         "logging" => "debug",
@@ -398,6 +419,5 @@ fn component_name(catalog: Catalog, kind: ComponentKind, id: &str) -> Option<Str
         "load_balancing" => "loadbalancing",
         "resource_detection" => "resourcedetection",
         other => other,
-    };
-    Some(format!("{}.{name}", kind.family)).filter(|name| catalog.schema(name).is_some())
+    }
 }
