@@ -226,6 +226,35 @@ fn converts_otel_pipelines_to_references() {
 }
 
 #[test]
+fn resource_processor_becomes_a_transform() {
+    let file = |actions: &str| {
+        format!(
+            "receivers: {{otlp: {{protocols: {{grpc: }}}}}}\nexporters: {{debug: }}\n\
+             processors: {{resource: {{attributes: [{actions}]}}}}\nservice:\n  pipelines:\n    \
+             logs: {{receivers: [otlp], processors: [resource], exporters: [debug]}}"
+        )
+    };
+    let actions = "{key: a, value: x, action: upsert}, {key: b, value: 1, action: insert}, \
+                   {key: c, from_attribute: a, action: update}, {key: d, action: delete}";
+    let (text, report) = converted(Format::Otelcol, &file(actions));
+    assert_contains_all(
+        &text,
+        &[
+            r#"log_statements { context = "resource""#,
+            r#"set(resource.attributes[\"a\"], \"x\")""#,
+            r#"set(resource.attributes[\"b\"], 1) where resource.attributes[\"b\"] == nil"#,
+            r#"resource.attributes[\"a\"]) where resource.attributes[\"c\"] != nil"#,
+            r#"delete_key(resource.attributes, \"d\")"#,
+        ],
+    );
+    assert!(report.is_empty() && !text.contains("trace_statements"), "{text}{report:?}");
+    let (text, _) = converted(Format::Otelcol, &file("{key: a, value: '${env:ZONE:-z}', action: upsert}"));
+    assert_contains_all(&text, &[r#"string.format("%q", coalesce(sys.env("ZONE"), "z"))"#]);
+    let (_, report) = converted(Format::Otelcol, &file("{key: a, action: hash}"));
+    assert_eq!(report, ["(Error) line 3: this action of processor resource cannot be converted"]);
+}
+
+#[test]
 fn agent_instances_and_integrations_are_labeled_by_name() {
     let (text, report) = converted(
         Format::Static,

@@ -1,6 +1,7 @@
 //! Converts OpenTelemetry Collector configurations. Pipelines become references between components. Order and
 //! labels match Alloy's converter.
 
+mod resource;
 mod settings;
 
 use std::collections::{BTreeMap, HashSet};
@@ -279,9 +280,25 @@ impl Converter {
                 self.blocks.extend(prometheus::jobs(config.take_section("config"), "", &receiver, report));
                 report.unsupported_keys(&format!("receivers {id}"), config);
             }
+            "resource" => {
+                let signals = self.processor_signals(group, id);
+                let config = resource::to_transform(id, node.section(), &signals, report);
+                self.write(&name, &label, config, body, report);
+            }
             "prometheusremotewrite" => self.remote_write(&name, &label, node.section(), report),
             _ => self.write(&name, &label, node.section(), body, report),
         }
+    }
+
+    /// Returns the signals whose pipelines in a group use a processor.
+    fn processor_signals(&self, group: &str, id: &str) -> Vec<&'static str> {
+        let mut signals = Vec::new();
+        for (signal, pipeline) in &self.groups[group] {
+            if pipeline.processors.iter().any(|processor| processor == id) {
+                signals.push(*signal);
+            }
+        }
+        signals
     }
 
     /// Where a component sends each signal: to the next processor of the pipeline, or to all exporters. A
@@ -413,6 +430,7 @@ fn canonical_type(name: &str) -> &str {
         "otlp_http" => "otlphttp",
         "otlp_grpc" => "otlp",
         "logging" => "debug",
+        "resource" => "transform",
         "service_graph" => "servicegraph",
         "k8s_attributes" => "k8sattributes",
         "span_metrics" => "spanmetrics",
