@@ -280,6 +280,24 @@ fn agent_instances_and_integrations_are_labeled_by_name() {
 }
 
 #[test]
+fn loki_exporter_becomes_a_translator_and_a_writer() {
+    let (text, report) = converted(
+        Format::Otelcol,
+        "receivers: {otlp: {protocols: {grpc: }}}\nexporters: {loki: {endpoint: 'http://l/push'}}\n\
+         service: {pipelines: {logs: {receivers: [otlp], exporters: [loki]}}}",
+    );
+    assert_contains_all(
+        &text,
+        &[
+            "logs = [otelcol.exporter.loki.default.input]",
+            "forward_to = [loki.write.default.receiver]",
+            "url = \"http://l/push\"",
+        ],
+    );
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
 fn omitted_keys_are_reported_with_their_line() {
     for (format, file, expected) in [
         (

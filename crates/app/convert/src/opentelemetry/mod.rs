@@ -286,6 +286,7 @@ impl Converter {
                 self.write(&name, &label, config, body, report);
             }
             "prometheusremotewrite" => self.remote_write(&name, &label, node.section(), report),
+            "loki" if kind.section == "exporters" => self.loki_write(&name, &label, node.section(), report),
             _ => self.write(&name, &label, node.section(), body, report),
         }
     }
@@ -389,20 +390,31 @@ impl Converter {
         if let Some(labels) = labels {
             body.set("external_labels", expression(&labels, "map(string)"));
         }
-        let mut endpoint = Section::default();
-        for (from, to) in [
-            ("endpoint", "url"),
-            ("headers", "headers"),
-            ("timeout", "remote_timeout"),
-            ("tls", "tls_config"),
-        ] {
-            endpoint.0.extend(config.take(from).map(|node| (to.to_owned(), node)));
-        }
+        let writer = take_endpoint(&mut config);
         report.unsupported_keys("prometheusremotewrite", config);
-        let mut outer = Section::default();
-        outer.put("endpoint", Value::Map(endpoint));
-        self.write("prometheus.remote_write", label, outer, body, report);
+        self.write("prometheus.remote_write", label, writer, body, report);
     }
+
+    /// Converts the `loki` exporter to two components: one that translates and one that sends.
+    fn loki_write(&mut self, name: &str, label: &str, mut config: Section, report: &mut Report) {
+        let mut body = Body::default();
+        body.set("forward_to", format!("[loki.write.{label}.receiver]"));
+        self.write(name, label, Section::default(), body, report);
+        let writer = take_endpoint(&mut config);
+        report.unsupported_keys("exporters loki", config);
+        self.write("loki.write", label, writer, Body::default(), report);
+    }
+}
+
+/// Removes an exporter's HTTP client settings, and returns a section with the equivalent `endpoint` block.
+fn take_endpoint(config: &mut Section) -> Section {
+    let mut endpoint = Section::default();
+    for (from, to) in
+        [("endpoint", "url"), ("headers", "headers"), ("timeout", "remote_timeout"), ("tls", "tls_config")]
+    {
+        endpoint.insert(to, config.take(from));
+    }
+    Section::from_pairs([("endpoint", Value::Map(endpoint))])
 }
 
 fn component_type(id: &str) -> &str {
@@ -418,7 +430,7 @@ fn component_name(catalog: Catalog, kind: ComponentKind, id: &str) -> Option<Str
     let name = match component_type(id) {
         "prometheusremotewrite" => "prometheus",
         // The source exporter is not equivalent to the forwarding component of the same name.
-        "prometheus" | "loki" if kind.section == "exporters" => return None,
+        "prometheus" if kind.section == "exporters" => return None,
         other => canonical_type(other),
     };
     Some(format!("{}.{name}", kind.family)).filter(|name| catalog.schema(name).is_some())
