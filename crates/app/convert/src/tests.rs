@@ -350,6 +350,18 @@ fn converts_inherited_limits_merge_keys_and_azure_auth() {
 }
 
 #[test]
+fn grpc_message_size_is_converted() {
+    let (text, report) = converted(
+        Format::Otelcol,
+        "receivers:\n  otlp: {protocols: {grpc: {max_recv_msg_size_mib: 16}}}\n  \
+         jaeger: {protocols: {grpc: {max_recv_msg_size_mib: 32}}}\nexporters: {debug: }\n\
+         service: {pipelines: {traces: {receivers: [otlp, jaeger], exporters: [debug]}}}",
+    );
+    assert_contains_all(&text, &["max_recv_msg_size = \"16MiB\"", "max_recv_msg_size = \"32MiB\""]);
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
 fn variables_in_stages_require_expand_env() {
     let file = "clients: [{url: http://l}]\nscrape_configs:\n- job_name: a\n  journal: {}\n  \
                 pipeline_stages: [{static_labels: {zone: '${ZONE}'}}]";

@@ -19,15 +19,10 @@ const SEVERITIES: [&str; 6] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL
 /// Restructures a component's settings to match its arguments.
 pub fn adapt(component: &str, config: &mut Section) {
     for key in ["limit_mib", "spike_limit_mib"] {
-        if let Some(node) = config.take(key) {
-            let size = match node.value {
-                Value::Scalar(number, _) => Value::text(format!("{number}MiB")),
-                Value::Expression(number) => Value::Expression(format!("{number} + \"MiB\"")),
-                other_value => other_value,
-            };
-            config.put(key.trim_end_matches("_mib"), size);
-        }
+        convert_mebibytes(config, key);
     }
+    config.edit("grpc", convert_message_size);
+    config.edit("protocols", |protocols| protocols.edit("grpc", convert_message_size));
     for key in ["include", "exclude"] {
         config.edit(key, convert_severity_number);
     }
@@ -42,6 +37,25 @@ pub fn adapt(component: &str, config: &mut Section) {
         "otelcol.processor.transform" => gather_statements(config),
         _ => {}
     }
+}
+
+/// Replaces a number of mebibytes with a size argument, whose name lacks the `_mib` suffix.
+fn convert_mebibytes(config: &mut Section, key: &str) {
+    if let Some(node) = config.take(key) {
+        let size = match node.value {
+            Value::Scalar(number, _) => Value::text(format!("{number}MiB")),
+            Value::Expression(number) => Value::Expression(format!("{number} + \"MiB\"")),
+            other_value => other_value,
+        };
+        config.put(key.trim_end_matches("_mib"), size);
+    }
+}
+
+/// Converts a gRPC server's message size limit. In the source, 0 selects the default.
+fn convert_message_size(server: &mut Section) {
+    const KEY: &str = "max_recv_msg_size_mib";
+    server.0.retain(|(key, node)| key != KEY || node.clone().text().as_deref() != Some("0"));
+    convert_mebibytes(server, KEY);
 }
 
 /// Moves a plain user name and password to the top level, unless there is an `htpasswd`: they would then also
