@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, Result};
 use clap::Args;
 use convert::{Format, Report, convert};
+use syntax::Stability;
 
 #[derive(Args)]
 pub struct Convert {
@@ -50,7 +51,13 @@ impl Convert {
                 return Ok(ExitCode::FAILURE);
             }
         };
-        let report_text: String = report.lines().iter().map(|line| format!("{line}\n")).collect();
+        let mut report_text: String = report.lines().iter().map(|line| format!("{line}\n")).collect();
+        if let Some(level) = required_stability(&converted) {
+            report_text += &format!(
+                "(Warning) the result uses {level} features: pass --stability.level={level} to `run` and \
+                 `validate`\n"
+            );
+        }
         match &self.report {
             Some(file) => std::fs::write(file, &report_text).with_context(|| file.display().to_string())?,
             None => eprint!("{report_text}"),
@@ -78,5 +85,36 @@ impl Convert {
             _ => drop(std::io::stdin().read_to_end(&mut bytes)?),
         }
         Ok(syntax::decode_text(&bytes)?.into_owned())
+    }
+}
+
+/// Returns the stability level that a configuration needs, or `None` if the default is sufficient or the
+/// configuration is invalid at every level.
+fn required_stability(config: &str) -> Option<Stability> {
+    let source = runtime::Source::text("result", config);
+    let is_valid = |level: &Stability| {
+        !runtime::validate(&source, crate::registry::families(), *level, super::VERSION)
+            .diagnostics
+            .has_errors()
+    };
+    let levels = [Stability::GenerallyAvailable, Stability::PublicPreview, Stability::Experimental];
+    levels.into_iter().find(is_valid).filter(|level| *level != Stability::GenerallyAvailable)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remote_write_2_requires_the_experimental_level() {
+        for (message, expected) in [
+            ("prometheus.WriteRequest", None),
+            ("io.prometheus.write.v2.Request", Some(Stability::Experimental)),
+        ] {
+            let file = format!("remote_write: [{{url: 'http://m', protobuf_message: {message}}}]");
+            let mut report = Report::new(crate::registry::families());
+            let converted = convert(&file, None, "", false, &mut report).unwrap();
+            assert_eq!(required_stability(&converted), expected, "{converted}");
+        }
     }
 }
