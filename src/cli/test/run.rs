@@ -192,7 +192,10 @@ fn check_lines(
 
 /// Iterates over non-empty lines, skipping the comments of copied metrics pages.
 fn data_lines(text: &str) -> impl Iterator<Item = &str> {
-    let is_comment = |line: &str| line.starts_with("# HELP ") || line.starts_with("# TYPE ");
+    let is_comment = |line: &str| {
+        line.trim_end() == "# EOF"
+            || ["# HELP ", "# TYPE ", "# UNIT "].into_iter().any(|prefix| line.starts_with(prefix))
+    };
     text.lines().filter(move |line| !line.trim().is_empty() && !is_comment(line.trim_start()))
 }
 

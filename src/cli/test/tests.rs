@@ -122,6 +122,25 @@ fn passes_or_prints_the_difference() {
 }
 
 #[test]
+fn accepts_lines_pasted_from_a_metrics_page() {
+    let tests = r#"test "pasted" {
+	send {
+		at      = prometheus.remote_write.default.receiver
+		metrics = `# UNIT a_seconds seconds
+			a_seconds 7 1700000000000
+			{"b.total"} 1
+			# EOF`
+	}
+	expect {
+		at      = prometheus.remote_write.default.receiver
+		metrics = `a_seconds 7
+			{"b.total"} 1`
+	}
+}"#;
+    assert_eq!(outcomes(CONFIG, tests, false).0, [None]);
+}
+
+#[test]
 fn update_writes_actual_results() {
     let (failures, updated) = outcomes(CONFIG, TESTS, true);
     assert_eq!(failures, [None, None]);
