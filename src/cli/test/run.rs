@@ -11,7 +11,7 @@ use model::logs::{Entry, Lines, Logs};
 use model::{Batch, LabelsBuilder, LayoutBuilder, Receipt};
 use otlp::{Otlp, Telemetry};
 use runtime::{Controller, Options, Source};
-use syntax::ast::Expr;
+use syntax::ast::{Expr, ExprKind};
 use syntax::{Scope, Stability, Value, eval, quoted};
 
 use super::case::{ExpectKind, Expectation, SendStep, TestCase, stdlib_scope};
@@ -226,10 +226,23 @@ fn send_data(send: &SendStep, scope: &Scope) -> Result<(), String> {
         } else if let Some(receiver) = destination.downcast::<Receiver<Logs>>().filter(|_| kind == "logs") {
             send_log_lines(&receiver, text)?;
         } else {
-            return Err(format!("{destination} does not accept {kind}"));
+            let name = reference_name(&send.at).unwrap_or_else(|| destination.to_string());
+            return Err(format!(
+                "{name} does not accept {kind}; set `at` to the `receiver` or `input` export of a component \
+                 that does"
+            ));
         }
     }
     Ok(())
+}
+
+/// Returns the dotted name of a reference, or `None` for other expressions.
+fn reference_name(expression: &Expr) -> Option<String> {
+    match &expression.kind {
+        ExprKind::Identifier(name) => Some(name.to_string()),
+        ExprKind::Access(parent, field) => Some(format!("{}.{}", reference_name(parent)?, field.name)),
+        _ => None,
+    }
 }
 
 fn lines(text: &str) -> Result<Vec<Line>, String> {

@@ -185,6 +185,11 @@ fn invalid_test_is_reported_with_its_location() {
         ("test \"a\" { }", "c.test:1: the test has no expect block"),
         ("tset \"a\" { }", "unknown block tset"),
         (
+            "test \"a\" {\nsend {\nat = prometheus.scrape.pods\nmetrics = \"a 1\"\n}\n\
+             expect {\nvalue = 1\nequals = 1\n}\n}",
+            "prometheus.scrape.pods does not accept metrics",
+        ),
+        (
             "test \"a\" {\nexpect { at = prometheus.relabel.http.receiver\n metrics = \"a 1\" }\n}",
             "is not mocked",
         ),
