@@ -60,7 +60,7 @@ pub struct Options {
 /// # Errors
 /// Startup failed. Configuration diagnostics are printed instead of returned.
 pub fn run(options: Options) -> Result<ExitCode> {
-    let source = Source::read(&options.config)?;
+    let source = options.flags.conversion.read_source(&options.config)?;
     let validation = runtime::validate(&source, registry::families(), options.flags.stability_level, VERSION);
     if validation.diagnostics.has_errors() {
         return Ok(report_load_failure(&validation.render(use_color())));

@@ -1,6 +1,7 @@
 //! The flags of `run`, `join` and `validate`. Alloy's flags keep their names, and each flag has a
 //! `COLLECTOR_*` environment variable.
 
+mod conversion;
 mod unsupported;
 mod values;
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use clap::{ArgAction, Args};
 
+pub use conversion::ConversionFlags;
 pub use syntax::go_duration;
 use unsupported::UnsupportedFlags;
 pub use values::{byte_size, go_bool};
@@ -77,6 +79,8 @@ pub struct RunFlags {
     /// Samples-per-second capacity of this node, for autoscalers [default: derived from the CPU limit]
     #[arg(long = "scale.samples", env = "COLLECTOR_SCALE_SAMPLES", value_name = "N")]
     pub scale_samples: Option<u64>,
+    #[command(flatten)]
+    pub conversion: ConversionFlags,
     #[command(flatten)]
     pub cluster: ClusterFlags,
     #[command(flatten)]
@@ -203,6 +207,7 @@ impl RunFlags {
 
     fn check(&self) -> Result<()> {
         self.foreign.check()?;
+        self.conversion.source_format()?;
         self.cluster.check()?;
         let cluster = &self.cluster;
         let is_secured = cluster.key_file.is_some() || cluster.tls() || cluster.insecure;
@@ -419,8 +424,6 @@ mod tests {
         for (flag, alternative) in [
             ("--server.http.enable-graphql", "/api/v0/web/components"),
             ("--server.http.enable-graphql-playground", "remove it"),
-            ("--config.format=static", "collector convert --source-format=static"),
-            ("--config.format=promtail", "collector convert --source-format=promtail"),
         ] {
             let error = parse(&[flag]).check().unwrap_err().to_string();
             assert!(error.contains("not supported yet") && error.contains(alternative), "{error}");

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use syntax::{Diagnostic, Severity, Stability};
 
 use super::RunFlags;
+use super::flags::ConversionFlags;
 use super::run::use_color;
 use crate::registry;
 
@@ -40,15 +41,20 @@ enum Output {
 
 /// Hides the flags of `run` that do not affect validation.
 fn hide_irrelevant_flags(arg: Arg) -> Arg {
-    let hidden = arg.get_long().is_some_and(|name| !["stability.level", "output"].contains(&name));
+    let is_relevant =
+        |name: &str| ["stability.level", "output"].contains(&name) || name.starts_with("config.");
+    let hidden = arg.get_long().is_some_and(|name| !is_relevant(name));
     arg.hide(hidden)
 }
 
 impl Validate {
     pub fn execute(self) -> Result<ExitCode> {
-        let stability = self.flags.validated()?.stability_level;
-        let results: Vec<Findings> =
-            self.configs.iter().map(|config| validate_config(config, stability)).collect();
+        let flags = self.flags.validated()?;
+        let results: Vec<Findings> = self
+            .configs
+            .iter()
+            .map(|config| validate_config(config, &flags.conversion, flags.stability_level))
+            .collect();
         let valid = results.iter().all(|results| !results.diagnostics.has_errors());
         match self.output {
             Output::Json => println!(
@@ -69,8 +75,8 @@ impl Validate {
 }
 
 /// Validates a configuration.
-fn validate_config(config: &Path, stability: Stability) -> Findings {
-    match runtime::Source::read(config) {
+fn validate_config(config: &Path, conversion: &ConversionFlags, stability: Stability) -> Findings {
+    match conversion.read_source(config) {
         Ok(source) => runtime::validate(&source, registry::families(), stability, super::VERSION),
         // The error already names the file.
         Err(error) => {
@@ -111,6 +117,7 @@ mod tests {
         };
         for flag in [
             "--config.format=alloy",
+            "--config.format=prometheus",
             "--server.http.listen-addr=0.0.0.0:12345",
             "--disable-reporting",
             "--feature.community-components.enabled",
@@ -119,7 +126,7 @@ mod tests {
         ] {
             assert!(matches!(parse(flag), Ok(Ok(_))), "{flag}");
         }
-        let rejected = parse("--config.format=prometheus").map(|checked| checked.is_err());
+        let rejected = parse("--config.format=toml").map(|checked| checked.is_err());
         assert!(rejected.unwrap_or(true));
     }
 
@@ -128,14 +135,19 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("c.alloy");
         std::fs::write(&file, "prometheus.exporter.self \"a\" {\n\tnonsense = 1\n}\n").unwrap();
-        let results = validate_config(&file, Stability::GenerallyAvailable).diagnostics;
+        let results =
+            validate_config(&file, &ConversionFlags::default(), Stability::GenerallyAvailable).diagnostics;
         let expected = json!({
             "severity": "error", "file": file.display().to_string(), "line": 2, "column": 2,
             "message": "unrecognized attribute name \"nonsense\"", "help": null,
         });
         assert_eq!(results.iter().map(to_json).collect::<Vec<_>>(), [expected]);
-        let missing =
-            validate_config(&dir.path().join("none.alloy"), Stability::GenerallyAvailable).diagnostics;
+        let missing = validate_config(
+            &dir.path().join("none.alloy"),
+            &ConversionFlags::default(),
+            Stability::GenerallyAvailable,
+        )
+        .diagnostics;
         assert!(
             missing.has_errors()
                 && to_json(missing.iter().next().unwrap())["message"]

@@ -299,6 +299,24 @@ async fn version_completion_and_man_commands_produce_output() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn prometheus_file_is_converted_at_startup_and_on_reload() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = |job: &str| format!("scrape_configs: [{{job_name: {job}}}]\n");
+    let running =
+        RunningCollector::start_with_flags(dir.path(), &file("one"), &["--config.format=prometheus"]).await;
+    assert!(running.get("/api/v0/web/components").await.1.contains("prometheus.scrape.one"));
+
+    std::fs::write(&running.config, format!("{}unknown_key: 1\n", file("two"))).unwrap();
+    let (status, text) = running.get("/-/reload").await;
+    assert!(status == 400 && text.contains("unknown_key cannot be converted"), "{status} {text}");
+    assert!(running.get("/api/v0/web/components").await.1.contains("prometheus.scrape.one"));
+
+    std::fs::write(&running.config, file("two")).unwrap();
+    assert_eq!(running.get("/-/reload").await.0, 200);
+    assert!(running.get("/api/v0/web/components").await.1.contains("prometheus.scrape.two"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn invalid_reload_keeps_old_graph_and_valid_reload_applies() {
     let dir = tempfile::tempdir().unwrap();
     let relabel_config = |label: &str| format!("prometheus.relabel \"{label}\" {{\n\tforward_to = []\n}}\n");

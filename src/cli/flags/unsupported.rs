@@ -6,9 +6,6 @@ use clap::Args;
 
 use super::values::go_bool;
 
-/// The formats that Alloy converts while it starts, as `--config.format` calls them.
-const CONVERTIBLE_FORMATS: [&str; 4] = ["otelcol", "prometheus", "promtail", "static"];
-
 #[derive(Args, Clone)]
 pub struct UnsupportedFlags {
     #[arg(long = "server.http.enable-graphql", env = "COLLECTOR_SERVER_HTTP_ENABLE_GRAPHQL", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = go_bool)]
@@ -27,18 +24,6 @@ pub struct UnsupportedFlags {
     /// Without effect in Alloy too: a boolean today, `legacy` or `utf-8` in older versions.
     #[arg(long = "feature.prometheus.metric-validation-scheme", env = "COLLECTOR_FEATURE_PROMETHEUS_METRIC_VALIDATION_SCHEME", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     metric_validation_scheme: Option<String>,
-    #[arg(long = "config.format", env = "COLLECTOR_CONFIG_FORMAT", hide = true)]
-    config_format: Option<String>,
-    /// This flag and the next apply only to converted formats.
-    #[arg(long = "config.bypass-conversion-errors", env = "COLLECTOR_CONFIG_BYPASS_CONVERSION_ERRORS", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = go_bool)]
-    bypass_conversion_errors: Option<bool>,
-    #[arg(
-        long = "config.extra-args",
-        env = "COLLECTOR_CONFIG_EXTRA_ARGS",
-        hide = true,
-        allow_hyphen_values = true
-    )]
-    config_extra_args: Option<String>,
     /// Without effect in Alloy too.
     #[arg(long = "cluster.use-discovery-v1", env = "COLLECTOR_CLUSTER_USE_DISCOVERY_V1", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = go_bool)]
     use_discovery_v1: Option<bool>,
@@ -62,15 +47,6 @@ impl UnsupportedFlags {
         if self.enable_graphql_playground == Some(true) {
             bail!("--server.http.enable-graphql-playground is not supported yet; remove it");
         }
-        match self.config_format.as_deref() {
-            None | Some("" | "alloy") => Ok(()),
-            Some(format) if CONVERTIBLE_FORMATS.contains(&format) => bail!(
-                "--config.format={format} is not supported yet; convert the file once \
-                 (`collector convert --source-format={format} --output=config.alloy FILE`) and run the result"
-            ),
-            Some(other) => {
-                bail!("--config.format={other} is not a known format; omit the flag for Alloy's syntax")
-            }
-        }
+        Ok(())
     }
 }

@@ -25,7 +25,7 @@ use extra_args::ExtraArgs;
 use yaml::{Node, Section, Value};
 
 /// The format of a source file.
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Prometheus, or another program that reads `prometheus.yml`
     Prometheus,

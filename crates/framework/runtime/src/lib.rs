@@ -65,5 +65,5 @@ pub use error::{Findings, LoadError};
 pub use info::{ComponentDetail, ComponentInfo};
 pub use plan::{ComponentPermissions, permissions, validate};
 pub use setting::{LogFormat, LogLevel, LoggingConfig, TracingConfig};
-pub use source::{DirectoryListing, Source, SourceError, list_files};
+pub use source::{DirectoryListing, Source, SourceConverter, SourceError, list_files};
 pub use watching::watch;

@@ -6,6 +6,7 @@
 use std::fs;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
 use syntax::{Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Sources, Span, source_from_bytes};
@@ -30,8 +31,19 @@ pub struct Source {
     names: Vec<String>,
     texts: Sources,
     hash: String,
-    /// Warnings from locating the files.
+    /// Warnings from locating and converting the files.
     warnings: Diagnostics,
+    /// The converter that produced the text, and that is applied again on each reread.
+    converter: Option<Arc<dyn SourceConverter>>,
+}
+
+/// Converts a file in another program's format to the configuration language.
+pub trait SourceConverter: std::fmt::Debug + Send + Sync {
+    /// Returns the converted text and the warnings. May block the thread.
+    ///
+    /// # Errors
+    /// Returns the reason if the text cannot be converted.
+    fn convert(&self, text: &str) -> Result<(String, Vec<String>), String>;
 }
 
 #[derive(Clone, Debug)]
@@ -78,6 +90,14 @@ pub enum SourceError {
     /// The content is not valid UTF-8.
     #[error("{0}")]
     Encoding(Diagnostics),
+    /// A [`SourceConverter`] rejected the file.
+    #[error("could not convert the configuration {name}: {reason}")]
+    Conversion {
+        /// The file's name.
+        name: String,
+        /// The converter's error.
+        reason: String,
+    },
 }
 
 impl Source {
@@ -117,6 +137,32 @@ impl Source {
         Ok(Self { warnings: warnings.collect(), ..Self::new(origin, texts) })
     }
 
+    /// Converts the text now and on every reread. The hash remains that of the original file. As in Alloy, a
+    /// directory is not converted, because only its `*.alloy` files are read.
+    ///
+    /// # Errors
+    /// Fails if the converter rejects the text.
+    pub fn converted(mut self, converter: Arc<dyn SourceConverter>) -> Result<Self, SourceError> {
+        if matches!(self.origin, Origin::Directory(_)) {
+            return Ok(self);
+        }
+        let (mut texts, mut warnings) = (Vec::new(), Vec::new());
+        for (name, text) in self.files() {
+            let (text, messages) = converter
+                .convert(text)
+                .map_err(|reason| SourceError::Conversion { name: name.to_owned(), reason })?;
+            let file: Arc<str> = Arc::from(name);
+            for message in messages {
+                warnings.push(Diagnostic::warning(&file, Span::default(), message));
+            }
+            texts.push((name.to_owned(), text));
+        }
+        self.texts = texts.into_iter().collect();
+        self.warnings.extend(warnings);
+        self.converter = Some(converter);
+        Ok(self)
+    }
+
     /// Reads the path of an import. Pipes are rejected, because imports are reread and a pipe may never end.
     pub(crate) fn read_imported(path: &Path) -> Result<Self, SourceError> {
         let kind = fs::metadata(path).map_err(|error| io_error(path, error))?;
@@ -143,7 +189,14 @@ impl Source {
     fn new(origin: Origin, texts: Vec<(String, String)>) -> Self {
         let hash = hash(&texts);
         let names = texts.iter().map(|(name, _)| name.clone()).collect();
-        Self { origin, names, texts: texts.into_iter().collect(), hash, warnings: Diagnostics::new() }
+        Self {
+            origin,
+            names,
+            texts: texts.into_iter().collect(),
+            hash,
+            warnings: Diagnostics::new(),
+            converter: None,
+        }
     }
 
     /// Creates a source from the content that a component provides.
@@ -155,9 +208,14 @@ impl Source {
     /// Rereads the source from its origin. Blocks the thread.
     ///
     /// # Errors
-    /// See [`Source::read`].
+    /// See [`Source::read`] and [`Source::converted`].
     pub fn reread(&self) -> Result<Self, SourceError> {
-        self.path().map_or_else(|| Ok(self.clone()), Self::read)
+        let Some(path) = self.path() else { return Ok(self.clone()) };
+        let source = Self::read(path)?;
+        match &self.converter {
+            Some(converter) => source.converted(Arc::clone(converter)),
+            None => Ok(source),
+        }
     }
 
     /// Returns the file or directory, or `None` for a string or a pipe.
@@ -193,7 +251,7 @@ impl Source {
         &self.hash
     }
 
-    /// Returns the warnings from locating the files.
+    /// Returns the warnings from locating and converting the files.
     pub(crate) const fn warnings(&self) -> &Diagnostics {
         &self.warnings
     }

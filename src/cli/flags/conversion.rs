@@ -1,0 +1,154 @@
+//! The `--config.*` flags, which convert another program's configuration file each time it is loaded.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Result, bail};
+use clap::{ArgAction, Args, ValueEnum};
+use convert::{Format, Report};
+use parking_lot::Mutex;
+use runtime::{Source, SourceConverter};
+
+use super::values::go_bool;
+
+/// Flags that select the format of the configuration.
+#[derive(Args, Clone, Default)]
+pub struct ConversionFlags {
+    /// Format of the configuration file: alloy, prometheus, promtail, otelcol or static
+    #[arg(
+        long = "config.format",
+        env = "COLLECTOR_CONFIG_FORMAT",
+        default_value = "alloy",
+        value_name = "FORMAT"
+    )]
+    config_format: String,
+    /// Load a file in another format even if parts of it cannot be converted
+    #[arg(long = "config.bypass-conversion-errors", env = "COLLECTOR_CONFIG_BYPASS_CONVERSION_ERRORS", num_args = 0..=1, require_equals = true, default_value = "false", default_missing_value = "true", value_parser = go_bool, action = ArgAction::Set, value_name = "BOOL")]
+    bypass_conversion_errors: bool,
+    /// Flags of the program that the file was written for: -config.expand-env,
+    /// -enable-features=integrations-next
+    #[arg(
+        long = "config.extra-args",
+        env = "COLLECTOR_CONFIG_EXTRA_ARGS",
+        hide_env_values = true,
+        allow_hyphen_values = true,
+        value_name = "FLAGS"
+    )]
+    config_extra_args: Option<String>,
+}
+
+impl ConversionFlags {
+    /// Returns the format to convert from, or `None` for Alloy's syntax.
+    pub(super) fn source_format(&self) -> Result<Option<Format>> {
+        let name = self.config_format.as_str();
+        if ["", "alloy"].contains(&name) {
+            return Ok(None);
+        }
+        match <Format as ValueEnum>::from_str(name, false) {
+            Ok(format) => Ok(Some(format)),
+            Err(_) => bail!(
+                "--config.format={name} is not a known format; use alloy, prometheus, promtail, otelcol or \
+                 static"
+            ),
+        }
+    }
+
+    /// Reads a configuration, and converts it if it is in another format. Reloads convert it again.
+    ///
+    /// # Errors
+    /// The configuration cannot be read or converted.
+    pub fn read_source(&self, path: &Path) -> Result<Source> {
+        let source = Source::read(path)?;
+        let Some(format) = self.source_format()? else { return Ok(source) };
+        let converter = Converter {
+            format,
+            bypass_errors: self.bypass_conversion_errors,
+            extra_args: self.config_extra_args.clone().unwrap_or_default(),
+            last: Mutex::new(None),
+        };
+        Ok(source.converted(Arc::new(converter))?)
+    }
+}
+
+/// The converted text with its warnings, or the reason for the failure.
+type Conversion = Result<(String, Vec<String>), String>;
+
+#[derive(Debug)]
+struct Converter {
+    format: Format,
+    bypass_errors: bool,
+    extra_args: String,
+    /// The last input and its result. The file is polled for changes, and is usually unchanged.
+    last: Mutex<Option<(String, Conversion)>>,
+}
+
+impl Converter {
+    fn convert_uncached(&self, text: &str) -> Conversion {
+        // A file that is rewritten in place is briefly empty, which the watcher must be able to detect.
+        if text.trim().is_empty() {
+            return Ok((String::new(), Vec::new()));
+        }
+        let mut report = Report::new(crate::registry::families());
+        let converted = convert::convert(text, Some(self.format), &self.extra_args, false, &mut report)?;
+        if report.has_errors() && !self.bypass_errors {
+            return Err(format!(
+                "parts of the file cannot be converted; use --config.bypass-conversion-errors to load it \
+                 anyway\n{}",
+                report.lines().join("\n")
+            ));
+        }
+        let warnings = report.lines().iter().map(|line| line.trim_start_matches("(Warning) ").to_owned());
+        Ok((converted, warnings.collect()))
+    }
+}
+
+impl SourceConverter for Converter {
+    fn convert(&self, text: &str) -> Conversion {
+        let mut last = self.last.lock();
+        if let Some((input, result)) = &*last
+            && input == text
+        {
+            return result.clone();
+        }
+        let result = self.convert_uncached(text);
+        *last = Some((text.to_owned(), result.clone()));
+        result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn prometheus_flags(bypass_conversion_errors: bool) -> ConversionFlags {
+        ConversionFlags {
+            config_format: "prometheus".to_owned(),
+            bypass_conversion_errors,
+            config_extra_args: None,
+        }
+    }
+
+    #[test]
+    fn conversion_errors_fail_the_read_unless_bypassed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("prometheus.yml");
+        std::fs::write(&path, "scrape_configs: [{job_name: a}]\nunknown_key: 1").unwrap();
+        let error = prometheus_flags(false).read_source(&path).unwrap_err().to_string();
+        assert!(error.contains("line 2: unknown_key cannot be converted"), "{error}");
+        let source = prometheus_flags(true).read_source(&path).unwrap();
+        let findings =
+            runtime::validate(&source, crate::registry::families(), syntax::Stability::default(), "");
+        assert!(!findings.diagnostics.has_errors(), "{}", findings.diagnostics);
+        assert!(findings.diagnostics.iter().any(|warning| warning.message.contains("unknown_key")));
+        std::fs::write(&path, "scrape_configs: [").unwrap();
+        assert!(source.reread().is_err(), "invalid YAML cannot be bypassed");
+    }
+
+    #[test]
+    fn directory_is_not_converted() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("a.alloy"), "logging { }").unwrap();
+        let source = prometheus_flags(false).read_source(dir.path()).unwrap();
+        assert_eq!(source.path(), Some(dir.path()));
+    }
+}
