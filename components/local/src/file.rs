@@ -156,7 +156,7 @@ impl LocalFile {
 fn watch(watcher: &mut Watcher, arguments: &Arguments) {
     let dir = (arguments.detector == Detector::Fsnotify).then(|| parent_dir(Path::new(&arguments.filename)));
     for unwatched in watcher.watch(dir) {
-        tracing::debug!(folder = %unwatched.dir.display(), error = unwatched.cause, "failed to watch the directory; changes are detected only every poll_frequency");
+        tracing::debug!(dir = %unwatched.dir.display(), error = unwatched.cause, "failed to watch the directory; changes are detected only every poll_frequency");
     }
 }
 
