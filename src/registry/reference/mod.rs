@@ -63,14 +63,14 @@ fn page(
 ) -> String {
     let arguments = (registration.arguments)();
     let mut page = format!("# {}\n\n", registration.name);
-    let status = match registration.alternative {
-        Some(alternative) => format!(
-            "**Not implemented.** A configuration with this component loads, but the component has no effect. \
-             Alternative: {alternative}."
+    let _ = match registration.alternative {
+        Some(alternative) => writeln!(
+            page,
+            "**Not implemented.** A configuration with this component loads, but the component has no effect: \
+             {alternative}."
         ),
-        None => format!("Stability: {}.", registration.stability),
+        None => writeln!(page, "Stability: {}.\n\n{}", registration.stability, tables::prose(arguments.doc)),
     };
-    let _ = writeln!(page, "{status}\n\n{}", tables::prose(arguments.doc));
     let _ = write!(page, "\n## Example\n\n```alloy\n{example}```\n");
     if let Some(table) = tables::arguments(arguments) {
         let _ = write!(page, "\n## Arguments\n\n{table}");

@@ -86,7 +86,7 @@ async fn server_failure_keeps_targets_and_reports_cause() {
 async fn unresponsive_server_times_out_without_blocking() {
     let server = Server::start(|_| None).await;
     let running = start(&server.url, "refresh_interval = \"30ms\"");
-    running.wait_for_health("unhealthy", "no response within 30ms").await;
+    running.wait_for_health("unhealthy", "timed out after 30ms").await;
     let other = Server::start(|_| Some(json(SECOND_RESPONSE))).await;
     let mut long_interval = start(&server.url, "refresh_interval = \"1h\"");
     while server.requests.lock().len() < 2 {

@@ -247,7 +247,10 @@ async fn invalid_selector_does_not_affect_other_watches() {
     until("a watch error", || invalid.last_error().is_some()).await;
     let services = view::<Service>(&server);
     until("the initial list", || services.is_complete()).await;
-    assert!(server.requests().iter().any(|request| request.uri.starts_with("/api/v1/services?watch=1")));
+    // The watch starts after the list has completed.
+    let is_watching =
+        || server.requests().iter().any(|request| request.uri.starts_with("/api/v1/services?watch=1"));
+    until("the watch", is_watching).await;
     let mut late_view = view::<Service>(&server);
     assert_eq!(
         kubernetes::AnyView::take_status(&mut late_view).events.added,
