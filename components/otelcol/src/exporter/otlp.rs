@@ -87,12 +87,6 @@ impl Client {
     /// grpc-go's `internal/resolver/dns`).
     pub(crate) fn server(&self) -> Result<HttpUrl, String> {
         let endpoint = self.endpoint.trim();
-        // Without this check, the socket's file name would be resolved as a hostname.
-        if let Some(("unix" | "unix-abstract", path)) = endpoint.split_once(':')
-            && path.parse::<u16>().is_err()
-        {
-            return Err(format!("endpoint {endpoint:?}: Unix sockets are not supported; use HOST:PORT"));
-        }
         let explicit_scheme = ["http://", "https://"].into_iter().find(|scheme| endpoint.starts_with(scheme));
         let host_port = match explicit_scheme {
             Some(scheme) => endpoint[scheme.len()..].split('/').next(),
@@ -198,10 +192,6 @@ mod tests {
             ("tempo", true, Some("http://tempo:443")),
             ("tempo:grpc", true, None),
             ("", true, None),
-            ("unix:///run/otlp.sock", true, None),
-            ("unix:run/otlp.sock", true, None),
-            ("unix-abstract:///otlp", true, None),
-            ("unix:4317", true, Some("http://unix:4317")),
         ] {
             let source = format!("endpoint = {endpoint:?}\ntls {{ insecure = {insecure} }}");
             let client: Client = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
