@@ -19,10 +19,23 @@ type Result = gotmpl::Result<Value>;
 /// The maximum size of the output of `repeat`.
 const MAX_TEXT: usize = 1 << 20;
 
+/// How a function treats a missing value for a parameter that Go declares as a string, integer or boolean.
+#[derive(Clone, Copy)]
+pub(super) enum MissingArgument {
+    /// The template fails, as in Go.
+    Fail,
+    /// The value counts as empty.
+    Empty,
+}
+
 /// Returns all functions by name.
-pub(super) fn functions() -> FuncMap {
-    static ALL: LazyLock<FuncMap> = LazyLock::new(build_functions);
-    ALL.clone()
+pub(super) fn functions(missing: MissingArgument) -> FuncMap {
+    static STRICT: LazyLock<FuncMap> = LazyLock::new(|| build_functions(typed_parameters));
+    static LENIENT: LazyLock<FuncMap> = LazyLock::new(|| build_functions(|_| Range::default()));
+    match missing {
+        MissingArgument::Fail => STRICT.clone(),
+        MissingArgument::Empty => LENIENT.clone(),
+    }
 }
 
 /// Go's built-in template functions (<https://pkg.go.dev/text/template#hdr-Functions>).
@@ -36,10 +49,11 @@ pub(super) fn is_function(name: &str) -> bool {
         || OTHER_FUNCTIONS.iter().any(|(candidate, _)| *candidate == name)
 }
 
-fn build_functions() -> FuncMap {
+/// `required` maps a function's name to the positions of the parameters that reject a missing value.
+fn build_functions(required: fn(&str) -> Range<usize>) -> FuncMap {
     let mut by_name = FuncMap::new();
     for (name, function) in STRING_FUNCTIONS {
-        let typed = typed_parameters(name);
+        let typed = required(name);
         by_name.insert(
             (*name).into(),
             Arc::new(move |arguments: &[Value]| {
@@ -48,7 +62,7 @@ fn build_functions() -> FuncMap {
         );
     }
     for (name, function) in OTHER_FUNCTIONS {
-        let typed = typed_parameters(name);
+        let typed = required(name);
         by_name.insert(
             (*name).into(),
             Arc::new(move |arguments: &[Value]| {

@@ -9,7 +9,7 @@ use gotmpl::parse::{Expr, ListNode, Node, PipeNode};
 use gotmpl::{MissingKey, Value as Data};
 use syntax::Block;
 
-use super::functions::{functions, is_function};
+use super::functions::{MissingArgument, functions, is_function};
 use super::regex::compile_with_groups;
 use super::row::Row;
 use super::stage::{BuildContext, Edit};
@@ -18,8 +18,8 @@ use super::warning::Warning;
 /// The maximum number of `range` iterations, so that a template cannot stall the pipeline.
 const MAX_RANGE_ITERATIONS: u64 = 10_000;
 
-fn parse(text: &str, missing: MissingKey) -> Result<gotmpl::Template, String> {
-    let template = gotmpl::Template::new("template").funcs(functions()).missing_key(missing);
+fn parse(text: &str, key: MissingKey, argument: MissingArgument) -> Result<gotmpl::Template, String> {
+    let template = gotmpl::Template::new("template").funcs(functions(argument)).missing_key(key);
     let template = template.max_range_iters(MAX_RANGE_ITERATIONS).parse(text);
     let template = template.map_err(|error| format!("template {text:?}: {error}"))?;
     match template.lookup("template").and_then(undefined_function) {
@@ -69,14 +69,15 @@ impl Template {
         if self.source.is_empty() {
             return Err("source must not be empty".to_owned());
         }
-        parse(&self.template, MissingKey::default()).map(drop)
+        parse(&self.template, MissingKey::default(), MissingArgument::Fail).map(drop)
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<TemplateStage, BuildError> {
         let message = "stage.template failed and left its value unchanged; the debug log has the error";
         Ok(TemplateStage {
             source: self.source.clone(),
-            template: parse(&self.template, MissingKey::default()).map_err(BuildError::new)?,
+            template: parse(&self.template, MissingKey::default(), MissingArgument::Fail)
+                .map_err(BuildError::new)?,
             errors: context.template_errors("template", message)?,
         })
     }
@@ -132,12 +133,17 @@ pub struct Replace {
 }
 
 impl Replace {
+    /// A missing value counts as empty, because a failed template would leave the text unredacted.
+    fn parse_replacement(&self) -> Result<gotmpl::Template, String> {
+        parse(&self.replace, MissingKey::ZeroValue, MissingArgument::Empty)
+    }
+
     fn check(&self) -> Result<(), String> {
         if self.expression.is_empty() {
             return Err("expression must not be empty".to_owned());
         }
         compile_with_groups(&self.expression)?;
-        parse(&self.replace, MissingKey::ZeroValue).map(drop)
+        self.parse_replacement().map(drop)
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<ReplaceStage, BuildError> {
@@ -149,7 +155,7 @@ impl Replace {
             source: Some(self.source.clone()).filter(|source| !source.is_empty()),
             is_literal: !self.replace.contains("{{"),
             text: self.replace.clone(),
-            template: parse(&self.replace, MissingKey::ZeroValue).map_err(BuildError::new)?,
+            template: self.parse_replacement().map_err(BuildError::new)?,
             errors: context.template_errors("replace", message)?,
         })
     }
@@ -289,6 +295,17 @@ mod tests {
         }
         assert_eq!(render("{{ .none | default \"D\" | lower }}", "Warn x"), "d");
         assert_eq!(render("{{ cat .none .Value \"y\" }}{{ quote .none }}", "Warn x"), "Warn y");
+    }
+
+    #[test]
+    fn missing_value_does_not_prevent_redaction() {
+        for template in ["***{{ .none | ToLower }}", "***{{ regexReplaceAll \"a\" .none \"b\" }}"] {
+            let stages = format!(
+                "stage.replace {{\nexpression = \"pw=(.+)\"\nreplace = {}\n}}",
+                syntax::quoted(template)
+            );
+            assert_eq!(run(&stages, &["pw=secret"]).lines(), ["pw=***"], "{template}");
+        }
     }
 
     #[test]
