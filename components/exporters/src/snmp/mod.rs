@@ -90,7 +90,7 @@ pub struct WalkParam {
     pub retries: u32,
     /// Timeout of each request. 0 keeps the module's setting.
     pub timeout: Duration,
-    /// Has no effect: responses from an address other than the device's are never accepted.
+    /// Has no effect: UDP responses are always accepted from any address, as if this were `true`.
     pub use_unconnected_udp_socket: bool,
 }
 
