@@ -8,6 +8,10 @@ use jmespath::{Context, ErrorReason, Expression, JmespathError, Rcvar, Runtime, 
 /// The maximum width of `pad_left` and `pad_right`. The width can come from the log line.
 const MAX_PADDED_WIDTH: usize = 1 << 20;
 
+/// The maximum number of bytes that `replace` adds. If the log line supplies both the subject and the
+/// replacement, the size of the result is quadratic in the size of the line.
+const MAX_REPLACE_GROWTH: usize = 4 << 20;
+
 /// Returns `None` if an argument is missing or invalid.
 type Function = fn(&[Rcvar]) -> Option<Variable>;
 
@@ -110,7 +114,9 @@ fn find(arguments: &[Rcvar], is_first: bool) -> Option<Variable> {
 
 fn replace(arguments: &[Rcvar]) -> Option<Variable> {
     let (subject, old, new) = (text(arguments, 0)?, text(arguments, 1)?, text(arguments, 2)?);
-    Some(Variable::String(subject.replacen(old, new, count(arguments, 3)?)))
+    let limit = count(arguments, 3)?;
+    let growth = subject.matches(old).take(limit).count().saturating_mul(new.len().saturating_sub(old.len()));
+    (growth <= MAX_REPLACE_GROWTH).then(|| Variable::String(subject.replacen(old, new, limit)))
 }
 
 fn split(arguments: &[Rcvar]) -> Option<Variable> {
@@ -152,6 +158,16 @@ fn zip(arguments: &[Rcvar]) -> Option<Variable> {
 #[cfg(test)]
 mod tests {
     use crate::testing::run;
+
+    #[test]
+    fn replace_fails_if_the_result_is_too_large() {
+        let line = format!(r#"{{"text":"{}"}}"#, "a".repeat(3000));
+        let stages = r#"
+            stage.json { expressions = {out = "replace(text, 'a', text)"} }
+            stage.output { source = "out" }
+        "#;
+        assert_eq!(run(stages, &[line.as_str()]).lines()[0].len(), line.len());
+    }
 
     #[test]
     fn community_functions_are_evaluated() {
