@@ -379,7 +379,14 @@ impl<'t> Parser<'t> {
             _ => {}
         }
         if !has_year {
-            civil.year = infer_year(now, civil.month)?;
+            // The inferred year depends only on whether the month is January or December.
+            let month = match self.day_of_year {
+                None => civil.month,
+                Some(..=31) => 1,
+                Some(335..) => 12,
+                Some(_) => 6,
+            };
+            civil.year = infer_year(now, month)?;
             if (civil.month, civil.day) == (2, 29) && days(civil).is_none() {
                 (civil.month, civil.day) = (3, 1); // matches Go's date normalization
             }
@@ -471,6 +478,8 @@ mod tests {
             ("1/2/06 3:4:5 PM", "2/4/10 9:0:57 pm", "2010-02-04T21:00:57Z"),
             ("Jan 2 15:04:05", "Jan 4 21:00:57", "2027-01-04T21:00:57Z"),
             ("Jan 2 15:04:05", "Dec 4 21:00:57", "2026-12-04T21:00:57Z"),
+            ("002 15:04", "338 21:00", "2026-12-04T21:00:00Z"),
+            ("002 15:04", "004 21:00", "2027-01-04T21:00:00Z"),
             ("2006 002 15", "2010 035 21", "2010-02-04T21:00:00Z"),
             ("2006 002 15 -0700", "2010 035 21 +0200", "2010-02-04T19:00:00Z"),
             ("20060102150405", "20100204210057", "2010-02-04T21:00:57Z"),
