@@ -44,8 +44,12 @@ impl FileSearch {
     /// # Errors
     /// Fails if a pattern is invalid.
     pub fn new(pattern: &str, exclude: &str, max_age: Duration) -> Result<Self, String> {
-        let exclude = (!exclude.is_empty()).then(|| Glob::exclusion(exclude)).transpose()?;
-        Ok(Self { pattern: Glob::new(pattern)?, exclude, max_age })
+        let glob = Glob::new(pattern)?;
+        // Alloy matches an exclusion against the path as the pattern spells it, so the names in the working
+        // directory's own path must not exclude the files of a relative pattern.
+        let from_root = leaves_working_directory(pattern);
+        let exclude = (!exclude.is_empty()).then(|| Glob::parse(exclude, from_root)).transpose()?;
+        Ok(Self { pattern: glob, exclude, max_age })
     }
 
     /// Returns the matching files.
@@ -82,17 +86,13 @@ impl Glob {
         Self::parse(pattern, false)
     }
 
-    /// Parses an exclusion. It is matched against whole paths, so a leading `**` starts at the root.
-    fn exclusion(pattern: &str) -> Result<Self, String> {
-        Self::parse(pattern, true)
-    }
-
-    fn parse(pattern: &str, is_exclusion: bool) -> Result<Self, String> {
+    /// Parses a pattern. If `from_root` is set, a leading `**` starts at the root.
+    fn parse(pattern: &str, from_root: bool) -> Result<Self, String> {
         let invalid = |error: &str| format!("pattern {pattern:?}: {error}");
         let mut patterns = Vec::new();
         expand(pattern, &mut patterns).map_err(invalid)?;
         for expanded in &mut patterns {
-            if is_exclusion && Path::new(expanded.as_str()).starts_with("**") {
+            if from_root && Path::new(expanded.as_str()).starts_with("**") {
                 expanded.insert(0, '/');
             }
         }
@@ -105,6 +105,17 @@ impl Glob {
         let names: Vec<&str> = path.iter().skip(1).filter_map(|name| name.to_str()).collect();
         self.0.iter().any(|parts| parts_match(parts, &names))
     }
+}
+
+/// Returns whether a pattern can match files outside the working directory.
+fn leaves_working_directory(pattern: &str) -> bool {
+    let mut patterns = Vec::new();
+    expand(pattern, &mut patterns).is_ok()
+        && patterns.iter().any(|pattern| {
+            Path::new(pattern)
+                .components()
+                .any(|part| matches!(part, Component::RootDir | Component::ParentDir))
+        })
 }
 
 /// Splits a pattern into components from the root. `..` removes the previous component, as in Go's
@@ -365,6 +376,16 @@ mod tests {
             let matches = FileSearch::new(&pattern, exclude, Duration::ZERO).unwrap().find();
             assert_eq!(matches.files.len(), expected, "{exclude}");
         }
+    }
+
+    #[test]
+    fn working_directory_does_not_match_an_exclusion() {
+        let current = std::env::current_dir().unwrap();
+        let exclude = format!("**/{}/**", current.file_name().unwrap().to_str().unwrap());
+        let count = |exclude: &str| {
+            FileSearch::new("Cargo.toml", exclude, Duration::ZERO).unwrap().find().files.len()
+        };
+        assert_eq!([count(&exclude), count("**/*.toml")], [1, 0]);
     }
 
     #[test]
