@@ -3,7 +3,7 @@
 use syntax::{Block, Secret};
 
 use super::collectors::{COLLECTORS, Collector};
-use super::source::{DataSource, service_files};
+use super::source::DataSource;
 
 /// Exposes the metrics of one or more PostgreSQL servers, version 10 or later, as a scrape target. The
 /// database user needs the role `pg_monitor`.
@@ -88,13 +88,11 @@ impl Arguments {
 
     pub(super) fn sources(&self) -> Result<Vec<DataSource>, String> {
         const VARIABLE: &str = "POSTGRES_EXPORTER_DATA_SOURCE_NAME";
-        let files = service_files();
-        let load = |text: &str| DataSource::parse(text).and_then(|source| source.with_service(&files));
         if !self.data_source_names.is_empty() {
-            return self.data_source_names.iter().map(|source| load(source.expose())).collect();
+            return self.data_source_names.iter().map(|source| DataSource::parse(source.expose())).collect();
         }
         match std::env::var(VARIABLE) {
-            Ok(sources) => sources.split(',').map(load).collect(),
+            Ok(sources) => sources.split(',').map(DataSource::parse).collect(),
             Err(_) => Err(format!("set data_source_names or the {VARIABLE} environment variable")),
         }
     }

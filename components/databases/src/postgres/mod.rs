@@ -22,7 +22,7 @@ use connection::Connection;
 use custom::CustomQueries;
 use net::Dialer;
 use parking_lot::Mutex;
-use source::DataSource;
+use source::{DataSource, service_files};
 
 /// The `prometheus.exporter.postgres` component.
 pub struct Postgres {
@@ -37,6 +37,8 @@ pub struct Postgres {
 struct Connector {
     source: DataSource,
     dialer: Arc<Dialer>,
+    /// Why the source's `service` could not be resolved. It fails the scrapes, not the configuration.
+    service_error: Option<String>,
 }
 
 /// The role and deadline of one data source within a scrape.
@@ -53,12 +55,17 @@ impl Exporter for Postgres {
     type Arguments = Arguments;
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
+        let files = service_files();
         let connector = |source: DataSource| {
+            let (source, service_error) = match source.clone().with_service(&files) {
+                Ok(resolved) => (resolved, None),
+                Err(error) => (source, Some(error)),
+            };
             let mut dialer = Dialer::new(&source.with_env_defaults().tls()).map_err(BuildError::new)?;
             if !source.with_env_defaults().verifies_hostname() {
                 dialer = dialer.without_name_check();
             }
-            Ok::<_, BuildError>(Connector { source, dialer: Arc::new(dialer) })
+            Ok::<_, BuildError>(Connector { source, dialer: Arc::new(dialer), service_error })
         };
         let sources = arguments.sources().map_err(BuildError::new)?;
         Ok(Self {
@@ -144,7 +151,10 @@ impl Postgres {
         is_up: &mut bool,
         out: &mut Families,
     ) -> Result<bool, String> {
-        let Connector { source, dialer } = connector;
+        let Connector { source, dialer, service_error } = connector;
+        if let Some(error) = service_error {
+            return Err(error.clone());
+        }
         let mut connection = Connection::open(source, dialer, context.deadline).await?;
         *is_up = true;
         let queries = match &self.custom {

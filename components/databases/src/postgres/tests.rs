@@ -171,3 +171,20 @@ fn service_file_supplies_missing_parameters() {
     assert_eq!(resolved.unwrap(), source("host=db user=you"));
     assert!(source("service=other").with_service(&files).unwrap_err().contains("is not defined"));
 }
+
+#[tokio::test]
+async fn undefined_service_fails_only_the_scrape() {
+    let port = mock_server(|_| vec!["1"]).await;
+    let config = format!("data_source_names = [\"service=not-defined host=127.0.0.1 port={port}\"]");
+    let arguments: Arguments = syntax::decode_str(&config, &syntax::Scope::new()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let setup =
+        Setup::detached("prometheus.exporter.postgres.a", directory.path(), component::Services::default());
+    let exporter = Postgres::new(&arguments, &setup).map_err(|error| error.to_string()).unwrap();
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+    let context = SourceContext { is_first: true, is_new_server: true, deadline };
+    let (mut is_up, mut out) = (false, Families::default());
+    let outcome = exporter.collect_source(&exporter.sources[0], context, &mut is_up, &mut out).await;
+    assert!(outcome.unwrap_err().contains("not-defined"));
+    assert!(!is_up);
+}
