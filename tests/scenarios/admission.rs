@@ -11,7 +11,7 @@ use testkit::server::{Server, build_response};
 use crate::support::node::{counter, ready, start_node, start_node_in_dir};
 use crate::support::{TIMEOUT, get, wait_until};
 
-/// Discovery and relabelling in one module, and a clustered scrape in another.
+/// Discovery and relabeling in one module, and a clustered scrape in another.
 const MODULES: &str = r#"
 declare "found" {
     discovery.http "inventory" {

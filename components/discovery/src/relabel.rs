@@ -1,4 +1,4 @@
-//! `discovery.relabel`: rewrites or drops targets with relabelling rules, and exports the rules for reuse.
+//! `discovery.relabel`: rewrites or drops targets with relabeling rules, and exports the rules for reuse.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use model::Labels;
 use model::relabel::Rules;
 use syntax::Block;
 
-/// Rewrites the label set of the input targets by applying relabelling rules.
+/// Rewrites the label set of the input targets by applying relabeling rules.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -29,10 +29,10 @@ impl Arguments {
 /// The relabelled targets and the rules.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// The set of targets after applying relabelling.
+    /// The set of targets after applying relabeling.
     #[syntax(required)]
     pub output: Vec<Target>,
-    /// The currently configured relabelling rules.
+    /// The currently configured relabeling rules.
     #[syntax(required)]
     pub rules: RelabelRules,
 }
@@ -47,7 +47,7 @@ pub struct Relabel {
     info: DebugInfo,
 }
 
-/// Statistics about the last relabelling pass.
+/// Statistics about the last relabeling pass.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
     /// Number of input targets.

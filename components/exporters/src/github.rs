@@ -200,9 +200,8 @@ impl ApiSession {
         let next = |_: &Url, response: &BufferedResponse, _: &Value| {
             response.headers.get(header::LINK).and_then(|links| next_page(links.to_str().ok()?))
         };
-        let fetch_all_pages =
-            self.api.pages(self.api.url_for(path, "per_page=100"), self.timeout, next).await?;
-        let lists = fetch_all_pages.into_iter().filter_map(|page| match page {
+        let pages = self.api.pages(self.api.url_for(path, "per_page=100"), self.timeout, next).await?;
+        let lists = pages.into_iter().filter_map(|page| match page {
             Value::Array(items) => Some(items),
             _ => None,
         });

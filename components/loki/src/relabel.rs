@@ -13,7 +13,7 @@ use syntax::Block;
 
 use crate::LogsReceiver;
 
-/// Rewrites the labels of log lines by Prometheus' relabelling rules.
+/// Rewrites the labels of log lines by Prometheus' relabeling rules.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
     /// Receivers to forward log lines to.
@@ -47,7 +47,7 @@ pub struct Relabel {
 
 impl Transform for Relabel {
     const NAME: &'static str = "loki.relabel";
-    const ACTIVITY: &'static str = "relabelling";
+    const ACTIVITY: &'static str = "relabeling";
     type Signal = Logs;
     type Arguments = Arguments;
     type Exports = Exports;

@@ -92,7 +92,7 @@ pub struct Relabel {
 
 impl Transform for Relabel {
     const NAME: &'static str = "prometheus.relabel";
-    const ACTIVITY: &'static str = "relabelling";
+    const ACTIVITY: &'static str = "relabeling";
     type Signal = Samples;
     type Arguments = Arguments;
     type Exports = Exports;

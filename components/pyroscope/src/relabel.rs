@@ -11,16 +11,16 @@ use syntax::Block;
 
 use crate::ProfilesReceiver;
 
-/// Applies Prometheus relabelling rules to profiles, to rewrite their labels or drop them.
+/// Applies Prometheus relabeling rules to profiles, to rewrite their labels or drop them.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
     /// Receivers to forward the profiles to.
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
-    /// Has no effect: relabelling results are not cached.
+    /// Has no effect: relabeling results are not cached.
     #[syntax(default = 10_000_i64)]
     pub max_cache_size: i64,
-    /// A relabelling rule. Repeat the block for more rules; they apply in order.
+    /// A relabeling rule. Repeat the block for more rules; they apply in order.
     #[syntax(block)]
     pub rule: Vec<RuleBlock>,
 }
@@ -46,7 +46,7 @@ pub struct Relabel {
 
 impl Transform for Relabel {
     const NAME: &'static str = "pyroscope.relabel";
-    const ACTIVITY: &'static str = "relabelling";
+    const ACTIVITY: &'static str = "relabeling";
     type Signal = Profiles;
     type Arguments = Arguments;
     type Exports = Exports;

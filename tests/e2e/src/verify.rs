@@ -95,8 +95,8 @@ impl Findings {
             if end - start < expected.interval / 4 || number <= previous {
                 self.invalid.push(format!("duplicate sample: {}", between()));
             } else if number > previous + 1 {
-                let check_count = number - previous - 1;
-                self.missing.push(format!("missing samples: {check_count} not delivered in {}", between()));
+                let missing_count = number - previous - 1;
+                self.missing.push(format!("missing samples: {missing_count} not delivered in {}", between()));
             } else if end - start > expected.interval * 7 / 4 && !is_downtime {
                 let gap = end - start;
                 self.missing.push(format!("missing samples: no scrape for {gap} ms in {}", between()));

@@ -116,23 +116,23 @@ impl Document {
 
     /// Encodes the document.
     pub fn encode(&self) -> Vec<u8> {
-        let mut encode = vec![0; 4];
+        let mut bytes = vec![0; 4];
         for (name, value) in &self.0 {
             let (kind, content) = value.encode_value();
-            encode.push(kind);
-            encode.extend(name.as_bytes());
-            encode.push(0);
-            encode.extend(content);
+            bytes.push(kind);
+            bytes.extend(name.as_bytes());
+            bytes.push(0);
+            bytes.extend(content);
         }
-        encode.push(0);
-        let length = encode.len() as u32;
-        encode[..4].copy_from_slice(&length.to_le_bytes());
-        encode
+        bytes.push(0);
+        let length = bytes.len() as u32;
+        bytes[..4].copy_from_slice(&length.to_le_bytes());
+        bytes
     }
 
     /// Decodes a length-prefixed document.
-    pub fn decode(encode: &[u8]) -> Result<Self, &'static str> {
-        Reader(encode).document(0)
+    pub fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
+        Reader(bytes).document(0)
     }
 }
 

@@ -92,8 +92,8 @@ impl Polled for Ec2 {
         }
         let (mut targets, mut token) = (Vec::new(), String::new());
         for _ in 0..MAX_PAGES {
-            let request_parameters = self.request_parameters(&token);
-            let response = self.service.call_xml(("DescribeInstances", VERSION), &request_parameters).await?;
+            let page_parameters = self.request_parameters(&token);
+            let response = self.service.call_xml(("DescribeInstances", VERSION), &page_parameters).await?;
             let document = xml::parse(&response)?;
             let root = document.root_element();
             let reservations =
@@ -115,18 +115,18 @@ impl Polled for Ec2 {
 
 impl Ec2 {
     fn request_parameters(&self, token: &str) -> Vec<(String, String)> {
-        let mut request_parameters = vec![("MaxResults".to_owned(), PAGE_SIZE.to_owned())];
+        let mut page_parameters = vec![("MaxResults".to_owned(), PAGE_SIZE.to_owned())];
         for (filter, number) in self.filters.iter().zip(1..) {
-            request_parameters.push((format!("Filter.{number}.Name"), filter.name.clone()));
+            page_parameters.push((format!("Filter.{number}.Name"), filter.name.clone()));
             let values = filter.values.iter().zip(1..);
-            request_parameters.extend(
+            page_parameters.extend(
                 values.map(|(value, index)| (format!("Filter.{number}.Value.{index}"), value.clone())),
             );
         }
         if !token.is_empty() {
-            request_parameters.push(("NextToken".to_owned(), token.to_owned()));
+            page_parameters.push(("NextToken".to_owned(), token.to_owned()));
         }
-        request_parameters
+        page_parameters
     }
 
     async fn zones(&mut self) -> Result<HashMap<String, String>, String> {

@@ -108,17 +108,17 @@ impl Cgroup<'_> {
 
     /// Reads a file with one name and number per line.
     pub fn read_fields(&self, controller: &str, file: &str) -> Option<Fields> {
-        let read_text = self.read_text(controller, file)?;
+        let text = self.read_text(controller, file)?;
         let line = |line: &str| {
             line.split_once(' ').and_then(|(name, value)| Some((name.to_owned(), number(value)?)))
         };
-        Some(Fields(read_text.lines().filter_map(line).collect()))
+        Some(Fields(text.lines().filter_map(line).collect()))
     }
 
     /// Returns the IDs of the cgroup's processes, excluding those of child cgroups.
     pub fn processes(&self) -> Vec<String> {
-        let read_text = self.read_text("cpu", "cgroup.procs").unwrap_or_default();
-        read_text.lines().map(str::to_owned).collect()
+        let text = self.read_text("cpu", "cgroup.procs").unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
     }
 }
 

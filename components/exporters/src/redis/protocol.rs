@@ -36,7 +36,7 @@ pub enum CommandError {
 impl CommandError {
     pub fn into_message(self) -> String {
         match self {
-            Self::Rejected(into_message) | Self::Connection(into_message) => into_message,
+            Self::Rejected(text) | Self::Connection(text) => text,
         }
     }
 }

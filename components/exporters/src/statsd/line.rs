@@ -149,31 +149,31 @@ impl Dialects {
     /// Moves the tags that are embedded in a name to `labels`, and returns the remaining name.
     fn extract_tags(
         self,
-        extract_tags: &str,
+        tagged_name: &str,
         labels: &mut BTreeMap<String, String>,
         stats: &mut ExporterStats,
     ) -> String {
         let mut tags = |tags: &str| tags.split(',').for_each(|tag| add_tag(tag, '=', labels, stats));
         if self.signalfx {
-            match (extract_tags.find('['), extract_tags.find(']')) {
+            match (tagged_name.find('['), tagged_name.find(']')) {
                 (Some(start), Some(end)) if start < end => {
-                    tags(&extract_tags[start + 1..end]);
-                    return format!("{}{}", &extract_tags[..start], &extract_tags[end + 1..]);
+                    tags(&tagged_name[start + 1..end]);
+                    return format!("{}{}", &tagged_name[..start], &tagged_name[end + 1..]);
                 }
                 (None, None) => {}
                 _ => {
                     stats.increment("tag_errors_total");
-                    return extract_tags.to_owned();
+                    return tagged_name.to_owned();
                 }
             }
         }
         let starts_tags = |character| character == '#' && self.librato || character == ',' && self.influxdb;
-        match extract_tags.split_once(starts_tags) {
-            Some((extract_tags, rest)) => {
+        match tagged_name.split_once(starts_tags) {
+            Some((tagged_name, rest)) => {
                 tags(rest);
-                extract_tags.to_owned()
+                tagged_name.to_owned()
             }
-            None => extract_tags.to_owned(),
+            None => tagged_name.to_owned(),
         }
     }
 }

@@ -50,8 +50,8 @@ struct Families {
 }
 
 impl Families {
-    fn parse_comment(&mut self, parse_comment: &str) -> Result<(), String> {
-        let (keyword, rest) = split_word(parse_comment);
+    fn parse_comment(&mut self, comment: &str) -> Result<(), String> {
+        let (keyword, rest) = split_word(comment);
         if !["HELP", "TYPE"].contains(&keyword) || trim_blanks(rest).is_empty() {
             return Ok(());
         }

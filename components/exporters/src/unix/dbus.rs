@@ -105,23 +105,22 @@ impl Connection {
     /// Reads the next message. Returns whether it is an error, the serial that it replies to, and its body.
     fn read_message(&mut self) -> io::Result<(bool, Option<u32>, MessageReader)> {
         let invalid = || invalid_data("the response is not a valid D-Bus message");
-        let mut read_message = MessageReader { bytes: Vec::new(), offset: 4 };
-        self.read(&mut read_message.bytes, FIXED_HEADER_LEN)?;
-        let [body, _serial, fields] = [(); 3].map(|()| read_message.read_u32().unwrap_or_default() as usize);
-        if !b"lB".contains(&read_message.bytes[0]) || body.saturating_add(fields) > MAX_MESSAGE {
+        let mut reader = MessageReader { bytes: Vec::new(), offset: 4 };
+        self.read(&mut reader.bytes, FIXED_HEADER_LEN)?;
+        let [body, _serial, fields] = [(); 3].map(|()| reader.read_u32().unwrap_or_default() as usize);
+        if !b"lB".contains(&reader.bytes[0]) || body.saturating_add(fields) > MAX_MESSAGE {
             return Err(invalid());
         }
-        self.read(&mut read_message.bytes, fields.next_multiple_of(8) + body)?;
+        self.read(&mut reader.bytes, fields.next_multiple_of(8) + body)?;
         let mut serial = None;
-        while read_message.has_struct_before(FIXED_HEADER_LEN + fields) {
-            let [field] = read_message.read_fixed().ok_or_else(invalid)?;
-            if let (REPLY_SERIAL, Value::Number(number)) =
-                (field, read_message.read_variant().ok_or_else(invalid)?)
+        while reader.has_struct_before(FIXED_HEADER_LEN + fields) {
+            let [field] = reader.read_fixed().ok_or_else(invalid)?;
+            if let (REPLY_SERIAL, Value::Number(number)) = (field, reader.read_variant().ok_or_else(invalid)?)
             {
                 serial = u32::try_from(number).ok();
             }
         }
-        Ok((read_message.bytes[1] == ERROR, serial, read_message))
+        Ok((reader.bytes[1] == ERROR, serial, reader))
     }
 
     fn read(&mut self, bytes: &mut Vec<u8>, length_to_read: usize) -> io::Result<()> {
@@ -222,9 +221,9 @@ impl MessageReader {
     }
 
     fn read_string(&mut self, length: usize) -> Option<String> {
-        let read_text = String::from_utf8_lossy(self.bytes.get(self.offset..)?.get(..length)?).into_owned();
+        let text = String::from_utf8_lossy(self.bytes.get(self.offset..)?.get(..length)?).into_owned();
         self.offset += length + 1;
-        Some(read_text)
+        Some(text)
     }
 
     fn read_signature(&mut self) -> Option<String> {
@@ -247,7 +246,7 @@ impl MessageReader {
         match &*self.read_signature()? {
             "s" | "o" => self.read_text().map(Value::Text),
             "g" => self.read_signature().map(Value::Text),
-            "u" => self.read_u32().map(|read_u32| Value::Number(read_u32.into())),
+            "u" => self.read_u32().map(|number| Value::Number(number.into())),
             "t" => self.read_fixed().map(|bytes| Value::Number(u64::from_le_bytes(bytes))),
             _ => None,
         }

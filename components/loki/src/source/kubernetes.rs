@@ -382,7 +382,7 @@ impl RunStream {
     /// Waits for lines; `None` at the end. Cancel-safe.
     async fn next_batch(&mut self) -> Result<Option<Batch>, String> {
         let first_time = match self.lines.next().await {
-            Ok(parse_line) => parse_line,
+            Ok(line) => line,
             Err(StreamEnd::Closed | StreamEnd::TimedOut) => return Ok(None),
             Err(StreamEnd::Disconnected | StreamEnd::TooLong) => {
                 return Err(CONNECTION_INTERRUPTED.to_owned());

@@ -223,12 +223,12 @@ impl EventFormatter {
             object.insert("msg".to_owned(), (&*event.message).into());
             return Value::Object(object).to_string();
         }
-        let mut format_line = String::new();
+        let mut text = String::new();
         for (name, value) in fields {
-            let _ = write!(format_line, "{name}={value} "); // writing to a string cannot fail
+            let _ = write!(text, "{name}={value} "); // writing to a string cannot fail
         }
-        let _ = write!(format_line, "msg={} ", quoted(&event.message));
-        format_line
+        let _ = write!(text, "msg={} ", quoted(&event.message));
+        text
     }
 }
 

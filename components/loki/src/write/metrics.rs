@@ -132,9 +132,9 @@ impl TenantMetrics<'_> {
     }
 
     /// Records a request's duration. A `status` of 0 means no response, and is exposed as -1 as in Alloy.
-    pub fn record_duration(&self, status: u16, record_duration: Duration) {
+    pub fn record_duration(&self, status: u16, duration: Duration) {
         let status = if status == 0 { "-1".to_owned() } else { status.to_string() };
         let labels = [&*status, &*self.endpoint.host, self.tenant];
-        self.endpoint.duration.with_label_values(&labels).observe(record_duration.as_secs_f64());
+        self.endpoint.duration.with_label_values(&labels).observe(duration.as_secs_f64());
     }
 }

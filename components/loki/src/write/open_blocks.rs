@@ -233,11 +233,11 @@ pub(super) fn compress_fragment(uncompressed: &[u8]) -> Bytes {
         // Compression fails only above 4 GiB; such a block is sent without its lines.
         let len = encoder.compress(uncompressed, compressed).unwrap_or_default();
         let head = encoded_len_varint(uncompressed.len() as u64).min(len);
-        let compress_fragment = Bytes::copy_from_slice(&compressed[head..len]);
+        let fragment = Bytes::copy_from_slice(&compressed[head..len]);
         if compressed.len() > MAX_BUFFER {
             *compressed = Vec::new();
         }
-        compress_fragment
+        fragment
     })
 }
 

@@ -341,8 +341,8 @@ impl CustomMetric {
     }
 
     /// Returns false if the row needs a new series and the metric is at its limit.
-    fn apply(&self, row: &Row<'_>, apply: MetricUpdate) -> bool {
-        let labels = self.series_labels(row, matches!(apply, MetricUpdate::Observe(_)));
+    fn apply(&self, row: &Row<'_>, update: MetricUpdate) -> bool {
+        let labels = self.series_labels(row, matches!(update, MetricUpdate::Observe(_)));
         let mut hasher = DefaultHasher::new();
         labels.hash(&mut hasher);
         let key = hasher.finish();
@@ -361,7 +361,7 @@ impl CustomMetric {
             Series { labels, value: 0.0, buckets: Vec::new(), count: 0, updated_at: Instant::now() }
         });
         series.updated_at = Instant::now();
-        match apply {
+        match update {
             MetricUpdate::Add(number) => series.value += number,
             MetricUpdate::Set(number) => series.value = number,
             MetricUpdate::Observe(number) => {

@@ -55,8 +55,8 @@ impl TargetShare {
         self.assigned.load(Ordering::Acquire)
     }
 
-    pub(super) fn insert_lease(&self, key: u64, insert_lease: Lease) {
-        self.leases.write().insert(key, insert_lease);
+    pub(super) fn insert_lease(&self, key: u64, lease: Lease) {
+        self.leases.write().insert(key, lease);
     }
 
     pub(super) fn remove_lease(&self, key: u64) {
@@ -86,7 +86,7 @@ impl Slots for TargetShare {
     fn begin(&self, key: u64, slot: u64) -> bool {
         match self.leases.read().get(&key) {
             // Several targets may share a key.
-            Some(insert_lease) => insert_lease.begin_shared(slot),
+            Some(lease) => lease.begin_shared(slot),
             // The engine may call this once more before it learns that a lease was lost.
             None => !self.assigned.load(Ordering::Acquire),
         }

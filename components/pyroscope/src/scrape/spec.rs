@@ -107,7 +107,7 @@ pub(super) fn specs_for_target(target: &Labels, arguments: &Arguments) -> Result
 }
 
 /// Returns the labels that all profiles of a target share. Labels that start with `__` are available for
-/// relabelling but are not sent.
+/// relabeling but are not sent.
 fn labels(target: &Labels, address: &str, arguments: &Arguments) -> LabelsBuilder {
     let mut labels = target.to_builder();
     labels.retain(|_, value| !value.is_empty());

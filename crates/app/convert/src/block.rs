@@ -141,10 +141,10 @@ impl Body {
     ) {
         let Some(nested) = field.nested.filter(|_| field.kind == FieldKind::Block) else {
             if !node.is_null() {
-                let render = expression(&node, &field.type_name);
+                let rendered = expression(&node, &field.type_name);
                 // An environment variable may equal the default here and differ at run time.
-                let uses_env = render.contains("sys.env(");
-                self.push(&field.name, ItemValue::Expression(render, node.line), uses_env);
+                let uses_env = rendered.contains("sys.env(");
+                self.push(&field.name, ItemValue::Expression(rendered, node.line), uses_env);
             }
             return;
         };
@@ -167,13 +167,13 @@ impl Body {
     /// name.
     fn add_implicit_arguments(&mut self, block: &str, arguments: Arguments) {
         if block.is_empty() {
-            for (name, render) in arguments {
+            for (name, rendered) in arguments {
                 let existing = self.parts.iter_mut().find(|part| part.name == *name);
                 if let Some(BodyItem { value: ItemValue::Expression(current, _), always_emit, .. }) = existing
                 {
-                    *always_emit |= current == render || *render == KEEP_IF_SET;
-                } else if *render != KEEP_IF_SET {
-                    self.set(name, *render);
+                    *always_emit |= current == rendered || *rendered == KEEP_IF_SET;
+                } else if *rendered != KEEP_IF_SET {
+                    self.set(name, *rendered);
                 }
             }
             return;
@@ -209,9 +209,9 @@ impl Body {
             }
             let (name, value) = (&part.name, &part.value);
             match value {
-                ItemValue::Expression(render, _) if !part.always_emit && is_default(schema, name, render) => {
-                }
-                ItemValue::Expression(render, line) => out.add(&format!("{name} = {render}\n"), *line),
+                ItemValue::Expression(rendered, _)
+                    if !part.always_emit && is_default(schema, name, rendered) => {}
+                ItemValue::Expression(rendered, line) => out.add(&format!("{name} = {rendered}\n"), *line),
                 ItemValue::Block(body) => {
                     let nested = schema.and_then(|schema| Some(schema.field(name)?.nested?()));
                     let inner = match statement {
@@ -219,10 +219,10 @@ impl Body {
                         _ => non_default.map(|_| &[][..]),
                     };
                     let label = body.label.as_ref().map(|label| quoted(label)).unwrap_or_default();
-                    let render = body.render(&format!("{path} {name}"), nested, inner);
+                    let rendered = body.render(&format!("{path} {name}"), nested, inner);
                     out.add(&format!("\n{name} {label} {{\n"), body.line);
-                    out.text += &render.text;
-                    out.origins.extend(render.origins);
+                    out.text += &rendered.text;
+                    out.origins.extend(rendered.origins);
                     out.add("}\n", body.line);
                 }
             }

@@ -301,8 +301,8 @@ impl Counters {
 impl Handler for Shared {
     async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
         let at_ms = now_ms();
-        if let Some(serve_extra_route) = self.serve_extra_route(&request) {
-            return serve_extra_route;
+        if let Some(page) = self.serve_extra_route(&request) {
+            return page;
         }
         self.received.requests.fetch_add(1, Ordering::Relaxed);
         let response = self.respond(request, at_ms).await;
@@ -320,12 +320,11 @@ impl Shared {
     /// Serves a request for one of the additional endpoints, if it matches one.
     fn serve_extra_route(&self, request: &Request<Incoming>) -> Option<HttpResponse> {
         let extra_routes = self.extra_routes.as_ref().filter(|_| request.method() == Method::GET)?;
-        let serve_extra_route =
-            extra_routes(request.uri().path(), request.uri().query().unwrap_or_default())?;
+        let page = extra_routes(request.uri().path(), request.uri().query().unwrap_or_default())?;
         Some(with_content_type(
             StatusCode::OK,
             HeaderValue::from_static("application/json"),
-            vec![Bytes::from(format!("{serve_extra_route:#}\n"))],
+            vec![Bytes::from(format!("{page:#}\n"))],
         ))
     }
 

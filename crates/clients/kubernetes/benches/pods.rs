@@ -83,7 +83,7 @@ fn cpu_time() -> Duration {
     Duration::from_millis(ticks * 10)
 }
 
-/// Returns a typical set of relabelling rules.
+/// Returns a typical set of relabeling rules.
 fn rules() -> Rules {
     let rule = |source: &str, target: &str| Config {
         source_labels: vec![source.to_owned()],

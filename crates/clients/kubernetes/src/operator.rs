@@ -1,4 +1,4 @@
-//! Types shared by operator resources: label selectors and relabelling rules. A missing, null or empty field
+//! Types shared by operator resources: label selectors and relabeling rules. A missing, null or empty field
 //! is unset.
 
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ impl LabelSelector {
     }
 }
 
-/// A relabelling rule. An explicitly empty separator or replacement is kept, because an empty replacement
+/// A relabeling rule. An explicitly empty separator or replacement is kept, because an empty replacement
 /// deletes a label.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

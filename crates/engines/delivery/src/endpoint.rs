@@ -31,7 +31,7 @@ pub struct Endpoint<P: Payload> {
     /// One per possible shard.
     lanes: Box<[Notify]>,
     pub(crate) spool: Notify,
-    wait_until_idle: Notify,
+    idle: Notify,
     pub(crate) hold_begun: Notify,
     /// When a request of this queue or one of its partitions last succeeded.
     pub(crate) delivered_at: Mutex<Option<Instant>>,
@@ -70,7 +70,7 @@ impl<P: Payload> Endpoint<P> {
             queue: Mutex::new(queue),
             lanes: (0..config.queue.max_shards).map(|_| Notify::new()).collect(),
             spool: Notify::new(),
-            wait_until_idle: Notify::new(),
+            idle: Notify::new(),
             hold_begun: Notify::new(),
             delivered_at: Mutex::default(),
             progress: Progress::default(),
@@ -112,7 +112,7 @@ impl<P: Payload> Endpoint<P> {
             self.spool.notify_one();
         }
         if wake.idle {
-            self.wait_until_idle.notify_waiters();
+            self.idle.notify_waiters();
         }
     }
 
@@ -124,7 +124,7 @@ impl<P: Payload> Endpoint<P> {
     /// Waits until the queue is empty, or until a halted queue has no requests in flight.
     pub(crate) async fn wait_until_idle(&self) {
         loop {
-            let mut notified = std::pin::pin!(self.wait_until_idle.notified());
+            let mut notified = std::pin::pin!(self.idle.notified());
             notified.as_mut().enable();
             if self.with_queue(|queue| queue.is_quiescent()) {
                 return;

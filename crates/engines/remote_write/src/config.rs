@@ -20,7 +20,7 @@ pub struct Config {
     pub user_agent: Box<str>,
     /// Added to series that don't have a label of that name.
     pub external_labels: Labels,
-    /// Write relabelling, applied after the external labels. `None` if there are no rules.
+    /// Write relabeling, applied after the external labels. `None` if there are no rules.
     pub relabel: Option<Relabel>,
     /// The kinds of data to send in addition to float samples.
     pub content: Content,

@@ -17,7 +17,7 @@ pub const DEFAULT_MAX_BODY_SIZE: u64 = 256 << 20;
 pub struct Config {
     /// The default `job` label of targets, and the `scrape_job` label of the engine's metrics.
     pub job_name: String,
-    /// Whether targets without a `job` label stay without one, because earlier relabelling removed it.
+    /// Whether targets without a `job` label stay without one, because earlier relabeling removed it.
     pub job_labels_are_final: bool,
     /// The scrape interval. A target can override it with `__scrape_interval__`.
     pub scrape_interval: Duration,

@@ -20,7 +20,7 @@ const TERMINATOR: u8 = 0xff;
 /// The labels to add to, or remove from, the default inputs of a target's key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeyLabels {
-    /// Labels, after relabelling, that distinguish targets with the same URL and job. Missing labels are
+    /// Labels, after relabeling, that distinguish targets with the same URL and job. Missing labels are
     /// skipped.
     pub included: Vec<String>,
     /// The default labels to leave out: any of `__address__`, `__metrics_path__`, `__param_<name>`,

@@ -1,7 +1,7 @@
 //! The scrape engine: the target set, slots, scheduling and limits of a scrape job.
 //!
-//! The crate is independent of the configuration language, the cluster protocol and target relabelling. Those
-//! belong to the component that drives it, to `cluster`, and to the relabelling components.
+//! The crate is independent of the configuration language, the cluster protocol and target relabeling. Those
+//! belong to the component that drives it, to `cluster`, and to the relabeling components.
 //!
 //! One [`Engine`] runs one job. The component passes it evaluated arguments and discovered targets, and reads
 //! its status:

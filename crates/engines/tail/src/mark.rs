@@ -67,10 +67,10 @@ impl Mark {
                 return next;
             }
         }
-        let assign_timestamp = now.max(self.newest_time);
-        self.newest_time = assign_timestamp + length;
-        self.spans = [&*self.spans, &[Span { from: offset, to, time: assign_timestamp }]].concat().into();
-        assign_timestamp
+        let time = now.max(self.newest_time);
+        self.newest_time = time + length;
+        self.spans = [&*self.spans, &[Span { from: offset, to, time }]].concat().into();
+        time
     }
 
     /// Advances the acknowledged offset, and drops the spans before it.
@@ -88,28 +88,28 @@ impl Mark {
 
     pub fn encode(&self) -> String {
         let Fingerprint { length, hash } = self.head;
-        let mut encode = String::with_capacity(144 + 48 * self.spans.len());
-        let _ = write!(encode, "{} {length} {hash:x} {} {}", self.inode, self.acknowledged, self.newest_time);
+        let mut token = String::with_capacity(144 + 48 * self.spans.len());
+        let _ = write!(token, "{} {length} {hash:x} {} {}", self.inode, self.acknowledged, self.newest_time);
         // These two are written as spans that end at 0. Versions without them discard such spans, so the
         // position survives a downgrade.
         if self.checkpoint.end > 0 {
-            let _ = write!(encode, " {}-0@{}", self.checkpoint.end, self.checkpoint.hash.cast_signed());
+            let _ = write!(token, " {}-0@{}", self.checkpoint.end, self.checkpoint.hash.cast_signed());
         }
         if self.modified > 0 {
-            let _ = write!(encode, " 0-0@{}", self.modified);
+            let _ = write!(token, " 0-0@{}", self.modified);
         }
-        for Span { from, to, time: assign_timestamp } in &self.spans {
-            let _ = write!(encode, " {from}-{to}@{assign_timestamp}"); // cannot fail
+        for Span { from, to, time } in &self.spans {
+            let _ = write!(token, " {from}-{to}@{time}"); // cannot fail
         }
         if self.is_done {
-            encode.push_str(DONE_SUFFIX);
+            token.push_str(DONE_SUFFIX);
         }
-        encode
+        token
     }
 
-    pub fn parse(encode: &str) -> Option<Self> {
-        let without_done_suffix = encode.strip_suffix(DONE_SUFFIX);
-        let mut words = without_done_suffix.unwrap_or(encode).split(' ');
+    pub fn parse(token: &str) -> Option<Self> {
+        let without_done_suffix = token.strip_suffix(DONE_SUFFIX);
+        let mut words = without_done_suffix.unwrap_or(token).split(' ');
         let inode = words.next()?.parse().ok()?;
         let head = Fingerprint {
             length: words.next()?.parse().ok()?,
@@ -118,20 +118,16 @@ impl Mark {
         let mut mark = Self::new(inode, head, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
         mark.is_done = without_done_suffix.is_some();
         let span = |word: &str| {
-            let (range, assign_timestamp) = word.split_once('@')?;
+            let (range, time) = word.split_once('@')?;
             let (from, to) = range.split_once('-')?;
-            Some(Span {
-                from: from.parse().ok()?,
-                to: to.parse().ok()?,
-                time: assign_timestamp.parse().ok()?,
-            })
+            Some(Span { from: from.parse().ok()?, to: to.parse().ok()?, time: time.parse().ok()? })
         };
         let mut spans = Vec::new();
         for word in words {
             match span(word)? {
-                Span { from: 0, to: 0, time: assign_timestamp } => mark.modified = assign_timestamp,
-                Span { from, to: 0, time: assign_timestamp } => {
-                    mark.checkpoint = Checkpoint { end: from, hash: assign_timestamp.cast_unsigned() };
+                Span { from: 0, to: 0, time } => mark.modified = time,
+                Span { from, to: 0, time } => {
+                    mark.checkpoint = Checkpoint { end: from, hash: time.cast_unsigned() };
                 }
                 span => spans.push(span),
             }

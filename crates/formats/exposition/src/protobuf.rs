@@ -167,14 +167,9 @@ impl ProtobufParser {
         if bytes.len() < MAX_LENGTH_BYTES { Ok(None) } else { Err(self.error(b"", ProtobufReason::Length)) }
     }
 
-    fn parse_message<V: Visitor>(
-        &mut self,
-        parse_message: &[u8],
-        visitor: &mut V,
-    ) -> Result<(), Error<V::Error>> {
+    fn parse_message<V: Visitor>(&mut self, message: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
         let mut family = Family::default();
-        let result =
-            family.read(parse_message).map_err(Abort::from).and_then(|()| self.family(&family, visitor));
+        let result = family.read(message).map_err(Abort::from).and_then(|()| self.family(&family, visitor));
         result.map_err(|abort| match abort {
             Abort::Invalid(reason) => self.error(family.name, reason),
             Abort::Rejected(error) => Error::Rejected(error),

@@ -11,7 +11,7 @@ use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 /// The name of the capsule in messages.
 const CAPSULE_NAME: &str = "RelabelRules";
 
-/// A relabelling rule, equivalent to Prometheus' `relabel_config`.
+/// A relabeling rule, equivalent to Prometheus' `relabel_config`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "RuleBlock::validate")]
 pub struct RuleBlock {

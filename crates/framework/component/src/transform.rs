@@ -29,7 +29,7 @@ pub trait Transform: Sized + Send + Sync + 'static {
     const NAME: &'static str;
     /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// The health message while the component works, such as `relabelling`.
+    /// The health message while the component works, such as `relabeling`.
     const ACTIVITY: &'static str;
     /// How often [`Transform::release`] is called, or `None` if the transform buffers nothing.
     const TICK: Option<Duration> = None;

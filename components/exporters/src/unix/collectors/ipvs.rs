@@ -48,12 +48,12 @@ impl Ipvs {
         {
             out.counter(name, help).add_unlabeled(number(&format!("0x{sum}"))?);
         }
-        let parse_backends = self
+        let backends = self
             .parse_backends(&host.proc("net/ip_vs")?)
             .ok_or_else(|| invalid_data("malformed line in /proc/net/ip_vs"))?;
         for (index, (name, help)) in BACKEND_METRICS.into_iter().enumerate() {
             let family = out.gauge(name, help);
-            for (label_values, values) in &parse_backends {
+            for (label_values, values) in &backends {
                 let labels: Vec<_> = self
                     .label_indexes
                     .iter()
@@ -68,13 +68,13 @@ impl Ipvs {
 
     /// Parses `/proc/net/ip_vs`: three header lines, then each service followed by its backends.
     fn parse_backends(&self, text: &str) -> Option<BTreeMap<Vec<String>, [f64; 3]>> {
-        let mut parse_backends = BTreeMap::<_, [f64; 3]>::new();
+        let mut backends = BTreeMap::<_, [f64; 3]>::new();
         let mut labels: [String; 6] = Default::default();
         for line in text.lines().skip(3) {
             match line.split_whitespace().collect::<Vec<_>>()[..] {
                 ["->", backend, _, weight, active, inactive, ..] => {
                     (labels[2], labels[3]) = parse_address(backend)?;
-                    let sums = parse_backends
+                    let sums = backends
                         .entry(self.label_indexes.iter().map(|index| labels[*index].clone()).collect())
                         .or_default();
                     for (sum, value) in sums.iter_mut().zip([weight, active, inactive]) {
@@ -89,7 +89,7 @@ impl Ipvs {
                 _ => {}
             }
         }
-        Some(parse_backends)
+        Some(backends)
     }
 }
 

@@ -81,8 +81,8 @@ pub(super) struct JournalPosition {
 impl JournalPosition {
     /// Restores the position. Times are in microseconds.
     pub fn new(from: &Cursor, max_age: u64, now: u64) -> Self {
-        if let Some((files, finish_scan)) = parse(&from.token) {
-            return Self { files, start: Start::Scanned(finish_scan), max_age };
+        if let Some((files, scanned)) = parse(&from.token) {
+            return Self { files, start: Start::Scanned(scanned), max_age };
         }
         let start =
             match (LastEntry::parse(&from.token), from.since().max(0).cast_unsigned() * MICROS_PER_SECOND) {
@@ -119,7 +119,7 @@ impl JournalPosition {
             // The entries of a new active file are new, whatever their timestamps are.
             Start::Scanned(_) if !header.is_archived => return 0,
             // An archive may be an old one that was copied here or has become readable.
-            Start::Scanned(finish_scan) => finish_scan.min(now).saturating_sub(self.max_age),
+            Start::Scanned(scanned) => scanned.min(now).saturating_sub(self.max_age),
         };
         file.partition_point(|entry_id| entry_id.realtime >= since)
     }
@@ -135,13 +135,12 @@ impl JournalPosition {
 
     /// The stored form: `files:<second of the last scan>,<file>=<entries>,…`.
     pub fn encode(&self) -> String {
-        let finish_scan =
-            if let Start::Scanned(finish_scan) = self.start { finish_scan / MICROS_PER_SECOND } else { 0 };
-        let mut encode = format!("{PREFIX}{finish_scan}");
+        let scanned = if let Start::Scanned(scanned) = self.start { scanned / MICROS_PER_SECOND } else { 0 };
+        let mut token = format!("{PREFIX}{scanned}");
         for (key, progress) in &self.files {
-            let _ = write!(encode, ",{key:x}={}", progress.entries); // writing to a string cannot fail
+            let _ = write!(token, ",{key:x}={}", progress.entries); // writing to a string cannot fail
         }
-        encode
+        token
     }
 }
 

@@ -64,8 +64,8 @@ impl Cursor {
 
     /// Parses a serialized cursor.
     #[must_use]
-    pub fn parse(encode: &str) -> Option<Self> {
-        let mut words = encode.splitn(5, ' ');
+    pub fn parse(token: &str) -> Option<Self> {
+        let mut words = token.splitn(5, ' ');
         Some(Self {
             second: words.next()?.parse().ok()?,
             line_counts: [words.next()?.parse().ok()?, words.next()?.parse().ok()?],

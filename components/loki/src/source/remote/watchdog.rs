@@ -71,14 +71,14 @@ impl Watchdog {
     ///
     /// # Errors
     /// The stream must be reopened. The message is empty unless the component's health should show it.
-    pub async fn check<L: RemoteLog>(&mut self, log: &mut L, on_lines: Option<i64>) -> Result<(), String> {
+    pub async fn check<L: RemoteLog>(&mut self, log: &mut L, received: Option<i64>) -> Result<(), String> {
         let since = self.since;
-        let is_missing = |time: &i64| *time >= since && on_lines.is_none_or(|on_lines| on_lines < *time);
+        let is_missing = |time: &i64| *time >= since && received.is_none_or(|received| received < *time);
         if let Some(expected) = self.expected.take() {
             if !is_missing(&expected) {
                 return Ok(());
             }
-            self.is_failing = self.reopened_for.replace(expected).is_some() && on_lines.is_none();
+            self.is_failing = self.reopened_for.replace(expected).is_some() && received.is_none();
             self.interval = MIN_INTERVAL;
             let message = "the log stream delivers no lines although the server has newer ones; reconnecting";
             return Err(if self.is_failing { message.to_owned() } else { String::new() });
@@ -86,10 +86,10 @@ impl Watchdog {
         // Boxed, so that the task of each followed log does not reserve memory for a request.
         let newest = timeout(TIMEOUT, Box::pin(log.fetch_newest_time())).await;
         let newest = newest.unwrap_or_else(|_| Err(format!("the server did not respond within {TIMEOUT:?}")));
-        self.is_failing = newest.is_err() || (self.is_failing && on_lines.is_none());
+        self.is_failing = newest.is_err() || (self.is_failing && received.is_none());
         // The last part of an unfinished or split line can be newer than every line that a stream yields.
         // Reopening does not change that, so it is tried only once.
-        let already_reopened = |time: &i64| on_lines.is_some() && self.reopened_for == Some(*time);
+        let already_reopened = |time: &i64| received.is_some() && self.reopened_for == Some(*time);
         self.expected = newest?.filter(|time| is_missing(time) && !already_reopened(time));
         if self.expected.is_none() {
             self.is_failing = false;

@@ -62,8 +62,8 @@ mod tests {
     #[test]
     fn octet_counted_and_delimited_framing_can_be_mixed() {
         let mut buffer = BytesMut::from("7 <13>a\nb<13>c d\r\n\0<1>e\n5 <2>f9 <3>");
-        let split_datagram: Vec<Bytes> = std::iter::from_fn(|| next(&mut buffer, b'\n', false)).collect();
-        assert_eq!(split_datagram, ["<13>a\nb", "<13>c d\r", "<1>e", "<2>f9"].map(Bytes::from));
+        let messages: Vec<Bytes> = std::iter::from_fn(|| next(&mut buffer, b'\n', false)).collect();
+        assert_eq!(messages, ["<13>a\nb", "<13>c d\r", "<1>e", "<2>f9"].map(Bytes::from));
         assert_eq!(buffer, " <3>".trim());
         assert_eq!(
             next(&mut BytesMut::from(&vec![b'x'; MAX_MESSAGE + 1][..]), b'\n', false).unwrap().len(),
@@ -88,12 +88,12 @@ mod tests {
             let stream: String = texts.iter().map(|text| {
                 if is_octet_counted { format!("{} {text}", text.len()) } else { format!("{text}\n") }
             }).collect();
-            let (mut buffer, mut split_datagram) = (BytesMut::new(), Vec::new());
+            let (mut buffer, mut messages) = (BytesMut::new(), Vec::new());
             for piece in stream.as_bytes().chunks(size) {
                 buffer.extend_from_slice(piece);
-                split_datagram.extend(std::iter::from_fn(|| next(&mut buffer, b'\n', false)));
+                messages.extend(std::iter::from_fn(|| next(&mut buffer, b'\n', false)));
             }
-            prop_assert_eq!(split_datagram, texts.into_iter().map(Bytes::from).collect::<Vec<_>>());
+            prop_assert_eq!(messages, texts.into_iter().map(Bytes::from).collect::<Vec<_>>());
         }
     }
 }

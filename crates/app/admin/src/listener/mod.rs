@@ -192,11 +192,10 @@ impl Listener {
         if byte[0] != TLS_HANDSHAKE {
             return Negotiated::Plain(stream);
         }
-        let Some((read_client_hello, config, uses_cluster_tls)) = self.read_client_hello(stream, from).await
-        else {
+        let Some((hello, config, uses_cluster_tls)) = self.read_client_hello(stream, from).await else {
             return Negotiated::Closed;
         };
-        match read_client_hello.into_stream(config).into_fallible().await {
+        match hello.into_stream(config).into_fallible().await {
             Ok(stream) => Negotiated::Tls(Box::new(stream), uses_cluster_tls),
             Err((error, stream)) => {
                 // Other failures usually come from tools that do not trust the cluster's CA. A peer logs its
@@ -219,18 +218,16 @@ impl Listener {
         stream: TcpStream,
         from: SocketAddr,
     ) -> Option<(StartHandshake<TcpStream>, Arc<rustls::ServerConfig>, bool)> {
-        let read_client_hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await;
-        let read_client_hello = read_client_hello
-            .inspect_err(|error| tracing::debug!(%from, %error, "TLS handshake failed"))
-            .ok()?;
-        let is_peer = read_client_hello.client_hello().alpn().is_some_and(|names| names.eq([b"h2"]));
+        let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await;
+        let hello = hello.inspect_err(|error| tracing::debug!(%from, %error, "TLS handshake failed")).ok()?;
+        let is_peer = hello.client_hello().alpn().is_some_and(|names| names.eq([b"h2"]));
         let block_config = self.access.gate.tls().filter(|_| !is_peer || self.tls.is_none());
         let uses_cluster_tls = block_config.is_none();
         let config = block_config.or_else(|| Some(self.tls.as_ref()?.server()));
         if config.is_none() {
             self.reject_tls(from, "it uses TLS, but this node does not have --cluster.enable-tls");
         }
-        Some((read_client_hello, config?, uses_cluster_tls))
+        Some((hello, config?, uses_cluster_tls))
     }
 
     fn reject_tls(&self, from: SocketAddr, cause: &str) {
@@ -259,17 +256,17 @@ impl Listener {
             async move { Ok::<_, std::convert::Infallible>(this.handle(request, &permit).await) }
         });
         let builder = builder();
-        let serve_connection = builder.serve_connection(TokioIo::new(stream), service);
-        tokio::pin!(serve_connection);
+        let connection = builder.serve_connection(TokioIo::new(stream), service);
+        tokio::pin!(connection);
         let ended = tokio::select! {
-            outcome = serve_connection.as_mut() => Some(outcome),
+            outcome = connection.as_mut() => Some(outcome),
             () = wait_for_stop(&mut stop) => None,
         };
         let outcome = match ended {
             Some(outcome) => outcome,
             None => {
-                serve_connection.as_mut().graceful_shutdown();
-                serve_connection.await
+                connection.as_mut().graceful_shutdown();
+                connection.await
             }
         };
         if let Err(error) = outcome {

@@ -22,10 +22,10 @@ pub(super) fn sparkline(values: &[u64]) -> String {
 }
 
 /// Draws loads as bars up to twice the mean, which a line marks. One bar is horizontal, several are vertical.
-pub(super) fn load_bars(load_bars: &[f64]) -> String {
+pub(super) fn load_bars(loads: &[f64]) -> String {
     let length = |load: f64| load.min(2.0) * 50.0;
     let class = |load: f64| if load > OVERLOAD_RATIO { " class=\"over\"" } else { "" };
-    if let [load] = *load_bars {
+    if let [load] = *loads {
         return format!(
             "<svg class=\"bar\" viewBox=\"0 0 100 8\" preserveAspectRatio=\"none\" aria-hidden=\"true\">\
              <rect y=\"1\" width=\"{:.0}\" height=\"6\"{}/><line x1=\"50\" x2=\"50\" y2=\"8\"/></svg>",
@@ -45,7 +45,7 @@ pub(super) fn load_bars(load_bars: &[f64]) -> String {
     format!(
         "<svg class=\"strip\" viewBox=\"0 0 {width} 100\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"Load of each node\">\
          {}<line x2=\"{width}\" y1=\"50\" y2=\"50\"/></svg>",
-        load_bars.iter().enumerate().map(bar).collect::<String>(),
-        width = load_bars.len() * 4,
+        loads.iter().enumerate().map(bar).collect::<String>(),
+        width = loads.len() * 4,
     )
 }

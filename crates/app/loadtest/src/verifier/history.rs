@@ -65,7 +65,7 @@ impl History {
 
     /// Returns the sample with this timestamp.
     pub(crate) fn get(&self, ts_ms: i64) -> Option<&Sample> {
-        self.samples.binary_search_by_key(&ts_ms, |s| s.ts_ms).ok().map(|get| &self.samples[get])
+        self.samples.binary_search_by_key(&ts_ms, |s| s.ts_ms).ok().map(|index| &self.samples[index])
     }
 
     /// Returns whether there is a sample with this timestamp that is not a staleness marker.

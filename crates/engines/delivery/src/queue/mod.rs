@@ -158,7 +158,7 @@ pub(crate) struct Queue<P: Payload> {
     flush_below: u64,
     /// Samples that fill a request.
     max_samples: usize,
-    /// The moving average of the fraction of rows that write relabelling keeps.
+    /// The moving average of the fraction of rows that write relabeling keeps.
     kept_fraction: f64,
     /// The number of rows at which a lane is sent without waiting.
     ready_rows: usize,
@@ -354,7 +354,7 @@ impl<P: Payload> Queue<P> {
         if due || lane.rows >= self.ready_rows { Step::Send } else { Step::Wait(Some(first.due)) }
     }
 
-    /// Notes that `samples` of `rows` rows were kept by write relabelling, so that lanes wait for as many
+    /// Notes that `samples` of `rows` rows were kept by write relabeling, so that lanes wait for as many
     /// rows as fill a request.
     pub fn record_kept_rows(&mut self, samples: usize, rows: usize) {
         if rows > 0 {

@@ -1,4 +1,4 @@
-//! Computes the labels of outgoing series: external labels first, then write relabelling. This runs once per
+//! Computes the labels of outgoing series: external labels first, then write relabeling. This runs once per
 //! template, or once per request for batches without a template.
 
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::labels::MergedLabels;
 use model::{Labels, LabelsBuilder, SeriesRef};
 
-/// The write relabelling of an endpoint. It edits the labels of a series, including external labels, and
+/// The write relabeling of an endpoint. It edits the labels of a series, including external labels, and
 /// returns whether to keep the series. It must be deterministic, because results are cached.
 pub type Relabel = Arc<dyn Fn(&mut LabelsBuilder) -> bool + Send + Sync>;
 

@@ -33,7 +33,7 @@ pub struct Request {
 pub struct RowCounts {
     /// Included in the request.
     pub sent: Tally,
-    /// Left out because write relabelling dropped the series.
+    /// Left out because write relabeling dropped the series.
     pub dropped: Tally,
     /// Left out because it exceeds the endpoint's age limit.
     pub too_old: Tally,

@@ -60,13 +60,13 @@ impl Inbox {
         self.update(|pending| pending.target_update = Some(TargetUpdate { job, targets }));
     }
 
-    pub(super) fn push_command(&self, key: u64, push_command: Command) {
+    pub(super) fn push_command(&self, key: u64, command: Command) {
         self.update(|pending| {
             let (before, after) =
                 std::mem::take(&mut pending.releases).into_iter().partition(|(released, _)| *released == key);
             pending.releases = after;
             pending.releases_before.extend::<Vec<_>>(before);
-            pending.commands.insert(key, push_command);
+            pending.commands.insert(key, command);
         });
     }
 

@@ -24,7 +24,7 @@ use super::timestamps;
 const OVER_LIMIT: u32 = u32::MAX;
 /// The pseudo-row of rejected series.
 pub(super) const REJECTED: u32 = OVER_LIMIT - 1;
-/// The pseudo-row of series that relabelling drops.
+/// The pseudo-row of series that relabeling drops.
 pub(super) const RELABEL_DROPPED: u32 = REJECTED - 1;
 
 /// The number of rows after the expected one that are checked before a full search. It makes a few vanished
@@ -124,9 +124,9 @@ impl Visitor for Appender<'_> {
     }
 
     fn learn(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {
-        let Rules { sample_limit, relabeling: relabelling, .. } = &*self.target.rules;
-        // A series that relabelling drops does not count towards the limit.
-        if *sample_limit > 0 && self.counts.accepted >= *sample_limit && relabelling.is_empty() {
+        let Rules { sample_limit, relabeling, .. } = &*self.target.rules;
+        // A series that relabeling drops does not count towards the limit.
+        if *sample_limit > 0 && self.counts.accepted >= *sample_limit && relabeling.is_empty() {
             return Ok(OVER_LIMIT);
         }
         match self.add_series(series) {

@@ -62,7 +62,7 @@ pub struct ReportValues {
     pub duration: f64,
     /// Samples in the body.
     pub scraped: usize,
-    /// Samples after relabelling.
+    /// Samples after relabeling.
     pub post_relabeling: usize,
     /// Series that are new.
     pub added: usize,

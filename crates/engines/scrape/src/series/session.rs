@@ -28,7 +28,7 @@ pub struct SampleCounts {
     pub invalid: usize,
     /// Samples that count against the sample limit.
     pub accepted: usize,
-    /// Samples that relabelling drops.
+    /// Samples that relabeling drops.
     pub relabel_dropped: usize,
 }
 

@@ -399,7 +399,7 @@ fn any_timestamp() -> impl Strategy<Value = i64> {
     prop_oneof![6 => NOW - 100_000..NOW, 1 => any::<i64>(), 1 => -300_i64..300]
 }
 
-/// A relabelling function that drops, renames, adds and removes, depending on the labels.
+/// A relabeling function that drops, renames, adds and removes, depending on the labels.
 fn edit(labels: &mut LabelsBuilder) -> bool {
     if let Some(value) = labels.get("a").map(str::to_owned) {
         labels.set("renamed", &value).remove("a");
