@@ -57,11 +57,11 @@ impl Metrics {
             dropped: [
                 counter(
                     "pyroscope_write_dropped_bytes_total",
-                    "Total number of compressed bytes dropped by Pyroscope.",
+                    "Total number of compressed bytes dropped without delivery.",
                 )?,
                 counter(
                     "pyroscope_write_dropped_profiles_total",
-                    "Total number of profiles dropped by Pyroscope.",
+                    "Total number of profiles dropped without delivery.",
                 )?,
             ],
             retries: counter("pyroscope_write_retries_total", "Total number of retries to Pyroscope.")?,

@@ -24,7 +24,7 @@ const MAX_LISTED_MOVES: usize = 20;
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let Some(cluster) = &api.cluster else {
         let command = "collector join --peers 10.0.0.1:12345,10.0.0.2:12345 config.alloy";
-        let details = vec![text("It scrapes all of its targets. To share them with other nodes, run:")];
+        let details = vec![text("This node scrapes all targets. To share them with other nodes, run:")];
         let summary = Part::Summary { title: "Clustering is disabled".to_owned(), details };
         return Page {
             title: "Standalone".to_owned(),
