@@ -5,6 +5,8 @@ use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::scenario::loadtest;
 
 /// Old nodes are replaced one by one; while both kinds run, a new node joins, and one of each kind is killed.
+/// The kills are more than `--cluster.backlog-wait` apart, because a node that crashes during that wait loses
+/// the samples that it holds back.
 const SCENARIO: &str = "\
 cluster: {nodes: 5}
 targets: {count: 48, series: 20, interval: 1s, churn: 10%}
@@ -12,9 +14,9 @@ steps:
 - {at: 3s, restart: {node: 2}}
 - {at: 10s, join: 1}
 - {at: 16s, kill: 5}
-- {at: 25s, kill: 6}
-- {at: 34s, restart: {apart: 3s}}
-for: 65s
+- {at: 52s, kill: 6}
+- {at: 61s, restart: {apart: 3s}}
+for: 92s
 ";
 
 #[tokio::test(flavor = "multi_thread")]
