@@ -2,6 +2,7 @@
 //! for success, 1 for a failure, 2 for a usage error.
 
 mod cluster;
+mod compare;
 mod convert;
 mod demo;
 mod diff;
@@ -77,6 +78,8 @@ enum Command {
     Validate(validate::Validate),
     /// Test a configuration with sample data and expected results
     Test(test::Test),
+    /// Report how the telemetry of Alloy and the collector differs on a configuration
+    Compare(compare::Compare),
     /// Convert a Prometheus, Promtail, OpenTelemetry Collector or Grafana Agent configuration
     Convert(convert::Convert),
     /// Print the Kubernetes RBAC roles that a configuration needs
@@ -152,6 +155,7 @@ pub fn main() -> ExitCode {
         Command::Fmt(fmt) => fmt.execute(),
         Command::Validate(validate) => validate.execute(),
         Command::Test(test) => test.execute(),
+        Command::Compare(compare) => compare.execute(),
         Command::Convert(convert) => convert.execute(),
         Command::Rbac(rbac) => rbac.execute(),
         #[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]

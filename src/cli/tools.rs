@@ -23,6 +23,8 @@ enum Tool {
         /// Output directory
         folder: PathBuf,
     },
+    /// Print the arguments of every component as JSON
+    Schema,
     /// Execute a program that is killed when its parent exits for any reason
     WithParent {
         /// The parent's process id
@@ -37,6 +39,10 @@ impl Tools {
     pub fn execute(self, command: clap::Command) -> Result<ExitCode> {
         match self.tool {
             Tool::Reference { folder: dir } => write_reference(&dir, command),
+            Tool::Schema => {
+                println!("{}", registry::schema::to_json());
+                Ok(ExitCode::SUCCESS)
+            }
             Tool::WithParent { parent, program } => with_parent(parent, program),
         }
     }

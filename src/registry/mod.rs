@@ -1,6 +1,7 @@
 //! The registry of component families, which is the only link between the program and its components.
 
 pub mod reference;
+pub mod schema;
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,6 @@
 //! `cargo xtask …`: development tasks. Each subcommand has its own file, and this one dispatches to them.
 
+mod compat;
 mod debian;
 mod dependencies;
 mod e2e;
@@ -22,6 +23,7 @@ cargo xtask COMMAND
   test [ARGS]   download the Debian packages for tests (extracted under target/debian) and run `cargo test --workspace ARGS`
   debian [PKG]  only download the packages for tests, or the named packages
   check         check crate layering, import cycles, dependencies and file style
+  compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   upgrade       build the released version, and upgrade a cluster of it node by node
   reference     generate docs/reference from the component schemas
@@ -40,6 +42,7 @@ fn main() -> Result<()> {
         "check" => [layers::check, imports::check, dependencies::check, style::check]
             .iter()
             .try_for_each(|check| check()),
+        "compat" => compat::run(rest),
         "e2e" => e2e::run(rest),
         "upgrade" => upgrade::run(),
         "pictures" => pictures::write(),

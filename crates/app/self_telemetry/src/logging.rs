@@ -35,6 +35,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "admin",
     "cluster",
     "collector",
+    "compare",
     "component",
     "convert",
     "database_components",

@@ -1,0 +1,177 @@
+//! Receives one agent's telemetry and keeps it as records.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use parking_lot::Mutex;
+use tokio::net::TcpListener;
+
+use crate::decode::{Observation, Protocol};
+use crate::record::{Counts, Fields, Ignore, Record};
+use crate::time::{NOW, Period};
+use crate::transport::{self, Trailers, text_response};
+
+/// The memory for one agent's distinct records, which is enough for about 700,000 series.
+const MAX_BYTES: usize = 1 << 30;
+
+/// How closely samples and data points are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Precision {
+    /// Values are ignored, because two agents read a live source at different times.
+    Identity,
+    /// For a fixed input: the latest value of each series, and every value that has its own timestamp.
+    Values,
+}
+
+/// The records of one agent. Clones share them.
+#[derive(Clone, Debug)]
+pub struct Capture(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    precision: Precision,
+    ignore: Vec<Ignore>,
+    period: Period,
+    store: Mutex<Store>,
+}
+
+#[derive(Debug, Default)]
+struct Store {
+    records: BTreeMap<Record, Seen>,
+    bytes: usize,
+    error: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct Seen {
+    count: u64,
+    latest: Fields,
+}
+
+impl Capture {
+    /// Creates an empty capture.
+    #[must_use]
+    pub fn new(precision: Precision, ignore: Vec<Ignore>) -> Self {
+        Self(Arc::new(Shared { precision, ignore, period: Period::starting_now(), store: Mutex::default() }))
+    }
+
+    /// Receives requests until the future is dropped. A `writer` name becomes a field of each record, so that
+    /// data that is routed to another backend counts as a difference.
+    pub async fn receive(self, listener: TcpListener, writer: String) {
+        transport::serve(listener, move |request| std::future::ready(self.handle(request, &writer))).await;
+    }
+
+    /// Returns the records so far. Series, streams and metadata count once, however often they arrived.
+    #[must_use]
+    pub fn snapshot(&self) -> Counts {
+        let mut counts = Counts::new();
+        for (record, seen) in &self.0.store.lock().records {
+            let mut record = record.clone();
+            record.fields.extend(seen.latest.clone());
+            if let Some(record) = Ignore::apply(&self.0.ignore, record) {
+                *counts.entry(record).or_default() += seen.count;
+            }
+        }
+        counts
+    }
+
+    /// Returns the first reason why the capture is incomplete.
+    #[must_use]
+    pub fn error(&self) -> Option<String> {
+        self.0.store.lock().error.clone()
+    }
+
+    fn handle(&self, request: Request<Bytes>, writer: &str) -> Response<Bytes> {
+        let (head, body) = request.into_parts();
+        let Some(protocol) = Protocol::of(&head) else {
+            let paths =
+                "use /api/v1/write, /loki/api/v1/push, /v1/traces, /v1/metrics, /v1/logs or OTLP gRPC\n";
+            return text_response(StatusCode::NOT_FOUND, paths);
+        };
+        let observations = match protocol.decode(&head, &body, self.0.period) {
+            Ok(observations) => observations,
+            Err(error) => {
+                let message = format!("invalid request to {}: {error:#}", head.uri.path());
+                self.0.store.lock().error.get_or_insert_with(|| message.clone());
+                return text_response(StatusCode::BAD_REQUEST, message);
+            }
+        };
+        let response = success(protocol, &head.headers, &observations);
+        let tenant =
+            head.headers.get("x-scope-orgid").and_then(|value| value.to_str().ok()).unwrap_or_default();
+        for observation in observations {
+            self.insert(observation, writer, tenant);
+        }
+        response
+    }
+
+    fn insert(&self, observation: Observation, writer: &str, tenant: &str) {
+        let (record, latest) = match (observation, self.0.precision) {
+            (Observation::Event(record), _) => (record, None),
+            (Observation::State { identity, .. }, Precision::Identity) => (identity, Some(Fields::new())),
+            (Observation::State { mut identity, mut values }, Precision::Values) => {
+                if values.get("timestamp").is_some_and(|time| time != NOW) {
+                    identity.fields.append(&mut values);
+                }
+                values.remove("timestamp");
+                (identity, Some(values))
+            }
+        };
+        let record = record.with("writer", writer).with("tenant", tenant);
+        let Some(record) = Ignore::apply(&self.0.ignore, record) else { return };
+        let store = &mut *self.0.store.lock();
+        let seen = match store.records.entry(record) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) if store.bytes < MAX_BYTES => {
+                store.bytes += entry.key().size();
+                entry.insert(Seen::default())
+            }
+            Entry::Vacant(_) => {
+                let message = "the data exceeds 1 GiB; use a shorter --duration, --ignore, or fewer targets";
+                store.error.get_or_insert_with(|| message.to_owned());
+                return;
+            }
+        };
+        match latest {
+            Some(latest) => *seen = Seen { count: 1, latest },
+            None => seen.count += 1,
+        }
+    }
+}
+
+fn success(protocol: Protocol, request: &HeaderMap, observations: &[Observation]) -> Response<Bytes> {
+    let mut response = Response::new(Bytes::new());
+    if let Some(media_type) = request.get("content-type") {
+        response.headers_mut().insert("content-type", media_type.clone());
+        if media_type.as_bytes().starts_with(b"application/json") {
+            *response.body_mut() = Bytes::from_static(b"{}");
+        }
+    }
+    match protocol {
+        Protocol::OtlpGrpc(_) => {
+            *response.body_mut() = net::grpc::frame(&[]);
+            let mut trailers = HeaderMap::new();
+            trailers.insert("grpc-status", HeaderValue::from(0));
+            response.extensions_mut().insert(Trailers(trailers));
+        }
+        // A remote write 2.0 sender treats a response without these counts as a failure.
+        Protocol::RemoteWrite => {
+            for (header, kind, is_histogram) in [
+                ("x-prometheus-remote-write-samples-written", "series", false),
+                ("x-prometheus-remote-write-histograms-written", "series", true),
+                ("x-prometheus-remote-write-exemplars-written", "exemplar", false),
+            ] {
+                let written = observations.iter().filter(|observation| {
+                    matches!(observation, Observation::State { identity, .. }
+                        if identity.kind == kind && identity.fields.contains_key("type") == is_histogram)
+                });
+                response.headers_mut().insert(header, written.count().into());
+            }
+        }
+        Protocol::Loki | Protocol::OtlpHttp(_) | Protocol::Profiles => {}
+    }
+    response
+}

@@ -1,0 +1,88 @@
+//! The text form of a report.
+
+use std::fmt::{self, Display, Formatter};
+
+use crate::diff::{Difference, Example, Report, Summary};
+use crate::record::Record;
+
+/// Longer text is cut off. The JSON output has all of it.
+const MAX_CHARACTERS: usize = 300;
+
+impl Display for Report {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "{:<12}{:>10}{:>11}{:>12}{:>16}",
+            "KIND", "EQUAL", "DIFFERENT", "ONLY ALLOY", "ONLY COLLECTOR"
+        )?;
+        for (kind, Summary { equal, different, only_alloy, only_collector }) in &self.summary {
+            writeln!(f, "{kind:<12}{equal:>10}{different:>11}{only_alloy:>12}{only_collector:>16}")?;
+        }
+        if self.equal {
+            writeln!(f, "\nNo differences.")?;
+        }
+        self.differences.iter().try_for_each(|difference| write!(f, "\n{difference}"))
+    }
+}
+
+impl Display for Difference {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Self { kind, count, fields, .. } = self;
+        match self.status {
+            "only_alloy" => writeln!(f, "{kind}: {count} only from Alloy")?,
+            "only_collector" => writeln!(f, "{kind}: {count} only from the collector")?,
+            _ => writeln!(f, "{kind}: {count} with different {}", fields.join(", ").escape_debug())?,
+        }
+        for example in &self.examples {
+            if let Some(record) = example.record() {
+                writeln!(f, "  {record}")?;
+            }
+            if let Example { alloy: Some(alloy), collector: Some(collector) } = example {
+                for field in fields {
+                    let value = |record: &Record| match record.fields.get(field) {
+                        Some(value) => quoted(value),
+                        None if field == "name" => quoted(&record.name),
+                        None => "(absent)".to_owned(),
+                    };
+                    let field = field.escape_debug();
+                    writeln!(f, "    {field}: Alloy {}, collector {}", value(alloy), value(collector))?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Display for Record {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let fields =
+            self.fields.iter().map(|(name, value)| format!("{}={}", name.escape_debug(), quoted(value)));
+        write!(f, "{} {{{}}}", quoted(&self.name), fields.collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// Quotes text, so that control characters in the data cannot affect the terminal.
+fn quoted(text: &str) -> String {
+    match text.char_indices().nth(MAX_CHARACTERS) {
+        Some((end, _)) => format!("{:?}…", &text[..end]),
+        None => format!("{text:?}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn report_shows_both_values_and_escapes_control_characters() {
+        let line = Record::new("log line", "\u{1b}[2J");
+        let report =
+            Report::new(&[(line.clone().with("labels[job]", "a"), 2)].into(), &[(line, 2)].into(), 3);
+        let text = report.to_string();
+        assert!(text.contains("log line: 2 with different labels[job]"), "{text}");
+        assert!(
+            text.contains("labels[job]: Alloy \"a\", collector (absent)") && !text.contains('\u{1b}'),
+            "{text}"
+        );
+    }
+}
