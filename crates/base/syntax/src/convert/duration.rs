@@ -144,7 +144,13 @@ impl FromValue for Duration {
         if value.is_null() {
             return Ok(Self::ZERO);
         }
-        parse_duration(&text_from_value(value)?).map_err(ValueError::custom)
+        let text = text_from_value(value)?;
+        parse_duration(&text).map_err(|error| match value {
+            Value::Number(_) => {
+                ValueError::custom(format!("{error}; use a string with a unit, such as \"{text}s\""))
+            }
+            _ => ValueError::custom(error),
+        })
     }
 
     fn type_name() -> String {

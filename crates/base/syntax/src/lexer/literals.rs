@@ -6,6 +6,9 @@ use crate::position::{Position, Span};
 use crate::token::TokenKind;
 use crate::value::Number;
 
+/// The remedy for an unknown escape, which usually belongs to a regular expression or a Windows path.
+const BACKSLASH_HELP: &str = r"write a backslash as \\ (such as \\d), or use a raw string in backquotes";
+
 impl Lexer<'_> {
     pub(super) fn number(&mut self, start: Position) -> TokenKind {
         let digit = |character: char| character.is_ascii_digit();
@@ -85,7 +88,11 @@ impl Lexer<'_> {
             Some('u') => (4, 16, 0x10_ffff),
             Some('U') => (8, 16, 0x10_ffff),
             None => return self.error(start, "escape sequence not terminated"),
-            Some(_) => return self.error(start, "unknown escape sequence"),
+            Some(_) => {
+                let index = self.diagnostics.len();
+                self.error(start, "unknown escape sequence");
+                return self.diagnostics.set_help(index, || Some(BACKSLASH_HELP.to_owned()));
+            }
         };
         if radix == 16 {
             self.bump();

@@ -109,7 +109,8 @@ impl Parser<'_> {
         let name = literal.get(1..literal.len() - 1).unwrap_or_default();
         if !name.is_empty() {
             if !is_identifier(name) {
-                self.error_here(format!("expected block label to be a valid identifier, but got {name:?}"));
+                let message = format!("expected block label to be a valid identifier, but got {name:?}");
+                self.with_help(|| Some(label_help(name)), |parser| parser.error_here(message));
             }
             header.label = Some(Ident { name: name.into(), span: self.token.span });
         }
@@ -144,4 +145,16 @@ impl Parser<'_> {
             body: Body { file: self.file.clone(), statements, span },
         }
     }
+}
+
+/// Suggests a valid label that resembles `name`.
+fn label_help(name: &str) -> String {
+    let mut label = name.replace(|character: char| !character.is_ascii_alphanumeric(), "_");
+    if !is_identifier(&label) {
+        label.insert(0, '_');
+    }
+    format!(
+        "use {label:?}; a label may contain only letters, digits and underscores, and must not \
+         start with a digit"
+    )
 }

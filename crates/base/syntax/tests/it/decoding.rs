@@ -36,7 +36,7 @@ stage.match { }
         messages(&errors),
         [
             "f:2:1: unrecognized attribute name \"intervall\"",
-            "f:3:12: 5 time: missing unit in duration \"5\"",
+            "f:3:12: 5 time: missing unit in duration \"5\"; use a string with a unit, such as \"5s\"",
             "f:4:1: attribute \"interval\" may only be provided once",
             "f:6:13: \"many\" should be number, got string",
             "f:7:2: unrecognized attribute name \"x\"",
