@@ -31,12 +31,15 @@ pub struct FieldSpec<'a> {
     pub kind: Kind,
     pub required: bool,
     pub default: Option<Expr>,
+    /// The `syntax::Effect` of a field that is marked `ignored` or `unsupported`.
+    pub effect: Option<TokenStream>,
 }
 
 /// Options of the struct or enum itself.
 #[derive(Default)]
 pub struct Container {
     pub validate: Option<Path>,
+    pub warnings: Option<Path>,
     pub prefix: Option<String>,
     pub type_name: Option<String>,
 }
@@ -50,12 +53,14 @@ impl Container {
         for_each_option(&input.attrs, |meta| {
             if meta.path.is_ident("validate") {
                 this.validate = Some(meta.value()?.parse::<LitStr>()?.parse()?);
+            } else if meta.path.is_ident("warnings") {
+                this.warnings = Some(meta.value()?.parse::<LitStr>()?.parse()?);
             } else if meta.path.is_ident("prefix") {
                 this.prefix = Some(meta.value()?.parse::<LitStr>()?.value());
             } else if meta.path.is_ident("type_name") {
                 this.type_name = Some(meta.value()?.parse::<LitStr>()?.value());
             } else {
-                return Err(meta.error("expected validate, prefix or type_name"));
+                return Err(meta.error("expected validate, warnings, prefix or type_name"));
             }
             Ok(())
         })?;
@@ -88,6 +93,7 @@ impl<'a> FieldSpec<'a> {
             kind: Kind::Attribute,
             required: false,
             default: None,
+            effect: None,
         };
         for_each_option(&field.attrs, |meta| this.option(&meta))?;
         this.validated()
@@ -104,12 +110,15 @@ impl<'a> FieldSpec<'a> {
             "squash" => self.kind = Kind::Squash,
             "label" => self.kind = Kind::Label,
             "required" => self.required = true,
+            "ignored" => self.effect = Some(quote!(::syntax::Effect::Ignored)),
+            "unsupported" => self.effect = Some(quote!(::syntax::Effect::Unsupported)),
             "default" => self.default = Some(meta.value()?.parse()?),
             "name" => self.name = meta.value()?.parse::<LitStr>()?.value(),
             _ => {
-                return Err(
-                    meta.error("expected attr, block, blocks, squash, label, required, default or name")
-                );
+                return Err(meta.error(
+                    "expected attr, block, blocks, squash, label, required, default, name, \
+                     ignored or unsupported",
+                ));
             }
         }
         Ok(())

@@ -13,7 +13,7 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
 
     let ident = &input.ident;
     let doc = doc(&input.attrs);
-    let schema = parts.iter().map(|part| &part.schema);
+    let schema = specs.iter().zip(&parts).map(|(spec, part)| marked_schema(spec, &part.schema));
     let decode = decode(&container, &specs, &parts);
     let defaults = defaults(&specs, &parts);
     let statements = parts.iter().map(|part| &part.statements);
@@ -26,7 +26,7 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
                 static SCHEMA: ::std::sync::OnceLock<::syntax::Schema> = ::std::sync::OnceLock::new();
                 SCHEMA.get_or_init(|| {
                     #[allow(unused_mut)]
-                    let mut fields = ::std::vec::Vec::new();
+                    let mut fields = ::std::vec::Vec::<::syntax::Field>::new();
                     #(#schema)*
                     ::syntax::Schema { doc: #doc, fields, map_of: ::core::option::Option::None }
                 })
@@ -231,6 +231,19 @@ impl FieldCode {
     }
 }
 
+/// Wraps the code that adds a field to the schema, so that everything it adds has the field's mark.
+fn marked_schema(spec: &FieldSpec<'_>, schema: &TokenStream) -> TokenStream {
+    let Some(effect) = &spec.effect else { return schema.clone() };
+    let doc = &spec.doc;
+    quote! {
+        let first_marked = fields.len();
+        #schema
+        for field in fields.iter_mut().skip(first_marked) {
+            field.mark(#effect, #doc);
+        }
+    }
+}
+
 fn variable(spec: &FieldSpec<'_>) -> syn::Ident {
     format_ident!("field_{}", spec.name.replace('.', "_"))
 }
@@ -248,6 +261,7 @@ fn decode(container: &Container, specs: &[FieldSpec<'_>], parts: &[FieldCode]) -
             let value = decoder.validated(value, result)?;
         }
     });
+    let warned = container.warnings.as_ref().map(|path| quote!(decoder.warn(#path(&value));));
     quote! {
         #(let #variables = #decoded;)*
         if decoder.failed() {
@@ -255,6 +269,7 @@ fn decode(container: &Container, specs: &[FieldSpec<'_>], parts: &[FieldCode]) -
         }
         let value = Self { #(#idents: #builds),* };
         #validated
+        #warned
         ::core::option::Option::Some(value)
     }
 }

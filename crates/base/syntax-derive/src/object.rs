@@ -12,6 +12,12 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
     if let Some(spec) = specs.iter().find(|spec| spec.kind != Kind::Attribute) {
         return Err(Error::new_spanned(spec.ident, "an object can only have attribute fields"));
     }
+    if let Some(spec) = specs.iter().find(|spec| spec.effect.is_some()) {
+        return Err(Error::new_spanned(
+            spec.ident,
+            "only the fields of a block can be ignored or unsupported",
+        ));
+    }
     let ident = &input.ident;
     let type_name = container.type_name.unwrap_or_else(|| "object".to_owned());
     let names: Vec<&str> = specs.iter().map(|spec| spec.name.as_str()).collect();

@@ -5,6 +5,7 @@
 
 mod check;
 mod decoder;
+mod effects;
 mod map;
 mod pending;
 mod schema;
@@ -16,8 +17,9 @@ use std::sync::Arc;
 
 pub use check::{check, check_block, check_component};
 pub use decoder::Decoder;
+pub use effects::check_effects;
 pub use pending::example_value;
-pub use schema::{Field, FieldKind, Schema};
+pub use schema::{Effect, Field, FieldKind, Schema};
 pub use statement::Statement;
 pub use unset::unset_variables;
 

@@ -10,13 +10,27 @@ use crate::position::{Position, Span};
 /// The severity of a diagnostic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
+    /// The configuration needs no change, but part of it has no effect.
+    Note,
     /// The configuration loads but should be changed.
     Warning,
     /// The configuration does not load.
     Error,
 }
 
-/// An error or warning about source text.
+impl Severity {
+    /// Returns `note`, `warning` or `error`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Note => "note",
+            Self::Warning => "warning",
+            Self::Error => "error",
+        }
+    }
+}
+
+/// An error, warning or note about source text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
     /// The severity of a diagnostic.
@@ -122,7 +136,7 @@ impl Diagnostics {
         self.0.iter()
     }
 
-    /// Splits into errors and warnings, each in order.
+    /// Splits into errors and all other diagnostics, each in order.
     #[must_use]
     pub fn split(self) -> (Self, Self) {
         let (errors, warnings) = self.0.into_iter().partition(|d| d.severity == Severity::Error);

@@ -55,6 +55,7 @@ fn write_diagnostic(
     let (severity, code) = match diagnostic.severity {
         Severity::Error => ("Error", 31),
         Severity::Warning => ("Warning", 33),
+        Severity::Note => ("Note", 36),
     };
     if color {
         writeln!(out, "\u{1b}[{code};1m{severity}: \u{1b}[0m\u{1b}[1m{diagnostic}\u{1b}[0m")?;

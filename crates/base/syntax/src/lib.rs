@@ -67,9 +67,16 @@
 //! | `blocks` | `Vec<E>` of differently named blocks in source order, where `E` derives [`BlockEnum`](derive@BlockEnum) |
 //! | `squash` | the fields of another block as if they were written here |
 //! | `label` | the block's label |
+//! | `ignored` | no effect, and the output is the same; reported as a note |
+//! | `unsupported` | no effect, and the outcome differs; reported as a warning |
+//!
+//! [`check_effects`] reports the last two, with the field's doc comment as the help text. A mark on a block
+//! or a squash covers all its fields.
 //!
 //! `#[syntax(validate = "path::to::fn")]` on the struct names a `fn(&Self) -> Result<(), String>` that runs
-//! after all fields have been decoded.
+//! after all fields have been decoded. `#[syntax(warnings = "path::to::fn")]` names a
+//! `fn(&Self) -> Vec<(&'static str, String)>` that returns warnings about valid values, each with the name of
+//! its attribute. They are recorded in the scope's [`Warnings`].
 //!
 //! `#[derive(syntax::BlockEnum)]` applies to an enum whose variants each hold one block: `Variant(T)` or
 //! `Variant(Box<T>)`. The block name is `#[syntax(name = "…")]`, or else the variant's name in snake case,
@@ -110,8 +117,8 @@ mod value;
 mod yaml;
 
 pub use block::{
-    Block, BlockEnum, Decoder, Field, FieldKind, Schema, Statement, check, check_block, check_component,
-    decode_str, example_value, unset_variables,
+    Block, BlockEnum, Decoder, Effect, Field, FieldKind, Schema, Statement, check, check_block,
+    check_component, check_effects, decode_str, example_value, unset_variables,
 };
 pub use convert::{
     ByteSize, Choice, FromValue, PathSegment, Shape, ToValue, TypeInfo, ValueError, capsule_from_value,

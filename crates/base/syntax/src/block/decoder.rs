@@ -267,6 +267,14 @@ impl<'a> Decoder<'a> {
         }
     }
 
+    /// Records the result of a warnings hook: messages, each with the name of its attribute.
+    pub fn warn(&self, warnings: Vec<(&'static str, String)>) {
+        for (name, message) in warnings {
+            let span = self.find(name).map_or(self.header, |attribute| attribute.name.span);
+            self.scope.warn(Diagnostic::warning(self.file, span, message));
+        }
+    }
+
     /// Records the result of a validation hook.
     pub fn validated<T>(&mut self, value: T, result: Result<(), String>) -> Option<T> {
         match result {

@@ -1,6 +1,6 @@
 //! The schema of a block, shared by decoding, the static check, the reference pages and the UI.
 
-use crate::convert::{FromValue, ToValue, TypeInfo};
+use crate::convert::{FromValue, ToValue, TypeInfo, ValueError};
 
 use super::Block;
 use crate::value::Value;
@@ -64,6 +64,24 @@ pub struct Field {
     pub type_info: Option<TypeInfo>,
     /// For attributes, a placeholder value if the type has one ([`FromValue::placeholder`]).
     pub placeholder: fn() -> Option<Value>,
+    /// Whether setting the field has an effect.
+    pub effect: Effect,
+    /// For attributes, converts a value to the field's type and renders it like `default`.
+    render: Option<Render>,
+}
+
+/// Renders a value in the canonical form of a type, such as `"1m0s"` for `"60s"`.
+type Render = fn(&Value) -> Result<Option<String>, ValueError>;
+
+/// The effect of setting a field, in ascending order of severity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effect {
+    /// The field takes effect.
+    Applied,
+    /// The field has no effect, and the data that users receive is the same.
+    Ignored,
+    /// The field has no effect, and the outcome differs.
+    Unsupported,
 }
 
 /// The kinds of fields.
@@ -82,12 +100,6 @@ impl Field {
     /// An attribute.
     #[must_use]
     pub fn attribute<T: FromValue + ToValue>(name: &str, default: Option<T>, doc: &'static str) -> Self {
-        let render_default = |value: Value| match value {
-            Value::Null => None,
-            // An empty secret has nothing to hide.
-            Value::Secret(secret) if secret.is_empty() => Some("\"\"".to_owned()),
-            other => Some(other.to_string()),
-        };
         Self {
             name: name.to_owned(),
             kind: FieldKind::Attribute,
@@ -99,6 +111,8 @@ impl Field {
             nested: None,
             type_info: Some(TypeInfo::of::<T>()),
             placeholder: || T::placeholder().map(|example| example.to_value()),
+            effect: Effect::Applied,
+            render: Some(render_as::<T>),
         }
     }
 
@@ -116,6 +130,8 @@ impl Field {
             nested: Some(T::schema),
             type_info: None,
             placeholder: || None,
+            effect: Effect::Applied,
+            render: None,
         }
     }
 
@@ -139,6 +155,36 @@ impl Field {
             nested: None,
             type_info: Some(TypeInfo::of::<T>()),
             placeholder: || None,
+            effect: Effect::Applied,
+            render: None,
         }
+    }
+
+    /// Marks the field as having no effect. A non-empty `reason` replaces the doc comment of an unmarked
+    /// field, because that of a squashed field describes an effect that it does not have here.
+    pub fn mark(&mut self, effect: Effect, reason: &'static str) {
+        if self.effect == Effect::Applied && !reason.is_empty() {
+            self.doc = reason;
+        }
+        self.effect = self.effect.max(effect);
+    }
+
+    /// Returns whether `value` is equivalent to the default of an optional attribute.
+    pub(super) fn is_default(&self, value: &Value) -> bool {
+        !self.required
+            && self.render.is_some_and(|render| render(value).is_ok_and(|text| text == self.default))
+    }
+}
+
+fn render_as<T: FromValue + ToValue>(value: &Value) -> Result<Option<String>, ValueError> {
+    Ok(render_default(T::from_value(value)?.to_value()))
+}
+
+fn render_default(value: Value) -> Option<String> {
+    match value {
+        Value::Null => None,
+        // An empty secret has nothing to hide.
+        Value::Secret(secret) if secret.is_empty() => Some("\"\"".to_owned()),
+        other => Some(other.to_string()),
     }
 }

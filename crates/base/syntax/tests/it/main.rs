@@ -7,6 +7,7 @@ mod conversions;
 mod decoding;
 mod derive;
 mod diagnostics;
+mod effects;
 mod environment;
 mod evaluation;
 mod expressions;
