@@ -58,8 +58,46 @@ impl Foreach {
             Value::Number(Number::Float(number)) => format!("{number:.6}").replace(['.', '-'], "_"),
             Value::Number(number) => number.to_i64().to_string(),
             Value::Bool(flag) => flag.to_string(),
-            other => sha256(other.to_string()),
+            Value::Null => sha256("<nil>"),
+            other => sha256(go_syntax(other).unwrap_or_else(|| other.to_string())),
         }
+    }
+}
+
+/// Formats a value like Go's `%#v`, which is the text that Alloy hashes. Returns `None` if the value contains
+/// a capsule, secret or function, whose text depends on Alloy's internal representation.
+fn go_syntax(value: &Value) -> Option<String> {
+    Some(match value {
+        Value::Null => "interface {}(nil)".to_owned(),
+        Value::Bool(flag) => flag.to_string(),
+        Value::String(text) => syntax::quoted(text),
+        Value::Number(Number::Int(number)) => number.to_string(),
+        Value::Number(Number::Uint(number)) if i64::try_from(*number).is_ok() => number.to_string(),
+        Value::Number(Number::Uint(number)) => format!("{number:#x}"),
+        Value::Number(Number::Float(number)) => go_float(*number),
+        Value::Array(items) => {
+            let items: Vec<String> = items.iter().map(go_syntax).collect::<Option<_>>()?;
+            format!("[]interface {{}}{{{}}}", items.join(", "))
+        }
+        Value::Object(object) => {
+            // Objects are sorted by name, like Go's output.
+            let mut entries = Vec::with_capacity(object.len());
+            for (name, field) in object.iter() {
+                entries.push(format!("{}:{}", syntax::quoted(name), go_syntax(field)?));
+            }
+            format!("map[string]interface {{}}{{{}}}", entries.join(", "))
+        }
+        _ => return None,
+    })
+}
+
+/// Formats a float like Go's `%g` with the shortest precision.
+fn go_float(number: f64) -> String {
+    let scientific = format!("{number:e}");
+    let Some((mantissa, exponent)) = scientific.split_once('e') else { return number.to_string() };
+    match exponent.parse::<i32>() {
+        Ok(exponent) if !(-4..6).contains(&exponent) => format!("{mantissa}e{exponent:+03}"),
+        _ => number.to_string(),
     }
 }
 
@@ -120,5 +158,15 @@ mod tests {
         assert_eq!(names("collection = [{name = \"db\", port = 1}]\nid = \"name\""), ["foreach_db_1"]);
         assert_eq!(names("collection = [{port = 1}]\nid = \"name\"")[0].len(), "foreach__1".len() + 64);
         assert_eq!(names("collection = [\"a\"]\nhash_string_id = true")[0].len(), "foreach__1".len() + 64);
+    }
+
+    #[test]
+    fn objects_and_lists_are_hashed_as_in_alloy() {
+        for (item, go) in [
+            (r#"{b = "x", a = "1"}"#, r#"map[string]interface {}{"a":"1", "b":"x"}"#),
+            ("[1, 1.5, 2e6, true, null]", "[]interface {}{1, 1.5, 2e+06, true, interface {}(nil)}"),
+        ] {
+            assert_eq!(names(&format!("collection = [{item}]")), [format!("foreach_{}_1", sha256(go))]);
+        }
     }
 }
