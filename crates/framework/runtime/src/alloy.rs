@@ -106,6 +106,7 @@ pub const UNIMPLEMENTED_COMPONENTS: &[(&str, &str)] = &[
         "use loki.source.syslog with syslog_format = \"raw\" to receive lines over TCP",
     ),
     ("otelcol.receiver.vcenter", "run vmware_exporter and scrape it with prometheus.scrape"),
+    ("prometheus.write.queue", "use prometheus.remote_write, which also queues unsent samples on disk"),
 ];
 
 /// Returns the alternative to an Alloy component that is not implemented.
