@@ -50,6 +50,7 @@ pub struct Arguments {
     /// Installation ID of the GitHub App.
     pub github_app_installation_id: i64,
     /// Has no effect: the App's token is refreshed before it expires.
+    #[syntax(ignored)]
     pub github_rate_limit: f64,
 }
 

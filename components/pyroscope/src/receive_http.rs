@@ -46,7 +46,7 @@ pub struct Arguments {
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
     /// Has no effect: debug information uploads are not accepted.
-    #[syntax(default = Duration::from_secs(120))]
+    #[syntax(default = Duration::from_secs(120), ignored)]
     pub debug_info_upload_timeout: Duration,
 }
 

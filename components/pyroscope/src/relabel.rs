@@ -18,7 +18,7 @@ pub struct Arguments {
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
     /// Has no effect: relabeling results are not cached.
-    #[syntax(default = 10_000_i64)]
+    #[syntax(default = 10_000_i64, ignored)]
     pub max_cache_size: i64,
     /// A relabeling rule. Repeat the block for more rules; they apply in order.
     #[syntax(block)]

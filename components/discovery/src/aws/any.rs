@@ -23,6 +23,7 @@ pub struct Arguments {
     /// `lightsail` roles.
     pub clusters: Vec<String>,
     /// Has no effect: requests are sent sequentially.
+    #[syntax(ignored)]
     pub request_concurrency: i64,
     /// Restricts discovery to matching instances. Allowed only with the `ec2` and `rds` roles.
     #[syntax(block)]

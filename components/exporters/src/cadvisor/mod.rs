@@ -33,7 +33,7 @@ use writer::CgroupWriter;
 /// Exposes the resource usage of the machine's containers and other cgroups as a scrape target, with
 /// cAdvisor's metric names.
 #[derive(Block, Clone, Debug, PartialEq)]
-#[syntax(validate = "Arguments::check")]
+#[syntax(validate = "Arguments::check", warnings = "Arguments::warnings")]
 pub struct Arguments {
     /// Add all container labels to the metrics, as `container_label_NAME`.
     #[syntax(default = true)]
@@ -45,9 +45,11 @@ pub struct Arguments {
     /// Path prefixes of the non-container cgroups to report. If empty, all are reported unless `docker_only`
     /// is set.
     pub raw_cgroup_prefix_allowlist: Vec<String>,
-    /// Has no effect: perf events are not collected.
+    /// Has no effect: perf events are not collected. To collect them, run cAdvisor and scrape it.
+    #[syntax(unsupported)]
     pub perf_events_config: String,
-    /// Has no effect: `resctrl` is not read.
+    /// Has no effect: `resctrl` is not read. To collect its metrics, run cAdvisor and scrape it.
+    #[syntax(unsupported)]
     pub resctrl_interval: Duration,
     /// Metric groups to turn off. A non-empty list replaces the default list, and so enables `tcp`, `udp` and
     /// `process` unless it names them. Ignored if `enabled_metrics` is set.
@@ -57,7 +59,7 @@ pub struct Arguments {
     /// cAdvisor's other groups are accepted but produce no metrics.
     pub enabled_metrics: Vec<String>,
     /// Has no effect: cgroups are read at scrape time.
-    #[syntax(default = Duration::from_secs(120))]
+    #[syntax(default = Duration::from_secs(120), ignored)]
     pub storage_duration: Duration,
     /// Path of the containerd socket.
     #[syntax(default = "/run/containerd/containerd.sock")]
@@ -126,6 +128,19 @@ impl Arguments {
             }
         }
         Ok(())
+    }
+
+    /// Returns the groups in `enabled_metrics` that are not implemented.
+    fn unsupported_groups(&self) -> Vec<&str> {
+        let unsupported = &METRIC_GROUPS[SUPPORTED_GROUP_COUNT..];
+        let requested = self.enabled_metrics.iter().map(String::as_str);
+        requested.filter(|name| unsupported.iter().any(|(group, _)| group == name)).collect()
+    }
+
+    fn warnings(&self) -> Vec<(&'static str, String)> {
+        let message =
+            |group: &str| format!("metric group {group:?} is not supported; run cAdvisor and scrape it");
+        self.unsupported_groups().into_iter().map(|group| ("enabled_metrics", message(group))).collect()
     }
 
     /// Returns the enabled groups. As in Alloy, `enabled_metrics` takes precedence, and `disabled_metrics`
@@ -204,10 +219,7 @@ impl Exporter for Cadvisor {
     }
 
     fn degradation(&self) -> Option<String> {
-        let unsupported: Vec<&str> =
-            METRIC_GROUPS[SUPPORTED_GROUP_COUNT..].iter().map(|(group, _)| *group).collect();
-        let requested = self.arguments.enabled_metrics.iter().filter(|name| unsupported.contains(&&***name));
-        let requested: Vec<&str> = requested.map(|name| &**name).collect();
+        let requested = self.arguments.unsupported_groups();
         (!requested.is_empty()).then(|| {
             format!("unsupported metric groups: {}; the other groups are collected", requested.join(", "))
         })

@@ -22,13 +22,14 @@ pub struct Arguments {
     /// Region of the Security Token Service, which is used to assume roles and to look up the account.
     #[syntax(required)]
     pub sts_region: String,
-    /// Has no effect.
-    #[syntax(default = true)]
+    /// Has no effect: the exporter calls the AWS APIs directly, without an SDK.
+    #[syntax(default = true, ignored)]
     pub aws_sdk_version_v2: bool,
     /// Whether to use the standard AWS endpoints. If false, FIPS endpoints are used.
     #[syntax(default = true)]
     pub fips_disabled: bool,
-    /// Has no effect.
+    /// Has no effect: requests to AWS are not logged.
+    #[syntax(ignored)]
     pub debug: bool,
     /// Resource tags to add as labels to discovered metrics, by namespace.
     pub discovery_exported_tags: BTreeMap<String, Vec<String>>,

@@ -30,7 +30,7 @@ pub struct Arguments {
     /// Authenticate with SASL.
     pub use_sasl: bool,
     /// Has no effect: the SASL handshake, which brokers support since 0.10, is always used.
-    #[syntax(default = true)]
+    #[syntax(default = true, ignored)]
     pub use_sasl_handshake: bool,
     /// SASL username.
     pub sasl_username: String,
@@ -39,6 +39,7 @@ pub struct Arguments {
     /// SASL mechanism: `plain` (the default), `scram-sha256` or `scram-sha512`. `gssapi` is not supported.
     pub sasl_mechanism: String,
     /// Has no effect: `gssapi` is not supported.
+    #[syntax(ignored)]
     pub sasl_disable_pafx_fast: bool,
     /// Connect to the brokers over TLS.
     pub use_tls: bool,
@@ -53,44 +54,52 @@ pub struct Arguments {
     /// Disables validation of the brokers' certificates.
     pub insecure_skip_verify: bool,
     /// Has no effect: the exporter uses API versions that all brokers since 2.0 support.
-    #[syntax(default = "2.0.0")]
+    #[syntax(default = "2.0.0", ignored)]
     pub kafka_version: String,
     /// Not supported: consumer groups that store offsets in ZooKeeper are never reported.
+    #[syntax(unsupported)]
     pub use_zookeeper_lag: bool,
     /// Has no effect: ZooKeeper is not queried.
+    #[syntax(ignored)]
     pub zookeeper_uris: Vec<String>,
     /// Labels to add to the Kafka metrics, as comma-separated pairs such as `cluster=main,tier=a`.
     pub kafka_cluster_name: String,
     /// Has no effect: metadata is fetched on every scrape.
-    #[syntax(default = "1m")]
+    #[syntax(default = "1m", ignored)]
     pub metadata_refresh_interval: String,
     /// Has no effect: `gssapi` is not supported.
+    #[syntax(ignored)]
     pub gssapi_service_name: String,
     /// Has no effect: `gssapi` is not supported.
+    #[syntax(ignored)]
     pub gssapi_kerberos_config_path: String,
     /// Has no effect: `gssapi` is not supported.
+    #[syntax(ignored)]
     pub gssapi_realm: String,
     /// Has no effect: `gssapi` is not supported.
+    #[syntax(ignored)]
     pub gssapi_key_tab_path: String,
     /// Has no effect: `gssapi` is not supported.
+    #[syntax(ignored)]
     pub gssapi_kerberos_auth_type: String,
     /// Report a group's offsets for all partitions. If `false`, only partitions that are currently assigned
     /// to a member are reported.
     #[syntax(default = true)]
     pub offset_show_all: bool,
     /// Has no effect: one request covers all topics of a broker.
-    #[syntax(default = 100)]
+    #[syntax(default = 100, ignored)]
     pub topic_workers: i64,
     /// Has no effect: every scrape queries the brokers independently.
-    #[syntax(default = true)]
+    #[syntax(default = true, ignored)]
     pub allow_concurrency: bool,
     /// Has no effect: the exporter never creates topics.
+    #[syntax(ignored)]
     pub allow_auto_topic_creation: bool,
     /// Number of end offsets to remember per partition, for estimating consumer lag in time.
     #[syntax(default = 1000)]
     pub max_offsets: usize,
     /// Has no effect, as in Alloy.
-    #[syntax(default = 30)]
+    #[syntax(default = 30, ignored)]
     pub prune_interval_seconds: i64,
     /// Regular expression for the topics to report.
     #[syntax(default = ".*")]

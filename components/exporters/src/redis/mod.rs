@@ -27,6 +27,7 @@ use writer::MetricWriter;
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
     /// Has no effect: use `prometheus.exporter.self` for the collector's own metrics.
+    #[syntax(unsupported)]
     pub include_exporter_metrics: bool,
     /// Address of the server: `HOST:PORT`, `redis://host:6379/0`, `rediss://host:6379` for TLS, or
     /// `unix:///path`. Credentials in the URL take precedence over the other arguments.
@@ -98,6 +99,7 @@ pub struct Arguments {
     /// Add the client's port as a label to `connected_client_info`. This creates a series per connection.
     pub export_client_port: bool,
     /// Has no effect: the exporter exposes no metrics of its own process.
+    #[syntax(ignored)]
     pub redis_metrics_only: bool,
     /// Send a `PING` after connecting, and expose its duration.
     pub ping_on_connect: bool,

@@ -91,6 +91,7 @@ pub struct WalkParam {
     /// Timeout of each request. 0 keeps the module's setting.
     pub timeout: Duration,
     /// Has no effect: UDP responses are always accepted from any address, as if this were `true`.
+    #[syntax(ignored)]
     pub use_unconnected_udp_socket: bool,
 }
 

@@ -48,16 +48,16 @@ pub struct Arguments {
     #[syntax(default = 1000)]
     pub cache_size: usize,
     /// Must be `lru` or `random`, but has no effect: the cache always evicts an arbitrary entry.
-    #[syntax(default = "lru")]
+    #[syntax(default = "lru", ignored)]
     pub cache_type: String,
     /// Has no effect: events are processed immediately, without a queue.
-    #[syntax(default = 10_000)]
+    #[syntax(default = 10_000, ignored)]
     pub event_queue_size: usize,
     /// Has no effect: events are processed immediately, without a queue.
-    #[syntax(default = 1000)]
+    #[syntax(default = 1000, ignored)]
     pub event_flush_threshold: usize,
     /// Has no effect: events are processed immediately, without a queue.
-    #[syntax(default = Duration::from_millis(200))]
+    #[syntax(default = Duration::from_millis(200), ignored)]
     pub event_flush_interval: Duration,
     /// Parse DogStatsD tags, as in `name:1|c|#tag:value`.
     #[syntax(default = true)]

@@ -8,6 +8,7 @@ use syntax::Block;
 /// Exposes the machine's hardware and kernel metrics, such as CPU, memory, disks and network, as a scrape
 /// target. Metric names match node_exporter.
 #[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(warnings = "super::collector_warnings")]
 pub struct Arguments {
     /// Has no effect: use `prometheus.exporter.self` for the collector's own metrics.
     pub include_exporter_metrics: bool,
@@ -48,8 +49,8 @@ pub struct Arguments {
     /// Settings of the `diskstats` collector, which reports disk I/O.
     #[syntax(block)]
     pub disk: Disk,
-    /// Has no effect: the `ethtool` collector is not implemented.
-    #[syntax(block)]
+    /// Has no effect: the `ethtool` collector is not implemented. To use it, run node_exporter and scrape it.
+    #[syntax(block, unsupported)]
     pub ethtool: Ethtool,
     /// Settings of the `filesystem` collector, which reports space and inode usage.
     #[syntax(block)]
@@ -60,8 +61,8 @@ pub struct Arguments {
     /// Settings of the `ipvs` collector, which reports IP Virtual Server load balancing.
     #[syntax(block)]
     pub ipvs: Ipvs,
-    /// Has no effect: the `ntp` collector is not implemented.
-    #[syntax(block)]
+    /// Has no effect: the `ntp` collector is not implemented. To use it, run node_exporter and scrape it.
+    #[syntax(block, unsupported)]
     pub ntp: Ntp,
     /// Settings of the `netclass` collector, which reports the properties of network devices.
     #[syntax(block)]
@@ -72,17 +73,18 @@ pub struct Arguments {
     /// Settings of the `netstat` collector, which reports network protocol counters.
     #[syntax(block)]
     pub netstat: Netstat,
-    /// Has no effect: the `perf` collector is not implemented.
-    #[syntax(block)]
+    /// Has no effect: the `perf` collector is not implemented. To use it, run node_exporter and scrape it.
+    #[syntax(block, unsupported)]
     pub perf: Perf,
     /// Settings of the `powersupplyclass` collector, which reports batteries and power supplies.
     #[syntax(block)]
     pub powersupply: Powersupply,
-    /// Has no effect: the `runit` collector is not implemented.
-    #[syntax(block)]
+    /// Has no effect: the `runit` collector is not implemented. To use it, run node_exporter and scrape it.
+    #[syntax(block, unsupported)]
     pub runit: Runit,
-    /// Has no effect: the `supervisord` collector is not implemented.
-    #[syntax(block)]
+    /// Has no effect: the `supervisord` collector is not implemented. To use it, run node_exporter and scrape
+    /// it.
+    #[syntax(block, unsupported)]
     pub supervisord: Supervisord,
     /// Settings of the `sysctl` collector, which reports kernel parameters. It is off by default; add it to
     /// `enable_collectors`.
@@ -111,6 +113,7 @@ pub struct Arp {
     /// Regular expression for the devices to include. Mutually exclusive with `device_exclude`.
     pub device_include: String,
     /// Has no effect: the collector always reads `/proc/net/arp`.
+    #[syntax(ignored)]
     pub netlink: bool,
 }
 

@@ -129,6 +129,26 @@ impl Exporter for Unix {
 
 const SUCCESS: (&str, &str) = ("node_scrape_collector_success", "Whether the collector succeeded.");
 
+/// Returns a warning for each requested collector that is not implemented, and for each unknown name.
+fn collector_warnings(arguments: &Arguments) -> Vec<(&'static str, String)> {
+    let mut warnings = Vec::new();
+    for (argument, names, is_requested) in [
+        ("enable_collectors", &arguments.enable_collectors, true),
+        ("set_collectors", &arguments.set_collectors, true),
+        ("disable_collectors", &arguments.disable_collectors, false),
+    ] {
+        for name in names.iter().filter(|name| !COLLECTORS.iter().any(|(key, ..)| key == name)) {
+            if !UNIMPLEMENTED.contains(&name.as_str()) {
+                warnings.push((argument, format!("unknown collector {name:?}; correct or remove the name")));
+            } else if is_requested {
+                let remedy = "run node_exporter with this collector and scrape it";
+                warnings.push((argument, format!("collector {name:?} is not supported; {remedy}")));
+            }
+        }
+    }
+    warnings
+}
+
 /// Returns whether a collector runs. As in Alloy, `enable_collectors` overrides `disable_collectors`.
 fn is_enabled(arguments: &Arguments, name: &str, is_default: bool) -> bool {
     let has = |names: &[String]| names.iter().any(|candidate| candidate == name);

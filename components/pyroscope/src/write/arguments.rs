@@ -18,7 +18,7 @@ pub struct Arguments {
     /// Labels added to every profile. They override labels of the same name.
     pub external_labels: BTreeMap<String, String>,
     /// Has no effect: requests carry no trace context.
-    #[syntax(block)]
+    #[syntax(block, unsupported)]
     pub tracing: Tracing,
 }
 
@@ -34,7 +34,7 @@ pub struct Endpoint {
     #[syntax(default = Duration::from_secs(10))]
     pub remote_timeout: Duration,
     /// Has no effect: debug information is not uploaded.
-    #[syntax(default = Duration::from_secs(120))]
+    #[syntax(default = Duration::from_secs(120), ignored)]
     pub debug_info_upload_timeout: Duration,
     /// Headers added to every request. The values are treated as secrets because they may contain
     /// credentials.

@@ -71,7 +71,7 @@ syntax::text_enum! {
 /// Detects information about the collector's host or cloud platform at startup, and adds it to telemetry as
 /// resource attributes.
 #[derive(Block, Clone, Debug, PartialEq)]
-#[syntax(validate = "Arguments::validate")]
+#[syntax(validate = "Arguments::validate", warnings = "Arguments::warnings")]
 pub struct Arguments {
     /// Detectors to run: `env`, `system`, `docker`, `kubernetes_node`, `eks`, `ecs`, `ec2`, `gcp`, `aks` or
     /// `azure`. If several detect the same attribute, the first wins. Alloy's other detectors are accepted,
@@ -390,6 +390,27 @@ attributes! {
 }
 
 impl Arguments {
+    /// Returns a warning for each detector that is not implemented.
+    fn warnings(&self) -> Vec<(&'static str, String)> {
+        let supported = [
+            Detector::Env,
+            Detector::System,
+            Detector::KubernetesNode,
+            Detector::Ec2,
+            Detector::Gcp,
+            Detector::Azure,
+            Detector::Aks,
+            Detector::Docker,
+            Detector::Ecs,
+            Detector::Eks,
+        ];
+        let remedy = "set its attributes in OTEL_RESOURCE_ATTRIBUTES and use the env detector";
+        let unsupported = self.detectors.iter().filter(|detector| !supported.contains(detector));
+        unsupported
+            .map(|detector| ("detectors", format!("detector \"{detector}\" is not supported; {remedy}")))
+            .collect()
+    }
+
     fn validate(&self) -> Result<(), String> {
         if self.detectors.is_empty() {
             Err("at least one detector must be specified".to_owned())
