@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::{Arg, Args, ValueEnum};
-use runtime::Findings;
-use serde_json::{Value, json};
-use syntax::{Diagnostic, Severity, Stability};
+use runtime::{Findings, diagnostic_json};
+use serde_json::Value;
+use syntax::{Diagnostic, Stability};
 
 use super::RunFlags;
 use super::flags::ConversionFlags;
@@ -59,7 +59,9 @@ impl Validate {
         match self.output {
             Output::Json => println!(
                 "{:#}",
-                Value::from_iter(results.iter().flat_map(|results| results.diagnostics.iter().map(to_json)))
+                Value::from_iter(
+                    results.iter().flat_map(|results| results.diagnostics.iter().map(diagnostic_json))
+                )
             ),
             Output::Text => {
                 for results in results.iter().filter(|results| !results.diagnostics.is_empty()) {
@@ -86,22 +88,11 @@ fn validate_config(config: &Path, conversion: &ConversionFlags, stability: Stabi
     }
 }
 
-fn to_json(diagnostic: &Diagnostic) -> Value {
-    let start = diagnostic.start();
-    json!({
-        "severity": if diagnostic.severity == Severity::Error { "error" } else { "warning" },
-        "file": &*diagnostic.file,
-        "line": start.line,
-        "column": start.column,
-        "message": diagnostic.message,
-        "help": diagnostic.help,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use clap::{CommandFactory as _, Parser};
+    use serde_json::json;
 
     #[derive(Parser)]
     struct TestCli {
@@ -141,7 +132,7 @@ mod tests {
             "severity": "error", "file": file.display().to_string(), "line": 2, "column": 2,
             "message": "unrecognized attribute name \"nonsense\"", "help": null,
         });
-        assert_eq!(results.iter().map(to_json).collect::<Vec<_>>(), [expected]);
+        assert_eq!(results.iter().map(diagnostic_json).collect::<Vec<_>>(), [expected]);
         let missing = validate_config(
             &dir.path().join("none.alloy"),
             &ConversionFlags::default(),
@@ -150,7 +141,7 @@ mod tests {
         .diagnostics;
         assert!(
             missing.has_errors()
-                && to_json(missing.iter().next().unwrap())["message"]
+                && diagnostic_json(missing.iter().next().unwrap())["message"]
                     .as_str()
                     .unwrap()
                     .contains("none.alloy")
@@ -166,6 +157,57 @@ mod tests {
         let source = runtime::Source::text("c.alloy", text);
         let results = runtime::validate(&source, registry::families(), Stability::GenerallyAvailable, "");
         assert!(results.diagnostics.is_empty(), "{}", results.diagnostics);
+    }
+
+    /// Returns the severity and line of each diagnostic.
+    fn findings(text: &str) -> Vec<String> {
+        let source = runtime::Source::text("c.alloy", text);
+        let results = runtime::validate(&source, registry::families(), Stability::Experimental, "");
+        let describe = |found: &Diagnostic| format!("{} {}", found.severity.as_str(), found.start().line);
+        results.diagnostics.iter().map(describe).collect()
+    }
+
+    #[test]
+    fn settings_without_effect_are_reported_in_every_context() {
+        let block = "pyroscope.relabel \"r\" {\nforward_to = []\nmax_cache_size = 5\n}";
+        assert_eq!(findings(block), ["note 3"]);
+        let declare = format!("declare \"d\" {{\n{block}\n}}");
+        assert_eq!(findings(&declare), ["note 4"]);
+        assert_eq!(findings(&format!("{declare}\nd \"a\" {{ }}\nd \"b\" {{ }}")), ["note 4"]);
+        for collection in ["[1, 2]", "discovery.relabel.t.output"] {
+            let text = format!(
+                "foreach \"f\" {{\ncollection = {collection}\nvar = \"v\"\ntemplate {{\n{block}\n}}\n}}\n\
+                 discovery.relabel \"t\" {{ targets = [] }}"
+            );
+            assert_eq!(findings(&text), ["note 7"], "{collection}");
+        }
+        assert_eq!(findings("tracing {\nsend_traceparent = true\n}"), ["warning 2"]);
+    }
+
+    #[test]
+    fn component_without_effect_is_reported_once() {
+        assert_eq!(findings("pyroscope.ebpf \"e\" {\nforward_to = []\nsample_rate = 5\n}"), ["warning 1"]);
+    }
+
+    #[test]
+    fn unsupported_values_are_reported() {
+        for (component, argument, supported, unsupported) in [
+            ("prometheus.exporter.unix", "enable_collectors", "cpu", "wifi"),
+            ("prometheus.exporter.cadvisor", "enabled_metrics", "cpu", "sched"),
+            ("otelcol.processor.resourcedetection", "detectors", "env", "heroku"),
+        ] {
+            let output = if component.starts_with("otelcol") { "output { }" } else { "" };
+            let text = |value: &str| format!("{component} \"c\" {{\n{argument} = [{value:?}]\n{output}\n}}");
+            assert!(findings(&text(supported)).is_empty(), "{component}");
+            assert_eq!(findings(&text(unsupported)), ["warning 2"], "{component}");
+        }
+    }
+
+    #[test]
+    fn write_queue_names_its_alternative() {
+        let source = runtime::Source::text("c.alloy", "prometheus.write.queue \"q\" { }");
+        let results = runtime::validate(&source, registry::families(), Stability::Experimental, "");
+        assert!(results.render(false).contains("help: use prometheus.remote_write"));
     }
 
     #[test]

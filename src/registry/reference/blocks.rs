@@ -47,7 +47,7 @@ impl BlockWriter<'_> {
         let mut sections = Vec::new();
         for field in &schema.fields {
             let Some(nested) = field.nested.map(|nested| nested()) else { continue };
-            let description = tables::cell(doc(field, nested));
+            let description = tables::marked_cell(field, doc(field, nested));
             if is_inherited(field, nested, ancestors) {
                 inherited.push(format!("`{}`", field.name));
             } else if let Some(enabled) = as_toggle(nested) {

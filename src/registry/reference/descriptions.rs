@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use syntax::{FieldKind, Schema};
+use syntax::{Effect, FieldKind, Schema};
 
 use super::{blocks, read_file};
 use crate::registry;
@@ -70,4 +70,48 @@ fn every_discovery_documents_its_labels() {
         let notes = read_file(Path::new(env!("CARGO_MANIFEST_DIR")), &format!("docs/{name}.md"));
         assert!(notes.is_some_and(|notes| notes.contains("## Labels")), "{name} does not list its labels");
     }
+}
+
+/// Returns whether a doc comment states that a field has no effect under any condition.
+fn denies_effect(doc: &str) -> bool {
+    const CONDITIONS: [&str; 7] = [" if ", " unless ", " when ", " while ", " with ", " without ", " on "];
+    let text = doc.replace('\n', " ").to_lowercase();
+    let is_unconditional = |rest: &str| !CONDITIONS.iter().any(|condition| rest.starts_with(condition));
+    text.contains("accepted for compatibility") || text.split("no effect").skip(1).any(is_unconditional)
+}
+
+/// Adds the paths of the fields below `schema` that are documented as having no effect but are not marked.
+fn check_marks(
+    schema: &Schema,
+    path: &str,
+    visited: &mut BTreeSet<*const Schema>,
+    unmarked: &mut Vec<String>,
+) {
+    if !visited.insert(schema) {
+        return;
+    }
+    for field in schema.fields.iter().filter(|field| field.effect == Effect::Applied) {
+        let path = format!("{path} > {}", field.name);
+        let nested = field.nested.map(|nested| nested());
+        if denies_effect(nested.map_or(field.doc, |nested| blocks::doc(field, nested))) {
+            unmarked.push(path);
+        } else if let Some(nested) = nested {
+            check_marks(nested, &path, visited, unmarked);
+        }
+    }
+}
+
+#[test]
+fn fields_without_effect_are_marked() {
+    assert!(denies_effect("Has no\neffect: x.") && !denies_effect("Has no effect unless `x` is set."));
+    let (mut visited, mut unmarked) = (BTreeSet::new(), Vec::new());
+    let registrations = registry::families().iter().flat_map(|family| family.iter());
+    for registration in registrations.filter(|registration| registration.alternative.is_none()) {
+        check_marks((registration.arguments)(), registration.name, &mut visited, &mut unmarked);
+    }
+    assert!(
+        unmarked.is_empty(),
+        "add #[syntax(ignored)] or #[syntax(unsupported)] to:\n{}",
+        unmarked.join("\n")
+    );
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use syntax::{Field, FieldKind, Schema};
+use syntax::{Effect, Field, FieldKind, Schema};
 
 /// Returns the table of a block's arguments, or `None` if it has none.
 pub(super) fn arguments(schema: &Schema) -> Option<String> {
@@ -40,11 +40,21 @@ pub(super) fn default(field: &Field) -> String {
 
 /// Returns an attribute's doc comment, followed by its allowed values if it is an enumeration.
 fn description(field: &Field) -> String {
-    let mut text = cell(field.doc);
+    let mut text = marked_cell(field, field.doc);
     for choice in field.type_info.iter().flat_map(|info| (info.choices)()) {
         let _ = write!(text, "<br>`\"{}\"`: {}", cell(choice.name), cell(&choice.doc));
     }
     text
+}
+
+/// Returns a field's description as a table cell, preceded by its mark if it has no effect.
+pub(super) fn marked_cell(field: &Field, doc: &str) -> String {
+    let mark = match field.effect {
+        Effect::Applied => "",
+        Effect::Ignored => "**Ignored.** ",
+        Effect::Unsupported => "**Unsupported.** ",
+    };
+    format!("{mark}{}", cell(doc))
 }
 
 /// Returns a doc comment as a table cell.

@@ -114,8 +114,9 @@ pub fn convert(
 fn validate_output(text: &str, report: &mut Report) {
     let source = runtime::Source::text("result", text);
     let validation = runtime::validate(&source, report.catalog.0, syntax::Stability::Experimental, "");
-    if validation.diagnostics.has_errors() {
-        report.error(format!("the result is not a valid configuration: {}", validation.diagnostics));
+    let (errors, _) = validation.diagnostics.split();
+    if !errors.is_empty() {
+        report.error(format!("the result is not a valid configuration: {errors}"));
     }
 }
 

@@ -224,6 +224,12 @@ impl Controller {
         graph.listed().map(|node| ComponentInfo::from_node(&graph, node)).collect()
     }
 
+    /// Returns the arguments, blocks and components of the running configuration that have no effect.
+    #[must_use]
+    pub fn notices(&self) -> Vec<crate::Notice> {
+        self.graph().notices().to_vec()
+    }
+
     /// A component by its global ID, with arguments, exports and debug info. Waits up to a second for a busy
     /// component.
     pub async fn component(&self, id: &str) -> Option<ComponentDetail> {

@@ -13,6 +13,7 @@ use syntax::{Sources, Value, ast};
 use crate::import::ImportContent;
 use crate::live::LiveState;
 use crate::module::Module;
+use crate::notices::{self, Notice};
 use crate::plan::{Dependency, Kind, PlannedNode, Secrets};
 
 /// A loaded configuration.
@@ -26,6 +27,7 @@ pub(crate) struct Graph {
     nodes: Vec<Arc<Node>>,
     index: Arc<BTreeMap<Arc<str>, usize>>,
     data_dirs: OnceLock<Arc<HashSet<PathBuf>>>,
+    notices: OnceLock<Vec<Notice>>,
 }
 
 /// A block of the configuration and its live state. See [`PlannedNode`] for the other fields.
@@ -109,7 +111,12 @@ impl Graph {
         } else {
             Arc::new(nodes.iter().enumerate().map(|(index, node)| (node.id.clone(), index)).collect())
         };
-        Self { sources, secrets, nodes, index, data_dirs: OnceLock::new() }
+        Self { sources, secrets, nodes, index, data_dirs: OnceLock::new(), notices: OnceLock::new() }
+    }
+
+    /// Returns the settings that have no effect, in evaluation order.
+    pub fn notices(&self) -> &[Notice] {
+        self.notices.get_or_init(|| notices::collect(&self.nodes))
     }
 
     /// All nodes in evaluation order.

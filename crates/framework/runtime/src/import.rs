@@ -40,7 +40,7 @@ pub(crate) struct ImportFile {
     filename: String,
     /// Must be `fsnotify` or `poll`. Has no effect: changes are always detected by both file system events
     /// and polling.
-    #[syntax(default = "fsnotify")]
+    #[syntax(default = "fsnotify", ignored)]
     detector: String,
     /// How often to poll for changes that produced no file system event. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]

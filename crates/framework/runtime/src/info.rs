@@ -7,7 +7,7 @@ use std::sync::Arc;
 use component::{Health, HealthCause, HealthState};
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
-use syntax::{Object, OptionalSecret, Secret, Statement, Value};
+use syntax::{Diagnostic, Diagnostics, Object, OptionalSecret, Secret, Statement, Value};
 
 use crate::definition::Definition;
 use crate::graph::{Graph, Node};
@@ -63,6 +63,8 @@ pub struct ComponentDetail {
     pub original: String,
     /// The definition, if this is a custom component.
     pub definition: Option<Definition>,
+    /// Notes and warnings about the parts of the block that have no effect.
+    pub notices: Diagnostics,
 }
 
 impl ComponentInfo {
@@ -150,6 +152,7 @@ impl ComponentDetail {
             debug_info: redact_body(node, debug_info),
             original: original(graph, node),
             definition: Definition::for_node(graph, node),
+            notices: node.kind.check_effects(&node.block),
         }
     }
 
@@ -166,8 +169,25 @@ impl ComponentDetail {
         if let Some(Definition { location, import, version }) = &self.definition {
             object["definition"] = json!({ "place": location, "import": import, "version": version });
         }
+        if !self.notices.is_empty() {
+            object["notices"] = self.notices.iter().map(diagnostic_json).collect();
+        }
         object
     }
+}
+
+/// Returns the JSON of a diagnostic, for `collector validate` and the component detail API.
+#[must_use]
+pub fn diagnostic_json(diagnostic: &Diagnostic) -> Json {
+    let start = diagnostic.start();
+    json!({
+        "severity": diagnostic.severity.as_str(),
+        "file": &*diagnostic.file,
+        "line": start.line,
+        "column": start.column,
+        "message": diagnostic.message,
+        "help": diagnostic.help,
+    })
 }
 
 fn original(graph: &Graph, node: &Node) -> String {

@@ -115,6 +115,19 @@ impl Kind {
         }
     }
 
+    /// Returns notes and warnings about the parts of a block that have no effect. A component that does
+    /// nothing yields one warning, regardless of its arguments.
+    pub fn check_effects(self, block: &ast::Block) -> Diagnostics {
+        if let Self::Component(registration) = self
+            && registration.alternative.is_some()
+        {
+            let message = format!("component {:?} is not supported and has no effect", registration.name);
+            let warning = Diagnostic::warning(block.file(), block.header_span(), message);
+            return warning.with_help(registration.alternative).into();
+        }
+        syntax::check_effects(self.schema(), &block.body)
+    }
+
     /// Whether the block appears in component lists. Blocks that only pass a value along do not.
     pub const fn is_listed(self) -> bool {
         matches!(self, Self::Component(_) | Self::Custom | Self::Import(_) | Self::Foreach)
@@ -223,12 +236,12 @@ impl Plan {
     }
 }
 
-/// Checks a source without building anything, and returns its errors and warnings. `version` is the program's
-/// version, for `constants.version`.
+/// Checks a source without building anything, and returns its errors, warnings and notes. `version` is the
+/// program's version, for `constants.version`.
 #[must_use]
 pub fn validate(source: &Source, families: crate::Families, stability: Stability, version: &str) -> Findings {
     let rules = PlanRules::new(families, stability, version);
-    let context = PlanContext { may_run_elsewhere: true, ..PlanContext::default() };
+    let context = PlanContext { may_run_elsewhere: true, reports_effects: true, ..PlanContext::default() };
     let warnings = Warnings::new();
     let mut draft = match Draft::from_source(source, &rules, &context) {
         Ok(draft) => draft,
@@ -330,7 +343,10 @@ impl Draft {
         let diagnostics = unused.collector.finish().into_iter();
         self.collector.add(
             &self.root,
-            diagnostics.map(|diagnostic| Diagnostic { severity: Severity::Warning, ..diagnostic }),
+            diagnostics.map(|diagnostic| Diagnostic {
+                severity: diagnostic.severity.min(Severity::Warning),
+                ..diagnostic
+            }),
         );
     }
 

@@ -69,21 +69,6 @@ impl Setting {
         }
     }
 
-    /// Returns a warning if the block uses a setting that has no effect.
-    pub fn warning(self, block: &ast::Block) -> Option<String> {
-        let ignored_name = |statement: &ast::Stmt| {
-            let name = match statement {
-                ast::Stmt::Attribute(attribute) => attribute.name.name.to_string(),
-                ast::Stmt::Block(block) => block.full_name(),
-            };
-            (self == Self::Tracing && ["send_traceparent", "sampler"].contains(&&*name)).then_some(name)
-        };
-        let name = block.body.statements.iter().find_map(ignored_name)?;
-        Some(format!(
-            "{name} has no effect yet; the tracing block supports only sampling_fraction and write_to"
-        ))
-    }
-
     /// Evaluates the block.
     ///
     /// # Errors
@@ -158,12 +143,13 @@ pub struct TracingConfig {
     /// Fraction of traces to keep. A value of 1 or more keeps all traces, and 0 or less keeps none.
     #[syntax(default = 0.1)]
     pub sampling_fraction: f64,
-    /// Has no effect.
+    /// Has no effect: outgoing requests carry no `traceparent` header.
+    #[syntax(unsupported)]
     send_traceparent: bool,
     /// OpenTelemetry receivers that the traces are sent to.
     pub write_to: Vec<Receiver<Otlp>>,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: traces are always sampled according to `sampling_fraction`.
+    #[syntax(block, unsupported)]
     sampler: Sampler,
 }
 

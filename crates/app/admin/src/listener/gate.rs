@@ -110,10 +110,12 @@ struct Tls {
     /// Allowed TLS 1.2 cipher suites, by their Go names.
     cipher_suites: Vec<String>,
     /// Has no effect: the curve is negotiated automatically.
+    #[syntax(unsupported)]
     curve_preferences: Vec<String>,
     /// Minimum TLS version: `TLS10` to `TLS13`. Versions below `TLS12` are never used.
     min_version: String,
     /// Has no effect: the newest version that both sides support is used.
+    #[syntax(unsupported)]
     max_version: String,
 }
 

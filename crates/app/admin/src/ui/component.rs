@@ -8,7 +8,7 @@ use runtime::{ComponentDetail, ComponentInfo};
 use syntax::Statement;
 
 use super::page::{self, Inline, Line, Page, Part, State, Table, link};
-use super::{PageRequest, graph, overview, partial_data_notes, query, source, targets, value};
+use super::{PageRequest, graph, notices, overview, partial_data_notes, query, source, targets, value};
 use crate::Api;
 use crate::api::listing::{self, TargetFilter};
 use crate::api::problems;
@@ -46,6 +46,7 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
         problems.iter().flat_map(|problem| &problem.nodes).any(|node| **node == *api.name);
     let entries = api.logging.component_entries(id);
     let mut left = Vec::new();
+    left.extend(notices::component_section(&component.notices));
     if !component.original.is_empty() {
         left.push(Part::Section("Source", vec![Part::Code("original", source::lines(&component))]));
     }

@@ -9,6 +9,7 @@ mod debug;
 mod graph;
 mod html;
 mod live;
+mod notices;
 mod overview;
 mod page;
 mod reference;

@@ -7,7 +7,7 @@ use runtime::ComponentInfo;
 
 use super::page::{self, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text};
 use super::targets::pages;
-use super::{PageRequest, partial_data_notes, query};
+use super::{PageRequest, notices, partial_data_notes, query};
 use crate::api::delivery;
 use crate::api::flows::{self, Flow, FlowSummary};
 use crate::api::problems::{self, Problem, Severity};
@@ -38,6 +38,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     }
     let lost = super::cluster::lost(api);
     let is_partial = !warnings.is_empty() || !lost.is_empty();
+    let without_effect = api.controller.notices();
     let summary = match not_ready_reason(api) {
         Some(reason) => {
             let details = vec![text(capitalize(&reason) + ".")];
@@ -45,7 +46,9 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         }
         None => {
             let title = headline(components.len(), &problems, is_partial);
-            Part::Summary { title, details: vec![text(describe_workload(api))] }
+            let mut details = vec![text(describe_workload(api))];
+            details.extend(notices::hint(&without_effect));
+            Part::Summary { title, details }
         }
     };
     let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
@@ -53,13 +56,14 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         1 => ["Throughput", "Destinations", "Components"],
         _ => ["Cluster throughput", "Destinations of this node", "Components on this node"],
     };
-    let left = vec![
+    let mut left = vec![
         summary,
         Part::Notes(partial_data_notes(warnings).into_iter().chain(lost).collect()),
         problem_list(api, &problems),
         Part::Section(titles[0], vec![Part::Table(throughput_table(&flows))]),
         Part::Section(titles[1], vec![Part::Table(endpoints(api, None))]),
     ];
+    left.extend(notices::overview_section(&without_effect));
     let (table, pages) = table(api, &components, &problems, request);
     let right =
         Part::Section(titles[2], vec![Part::Form(filter(request)), Part::Table(table), Part::Pages(pages)]);

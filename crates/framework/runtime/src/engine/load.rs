@@ -19,6 +19,7 @@ use crate::evaluate::GraphEvaluation;
 use crate::graph::{Graph, Node};
 use crate::live::Task;
 use crate::module::Module;
+use crate::notices;
 use crate::plan::{Kind, Plan, PlannedNode};
 use crate::setting::{LoggingConfig, Setting};
 use crate::source::{Source, SourceError};
@@ -128,14 +129,20 @@ impl Engine {
         let evaluator = self.evaluator.clone();
         let evaluated = graph.clone();
         let is_first = self.running.is_none();
-        let GraphEvaluation { findings: evaluation_findings, updates, needs_replan, failed } =
-            self.run_blocking(move || evaluator.evaluate_all(&evaluated, is_first)).await?;
+        let GraphEvaluation { findings: evaluation_findings, updates, needs_replan, failed } = self
+            .run_blocking(move || {
+                // Collect the notices here, because that is slow for thousands of nodes.
+                evaluated.notices();
+                evaluator.evaluate_all(&evaluated, is_first)
+            })
+            .await?;
         let plan_warnings = warnings.clone();
         warnings.extend(evaluation_findings);
         warnings.sort_by_position();
         if warnings.has_errors() && is_first {
             return Err(LoadError::Rejected(findings(warnings)));
         }
+        notices::log_added(self.graph.notices(), graph.notices());
         let components = graph.components().count();
         let removed = self.graph.removed_by(&graph);
         let removes_components = removed.iter().any(|node| matches!(node.kind, Kind::Component(_)));

@@ -195,8 +195,6 @@ impl Classifier<'_> {
     }
 
     fn setting(&mut self, setting: Setting, name: &str, block: &Block) -> BlockClass {
-        let warning = |text| Diagnostic::warning(block.file(), block.header_span(), text);
-        self.findings.extend(setting.warning(block).map(warning));
         self.check_root_singleton(name, block).unwrap_or(BlockClass::Node(Kind::Setting(setting)))
     }
 

@@ -223,6 +223,9 @@ impl<'a> Expansion<'a> {
     ) -> Option<&mut PlannedNode> {
         let mut diagnostics = Diagnostics::new();
         let links = links::resolve_references(&block, names, self.rules, &mut diagnostics);
+        if self.context.reports_effects {
+            diagnostics.extend(kind.check_effects(&block));
+        }
         self.collector.add(&names.module, diagnostics);
         if !self.is_within_limit(&block, module) {
             return None;

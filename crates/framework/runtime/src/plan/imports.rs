@@ -34,6 +34,8 @@ pub(crate) struct PlanContext {
     pub choices: HashMap<Arc<str>, ContentChoice>,
     /// Whether the configuration is only being validated, possibly for another machine.
     pub may_run_elsewhere: bool,
+    /// Whether the findings include settings without effect. A load reports them from the graph instead.
+    pub reports_effects: bool,
 }
 
 /// An import that was resolved.

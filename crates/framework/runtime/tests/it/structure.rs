@@ -219,3 +219,14 @@ fn import_cycles_and_pipes_are_rejected() {
         assert!(actual.contains(expected), "{actual}");
     }
 }
+
+#[tokio::test]
+async fn notices_follow_the_running_configuration() {
+    let harness = Harness::new();
+    harness.load("tracing { send_traceparent = true }").await.unwrap();
+    let notices: Vec<String> =
+        harness.controller.notices().iter().map(|notice| notice.diagnostic.to_string()).collect();
+    assert_eq!(notices, [r#"test.alloy:1:11: argument "send_traceparent" is not supported"#]);
+    harness.load("tracing { }").await.unwrap();
+    assert!(harness.controller.notices().is_empty());
+}

@@ -10,6 +10,7 @@ use syntax::{Diagnostic, Warnings};
 
 use super::{Expansion, ModuleBody};
 use crate::foreach;
+use crate::import::Import;
 use crate::module::Module;
 use crate::plan::blocks::BodyContext;
 use crate::plan::definitions::Definitions;
@@ -55,6 +56,9 @@ impl Expansion<'_> {
         let Some(arguments) =
             static_arguments.or_else(|| self.context.arguments(&names.module.global_id(&id)))
         else {
+            if self.context.reports_effects {
+                self.check_template_effects(&template, &names.module);
+            }
             return;
         };
         let mut prototype = None;
@@ -87,6 +91,20 @@ impl Expansion<'_> {
             {
                 let (nodes, modules) = (nodes..self.nodes.len(), self.modules - modules);
                 prototype = Some(PrototypeItem { module, nodes, modules });
+            }
+        }
+    }
+
+    /// Reports the settings without effect in a template that cannot be expanded, because its items are known
+    /// only at run time.
+    fn check_template_effects(&mut self, template: &Block, module: &Module) {
+        for block in template.body.blocks() {
+            let name = block.full_name();
+            let component = self.rules.catalog.get(&name).map(Kind::Component);
+            if let Some(kind) = component.or_else(|| Import::by_name(&name).map(Kind::Import)) {
+                self.collector.add(module, kind.check_effects(block));
+            } else if ["declare", "foreach", "template"].contains(&name.as_str()) {
+                self.check_template_effects(block, module);
             }
         }
     }
