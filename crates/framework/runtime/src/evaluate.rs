@@ -331,6 +331,9 @@ impl Evaluator {
     }
 
     fn apply(&self, node: &Node, arguments: Arc<dyn ErasedArguments>) -> EvaluationOutcome {
+        if matches!(node.kind, Kind::Foreach) {
+            crate::foreach::migrate_directories(&*arguments, &self.storage.join(&*node.id));
+        }
         match node.kind {
             Kind::Component(_) => EvaluationOutcome::Changed(arguments),
             Kind::Setting(_) => {

@@ -1,6 +1,7 @@
 //! The `foreach` block: its arguments and the items that it produces.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use component::ErasedArguments;
@@ -46,10 +47,15 @@ impl Foreach {
         Ok(())
     }
 
+    /// Returns the value that identifies an item: its `id` field, or else the whole item.
+    fn identity(&self, item: &Value) -> Value {
+        let field = item.to_object().and_then(|item| item.get(&self.id).cloned());
+        field.filter(|_| !self.id.is_empty()).unwrap_or_else(|| item.clone())
+    }
+
     /// Returns an item's name, without the counter that distinguishes duplicates.
     fn name(&self, item: &Value) -> String {
-        let field = item.to_object().and_then(|item| item.get(&self.id).cloned());
-        match field.as_ref().filter(|_| !self.id.is_empty()).unwrap_or(item) {
+        match &self.identity(item) {
             Value::String(text) if self.hash_string_id => sha256(text.as_bytes()),
             Value::String(text) => text
                 .chars()
@@ -138,6 +144,30 @@ pub(crate) fn items(arguments: &dyn ErasedArguments) -> Vec<(String, Arc<str>, V
     foreach.collection.iter().map(item).collect()
 }
 
+/// Renames the items' data directories in `directory` that earlier releases named after a different hash, so
+/// that disk queues and file positions survive an upgrade.
+pub(crate) fn migrate_directories(arguments: &dyn ErasedArguments, directory: &Path) {
+    let Some(foreach) = arguments.as_any_ref().downcast_ref::<Foreach>() else { return };
+    if !directory.is_dir() {
+        return;
+    }
+    for (name, _, item) in items(arguments) {
+        let identity = foreach.identity(&item);
+        let Some((_, counter)) = name.rsplit_once('_') else { continue };
+        if !matches!(identity, Value::Null | Value::Array(_) | Value::Object(_)) {
+            continue;
+        }
+        let old = directory.join(format!("foreach_{}_{counter}", sha256(identity.to_string())));
+        let new = directory.join(&name);
+        if old.is_dir()
+            && !new.exists()
+            && let Err(error) = std::fs::rename(&old, &new)
+        {
+            tracing::warn!(from = %old.display(), to = %new.display(), %error, "failed to rename the data directory of a foreach item");
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -168,5 +198,17 @@ mod tests {
         ] {
             assert_eq!(names(&format!("collection = [{item}]")), [format!("foreach_{}_1", sha256(go))]);
         }
+    }
+
+    #[test]
+    fn directories_of_earlier_releases_are_renamed() {
+        let (file, _) = syntax::parse("t", "foreach \"f\" {\ncollection = [{a = 1}]\nvar = \"x\"\n}");
+        let arguments = decode(file.body.blocks().next().unwrap(), &Scope::new()).unwrap();
+        let (name, _, item) = items(&*arguments).remove(0);
+        let storage = tempfile::tempdir().unwrap();
+        let old = storage.path().join(format!("foreach_{}_1", sha256(item.to_string())));
+        std::fs::create_dir_all(old.join("queue")).unwrap();
+        migrate_directories(&*arguments, storage.path());
+        assert!(storage.path().join(name).join("queue").is_dir() && !old.exists());
     }
 }
