@@ -77,6 +77,9 @@ const WORKSPACE_CRATES: &[&str] = &[
 /// A crate that warns about every invalid peer message, which would let a peer flood the log. `cluster`
 /// reports those messages instead.
 const NOISY_CRATE: &str = "chitchat";
+/// A crate whose warnings contain raw responses of credential services. `net` reports the same failures
+/// without them.
+const CREDENTIALS_CRATE: &str = "aws_config";
 
 /// How long lines are buffered for the `logging` block, so that a hanging startup still produces output.
 const BUFFER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -262,6 +265,7 @@ fn targets(level: Level) -> Targets {
         .with_default(dependency_level)
         .with_targets(WORKSPACE_CRATES.iter().map(|&name| (name, level)))
         .with_target(NOISY_CRATE, LevelFilter::ERROR)
+        .with_target(CREDENTIALS_CRATE, LevelFilter::OFF)
         .with_target(spans::TARGET, LevelFilter::INFO)
 }
 

@@ -3,8 +3,9 @@
 mod chain;
 mod instance;
 mod profile;
+mod sdk;
 mod sign;
-mod sts;
+mod transport;
 
 use std::time::{Duration, SystemTime};
 
@@ -41,13 +42,10 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// Creates a lease on these keys that ends at `expiry`, an RFC 3339 timestamp.
-    fn into_lease(self, expiry: Option<&str>) -> Result<Lease<Self>, StepError> {
+    /// Creates a lease on these keys that ends at `expiry`.
+    fn into_lease(self, expiry: Option<Timestamp>) -> Result<Lease<Self>, StepError> {
         let Some(expiry) = expiry else { return Ok(Lease::new(self, None, RENEWAL_MARGIN)) };
-        let expires_at: Timestamp = expiry.parse().map_err(|_| {
-            credentials_error(ERROR_PREFIX, "the credentials have an invalid expiration time")
-        })?;
-        let remaining = SystemTime::from(expires_at).duration_since(SystemTime::now()).unwrap_or_default();
+        let remaining = SystemTime::from(expiry).duration_since(SystemTime::now()).unwrap_or_default();
         if remaining.is_zero() {
             return Err(credentials_error(ERROR_PREFIX, format!("the credentials expired at {expiry}")));
         }

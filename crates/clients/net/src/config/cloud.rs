@@ -46,7 +46,8 @@ pub struct SigV4Config {
     pub access_key: String,
     /// AWS secret access key. Must be set together with `access_key`.
     pub secret_key: Secret,
-    /// Name of the profile in `~/.aws/credentials` and `~/.aws/config` to authenticate with.
+    /// Name of the profile in `~/.aws/credentials` and `~/.aws/config` to authenticate with. The profile
+    /// can use keys, a role, a web identity, IAM Identity Center (SSO) or `credential_process`.
     pub profile: String,
     /// ARN of an IAM role to assume with the resolved credentials.
     pub role_arn: String,

@@ -1,9 +1,10 @@
 //! Tests SigV4 signing with every credential source, against mock AWS services.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::support::{MockResponse, RecordedRequest, Server, config, fetch, ok, redirect, status};
+use crate::support::{MockResponse, RecordedRequest, Server, TestCa, config, fetch, ok, redirect, status};
 use net::{Client, ClientOptions, CloudAuthConfig, Environment, Error, HttpClientConfig, Step};
 
 /// Creates a client with the arguments of this `sigv4` block.
@@ -55,10 +56,11 @@ fn in_an_hour() -> String {
 fn mock_sts(request: &RecordedRequest) -> MockResponse {
     let form = form(request);
     let role = &form.iter().find(|(name, _)| name == "RoleArn").unwrap().1;
+    let action = &form.iter().find(|(name, _)| name == "Action").unwrap().1;
     ok(&format!(
-        "<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>OF-{role}</AccessKeyId>\
+        "<{action}Response><{action}Result><Credentials><AccessKeyId>OF-{role}</AccessKeyId>\
          <SecretAccessKey>secret</SecretAccessKey><SessionToken>session+&amp;</SessionToken><Expiration>{}</Expiration>\
-         </Credentials></AssumeRoleResult></AssumeRoleResponse>",
+         </Credentials></{action}Result></{action}Response>",
         in_an_hour()
     ))
 }
@@ -300,7 +302,7 @@ async fn resolves_profiles_and_source_profiles() {
     );
     for (profile, expected) in [
         ("circle", "the source_profile chain is longer than"),
-        ("sso", "sso_session of profile \"sso\" is not supported"),
+        ("sso", "run `aws sso login --profile sso`"),
         ("mfa", "requires interactive MFA"),
     ] {
         let error =
@@ -309,6 +311,82 @@ async fn resolves_profiles_and_source_profiles() {
                 .unwrap_err();
         assert!(error.cause.contains(expected), "{error}");
     }
+}
+
+#[tokio::test]
+async fn retries_sts_server_error() {
+    let has_failed = AtomicBool::new(false);
+    let sts =
+        Server::plain(
+            move |request| {
+                if has_failed.swap(true, Ordering::SeqCst) { mock_sts(request) } else { status(503) }
+            },
+        )
+        .await;
+    let client = signing_client(
+        &format!("{STATIC_KEYS}\nrole_arn = \"arn\"\nuse_fips_sts_endpoint = true"),
+        &[("AWS_ENDPOINT_URL_STS", &sts.url("/"))],
+    );
+    assert_eq!(access_key_used(&client, &receiver().await).await.unwrap(), "OF-arn");
+    assert_eq!(sts.count(), 2);
+}
+
+#[tokio::test]
+async fn sts_client_trusts_aws_ca_bundle() {
+    let ca = TestCa::new();
+    let sts = Server::tls(ca.acceptor("127.0.0.1", None), mock_sts).await;
+    let dir = tempfile::tempdir().unwrap();
+    let bundle = dir.path().join("ca.pem");
+    std::fs::write(&bundle, &ca.pem).unwrap();
+    let client = signing_client(
+        &format!("{STATIC_KEYS}\nrole_arn = \"arn\""),
+        &[("AWS_ENDPOINT_URL_STS", &sts.url("/")), ("AWS_CA_BUNDLE", path(&bundle))],
+    );
+    assert_eq!(access_key_used(&client, &receiver().await).await.unwrap(), "OF-arn");
+}
+
+#[tokio::test]
+async fn exchanges_cached_sso_token() {
+    let portal = Server::plain(|_| {
+        let expiration = (jiff::Timestamp::now() + Duration::from_secs(3600)).as_millisecond();
+        let credentials = serde_json::json!({
+            "accessKeyId": "SSO", "secretAccessKey": "s", "sessionToken": "t", "expiration": expiration,
+        });
+        ok(&serde_json::json!({ "roleCredentials": credentials }).to_string())
+    })
+    .await;
+    let home = home(
+        "[default]\nregion = r\nsso_session = dev\nsso_account_id = 1\nsso_role_name = reader\n\
+         [sso-session dev]\nsso_region = r\nsso_start_url = https://start.example\n",
+        "",
+    );
+    let cache = home.path().join(".aws/sso/cache");
+    std::fs::create_dir_all(&cache).unwrap();
+    let token = serde_json::json!({ "accessToken": "cached", "expiresAt": in_an_hour() });
+    // The file name is the SHA-1 hash of the session name.
+    std::fs::write(cache.join("34c6fceca75e456f25e7e99531e2425c6c1de443.json"), token.to_string()).unwrap();
+    let client =
+        signing_client("", &[("HOME", path(home.path())), ("AWS_ENDPOINT_URL_SSO", &portal.url("/"))]);
+    assert_eq!(access_key_used(&client, &receiver().await).await.unwrap(), "SSO");
+    assert_eq!(portal.last().header("x-amz-sso_bearer_token"), Some("cached"));
+}
+
+#[tokio::test]
+async fn runs_credential_process_and_omits_its_output_from_errors() {
+    let server = receiver().await;
+    let config = r#"
+[default]
+credential_process = echo '{"Version":1,"AccessKeyId":"PROCESS","SecretAccessKey":"s"}'
+[profile failing]
+credential_process = echo hunter2 >&2 && false
+"#;
+    let home = home(config, "");
+    let variables = [("HOME", path(home.path())), ("AWS_REGION", "r"), ("AWS_EC2_METADATA_DISABLED", "true")];
+    assert_eq!(access_key_used(&signing_client("", &variables), &server).await.unwrap(), "PROCESS");
+    let error =
+        access_key_used(&signing_client("profile = \"failing\"", &variables), &server).await.unwrap_err();
+    assert!(error.cause.contains("credential_process of profile \"failing\" failed"), "{error}");
+    assert!(!error.cause.contains("hunter2"), "{error}");
 }
 
 #[tokio::test]

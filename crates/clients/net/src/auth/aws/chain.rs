@@ -3,6 +3,9 @@
 //! Sources are tried in the same order as in the AWS tools: the configuration, environment variables, a web
 //! identity token, profiles, container credentials and instance metadata. The chain runs on every renewal, so
 //! changed files take effect.
+//!
+//! The default chain of `aws-config` is not used, because it would select other credentials than the AWS SDK
+//! for Go: it prefers environment keys to a configured profile, and a profile to a web identity token.
 
 use std::future::Future;
 use std::path::Path;
@@ -14,7 +17,7 @@ use tokio::time::Instant;
 
 use super::instance::MetadataClient;
 use super::profile::{Profile, Profiles};
-use super::sts::{Role, Sts};
+use super::sdk::{Role, Sdk, process_credentials};
 use super::{ERROR_PREFIX, Keys};
 use crate::auth::credentials::trim_if_newline_terminated;
 use crate::auth::token::credentials_error;
@@ -36,7 +39,7 @@ pub(super) struct Chain {
     environment: Environment,
     profiles: Profiles,
     instance: MetadataClient,
-    sts: Sts,
+    sdk: Sdk,
     region: OnceLock<String>,
     /// The session options for the configured role.
     pub(super) session: RoleSession,
@@ -49,7 +52,7 @@ impl Chain {
             environment: options.environment.clone(),
             profiles: Profiles::new(&options.environment),
             instance: MetadataClient::new(options)?,
-            sts: Sts::new(config.use_fips_sts_endpoint, options)?,
+            sdk: Sdk::new(config.use_fips_sts_endpoint, options)?,
             region: OnceLock::new(),
             session: RoleSession::default(),
         })
@@ -94,7 +97,7 @@ impl Chain {
         let role = Role { arn: &self.config.role_arn, external_id, session, seconds: None };
         let region =
             if self.session.region.is_empty() { self.region()? } else { self.session.region.clone() };
-        self.sts.assume_role(&base.value, &role, &region).await
+        self.sdk.assume_role(&base.value, &role, &region).await
     }
 
     async fn resolve_base_keys(&self) -> Result<Lease<Keys>, StepError> {
@@ -193,7 +196,7 @@ impl Chain {
                 Some(source) if source != name => self.resolve_profile(source.to_owned(), depth + 1).await?,
                 _ => self.resolve_profile_keys(&name, &profile).await?,
             };
-            self.sts.assume_role(&base.value, &role, &self.region()?).await
+            self.sdk.assume_role(&base.value, &role, &self.region()?).await
         })
     }
 
@@ -241,15 +244,17 @@ impl Chain {
             }
             None => {}
         }
-        for unsupported in ["sso_session", "sso_start_url", "credential_process", "login_session"] {
-            if profile.get(unsupported).is_some() {
-                return Err(credentials_error(
-                    ERROR_PREFIX,
-                    format!(
-                        "{unsupported} of profile {name:?} is not supported; use keys, a role or a web identity"
-                    ),
-                ));
-            }
+        if profile.get("sso_session").is_some() || profile.get("sso_start_url").is_some() {
+            return self.resolve_sso(name, profile).await;
+        }
+        if let Some(command) = profile.get("credential_process") {
+            return process_credentials(name, command).await;
+        }
+        if profile.get("login_session").is_some() {
+            return Err(credentials_error(
+                ERROR_PREFIX,
+                format!("login_session of profile {name:?} is not supported; use SSO or credential_process"),
+            ));
         }
         if let Some(lease) = self.instance.container_credentials().await? {
             return Ok(lease);
@@ -264,10 +269,23 @@ impl Chain {
         })
     }
 
+    async fn resolve_sso(&self, name: &str, profile: &Profile) -> Result<Lease<Keys>, StepError> {
+        // The SDK would assume the role, and `resolve_profile` would then assume it a second time.
+        if profile.get("role_arn").is_some() {
+            let remedy = "move the SSO settings to another profile and set source_profile to its name";
+            return Err(credentials_error(
+                ERROR_PREFIX,
+                format!("profile {name:?} has both role_arn and SSO settings; {remedy}"),
+            ));
+        }
+        let files = self.profiles.files().map_err(|error| credentials_error(ERROR_PREFIX, error))?;
+        self.sdk.sso_credentials(name, files, &self.region()?).await
+    }
+
     async fn assume_with_token_file(&self, path: &str, role: &Role<'_>) -> Result<Lease<Keys>, StepError> {
         let (_, token) = file::read_secret(Path::new(path))
             .map_err(|error| credentials_error(ERROR_PREFIX, format!("web identity token: {error}")))?;
-        self.sts.assume_role_with_web_identity(token.expose(), role, &self.region()?).await
+        self.sdk.assume_role_with_web_identity(token.expose(), role, &self.region()?).await
     }
 }
 

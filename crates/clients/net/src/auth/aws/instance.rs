@@ -1,4 +1,7 @@
 //! Credentials from the container agent (ECS, EKS) and the EC2 instance metadata service.
+//!
+//! The providers in `aws-config` are not used, because they do not fall back to IMDSv1 and reject container
+//! credentials without a session token or an expiration time. The AWS SDK for Go supports both.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -7,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::Full;
+use jiff::Timestamp;
 use serde_json::Value;
 use syntax::Secret;
 use url::{Host, Url};
@@ -266,7 +270,10 @@ fn parse_credentials(response: &str) -> Result<Lease<Keys>, StepError> {
         secret: Secret::new(required_field("SecretAccessKey")?),
         session_token,
     };
-    keys.into_lease(response.get("Expiration").and_then(Value::as_str))
+    let expiry = response["Expiration"].as_str().map(str::parse::<Timestamp>).transpose();
+    let expiry = expiry
+        .map_err(|_| credentials_error(ERROR_PREFIX, "the credentials have an invalid expiration time"))?;
+    keys.into_lease(expiry)
 }
 
 #[cfg(test)]

@@ -1,23 +1,27 @@
 //! The shared AWS files: `~/.aws/credentials` for keys and `~/.aws/config` for other settings, each with one
 //! section per profile.
 
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+use aws_config::profile::Profile as Settings;
+use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
+use aws_types::os_shim_internal::{Env, Fs};
+use futures_util::FutureExt;
 use syntax::Secret;
 
 use super::Keys;
 use crate::environment::Environment;
+use crate::error::format_chain;
 use crate::file;
 
 /// A profile's settings by lowercase name. The credentials file takes precedence over the config file.
 #[derive(Default)]
-pub(super) struct Profile(HashMap<String, String>);
+pub(super) struct Profile(Option<Settings>);
 
 impl Profile {
     /// Returns a setting, treating an empty value as unset.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
+        self.0.as_ref()?.get(name).filter(|value| !value.is_empty())
     }
 
     /// Returns the static keys in this profile.
@@ -53,20 +57,26 @@ impl Profiles {
     /// Reads a profile. Returns `None` if neither file contains it.
     ///
     /// # Errors
-    /// Fails if a file exists but cannot be read.
+    /// Fails if a file exists but cannot be read or parsed.
     pub(super) fn read(&self, name: &str) -> Result<Option<Profile>, String> {
-        let mut profile: Option<Profile> = None;
-        // The credentials file names a section after its profile. The config file uses `profile NAME`, except
-        // for the default profile.
-        for (path, has_prefix) in [(&self.config, true), (&self.credentials, false)] {
-            if path.exists() {
-                let (_, text) = file::read(path)?;
-                for (key, value) in section(&text, name, has_prefix) {
-                    profile.get_or_insert_default().0.insert(key, value);
-                }
-            }
-        }
-        Ok(profile)
+        let (files, fs, env) = (self.files()?, Fs::default(), Env::from_slice(&[]));
+        // The contents are in memory, so the future completes without waiting.
+        let parsed = aws_config::profile::load(&fs, &env, &files, None).now_or_never();
+        let profiles = parsed
+            .ok_or_else(|| format!("cannot load {}", self.display_paths()))?
+            .map_err(|error| format!("invalid {}: {}", self.display_paths(), format_chain(&error)))?;
+        Ok(profiles.get_profile(name).map(|settings| Profile(Some(settings.clone()))))
+    }
+
+    /// Reads both files for the SDK, which would treat an unreadable file as empty.
+    ///
+    /// # Errors
+    /// Fails if a file exists but cannot be read.
+    pub(super) fn files(&self) -> Result<EnvConfigFiles, String> {
+        Ok(EnvConfigFiles::builder()
+            .with_contents(EnvConfigFileKind::Config, read_settings(&self.config)?)
+            .with_contents(EnvConfigFileKind::Credentials, read_settings(&self.credentials)?)
+            .build())
     }
 
     /// Formats both paths for error messages.
@@ -75,46 +85,25 @@ impl Profiles {
     }
 }
 
-/// Returns the settings of a section. An entry with an empty name marks that the section exists, even if it
-/// is empty.
-fn section(text: &str, profile_name: &str, has_prefix: bool) -> Vec<(String, String)> {
-    let mut settings = Vec::new();
+/// Returns the section headers and top-level settings of a file, which may be missing. Other lines become
+/// empty, because the SDK would reject them or append them to the preceding value.
+fn read_settings(path: &Path) -> Result<String, String> {
+    if !path.exists() {
+        return Ok(String::new());
+    }
+    let (_, text) = file::read(path)?;
+    let mut settings = String::new();
     let mut in_section = false;
     for line in text.lines() {
-        let trimmed = line.trim();
-        if trimmed.is_empty() || trimmed.starts_with(['#', ';']) {
-            continue;
+        if line.trim_start().starts_with('[') {
+            in_section = true;
+            settings.push_str(line.trim_start());
+        } else if in_section && line.contains('=') && !line.starts_with([' ', '\t']) {
+            settings.push_str(line);
         }
-        if let Some(name) = trimmed.strip_prefix('[').and_then(|rest| rest.split(']').next()) {
-            in_section = is_profile(name.trim(), profile_name, has_prefix);
-            if in_section {
-                settings.push((String::new(), String::new()));
-            }
-        } else if in_section
-            && !line.starts_with([' ', '\t']) // indented lines are nested settings, as under `s3 =`
-            && let Some((key, value)) = trimmed.split_once('=')
-        {
-            settings.push((key.trim().to_lowercase(), without_comment(value).trim().to_owned()));
-        }
+        settings.push('\n');
     }
-    settings
-}
-
-fn is_profile(section: &str, profile_name: &str, has_prefix: bool) -> bool {
-    let prefixed =
-        section.strip_prefix("profile").filter(|rest| rest.starts_with([' ', '\t'])).map(str::trim);
-    match (has_prefix, profile_name) {
-        (true, "default") => section == "default" || prefixed == Some("default"),
-        (true, _) => prefixed == Some(profile_name),
-        (false, _) => section == profile_name,
-    }
-}
-
-/// Strips a trailing comment. A comment must follow whitespace, because keys may contain `#`.
-fn without_comment(value: &str) -> &str {
-    let starts_comment = |offset: &usize| value[..*offset].ends_with([' ', '\t']);
-    let offset = value.match_indices(['#', ';']).map(|(offset, _)| offset).find(starts_comment);
-    offset.map_or(value, |offset| &value[..offset])
+    Ok(settings)
 }
 
 #[cfg(test)]
@@ -152,6 +141,12 @@ mod tests {
         assert_eq!(read("[default]\nregion = a", "", "default").unwrap().get("region"), Some("a"));
         assert_eq!(read("[profile default]\nregion = b", "", "default").unwrap().get("region"), Some("b"));
         assert!(read("[profile empty]\n", "", "empty").unwrap().keys().is_none());
+    }
+
+    #[test]
+    fn ignores_lines_that_are_not_settings() {
+        let config = "stray = 1\n [default]\n  # comment\nregion = a\n  # comment\nstray\n";
+        assert_eq!(read(config, "", "default").unwrap().get("region"), Some("a"));
     }
 
     #[test]
