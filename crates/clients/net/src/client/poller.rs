@@ -10,8 +10,8 @@ use syntax::Block;
 
 use crate::{Client, ClientOptions, HttpClientConfig, HttpUrl, read_body};
 
-/// The maximum decoded response size, far more than configuration content needs.
-const MAX_RESPONSE_SIZE: usize = 16 << 20;
+/// The maximum decoded response size. It stops endless responses, and is far above the largest target lists.
+const MAX_RESPONSE_SIZE: usize = 1 << 30;
 
 /// The request to send and the polling interval.
 #[derive(Block, Clone, Debug, PartialEq)]
