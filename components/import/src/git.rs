@@ -1,14 +1,17 @@
 //! `import.git`: imports custom components from a Git repository.
 //!
-//! The Git protocol is implemented in [`fetch`], so the `git` program is not required. The transport is the
-//! shared HTTP client or the machine's `ssh`.
+//! gix implements the Git protocol and object formats, so the `git` program is not required. The transport is
+//! the shared HTTP client or the machine's `ssh`.
 
+mod checkout;
 mod checksum;
 mod fetch;
 mod http;
-mod pack;
+mod repository;
 mod ssh;
+mod transport;
 mod tree;
+mod workspace;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -17,28 +20,34 @@ use std::time::Duration;
 
 use component::remote::Remote;
 use component::{ModuleSource, Setup, SourceStatus};
-use net::{Environment, HttpUrl};
+use gix::ObjectId;
+use net::HttpUrl;
 use syntax::{Block, Secret};
+use tokio::time::Instant;
 
 use crate::Exports;
-use fetch::Repository;
+use checkout::Checkout;
+use repository::{Repository, Revision, unknown_revision};
+use workspace::Workspace;
 
 /// The timeout for resolving and fetching a revision.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(60);
+/// The part of that timeout in which submodules are fetched. The rest is reserved for the checkout.
+const SUBMODULE_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Imports custom components from a Git repository, and polls it for changes.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Repository URL, as for `git clone`: `https://HOST/PATH`, `USER@HOST:PATH` or
-    /// `ssh://USER@HOST:PORT/PATH`.
+    /// Repository URL, as for `git clone`: `https://HOST/PATH`, `USER@HOST:PATH`,
+    /// `ssh://USER@HOST:PORT/PATH`, `file:///PATH` or a local directory.
     #[syntax(required)]
     pub repository: RepositoryUrl,
     /// Path in the repository of a file, or of a directory whose `*.alloy` files are imported.
     #[syntax(required)]
     pub path: String,
-    /// Branch, tag or full commit hash. Defaults to the branch `main`, or to the repository's default branch
-    /// if `main` does not exist.
+    /// Branch, tag, or full or abbreviated commit hash. Defaults to the branch `main`, or to the repository's
+    /// default branch if `main` does not exist.
     pub revision: String,
     /// Interval between checks for new commits. `0s` disables polling.
     #[syntax(default = Duration::from_secs(60))]
@@ -83,14 +92,21 @@ pub struct RepositoryUrl(Location);
 enum Location {
     Http(HttpUrl),
     Ssh(ssh::Address),
+    /// A directory or a `file://` URL, as written.
+    Local(String),
 }
 
 impl FromStr for RepositoryUrl {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let is_http = text.starts_with("http://") || text.starts_with("https://");
-        Ok(Self(if is_http { Location::Http(text.parse()?) } else { Location::Ssh(text.parse()?) }))
+        if text.starts_with("http://") || text.starts_with("https://") {
+            return Ok(Self(Location::Http(text.parse()?)));
+        }
+        // Both forms of an SSH address contain a colon.
+        let is_path = text.starts_with(['/', '.']) || !(text.is_empty() || text.contains(':'));
+        let is_local = is_path || text.starts_with("file://");
+        Ok(Self(if is_local { Location::Local(text.to_owned()) } else { Location::Ssh(text.parse()?) }))
     }
 }
 
@@ -99,6 +115,7 @@ impl fmt::Display for RepositoryUrl {
         match &self.0 {
             Location::Http(url) => url.fmt(f),
             Location::Ssh(address) => f.write_str(&address.original),
+            Location::Local(text) => f.write_str(text),
         }
     }
 }
@@ -111,6 +128,10 @@ impl Arguments {
             (Location::Http(_), Some(_)) => "ssh_key is for SSH; write the repository as USER@HOST:PATH.git",
             (Location::Ssh(_), _) if self.basic_auth.is_some() => {
                 "basic_auth is for HTTP; write the repository as https://HOST/PATH.git, or use ssh_key"
+            }
+            (Location::Local(_), key) if key.is_some() || self.basic_auth.is_some() => {
+                "a local repository needs no credentials; remove basic_auth and ssh_key, or write the \
+                 repository as https://HOST/PATH.git or USER@HOST:PATH.git"
             }
             (_, Some(SshKey { username, .. })) if !ssh::is_user(username) => {
                 "username in ssh_key may contain only letters, digits and ._-+@, and must not start with -"
@@ -132,6 +153,15 @@ pub struct Git {
     last_exported: Option<(String, ModuleSource)>,
     /// The commit that the runtime is running, if known.
     running: Option<String>,
+    /// The last search of the history, which is too expensive to repeat for each poll.
+    last_search: Option<Search>,
+}
+
+/// The result of searching the history for a revision.
+struct Search {
+    expression: String,
+    wants: Vec<ObjectId>,
+    commit: Option<ObjectId>,
 }
 
 impl Remote for Git {
@@ -141,19 +171,9 @@ impl Remote for Git {
     type Exports = Exports;
 
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, String> {
-        let basic_auth =
-            arguments.basic_auth.clone().map(|GitAuth { username, password }| (username, password));
         let dir = setup.data_path().to_owned();
-        let repository = match &arguments.repository.0 {
-            Location::Http(url) => Repository::Http(http::Http::new(url.parsed(), basic_auth)?),
-            Location::Ssh(address) => Repository::Ssh(ssh::Ssh {
-                address: address.clone(),
-                key: arguments.ssh_key.clone(),
-                dir: dir.join("ssh"),
-                environment: Environment::from_process(),
-            }),
-        };
-        Ok(Self { arguments, repository, dir, last_exported: None, running: None })
+        let repository = Repository::new(&arguments, &dir)?;
+        Ok(Self { arguments, repository, dir, last_exported: None, running: None, last_search: None })
     }
 
     fn interval(&self) -> Option<Duration> {
@@ -169,37 +189,99 @@ impl Remote for Git {
 
 impl Git {
     async fn update(&mut self) -> Result<Option<Exports>, String> {
+        let submodule_deadline = Instant::now() + SUBMODULE_TIMEOUT;
         let revision = self.repository.resolve(&self.arguments.revision).await?;
-        if let Some((commit, source)) = &self.last_exported {
+        let workspace = Workspace::new(&self.dir);
+        let (id, objects) = self.find_commit(&revision, &workspace).await?;
+        let id = id.ok_or_else(|| unknown_revision(&self.arguments.revision))?;
+        let commit = id.to_string();
+        if let Some((exported, source)) = &self.last_exported {
             if *source.0.status.borrow() == SourceStatus::Accepted {
-                self.running = Some(commit.clone());
+                self.running = Some(exported.clone());
             }
-            if *commit == revision.commit {
+            if *exported == commit {
                 return Ok(None);
             }
         }
-        let dir = self.dir.join(&revision.commit);
+        let dir = self.dir.join(&commit);
         let cached = dir.clone();
-        let verified = tokio::task::spawn_blocking(move || checksum::remove_if_corrupt(&cached)).await;
-        verified
-            .map_err(|error| error.to_string())?
-            .map_err(|error| format!("{}: {error}", dir.display()))?;
-        if !dir.is_dir() {
-            let objects = self.repository.fetch(&revision).await?;
+        blocking(move || {
+            checksum::remove_if_corrupt(&cached).map_err(|error| format!("{}: {error}", cached.display()))
+        })
+        .await?;
+        if !checkout::is_complete(&dir) {
+            let objects = match objects {
+                Some(objects) => objects,
+                None => self.repository.fetch(&revision, &workspace).await?,
+            };
             // Delete no checkout until the running commit is known, because any of them may be in use.
-            let last_exported = self.last_exported.as_ref().map(|(commit, _)| commit.clone());
-            let keep = self
-                .running
-                .clone()
-                .map(|running| [Some(running), last_exported].into_iter().flatten().collect());
-            let (commit, checkout_dir) = (revision.commit.clone(), dir.clone());
-            let write = move || tree::check_out(&objects, &commit, &checkout_dir, keep);
-            tokio::task::spawn_blocking(write).await.map_err(|error| error.to_string())??;
+            if let Some(running) = self.running.clone() {
+                let (cache, mut keep) = (self.dir.clone(), vec![running, commit.clone()]);
+                keep.extend(self.last_exported.as_ref().map(|(exported, _)| exported.clone()));
+                blocking(move || {
+                    checkout::remove_others(&cache, &keep)
+                        .map_err(|error| format!("{}: {error}", cache.display()))
+                })
+                .await?;
+            }
+            let checkout = Checkout {
+                arguments: &self.arguments,
+                repository: &self.repository,
+                workspace: &workspace,
+                cache: &self.dir,
+                submodule_deadline,
+            };
+            checkout.run(objects, id).await?;
         }
         let exports = Exports::from_files(files(&dir, &self.arguments.path)?, dir.display().to_string());
-        self.last_exported = Some((revision.commit, exports.definitions.clone()));
+        self.last_exported = Some((commit, exports.definitions.clone()));
         Ok(Some(exports))
     }
+
+    /// Returns the commit of a revision if it exists, and the directory of the history if it was fetched.
+    async fn find_commit(
+        &mut self,
+        revision: &Revision,
+        workspace: &Workspace,
+    ) -> Result<(Option<ObjectId>, Option<PathBuf>), String> {
+        if revision.commit.is_some() {
+            return Ok((revision.commit, None));
+        }
+        // A match stays valid. A failed search is repeated only after the references change.
+        if let Some(search) = &self.last_search
+            && search.expression == revision.expression
+            && (search.commit.is_some() || search.wants == revision.wants)
+        {
+            return Ok((search.commit, None));
+        }
+        let objects = self.repository.fetch(revision, workspace).await?;
+        let (dir, expression) = (objects.clone(), revision.expression.clone());
+        let commit = blocking(move || Ok(fetch::find_commit(&fetch::open(&dir)?, &expression))).await?;
+        self.last_search =
+            Some(Search { expression: revision.expression.clone(), wants: revision.wants.clone(), commit });
+        Ok((commit, Some(objects)))
+    }
+}
+
+/// Runs a job on a blocking thread.
+async fn blocking<T: Send + 'static>(
+    job: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    tokio::task::spawn_blocking(job).await.map_err(|error| error.to_string())?
+}
+
+/// Formats an error of gix with its causes.
+fn describe(error: impl std::error::Error) -> String {
+    let mut message = error.to_string();
+    let mut source = error.source();
+    while let Some(cause) = source {
+        let text = cause.to_string();
+        if !message.contains(&text) {
+            message = format!("{message}: {text}");
+        }
+        source = cause.source();
+    }
+    message
 }
 
 /// Reads the file at `path`, or the `*.alloy` files in that directory. Returns their repository paths and
@@ -211,11 +293,14 @@ fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
         .canonicalize()
         .ok()
         .filter(|full_path| root.canonicalize().is_ok_and(|root| full_path.starts_with(root)));
-    let Some(full_path) = contained_path else { return Err(format!("{path} is not in the repository")) };
+    let Some(full_path) = contained_path else {
+        return Err(format!("{path} is not in the repository, or is a symbolic link to a path outside it"));
+    };
     let mut names = vec![relative.to_owned()];
     if full_path.is_dir() {
         let entries = std::fs::read_dir(&full_path).map_err(|error| format!("{path}: {error}"))?;
-        let file_names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+        let entries = entries.flatten().filter(|entry| !entry.path().is_dir());
+        let file_names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
         names = file_names.filter(|name| name.ends_with(".alloy") && !name.starts_with('.')).collect();
         names.sort();
         for name in &mut names {

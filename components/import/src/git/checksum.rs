@@ -1,7 +1,7 @@
 //! Detects changes to a checkout on disk, which is reused after a restart.
 //!
 //! `.git/checksum` in the checkout holds the SHA-256 of the paths and contents of all other files. No
-//! repository can contain that path. Checkouts of earlier versions have no checksum and are trusted.
+//! repository can contain that path. Checkouts of earlier versions have no checksum and are not removed.
 
 use std::path::Path;
 use std::{fs, io};
@@ -35,11 +35,16 @@ fn compute(directory: &Path) -> io::Result<String> {
     entries.sort_by_key(fs::DirEntry::file_name);
     let mut hash = Sha256::new();
     for entry in entries.iter().filter(|entry| entry.file_name() != DIRECTORY) {
-        let is_directory = entry.file_type()?.is_dir();
-        let content =
-            if is_directory { compute(&entry.path())?.into_bytes() } else { fs::read(entry.path())? };
+        let file_type = entry.file_type()?;
+        let (kind, content) = if file_type.is_symlink() {
+            (2_u8, fs::read_link(entry.path())?.into_os_string().into_encoded_bytes())
+        } else if file_type.is_dir() {
+            (1, compute(&entry.path())?.into_bytes())
+        } else {
+            (0, fs::read(entry.path())?)
+        };
         hash.update(entry.file_name().as_encoded_bytes());
-        hash.update([0, u8::from(is_directory)]);
+        hash.update([0, kind]);
         hash.update(Sha256::digest(content));
     }
     Ok(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
@@ -66,7 +71,7 @@ mod tests {
         assert!(is_kept_after(|_| Ok(())));
         assert!(
             is_kept_after(|checkout| fs::remove_dir_all(checkout.join(DIRECTORY))),
-            "a checkout without a checksum must be trusted"
+            "a checkout without a checksum must be kept"
         );
         assert!(!is_kept_after(|checkout| fs::write(checkout.join("lib/a.alloy"), "value = 16")));
         assert!(!is_kept_after(|checkout| fs::write(checkout.join("lib/b.alloy"), "")));

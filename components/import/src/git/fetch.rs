@@ -1,187 +1,152 @@
-//! The original Git pack protocol, which every server supports: lists references and fetches the pack for one
-//! of them (<https://git-scm.com/docs/pack-protocol>).
+//! Lists references and fetches a pack with gix, using the protocol version that every server supports
+//! (<https://git-scm.com/docs/pack-protocol>).
 
-use super::http::Http;
-use super::pack::{self, Objects};
-use super::ssh::Ssh;
+use std::cell::RefCell;
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::atomic::AtomicBool;
 
-/// The maximum size of the reference list, enough for several hundred thousand references.
-const MAX_REFERENCES: usize = 32 << 20;
-/// The maximum size of a pack. Configuration repositories typically have a few megabytes.
-const MAX_PACK: usize = 256 << 20;
-/// The requested capabilities: side-band packets, which also carry errors, and offset deltas. Azure DevOps
-/// rejects clients without `multi_ack` (<https://github.com/go-git/go-git/issues/64>), which has no effect on
-/// a client without commits.
-const CAPABILITIES: &str = "multi_ack multi_ack_detailed side-band-64k ofs-delta no-progress agent=collector";
+use gix::ObjectId;
+use gix::odb::pack::Bundle;
+use gix::odb::pack::bundle::write::Options as PackOptions;
+use gix::protocol::fetch::{Arguments, Response};
+use gix::protocol::handshake::refs::from_v1_refs_received_as_part_of_handshake_and_capabilities as parse_refs;
+use gix_transport::client::Capabilities;
+use gix_transport::client::blocking_io::{HandleProgress, Transport as _};
+use gix_transport::{Protocol, Service};
+
+use super::describe;
+use super::transport::Transport;
+
+/// The maximum size of one decompressed object.
+const MAX_OBJECT_BYTES: usize = 512 << 20;
+/// The capabilities to request if the server has them. Azure DevOps rejects clients without `multi_ack`
+/// (<https://github.com/go-git/go-git/issues/64>), which changes nothing for a client without commits.
+const CAPABILITIES: [&str; 6] =
+    ["multi_ack", "multi_ack_detailed", "side-band-64k", "ofs-delta", "no-progress", "shallow"];
 /// The capabilities that allow fetching a commit that no reference points to.
 const ANY_COMMIT: [&str; 2] = ["allow-reachable-sha1-in-want", "allow-any-sha1-in-want"];
 
-/// The flush packet. It ends a list; sent alone, it means that the client wants nothing.
-const FLUSH: &str = "0000";
-
-/// A remote repository.
-pub(super) enum Repository {
-    Http(Http),
-    Ssh(Ssh),
+/// A reference of a remote repository.
+pub(super) struct Reference {
+    pub name: String,
+    /// The object that the reference points to: a commit or an annotated tag.
+    pub target: ObjectId,
+    pub commit: ObjectId,
 }
 
-/// A resolved revision.
-pub(super) struct ResolvedRevision {
-    pub commit: String,
-    /// The objects to request: an annotated tag, the commit, or all references if the server does not allow
-    /// fetching the commit directly.
-    wants: Vec<String>,
+/// The references of a remote repository and the capabilities of its server.
+pub(super) struct Advertisement {
+    pub references: Vec<Reference>,
+    capabilities: Capabilities,
+}
+
+impl Advertisement {
+    /// Returns whether the server sends the commit without the history of all references.
+    pub fn can_fetch(&self, commit: ObjectId) -> bool {
+        self.references.iter().any(|reference| reference.target == commit)
+            || ANY_COMMIT.iter().any(|name| self.capabilities.contains(name))
+    }
+}
+
+/// Parses the advertisement. This bypasses the handshake of `gix::protocol`, which calls credential helpers.
+pub(super) fn handshake(transport: &mut Transport) -> Result<Advertisement, String> {
+    let response = transport.handshake(Service::UploadPack, &[]).map_err(describe)?;
+    let mut lines = response.refs.ok_or("the server supports only version 2 of the Git protocol")?;
+    // Symbolic references are not needed, and gix panics if the capabilities name one that is not listed.
+    let (advertised, _) = parse_refs(&mut lines, std::iter::empty()).map_err(describe)?;
+    let mut references = Vec::new();
+    for reference in &advertised {
+        if let (name, Some(target), peeled) = reference.unpack() {
+            let commit = peeled.unwrap_or(target).to_owned();
+            references.push(Reference { name: name.to_string(), target: target.to_owned(), commit });
+        }
+    }
+    Ok(Advertisement { references, capabilities: response.capabilities })
+}
+
+/// Fetches `wants` into a new bare repository in `dir`. A shallow fetch omits their history.
+pub(super) fn fetch(
+    mut transport: Transport,
+    wants: &[ObjectId],
     is_shallow: bool,
-}
-
-impl Repository {
-    /// Returns the repository's URL without credentials.
-    pub fn redacted_url(&self) -> String {
-        match self {
-            Self::Http(http) => http.url.to_string(),
-            Self::Ssh(ssh) => ssh.address.original.clone(),
-        }
+    dir: &Path,
+    interrupt: &AtomicBool,
+) -> Result<(), String> {
+    let capabilities = handshake(&mut transport)?.capabilities;
+    let supported = CAPABILITIES.into_iter().filter(|name| capabilities.contains(name));
+    let mut features: Vec<(&'static str, Option<String>)> = supported.map(|name| (name, None)).collect();
+    features.push(("agent", Some("collector".to_owned())));
+    let mut arguments = Arguments::new(Protocol::V1, features, false);
+    for want in wants {
+        arguments.want(*want);
     }
-
-    /// Resolves a revision as a tag, a branch, another reference or a commit, in this order.
-    pub async fn resolve(&mut self, revision: &str) -> Result<ResolvedRevision, String> {
-        let response = match self {
-            Self::Http(http) => http.references(MAX_REFERENCES).await?,
-            Self::Ssh(ssh) => ssh.upload_pack(FLUSH, MAX_REFERENCES).await?,
-        };
-        check_references(&response)?;
-        let mut references: Vec<(&str, &str)> = Vec::new();
-        let mut server_capabilities = "";
-        for line in packets(&response).flatten().filter_map(|packet| std::str::from_utf8(packet).ok()) {
-            let line = line.trim_end_matches('\n');
-            let (line, advertised) = line.split_once('\0').unwrap_or((line, server_capabilities));
-            server_capabilities = advertised;
-            references.extend(line.split_once(' ').filter(|(id, _)| is_id(id)));
-        }
-        let id_of = |name: &str| {
-            references.iter().find(|(_, reference)| *reference == name).map(|(id, _)| (*id).to_owned())
-        };
-        let names = match revision {
-            // Alloy uses `main`, although its documentation names the default branch. Support both.
-            "" => vec!["refs/heads/main".to_owned(), "HEAD".to_owned()],
-            name => {
-                ["refs/tags/", "refs/heads/", "", "refs/"].map(|prefix| format!("{prefix}{name}")).to_vec()
+    if is_shallow && arguments.can_use_deepen() {
+        arguments.deepen(1);
+    }
+    let mut reader = arguments.send(&mut transport, true).map_err(describe)?;
+    let response = Response::from_line_reader(Protocol::V1, &mut reader, true, false).map_err(describe)?;
+    if !response.has_pack() {
+        return Err("the server sent no packfile".to_owned());
+    }
+    if let Some(Ok(Ok(line))) = reader.peek_data_line()
+        && let Some(message) = line.strip_prefix(b"ERR ")
+    {
+        return Err(String::from_utf8_lossy(message).trim().to_owned());
+    }
+    let server_error = Rc::new(RefCell::new(None::<String>));
+    if capabilities.contains("side-band-64k") {
+        let server_error = Rc::clone(&server_error);
+        let handler: HandleProgress<'_> = Box::new(move |is_error: bool, text: &[u8]| {
+            if !is_error || text.is_empty() {
+                return ControlFlow::Continue(());
             }
-        };
-        if let Some((name, id)) = names.iter().find_map(|name| Some((name, id_of(name)?))) {
-            // Peel an annotated tag to its commit.
-            let commit = id_of(&format!("{name}^{{}}")).unwrap_or_else(|| id.clone());
-            return Ok(ResolvedRevision { commit, wants: vec![id], is_shallow: true });
-        }
-        if !is_id(revision) {
-            return Err(format!("unknown branch, tag or commit {revision:?}"));
-        }
-        let is_fetchable = references.iter().any(|(id, _)| *id == revision)
-            || server_capabilities.split(' ').any(|capability| ANY_COMMIT.contains(&capability));
-        let mut all_ids: Vec<String> = references.iter().map(|(id, _)| (*id).to_owned()).collect();
-        all_ids.sort();
-        all_ids.dedup();
-        let wants = if is_fetchable { vec![revision.to_owned()] } else { all_ids };
-        Ok(ResolvedRevision { commit: revision.to_owned(), wants, is_shallow: is_fetchable })
+            *server_error.borrow_mut() = Some(String::from_utf8_lossy(text).trim().to_owned());
+            ControlFlow::Break(())
+        });
+        reader.set_progress_handler(Some(handler));
     }
-
-    /// Fetches a commit with its files.
-    pub async fn fetch(&self, resolved: &ResolvedRevision) -> Result<Objects, String> {
-        let mut body = String::new();
-        for (index, want) in resolved.wants.iter().enumerate() {
-            let capabilities = if index == 0 { format!(" {CAPABILITIES}") } else { String::new() };
-            body += &packet(&format!("want {want}{capabilities}\n"));
-        }
-        if resolved.is_shallow {
-            body += &packet("deepen 1\n");
-        }
-        body += FLUSH;
-        body += &packet("done\n");
-        let response = match self {
-            Self::Http(http) => http.upload_pack(body, MAX_PACK).await?,
-            Self::Ssh(ssh) => ssh.upload_pack(&body, MAX_PACK).await?,
-        };
-        let mut pack = Vec::with_capacity(response.len());
-        for packet in packets(&response).flatten() {
-            match packet.split_first() {
-                Some((1, data)) => pack.extend_from_slice(data),
-                Some((3, error)) => return Err(String::from_utf8_lossy(error).trim().to_owned()),
-                _ if packet.starts_with(b"ERR ") => {
-                    return Err(String::from_utf8_lossy(&packet[4..]).trim().to_owned());
-                }
-                // Ignore references, progress messages and negotiation lines.
-                _ => {}
-            }
-        }
-        tokio::task::spawn_blocking(move || pack::read(&pack)).await.map_err(|error| error.to_string())?
-    }
+    create(dir)?;
+    let options = PackOptions {
+        thread_limit: Some(1),
+        alloc_limit_bytes: Some(MAX_OBJECT_BYTES),
+        ..PackOptions::default()
+    };
+    let written = Bundle::write_to_directory(
+        &mut reader,
+        Some(dir.join("objects/pack").as_path()),
+        &mut gix::progress::Discard,
+        interrupt,
+        None::<gix::objs::find::Never>,
+        gix::hash::Kind::Sha1,
+        options,
+    );
+    written.map(drop).map_err(|error| server_error.take().unwrap_or_else(|| describe(error)))
 }
 
-/// Checks that a response is a reference list. Any other response with status 200 would be misreported as a
-/// missing branch.
-fn check_references(response: &[u8]) -> Result<(), String> {
-    let lines = || packets(response).flatten();
-    if let Some(error) = lines().find_map(|line| line.strip_prefix(b"ERR ")) {
-        return Err(String::from_utf8_lossy(error).trim().to_owned());
-    }
-    if lines().next().is_none() {
-        return Err(
-            "the response is not from a Git server and may be a login page or a file listing; use the URL \
-             that `git clone` accepts, and set basic_auth if the repository is private"
-                .to_owned(),
-        );
-    }
-    Ok(())
+/// Returns options that ignore the environment and the system's and user's Git configuration.
+fn isolated() -> gix::open::Options {
+    let limit = format!("gitoxide.objects.allocLimit={MAX_OBJECT_BYTES}");
+    gix::open::Options::isolated().config_overrides([limit])
 }
 
-fn is_id(text: &str) -> bool {
-    text.len() == 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+fn create(dir: &Path) -> Result<(), String> {
+    let with_path = |error: std::io::Error| format!("{}: {error}", dir.display());
+    std::fs::create_dir_all(dir).map_err(with_path)?;
+    let options = gix::create::Options::default();
+    gix::ThreadSafeRepository::init_opts(dir, gix::create::Kind::Bare, options, isolated())
+        .map_err(describe)?;
+    std::fs::create_dir_all(dir.join("objects/pack")).map_err(with_path)
 }
 
-/// Encodes a pkt-line: four hexadecimal digits with the total length, followed by the data.
-fn packet(text: &str) -> String {
-    format!("{:04x}{text}", text.len() + 4)
+/// Opens a repository on disk.
+pub(super) fn open(dir: &Path) -> Result<gix::Repository, String> {
+    gix::open_opts(dir, isolated()).map_err(describe)
 }
 
-/// Iterates over the pkt-lines of a response. Flush and delimiter packets yield `None`. Iteration stops at
-/// malformed data.
-fn packets(mut rest: &[u8]) -> impl Iterator<Item = Option<&[u8]>> {
-    std::iter::from_fn(move || {
-        let (length, after) = rest.split_at_checked(4)?;
-        let length = usize::from_str_radix(std::str::from_utf8(length).ok()?, 16).ok()?;
-        let Some(length) = length.checked_sub(4) else {
-            rest = after;
-            return Some(None);
-        };
-        let (data, after) = after.split_at_checked(length)?;
-        rest = after;
-        Some(Some(data))
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pkt_lines_are_split_by_length() {
-        let text = packet("want x\n") + "0000" + &packet("") + "00zz";
-        let parsed: Vec<Option<&[u8]>> = packets(text.as_bytes()).collect();
-        assert_eq!(parsed, [Some(&b"want x\n"[..]), None, Some(&b""[..])]);
-        assert_eq!(packets(b"00ffshort").count(), 0);
-    }
-
-    #[test]
-    fn responses_without_references_are_reported() {
-        let service_header = packet("# service=git-upload-pack\n") + "0000";
-        assert_eq!(check_references(service_header.as_bytes()), Ok(()));
-        let rejected = service_header + &packet("ERR access denied\n");
-        assert_eq!(check_references(rejected.as_bytes()), Err("access denied".to_owned()));
-        for other in ["", "<!DOCTYPE html><title>Sign in</title>", "95dcfa36\trefs/heads/main\n"] {
-            assert!(
-                check_references(other.as_bytes()).unwrap_err().contains("not from a Git server"),
-                "{other}"
-            );
-        }
-    }
+/// Returns the commit that a revision expression selects, such as an abbreviated ID or `ID~2`.
+pub(super) fn find_commit(repository: &gix::Repository, expression: &str) -> Option<ObjectId> {
+    let expression = format!("{expression}^{{commit}}");
+    repository.rev_parse_single(expression.as_str()).ok().map(|id| id.detach())
 }

@@ -51,18 +51,32 @@ impl FromStr for Address {
     fn from_str(text: &str) -> Result<Self, String> {
         let address =
             if text.starts_with("ssh://") { Self::from_url(text) } else { Self::from_scp_form(text) };
-        let is_valid = |Self { user, host, path, .. }: &Self| {
-            is_user(user)
-                && is_name(host, "._-:")
-                && !(path.is_empty() || path.starts_with('-') || path.contains(char::is_control))
-        };
-        let remedy = "is not a remote repository address; write https://HOST/PATH.git, USER@HOST:PATH.git or \
-             ssh://USER@HOST:PORT/PATH.git";
+        let is_valid =
+            |Self { user, host, path, .. }: &Self| is_user(user) && is_name(host, "._-:") && is_path(path);
+        let remedy = "is not a repository address; write https://HOST/PATH.git, USER@HOST:PATH.git, \
+             ssh://USER@HOST:PORT/PATH.git or a local directory";
         address.filter(is_valid).ok_or_else(|| remedy.to_owned())
     }
 }
 
 impl Address {
+    /// Resolves the relative URL of a submodule.
+    pub fn join(&self, relative: &str) -> Result<Self, String> {
+        let mut segments: Vec<&str> = self.path.trim_end_matches('/').split('/').collect();
+        for segment in relative.split('/') {
+            match segment {
+                "" | "." => {}
+                ".." => segments.truncate(segments.len().saturating_sub(1)),
+                name => segments.push(name),
+            }
+        }
+        let path = segments.join("/");
+        if !is_path(&path) {
+            return Err(format!("its URL {relative:?} does not resolve to a valid path"));
+        }
+        Ok(Self { original: format!("{}:{path}", self.host), path, ..self.clone() })
+    }
+
     fn from_url(text: &str) -> Option<Self> {
         let url = Url::parse(text).ok().filter(|url| url.password().is_none())?;
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
@@ -91,6 +105,10 @@ impl Address {
         let [original, user, host, path] = [text, user, host, path].map(str::to_owned);
         Some(Self { original, user, host, port, path })
     }
+}
+
+fn is_path(text: &str) -> bool {
+    !(text.is_empty() || text.starts_with('-') || text.contains(char::is_control))
 }
 
 /// Returns whether a string is empty or a valid username.

@@ -1,87 +1,158 @@
-//! Checks out the files of a commit.
+//! Writes the files of commits to a directory. Git attributes, filters and hooks are not applied.
 
-use std::fs;
-use std::path::Path;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, io};
 
-use super::pack::{Id, Kind, Objects};
+use gix::ObjectId;
+use gix::config::file::Metadata;
+
+use super::{describe, fetch};
 
 /// The maximum nesting depth of directories.
 const MAX_DEPTH: usize = 64;
+/// The maximum size of a checkout, including its submodules.
+const MAX_BYTES: usize = 512 << 20;
+/// The size that each entry adds to a checkout, which limits the number of empty files and directories.
+const ENTRY_BYTES: usize = 512;
 
-/// Checks out a commit into `dir`. If `keep` is given, removes the checkouts of all commits not in it.
-pub(super) fn check_out(
-    objects: &Objects,
-    commit: &str,
-    dir: &Path,
-    keep: Option<Vec<String>>,
-) -> Result<(), String> {
-    let with_path = |error: std::io::Error| format!("{}: {error}", dir.display());
-    let id = parse_id(commit).ok_or("the server returned an invalid commit ID")?;
-    let text =
-        objects.get(&id, Kind::Commit).ok_or_else(|| format!("the repository has no commit {commit}"))?;
-    // `tree <id>` is the first line.
-    let tree =
-        text.strip_prefix(b"tree ").and_then(|rest| parse_id(std::str::from_utf8(rest.get(..40)?).ok()?));
-    let parent = dir.parent().unwrap_or(dir);
-    fs::create_dir_all(parent).map_err(with_path)?;
-    for existing in fs::read_dir(parent).map_err(with_path)?.flatten() {
-        let name = existing.file_name().to_string_lossy().into_owned();
-        let is_commit = parse_id(name.trim_end_matches(".next")).is_some();
-        if is_commit && keep.as_ref().is_some_and(|keep| !keep.contains(&name)) {
-            fs::remove_dir_all(existing.path()).map_err(with_path)?;
-        }
-    }
-    let staging_dir = dir.with_extension("next");
-    write(objects, &tree.ok_or("the commit has no tree")?, &staging_dir, 0)?;
-    super::checksum::write(&staging_dir).map_err(with_path)?;
-    fs::rename(staging_dir, dir).map_err(with_path)
+/// A submodule that has not been checked out yet.
+pub(super) struct Submodule {
+    /// The path relative to the root of the checkout.
+    pub path: PathBuf,
+    pub url: String,
+    pub commit: ObjectId,
 }
 
-fn write(objects: &Objects, tree: &Id, dir: &Path, depth: usize) -> Result<(), String> {
-    let with_path = |error: std::io::Error| format!("{}: {error}", dir.display());
-    let mut rest = objects.get(tree, Kind::Tree).ok_or("the packfile is missing a directory")?;
-    fs::create_dir_all(dir).map_err(with_path)?;
-    while let Some((Entry { mode, name, id }, after)) = entry(rest) {
-        rest = after;
-        let name = std::str::from_utf8(name).map_err(|_| "a file name is not valid UTF-8")?;
-        if name.contains(['/', '\0']) || ["", ".", "..", ".git"].contains(&&*name.to_lowercase()) {
-            return Err(format!("the repository contains an unsafe file name: {name:?}"));
+/// An unfinished checkout.
+pub(super) struct Tree {
+    root: PathBuf,
+    interrupt: Arc<AtomicBool>,
+    remaining_bytes: usize,
+    /// The paths and targets of symbolic links. They are created last, so that no write follows a link.
+    links: Vec<(PathBuf, PathBuf)>,
+    /// The paths and commits of the submodules in the commit that is being written.
+    gitlinks: Vec<(PathBuf, ObjectId)>,
+}
+
+impl Tree {
+    /// Starts a checkout in `root`.
+    pub fn new(root: PathBuf, interrupt: Arc<AtomicBool>) -> Self {
+        Self { root, interrupt, remaining_bytes: MAX_BYTES, links: Vec::new(), gitlinks: Vec::new() }
+    }
+
+    /// Writes a commit of the repository in `objects` to the relative path `dir`. Returns its submodules.
+    pub fn add(&mut self, objects: &Path, commit: ObjectId, dir: &Path) -> Result<Vec<Submodule>, String> {
+        let repository = fetch::open(objects)?;
+        let found =
+            repository.find_commit(commit).map_err(|_| format!("the repository has no commit {commit}"))?;
+        self.gitlinks.clear();
+        self.write(&repository, found.tree_id().map_err(describe)?.detach(), dir, 0)?;
+        if self.gitlinks.is_empty() {
+            return Ok(Vec::new());
         }
-        match mode {
-            b"40000" if depth < MAX_DEPTH => write(objects, id, &dir.join(name), depth + 1)?,
-            b"100644" | b"100755" | b"100664" => {
-                let data = objects.get(id, Kind::Blob).ok_or("the packfile is missing a file")?;
-                fs::write(dir.join(name), data).map_err(with_path)?;
+        // As in Git, a submodule that `.gitmodules` does not list remains an empty directory.
+        let text = fs::read(self.root.join(dir).join(".gitmodules")).unwrap_or_default();
+        let config = gix::config::File::from_bytes_no_includes(&text, Metadata::api(), Default::default())
+            .map_err(|error| format!(".gitmodules: {}", describe(error)))?;
+        let mut submodules = Vec::new();
+        for section in config.sections_by_name("submodule").into_iter().flatten() {
+            let (Some(path), Some(url)) = (section.value("path"), section.value("url")) else { continue };
+            let path = dir.join(OsStr::from_bytes(path.as_slice()));
+            if let Some(index) = self.gitlinks.iter().position(|(gitlink, _)| *gitlink == path) {
+                let (path, commit) = self.gitlinks.swap_remove(index);
+                submodules.push(Submodule { path, url: url.to_string(), commit });
             }
-            // Symbolic links could point outside the checkout, and submodules are not fetched.
-            _ => tracing::debug!(name, "skipping a symbolic link or submodule"),
         }
+        Ok(submodules)
     }
-    Ok(())
-}
 
-/// An entry of a tree object.
-struct Entry<'a> {
-    mode: &'a [u8],
-    name: &'a [u8],
-    id: &'a Id,
-}
-
-/// Parses the next entry and returns it with the remaining data.
-fn entry(rest: &[u8]) -> Option<(Entry<'_>, &[u8])> {
-    let space = rest.iter().position(|byte| *byte == b' ')?;
-    let end = space + rest.get(space..)?.iter().position(|byte| *byte == 0)?;
-    let id = rest.get(end + 1..end + 21)?.try_into().ok()?;
-    Some((Entry { mode: &rest[..space], name: &rest[space + 1..end], id }, &rest[end + 21..]))
-}
-
-fn parse_id(hex: &str) -> Option<Id> {
-    let mut id = [0; 20];
-    if hex.len() != 40 || !hex.is_ascii() {
-        return None;
+    fn write(
+        &mut self,
+        repository: &gix::Repository,
+        id: ObjectId,
+        dir: &Path,
+        depth: usize,
+    ) -> Result<(), String> {
+        if depth > MAX_DEPTH {
+            return Err(format!("{} is nested more than {MAX_DEPTH} directories deep", dir.display()));
+        }
+        fs::create_dir_all(self.root.join(dir)).map_err(|error| self.io_error(dir, &error))?;
+        let tree = repository.find_tree(id).map_err(describe)?;
+        let entries = tree.decode().map_err(describe)?.entries;
+        for entry in entries {
+            if self.interrupt.load(Ordering::Relaxed) {
+                return Err("the fetch was canceled".to_owned());
+            }
+            self.reserve(ENTRY_BYTES)?;
+            let name = OsStr::from_bytes(entry.filename);
+            let text = name.to_string_lossy().to_lowercase();
+            if text.contains(['/', '\0']) || ["", ".", "..", ".git"].contains(&text.as_str()) {
+                return Err(format!("the repository contains an unsafe file name: {text:?}"));
+            }
+            let (path, id) = (dir.join(name), entry.oid.to_owned());
+            if entry.mode.is_tree() {
+                self.write(repository, id, &path, depth + 1)?;
+            } else if entry.mode.is_commit() {
+                fs::create_dir_all(self.root.join(&path)).map_err(|error| self.io_error(&path, &error))?;
+                self.gitlinks.push((path, id));
+            } else {
+                let blob = repository.find_blob(id).map_err(describe)?;
+                self.reserve(blob.data.len())?;
+                if entry.mode.is_link() {
+                    self.links.push((path, PathBuf::from(OsStr::from_bytes(&blob.data))));
+                } else {
+                    fs::write(self.root.join(&path), &blob.data)
+                        .map_err(|error| self.io_error(&path, &error))?;
+                }
+            }
+        }
+        Ok(())
     }
-    for (index, byte) in id.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&hex[2 * index..2 * index + 2], 16).ok()?;
+
+    fn reserve(&mut self, bytes: usize) -> Result<(), String> {
+        self.remaining_bytes = self.remaining_bytes.checked_sub(bytes).ok_or_else(|| {
+            format!("the checkout exceeds {} MiB; move the modules to a smaller repository", MAX_BYTES >> 20)
+        })?;
+        Ok(())
     }
-    Some(id)
+
+    fn io_error(&self, path: &Path, error: &io::Error) -> String {
+        format!("{}: {error}", self.root.join(path).display())
+    }
+
+    /// Creates the symbolic links whose targets exist in the checkout. Returns the paths of the others.
+    pub fn create_links(self) -> io::Result<Vec<PathBuf>> {
+        let root = self.root.canonicalize()?;
+        // Links can point to links, so all of them must exist before any is resolved.
+        let (mut created, mut omitted) = (Vec::new(), Vec::new());
+        for (path, target) in self.links {
+            // As in Alloy, an absolute target is relative to the root of the repository.
+            let target = target.strip_prefix("/").map_or_else(|_| target.clone(), |rest| root.join(rest));
+            if symlink(target, root.join(&path)).is_ok() {
+                created.push(path);
+            } else {
+                omitted.push(path);
+            }
+        }
+        let resolved: Vec<Option<PathBuf>> =
+            created.iter().map(|path| root.join(path).canonicalize().ok()).collect();
+        for (path, target) in created.into_iter().zip(resolved) {
+            fs::remove_file(root.join(&path))?;
+            let Some(target) = target.as_deref().and_then(|target| target.strip_prefix(&root).ok()) else {
+                omitted.push(path);
+                continue;
+            };
+            // A direct, relative link stays inside the checkout when the directory is renamed.
+            let mut relative = PathBuf::from(".");
+            relative.extend(path.components().skip(1).map(|_| ".."));
+            relative.extend(target.components());
+            symlink(relative, root.join(&path))?;
+        }
+        Ok(omitted)
+    }
 }

@@ -1,7 +1,10 @@
 //! Tests of `import.git` against Git's own HTTP server.
 
+use std::ffi::OsStr;
 use std::io::Write as _;
-use std::path::Path;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use bytes::Bytes;
@@ -99,7 +102,7 @@ async fn branches_are_followed_and_tags_and_commits_are_pinned() {
         std::fs::read_to_string(Path::new(&definitions.directory).join("lib/deep/b.alloy")).unwrap(),
         "two"
     );
-    for revision in ["v1", &first] {
+    for revision in ["v1", &first, &first[..8], "main~1", "origin/main^"] {
         let mut pinned = start(&server, &format!("path = \"lib/deep/b.alloy\"\nrevision = {revision:?}"));
         pinned.next().await;
         assert_eq!(
@@ -128,10 +131,80 @@ async fn branches_are_followed_and_tags_and_commits_are_pinned() {
     anonymous.wait_for_health("unhealthy", "401 Unauthorized; check the URL, and basic_auth").await;
 }
 
+/// Creates the repository `name` with one commit that contains `a.alloy`, whose content is `name`.
+fn create_repository(root: &Path, name: &str) -> PathBuf {
+    let repository = root.join(name);
+    std::fs::create_dir_all(&repository).unwrap();
+    git(&repository, &["init", "-q"]);
+    std::fs::write(repository.join("a.alloy"), name).unwrap();
+    git(&repository, &["add", "."]);
+    git(&repository, &["commit", "-qm", name]);
+    repository
+}
+
+/// Waits for the first export and returns the content of its first file.
+async fn first_file(mut running: RunningComponent) -> String {
+    running.next().await;
+    exported_definitions(&running).files[0].1.clone()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn links_submodules_and_non_utf8_names_are_checked_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path().to_owned();
+    let (repository, library) = (create_repository(&root, "r"), create_repository(&root, "library"));
+    std::fs::write(repository.join(OsStr::from_bytes(b"caf\xe9.txt")), "").unwrap();
+    std::fs::create_dir(repository.join("links")).unwrap();
+    for (target, link) in [
+        ("../a.alloy", "links/file.alloy"),
+        ("links", "directory"),
+        ("sub/a.alloy", "into-submodule.alloy"),
+        ("../../..", "outside"),
+    ] {
+        symlink(target, repository.join(link)).unwrap();
+    }
+    let modules = "[submodule \"a\"]\npath = sub\nurl = ../library\n\
+                   [submodule \"b\"]\npath = gone\nurl = ../missing\n";
+    std::fs::write(repository.join(".gitmodules"), modules).unwrap();
+    git(&repository, &["add", "."]);
+    let pinned = git(&library, &["rev-parse", "HEAD"]);
+    for path in ["sub", "gone"] {
+        git(&repository, &["update-index", "--add", "--cacheinfo", &format!("160000,{pinned},{path}")]);
+    }
+    git(&repository, &["commit", "-qm", "links"]);
+    let server = Server::start(move |request| backend(&root, request)).await;
+
+    for (path, expected) in [
+        ("links/file.alloy", "r"),
+        ("directory", "r"),
+        ("sub", "library"),
+        ("into-submodule.alloy", "library"),
+    ] {
+        assert_eq!(first_file(start(&server, &format!("path = {path:?}"))).await, expected, "{path}");
+    }
+    let mut running = start(&server, "path = \"a.alloy\"\nrevision = \"origin/main\"");
+    running.next().await;
+    assert!(!Path::new(&exported_definitions(&running).directory).join("outside").is_symlink());
+    start(&server, "path = \"gone\"").wait_for_health("unhealthy", "submodule gone: 404").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn local_repository_is_read_at_its_committed_state() {
+    let dir = tempfile::tempdir().unwrap();
+    let repository = create_repository(dir.path(), "r");
+    std::fs::write(repository.join("a.alloy"), "uncommitted").unwrap();
+    let (path, commit) = (repository.display().to_string(), git(&repository, &["rev-parse", "HEAD"]));
+    for (url, revision) in [(&path, ""), (&path, &commit[..8]), (&format!("file://{path}"), "origin/main")] {
+        let body = format!("repository = {url:?}\nrevision = {revision:?}\npath = \"a.alloy\"");
+        let running = RunningComponent::start(import_components::COMPONENTS, "import.git", &body).unwrap();
+        assert_eq!(first_file(running).await, "r", "{revision}");
+    }
+}
+
 #[test]
 fn invalid_arguments_are_rejected_with_a_remedy() {
     for (repository, login, remedy) in [
-        ("/srv/b.git", "", "write https://HOST/PATH.git"),
+        ("/srv/b.git", "basic_auth { }", "remove basic_auth"),
         ("git://h/b", "", "write https://HOST/PATH.git"),
         ("git@h:b", "basic_auth { }", "or use ssh_key"),
         ("https://h/b", "ssh_key { }", "USER@HOST:PATH.git"),

@@ -8,7 +8,10 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use super::*;
-use crate::git::fetch::Repository;
+use crate::git::repository::Repository;
+use crate::git::transport;
+use crate::git::tree::Tree;
+use crate::git::workspace::Workspace;
 
 #[test]
 fn addresses_are_parsed_like_git() {
@@ -22,6 +25,14 @@ fn addresses_are_parsed_like_git() {
         let Address { user, host, port, path, .. } = text.parse().unwrap();
         assert_eq!((&*user, &*host, port, &*path), expected);
     }
+}
+
+#[test]
+fn relative_submodule_urls_are_resolved_against_the_path() {
+    for (parent, expected) in [("git@h:a/b.git", "a/c.git"), ("git@h:b", "c.git"), ("ssh://h/b/", "/c.git")] {
+        assert_eq!(parent.parse::<Address>().unwrap().join("../c.git").unwrap().path, expected);
+    }
+    assert!("git@h:b".parse::<Address>().unwrap().join("../-v").is_err());
 }
 
 #[test]
@@ -136,7 +147,7 @@ impl Server {
     /// Fetches the latest commit and returns its file.
     async fn read(&self, repository: &str, key: SshKey) -> Result<String, String> {
         let known_hosts = self.file("known hosts").display().to_string();
-        let mut repository = Repository::Ssh(Ssh {
+        let mut repository = Repository::Remote(transport::Server::Ssh(Ssh {
             address: format!("ssh://other@127.0.0.1:{}/~/{repository}", self.port).parse()?,
             key: Some(key),
             dir: self.file("ssh"),
@@ -144,17 +155,15 @@ impl Server {
                 ("SSH_KNOWN_HOSTS", &*known_hosts),
                 ("PATH", &*path(&self.debian_root)),
             ]),
-        });
+        }));
         let revision = repository.resolve("main").await;
         assert!(!self.file("ssh").exists(), "the key must be removed after use");
-        let (revision, checkout_dir) = (revision?, tempfile::tempdir().unwrap());
-        let checkout_dir = checkout_dir.path().join("commit");
-        crate::git::tree::check_out(
-            &repository.fetch(&revision).await?,
-            &revision.commit,
-            &checkout_dir,
-            None,
-        )?;
+        let (revision, cache) = (revision?, tempfile::tempdir().unwrap());
+        let workspace = Workspace::new(cache.path());
+        let objects = repository.fetch(&revision, &workspace).await?;
+        let checkout_dir = workspace.unique_path();
+        let mut tree = Tree::new(checkout_dir.clone(), workspace.interrupt());
+        tree.add(&objects, revision.commit.unwrap(), Path::new(""))?;
         Ok(fs::read_to_string(checkout_dir.join("a.alloy")).unwrap())
     }
 }
