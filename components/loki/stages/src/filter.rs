@@ -37,7 +37,8 @@ pub struct Match {
     /// Action for matching lines: `keep` runs the nested stages, `drop` drops the lines.
     #[syntax(default = Action::Keep)]
     pub action: Action,
-    /// Accepted for compatibility with Alloy. Has no effect.
+    /// Has no effect: the nested stages run without a pipeline name.
+    #[syntax(ignored)]
     pub pipeline_name: String,
     /// Value of the `reason` label of `loki_process_dropped_lines_total` for lines that this stage drops.
     #[syntax(default = "match_stage".to_owned())]
