@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use component::BuildError;
-use jmespath::Expression;
 use maxminddb::Reader;
 use serde_json::Value as Json;
 use syntax::Block;
 
+use super::jmespath::Expression;
 use super::row::{Row, Value};
 use super::stage::{BuildContext, Edit};
 
@@ -76,12 +76,16 @@ impl GeoIp {
         self.lookups().map(drop)
     }
 
-    fn lookups(&self) -> Result<Vec<(String, Expression<'static>)>, String> {
+    /// Returns a warning if an expression has an invalid function call.
+    pub(super) fn lint(&self) -> Option<String> {
+        let warning = self.lookups().ok()?.into_iter().find_map(|(_, lookup)| lookup.into_warning())?;
+        Some(format!("stage.geoip: {warning}"))
+    }
+
+    fn lookups(&self) -> Result<Vec<(String, Expression)>, String> {
         let lookup = |(name, expression): (&String, &Option<String>)| {
             let text = super::labels::source(name, expression);
-            let compiled = super::json_functions::compile(text)
-                .map_err(|_| format!("invalid JMESPath expression {text:?}"))?;
-            Ok((name.clone(), compiled))
+            Expression::compile(text).map(|compiled| (name.clone(), compiled))
         };
         self.custom_lookups.iter().map(lookup).collect()
     }
@@ -102,7 +106,7 @@ pub(super) struct GeoIpStage {
     reader: Reader<Vec<u8>>,
     source: String,
     database: Option<Database>,
-    lookups: Vec<(String, Expression<'static>)>,
+    lookups: Vec<(String, Expression)>,
 }
 
 impl Edit for GeoIpStage {
@@ -133,7 +137,7 @@ impl Edit for GeoIpStage {
             }
         }
         for (name, lookup) in &self.lookups {
-            let result = lookup.search(&record).ok().and_then(|result| serde_json::to_value(&*result).ok());
+            let result = lookup.search(&record);
             if let Some(value) = result.as_ref().and_then(to_value) {
                 row.extract(name, value);
             }

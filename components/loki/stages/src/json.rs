@@ -5,7 +5,6 @@ use std::fmt;
 
 use ::regex::Regex;
 use component::BuildError;
-use jmespath::Expression;
 use prometheus::IntCounter;
 use serde::Deserializer as _;
 use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
@@ -13,14 +12,15 @@ use serde_json::Value as Json_;
 use serde_json::value::RawValue;
 use syntax::Block;
 
+use super::jmespath::Expression;
 use super::regex::compile;
 use super::row::{Row, Text, Value};
 use super::stage::{BuildContext, Edit, Stage};
 use super::warning::Warning;
 
-/// Returns whether the expression consists of identifiers joined by hyphens.
+/// Returns whether the expression consists of identifiers joined by hyphens and dots.
 fn is_subtraction(expression: &str) -> bool {
-    expression.contains('-') && expression.split('-').all(is_field_name)
+    expression.contains('-') && expression.split(['-', '.']).all(is_field_name)
 }
 
 /// The limit up to which an `f64` represents every integer. Larger integers, such as IDs, are kept as strings
@@ -47,13 +47,19 @@ impl Json {
         self.compile().map(drop)
     }
 
-    /// Returns a warning if an expression looks like an unquoted field name with a hyphen.
+    /// Returns a warning if an expression has an invalid function call, or looks like an unquoted field name
+    /// with a hyphen.
     pub(super) fn lint(&self) -> Option<String> {
-        let suspicious = self.expressions.values().flatten().find(|expression| is_subtraction(expression))?;
-        Some(format!(
-            "stage.json: {suspicious} is parsed as a subtraction and extracts nothing; write \
-             \"\\\"{suspicious}\\\"\" to select the field"
-        ))
+        self.expressions.iter().find_map(|(name, expression)| {
+            let text = expression.as_deref().filter(|text| !text.is_empty()).unwrap_or(name);
+            if !is_subtraction(text) {
+                return Some(format!("stage.json: {}", Expression::compile(text).ok()?.into_warning()?));
+            }
+            let quoted = format!("\"{}\"", text.replace('.', "\".\""));
+            Some(format!(
+                "stage.json: {text} is parsed as a subtraction; write {quoted:?} to select the field"
+            ))
+        })
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<JsonStage, BuildError> {
@@ -74,12 +80,7 @@ impl Json {
             if is_field_name(expression) {
                 fields.push((name.clone(), expression.to_owned()));
             } else {
-                // Alloy's JMESPath treats the hyphen as a subtraction, which yields null for strings.
-                let effective = if is_subtraction(expression) { "`null`" } else { expression };
-                let search = super::json_functions::compile(effective).map_err(|error| {
-                    format!("invalid JMESPath expression {expression:?}: {}", first_line(&error))
-                })?;
-                searches.push((name.clone(), search));
+                searches.push((name.clone(), Expression::compile(expression)?));
             }
         }
         Ok(JsonStage {
@@ -92,10 +93,6 @@ impl Json {
     }
 }
 
-fn first_line(error: &impl fmt::Display) -> String {
-    error.to_string().lines().next().unwrap_or_default().to_owned()
-}
-
 /// Returns whether the expression is a plain field name, which is the common case.
 fn is_field_name(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
@@ -105,7 +102,7 @@ fn is_field_name(text: &str) -> bool {
 pub(super) struct JsonStage {
     /// Pairs of an extracted value's name and the top-level field that it is read from.
     fields: Vec<(String, String)>,
-    searches: Vec<(String, Expression<'static>)>,
+    searches: Vec<(String, Expression)>,
     regex: Option<Regex>,
     source: Option<String>,
     /// Counts dropped lines; `None` if malformed lines are kept.
@@ -163,8 +160,7 @@ impl JsonStage {
         if !self.searches.is_empty() {
             let document: Json_ = serde_json::from_str(text)?;
             for (name, search) in &self.searches {
-                if let Ok(result) = search.search(&document) {
-                    let result = serde_json::to_value(&*result).unwrap_or_default();
+                if let Some(result) = search.search(&document) {
                     extracted.push((name.into(), to_value(result)));
                 }
             }

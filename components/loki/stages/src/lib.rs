@@ -7,8 +7,10 @@ mod filter;
 mod formats;
 mod functions;
 mod geoip;
+mod go_format;
+mod go_strings;
+mod jmespath;
 mod json;
-mod json_functions;
 mod labels;
 mod layout;
 mod limit;
@@ -35,7 +37,6 @@ mod text;
 mod timestamp;
 mod warning;
 mod windows;
-mod words;
 
 use std::time::{Duration, Instant, SystemTime};
 

@@ -133,6 +133,7 @@ impl StageBlock {
             Self::Timestamp(stage) => stage.lint(),
             Self::Regex(stage) => stage.lint(),
             Self::Json(stage) => stage.lint(),
+            Self::Geoip(stage) => stage.lint(),
             _ => None,
         }
     }

@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use ::regex::Regex;
 use component::BuildError;
-use gotmpl::parse::{Expr, ListNode, Node, PipeNode};
 use gotmpl::{MissingKey, Value as Data};
 use syntax::Block;
 
-use super::functions::{MissingArgument, functions, is_function};
+use super::functions::{MissingArgument, functions, rewrite};
 use super::regex::compile_with_groups;
 use super::row::Row;
 use super::stage::{BuildContext, Edit};
@@ -18,40 +17,34 @@ use super::warning::Warning;
 /// The maximum number of `range` iterations, so that a template cannot stall the pipeline.
 const MAX_RANGE_ITERATIONS: u64 = 10_000;
 
+/// The name of the top-level template.
+const MAIN: &str = "template";
+
 fn parse(text: &str, key: MissingKey, argument: MissingArgument) -> Result<gotmpl::Template, String> {
-    let template = gotmpl::Template::new("template").funcs(functions(argument)).missing_key(key);
+    let template = gotmpl::Template::new(MAIN).funcs(functions(argument)).missing_key(key);
     let template = template.max_range_iters(MAX_RANGE_ITERATIONS).parse(text);
-    let template = template.map_err(|error| format!("template {text:?}: {error}"))?;
-    match template.lookup("template").and_then(undefined_function) {
-        Some(name) => Err(format!("template {text:?}: function {name:?} not defined")),
-        None => Ok(template),
+    let mut template = template.map_err(|error| format!("template {text:?}: {error}"))?;
+    let names: Vec<String> = template.templates().into_iter().map(str::to_owned).collect();
+    for name in names {
+        let Some(mut tree) = template.lookup(&name).cloned() else { continue };
+        rewrite(&mut tree).map_err(|error| format!("template {text:?}: {error}"))?;
+        template = template.add_parse_tree(&name, tree);
+    }
+    Ok(template)
+}
+
+/// Executes the rewritten tree, which is only accessible by name. A blank template may have no named tree.
+fn execute(template: &gotmpl::Template, data: BTreeMap<Arc<str>, Data>) -> gotmpl::Result<String> {
+    let data = Data::Map(Arc::new(data));
+    if template.lookup(MAIN).is_some() {
+        template.execute_template_to_string(MAIN, &data)
+    } else {
+        template.execute_to_string(&data)
     }
 }
 
-/// Returns the first undefined function. Go's parser rejects undefined functions, but `gotmpl` does not.
-fn undefined_function(list: &ListNode) -> Option<&str> {
-    list.nodes.iter().find_map(|node| match node {
-        Node::Action(action) => undefined_function_in(&action.pipe),
-        Node::If(branch) | Node::Range(branch) | Node::With(branch) => {
-            let bodies = std::iter::once(&branch.body).chain(&branch.else_body);
-            undefined_function_in(&branch.pipe).or_else(|| bodies.into_iter().find_map(undefined_function))
-        }
-        Node::List(list) => undefined_function(list),
-        Node::Define(define) => undefined_function(&define.body),
-        _ => None,
-    })
-}
-
-fn undefined_function_in(pipe: &PipeNode) -> Option<&str> {
-    pipe.commands.iter().flat_map(|command| &command.args).find_map(|expression| match expression {
-        Expr::Identifier(_, name) => (!is_function(name)).then_some(&**name),
-        Expr::Pipe(_, pipe) => undefined_function_in(pipe),
-        _ => None,
-    })
-}
-
 /// Sets an extracted value from a Go template, which can use Sprig functions
-/// (<https://masterminds.github.io/sprig/strings.html>).
+/// (<https://masterminds.github.io/sprig/>).
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Template::check")]
 pub struct Template {
@@ -110,7 +103,7 @@ impl Edit for TemplateStage {
             data.insert("Value".into(), value);
         }
         data.insert("Entry".into(), Data::String(Arc::from(&*row.line)));
-        match self.template.execute_to_string(&Data::Map(Arc::new(data))) {
+        match execute(&self.template, data) {
             Ok(text) if text.is_empty() => row.remove_value(&self.source),
             Ok(text) => row.extract(&self.source, text),
             Err(error) => report_template_error(&self.errors, &error),
@@ -205,7 +198,7 @@ impl ReplaceStage {
                     self.text.clone()
                 } else {
                     data.insert("Value".into(), Data::String(matched.as_str().into()));
-                    let replacement = self.template.execute_to_string(&Data::Map(Arc::new(data.clone())));
+                    let replacement = execute(&self.template, data.clone());
                     replacement.inspect_err(|error| report_template_error(&self.errors, error)).ok()?
                 };
                 if match_index == 0

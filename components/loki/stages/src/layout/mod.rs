@@ -1,9 +1,13 @@
 //! Parses times with Go's reference-time layouts, such as `Mon Jan _2 15:04:05 MST 2006`
 //! (<https://pkg.go.dev/time#Layout>).
 
+mod time;
+
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
+
+pub(super) use self::time::Time;
 
 const NANOS: i64 = 1_000_000_000;
 const MONTHS: [&str; 12] = [
