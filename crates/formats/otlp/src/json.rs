@@ -212,6 +212,13 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
         return Some(());
     }
     let (number, field_type) = (field.number, field.field_type);
+    if field.name == "intValue"
+        && let Some(value) = beyond_int64(scalar)
+    {
+        const DOUBLE_VALUE: u32 = 4;
+        write::fixed64(DOUBLE_VALUE, value.to_bits(), out);
+        return Some(());
+    }
     match field_type {
         FieldType::Text => write::bytes(number, as_text(scalar)?.as_bytes(), out),
         FieldType::Bytes => {
@@ -244,6 +251,15 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
         FieldType::Message(_) => return None,
     }
     Some(())
+}
+
+/// Returns a number that is too large for `intValue`. JavaScript SDKs use that field for every integral float.
+fn beyond_int64(scalar: &Scalar) -> Option<f64> {
+    match scalar {
+        Scalar::Int(number) if i64::try_from(*number).is_err() => Some(*number as f64),
+        Scalar::Double(number) if number.abs() >= i64::MAX as f64 => Some(*number),
+        _ => None,
+    }
 }
 
 fn as_text(scalar: &Scalar) -> Option<&str> {

@@ -253,3 +253,13 @@ fn parts_keep_their_origin() {
     let peers = |part: &Part| part.origin.as_ref().and_then(|origin| origin.peer);
     assert_eq!(telemetry.parts().iter().map(peers).collect::<Vec<_>>(), [Some([127, 0, 0, 1].into())]);
 }
+
+#[test]
+fn integer_attribute_beyond_64_bits_becomes_a_double() {
+    let request = |field: &str| {
+        let attribute = format!(r#"{{"key":"n","value":{{"{field}":1e+21}}}}"#);
+        let json = format!(r#"{{"resourceLogs":[{{"resource":{{"attributes":[{attribute}]}}}}]}}"#);
+        from_json(Kind::Logs, json.as_bytes()).unwrap()
+    };
+    assert_eq!(request("intValue"), request("doubleValue"));
+}
