@@ -70,6 +70,8 @@ pub struct Message<'a> {
     fields: Vec<(u32, FieldValue<'a>)>,
     /// Appended attributes. Adding an attribute is the most common edit and does not open the message.
     added: Option<AppendedAttributes>,
+    /// The schema URL of a resource or scope, which is encoded in the enclosing message.
+    schema_url: Cow<'a, str>,
     is_open: bool,
     is_changed: bool,
 }
@@ -114,6 +116,23 @@ impl<'a> Message<'a> {
     pub(crate) fn reusing(content: &'a [u8], mut fields: Vec<(u32, FieldValue<'a>)>) -> Self {
         fields.clear();
         Self { content, fields, ..Self::default() }
+    }
+
+    /// Wraps an encoded resource or scope.
+    pub(crate) fn with_schema_url(content: &'a [u8], schema_url: Cow<'a, str>) -> Self {
+        Self { content, schema_url, ..Self::default() }
+    }
+
+    /// Returns the schema URL of a resource or scope. It is empty for other messages.
+    #[must_use]
+    pub fn schema_url(&self) -> Cow<'a, str> {
+        self.schema_url.clone()
+    }
+
+    /// Sets the schema URL of a resource or scope.
+    pub fn set_schema_url(&mut self, url: String) {
+        self.open();
+        self.schema_url = Cow::Owned(url);
     }
 
     /// Returns the field buffer for reuse.

@@ -176,8 +176,9 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
             header_len = self.write_header(depth, header_at, header_len);
         }
         debug_assert!(header_at + header_len <= self.out.len());
-        if !group.schema_url().is_empty() {
-            write::bytes(3, group.schema_url().as_bytes(), &mut self.out);
+        let schema_url = self.group_header(depth).schema_url();
+        if !schema_url.is_empty() {
+            write::bytes(3, schema_url.as_bytes(), &mut self.out);
         }
         open.close(&mut self.out);
         true

@@ -34,7 +34,7 @@ impl<'a> Group<'a> {
     /// The resource or scope itself.
     #[must_use]
     pub fn header(&self) -> Message<'a> {
-        Message::new(self.header)
+        Message::with_schema_url(self.header, self.schema_url())
     }
 
     /// Returns the schema URL.
