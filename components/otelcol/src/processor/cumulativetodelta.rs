@@ -47,8 +47,8 @@ pub struct Arguments {
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect. The component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
@@ -112,6 +112,18 @@ impl MetricSelector {
     }
 }
 
+/// The maximum number of start times tracked per series. Several exist while an old and a new process overlap.
+const MAX_START_TIMES: usize = 4;
+
+/// The latest point of a series with a given start time.
+struct Baseline {
+    start: u64,
+    time: u64,
+    value: PointValue,
+    /// The count and a hash of the bounds of a histogram with explicit bounds.
+    histogram: Option<(u64, u64)>,
+}
+
 /// The `otelcol.processor.cumulativetodelta` component.
 pub struct CumulativeToDelta {
     include: MetricSelector,
@@ -119,7 +131,7 @@ pub struct CumulativeToDelta {
     initial_value: InitialValue,
     max_staleness: Duration,
     started_at: u64,
-    streams: Mutex<Streams<(PointValue, u64)>>,
+    streams: Mutex<Streams<Vec<Baseline>>>,
 }
 
 impl Transform for CumulativeToDelta {
@@ -177,7 +189,7 @@ impl Transform for CumulativeToDelta {
 
 impl CumulativeToDelta {
     /// Converts a point to a delta in place. Returns whether the point should be forwarded.
-    fn convert_point(&self, entry: &mut Entry<'_>, streams: &mut Streams<(PointValue, u64)>) -> bool {
+    fn convert_point(&self, entry: &mut Entry<'_>, streams: &mut Streams<Vec<Baseline>>) -> bool {
         if !has_temporality(entry, CUMULATIVE) {
             return true;
         }
@@ -186,31 +198,43 @@ impl CumulativeToDelta {
         }
         let Some(current) = PointValue::from_entry(entry) else { return true };
         let (start, time) = (entry.item.number(START), entry.item.number(TIME));
-        let mut is_new = false;
-        let previous = streams.get_or_insert(entry, usize::MAX, || {
-            is_new = true;
-            (current.clone(), time)
+        let histogram = (entry.shape == MetricKind::Histogram).then(|| {
+            let bounds: Vec<u8> = entry.item.fixed64s(7).into_iter().flat_map(u64::to_le_bytes).collect();
+            (entry.item.number(4), xxhash_rust::xxh3::xxh3_64(&bounds))
         });
+        let baselines = streams.get_or_insert(entry, usize::MAX, || Vec::with_capacity(1));
         entry.data.set(2, Some(FieldValue::Number(DELTA)));
-        let Some(previous) = previous else { return false };
-        if is_new {
+        let Some(baselines) = baselines else { return false };
+        // As in Alloy, a new start time begins a new series.
+        let previous =
+            baselines.iter().position(|baseline| baseline.start == start).map(|at| baselines.remove(at));
+        let delta = previous.as_ref().and_then(|previous| current.delta_since(&previous.value));
+        if baselines.len() == MAX_START_TIMES {
+            baselines.remove(0);
+        }
+        baselines.push(Baseline { start, time, value: current, histogram });
+        // The minimum and maximum cover the whole cumulative period.
+        let extremes: &[u32] = match entry.shape {
+            MetricKind::Histogram => &[11, 12],
+            MetricKind::Exponential => &[12, 13],
+            _ => &[],
+        };
+        for field in extremes {
+            entry.item.set(*field, None);
+        }
+        let Some(previous) = previous else {
             return match self.initial_value {
                 InitialValue::Auto => start >= self.started_at && start != time,
                 InitialValue::Keep => true,
                 InitialValue::Drop => false,
             };
+        };
+        entry.item.set(START, Some(FieldValue::Fixed64(previous.time)));
+        if let Some(delta) = delta {
+            delta.write(&mut entry.item);
+            return true;
         }
-        let delta = current.delta_since(&previous.0);
-        let previous_time = std::mem::replace(previous, (current, time)).1;
-        match delta {
-            Some(delta) => {
-                delta.write(&mut entry.item);
-                entry.item.set(START, Some(FieldValue::Fixed64(previous_time)));
-                true
-            }
-            // After a reset, the value is a valid delta only if the series restarted since the previous
-            // point.
-            None => start >= previous_time,
-        }
+        // After a reset, only a histogram with unchanged bounds is forwarded, with its whole value.
+        histogram.zip(previous.histogram).is_some_and(|(now, before)| now.0 < before.0 && now.1 == before.1)
     }
 }

@@ -482,9 +482,11 @@ fn cumulativetodelta_converts_sums_and_histograms() {
     ];
     assert_eq!(
         run("", &restarted),
-        owned_points(&[("1", "25", "3"), ("1", "30", "1")]),
-        "a decrease without a new start time must be dropped"
+        owned_points(&[("1", "30", "1")]),
+        "a new start time begins a new series, and a decrease is dropped"
     );
+    let reset = [histogram(2, &[(10, 20, [3, 2])]), histogram(2, &[(10, 30, [1, 2])])];
+    assert_eq!(run("", &reset), owned_points(&[("1", "20", "[1,2]")]));
     let others = "include {\nmetrics = [\"^x\"]\nmatch_type = \"regexp\"\n}";
     assert_eq!(run(others, &sums).len(), 3, "metrics that are not included must pass through unchanged");
     assert_eq!(run("exclude {\nmetric_types = [\"sum\"]\n}", &sums)[0].0, "2");
