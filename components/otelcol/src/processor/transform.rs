@@ -39,8 +39,8 @@ pub struct Arguments {
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect. The component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
@@ -175,10 +175,11 @@ impl StatementGroup {
         // Without a cycle, there is at most one generation of new metrics per statement.
         for _ in 0..self.statements.len() {
             let (edited, created) = self.apply(pending, failures, is_ok);
-            for part in edited.into_parts() {
+            for mut part in edited.into_parts() {
                 // Validation recounts the points, because aggregation changes their number.
                 let recounted = Telemetry::validate(Kind::Metrics, part.bytes.clone());
-                result.append(recounted.unwrap_or_else(|_| Telemetry::from_part(Kind::Metrics, part)));
+                part.items = recounted.map_or(part.items, |recounted| recounted.items());
+                result.push(part);
             }
             let Some(created) = created else { return result };
             if created.len() > added.len().saturating_mul(MAX_ADDED_GROWTH) {

@@ -36,7 +36,7 @@ pub(crate) enum EntryPart {
 }
 
 /// A path prefix, with the message and the fields that it refers to.
-type PathPrefix = (&'static str, EntryPart, Fields);
+pub(crate) type PathPrefix = (&'static str, EntryPart, Fields);
 
 const RESOURCE: PathPrefix = ("resource", EntryPart::Resource, fields::RESOURCE);
 const SCOPE: PathPrefix = ("scope", EntryPart::Scope, fields::SCOPE);

@@ -42,6 +42,10 @@ pub(crate) enum Access {
     /// A field that depends on the metric's type.
     Metric(MetricField),
     Point(PointField),
+    /// The schema URL of a resource or scope.
+    SchemaUrl,
+    /// Metadata of the request.
+    Request(crate::request::RequestField),
 }
 
 /// Fields of a metric's data.
@@ -80,14 +84,18 @@ pub(crate) const SPAN_KINDS: [&str; 6] =
 pub(crate) const METRIC_TYPES: [&str; 6] =
     ["NONE", "GAUGE", "SUM", "HISTOGRAM", "EXPONENTIAL_HISTOGRAM", "SUMMARY"];
 
-pub(crate) const RESOURCE: Fields =
-    &[("attributes", Access::Attributes(1)), ("dropped_attributes_count", Access::Count(2))];
+pub(crate) const RESOURCE: Fields = &[
+    ("attributes", Access::Attributes(1)),
+    ("dropped_attributes_count", Access::Count(2)),
+    ("schema_url", Access::SchemaUrl),
+];
 
 pub(crate) const SCOPE: Fields = &[
     ("name", Access::Text(1)),
     ("version", Access::Text(2)),
     ("attributes", Access::Attributes(3)),
     ("dropped_attributes_count", Access::Count(4)),
+    ("schema_url", Access::SchemaUrl),
 ];
 
 pub(crate) const SPAN: Fields = &[

@@ -8,6 +8,7 @@ mod flatten;
 mod grok;
 mod hashes;
 mod lists;
+mod locale;
 mod metrics;
 mod parse;
 mod pattern;
@@ -15,10 +16,12 @@ mod replace;
 mod spans;
 mod strings;
 mod time_format;
+mod time_layout;
 mod times;
 mod types;
 mod unsupported;
 mod url;
+mod user_agent;
 mod xml;
 
 use otlp::Entry;
@@ -100,9 +103,16 @@ enum ParameterType {
     Grok,
     /// The name of a function from string to string.
     Function,
-    /// A time format. `Zone` is a time zone name.
+    /// A format for writing times.
     TimeFormat,
+    /// A format for parsing times.
+    TimeLayout,
+    /// A time zone name.
     Zone,
+    /// A language tag.
+    Locale,
+    /// An XPath expression.
+    XPath,
 }
 
 const fn required(name: &'static str, kind: ParameterType) -> Parameter {
@@ -162,6 +172,7 @@ fn definitions() -> impl Iterator<Item = &'static FunctionDef> {
         grok::FUNCTIONS,
         hashes::FUNCTIONS,
         url::FUNCTIONS,
+        user_agent::FUNCTIONS,
         xml::FUNCTIONS,
     ]
     .into_iter()

@@ -95,6 +95,9 @@ fn example_context(kind: Kind) -> Context {
 /// Returns the context that a path starts with.
 fn path_context(path: &Path, kind: Kind) -> Result<Context, CompileError> {
     let first = &path.fields[0].name;
+    if first == crate::request::PREFIX && path.fields.len() > 1 {
+        return Ok(Context::Resource); // Every context has these paths, and this one is the highest.
+    }
     let found = Context::from_name(first).filter(|context| path.fields.len() > 1 && context.applies_to(kind));
     found.ok_or_else(|| {
         let name = path.name();

@@ -39,6 +39,7 @@ mod parser;
 mod path;
 mod points;
 mod read;
+mod request;
 mod scratch;
 mod statement;
 mod tree;

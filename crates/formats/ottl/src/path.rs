@@ -4,11 +4,12 @@ use std::borrow::Cow;
 
 use otlp::{Entry, Message, Value};
 
-use crate::context::{Context, EntryPart};
+use crate::context::{Context, EntryPart, PathPrefix};
 use crate::datum::Datum;
 use crate::error::{CompileError, RunError, with_suggestion};
 use crate::expression::{Compiler, Expression};
 use crate::fields::Access;
+use crate::request::{self, RequestField};
 use crate::scratch::Scratch;
 use crate::tree::{Node, NodeKind, Path};
 
@@ -60,17 +61,15 @@ pub(crate) enum Key {
     Computed(Expression),
 }
 
-/// Paths of the reference implementation that are unsupported.
-const UNSUPPORTED: [(&str, &str); 2] = [
-    ("schema_url", "the schema URL cannot be read or modified"),
-    ("otelcol", "request metadata is not available (also disabled in the reference implementation)"),
-];
+/// The `otelcol.*` paths. They do not read a message of the entry.
+const REQUEST: PathPrefix = (request::PREFIX, EntryPart::Resource, request::FIELDS);
 
 impl ResolvedPath {
     pub(crate) fn compile(path: &Path, compiler: Compiler) -> Result<Self, CompileError> {
         let groups = compiler.context.prefixes();
         let first = &path.fields[0];
-        let group = groups.iter().find(|(name, ..)| *name == first.name && path.fields.len() > 1);
+        let group =
+            groups.iter().chain([&REQUEST]).find(|(name, ..)| *name == first.name && path.fields.len() > 1);
         let skipped = usize::from(group.is_some());
         let (group, part, fields) = *group.unwrap_or(&groups[0]);
         let rest = &path.fields[skipped..];
@@ -96,6 +95,7 @@ impl ResolvedPath {
         match access {
             Access::Attributes(_) | Access::Value(_) | Access::TraceState => {}
             Access::Point(crate::fields::PointField::Attributes) => {}
+            Access::Request(field) if *field != RequestField::Address => {}
             _ if keys.is_empty() => {}
             _ => return Err(CompileError::new(last.keys[0].at, format!("`{name}` cannot be indexed"))),
         }
@@ -122,10 +122,10 @@ impl ResolvedPath {
 
 fn unknown_path_error(path: &Path, name: &str, group: &str, context: Context) -> CompileError {
     let first = &path.fields[0];
-    if let Some((_, reason)) =
-        UNSUPPORTED.iter().find(|(candidate, _)| *candidate == name || *candidate == first.name)
-    {
-        return CompileError::new(path.at, format!("`{}`: {reason}", path.name()));
+    if group == request::PREFIX {
+        let names: Vec<&str> = request::FIELDS.iter().map(|(name, _)| *name).collect();
+        let message = format!("`{group}` has no field `{name}`; expected one of {}", names.join(", "));
+        return CompileError::new(path.at, message);
     }
     let groups = context.prefixes();
     let is_context_name = Context::ALL.iter().any(|other| other.name() == first.name);

@@ -44,6 +44,8 @@ impl ResolvedPath {
             },
             Access::Metric(field) => self.metric(field, eval_context),
             Access::Point(field) => return self.point(field, eval_context),
+            Access::SchemaUrl => Datum::Plain(Value::Text(message.schema_url())),
+            Access::Request(field) => return crate::request::read(field, &self.keys, eval_context),
         })
     }
 

@@ -1,9 +1,10 @@
 //! The run-time state of statements: the cache, and the metrics that they create.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use otlp::{Entry, Kind, Part, Telemetry, Value};
+use otlp::{Entry, Kind, Origin, Part, Telemetry, Value};
 use proto::write;
 
 /// The state of one list of statements on one record. [`Scratch::next`] resets it for the next record.
@@ -11,8 +12,15 @@ use proto::write;
 pub struct Scratch {
     pub(crate) cache: Vec<(Cow<'static, str>, Value<'static>)>,
     pub(crate) event: Option<usize>,
-    added: Vec<u8>,
+    added: Vec<AddedMetrics>,
+}
+
+/// New metrics that derive from the same request.
+#[derive(Debug, Default)]
+struct AddedMetrics {
+    bytes: Vec<u8>,
     points: usize,
+    origin: Option<Origin>,
 }
 
 impl Scratch {
@@ -37,20 +45,35 @@ impl Scratch {
         if self.added.is_empty() {
             return None;
         }
-        let bytes = Bytes::from(std::mem::take(&mut self.added));
-        let part = Part { bytes, items: std::mem::take(&mut self.points), ..Part::default() };
-        Some(Telemetry::from_part(Kind::Metrics, part))
+        let mut telemetry = Telemetry::empty(Kind::Metrics);
+        for AddedMetrics { bytes, points, origin } in self.added.drain(..) {
+            let origin = origin.map(Arc::new);
+            telemetry.push(Part { bytes: Bytes::from(bytes), items: points, origin, ..Part::default() });
+        }
+        Some(telemetry)
     }
 
     /// Stores a metric for [`Scratch::take_added`].
     pub(crate) fn add_metric(&mut self, entry: &Entry<'_>, metric: &[u8], points: usize) {
-        self.points += points;
-        write::message(1, &mut self.added, |out| {
+        if self.added.last().is_none_or(|added| added.origin.as_ref() != entry.origin) {
+            self.added.push(AddedMetrics { origin: entry.origin.cloned(), ..AddedMetrics::default() });
+        }
+        let Some(added) = self.added.last_mut() else { return };
+        added.points += points;
+        write::message(1, &mut added.bytes, |out| {
             write::message(1, out, |out| entry.resource.write(out));
             write::message(2, out, |out| {
                 write::message(1, out, |out| entry.scope.write(out));
                 write::bytes(2, metric, out);
+                write_schema_url(&entry.scope.schema_url(), out);
             });
+            write_schema_url(&entry.resource.schema_url(), out);
         });
+    }
+}
+
+fn write_schema_url(url: &str, out: &mut Vec<u8>) {
+    if !url.is_empty() {
+        write::bytes(3, url.as_bytes(), out);
     }
 }

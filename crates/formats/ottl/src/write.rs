@@ -82,6 +82,8 @@ impl ResolvedPath {
             }
             Access::Messages(number) => write_messages(message, number, self.name, datum)?,
             Access::TraceState => self.write_trace_state(message, datum)?,
+            Access::SchemaUrl => message.set_schema_url(datum.into_text()?.into_owned()),
+            Access::Request(_) => return Err(format!("`otelcol.{}` is read-only", self.name).into()),
             _ => return Err("the event index is read-only".into()),
         }
         Ok(())

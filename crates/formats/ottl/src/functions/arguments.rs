@@ -7,9 +7,12 @@ use jiff::tz::TimeZone;
 use otlp::Value;
 
 use super::grok::Grok;
+use super::locale::Locale;
 use super::pattern::Pattern;
 use super::strings::to_camel_case;
 use super::time_format::TimeFormat;
+use super::time_layout::TimeLayout;
+use super::xml::XPath;
 use super::{FunctionDef, Implementation, Parameter, ParameterType};
 use crate::datum::{Datum, NIL};
 use crate::error::{CompileError, RunError, with_suggestion};
@@ -39,7 +42,10 @@ enum Argument {
     Dynamic(Expression, bool),
     Function(&'static FunctionDef),
     TimeFormat(Box<TimeFormat>),
+    TimeLayout(TimeLayout),
     Zone(TimeZone),
+    Locale(Locale),
+    XPath(Box<XPath>),
 }
 
 impl Arguments {
@@ -198,6 +204,19 @@ impl Parameter {
                     TimeFormat::new(text).map_err(|message| CompileError::new(node.at, message))?;
                 Argument::TimeFormat(Box::new(time_format))
             }
+            (ParameterType::TimeLayout, NodeKind::Text(text)) => Argument::TimeLayout(
+                TimeLayout::new(text).map_err(|message| CompileError::new(node.at, message))?,
+            ),
+            (ParameterType::Locale, NodeKind::Text(tag)) => {
+                Argument::Locale(Locale::new(tag).map_err(|message| CompileError::new(node.at, message))?)
+            }
+            (ParameterType::XPath, NodeKind::Text(text)) if text.is_empty() && self.is_optional => {
+                Argument::Missing
+            }
+            (ParameterType::XPath, NodeKind::Text(text)) => {
+                let xpath = XPath::new(text).map_err(|message| CompileError::new(node.at, message))?;
+                Argument::XPath(Box::new(xpath))
+            }
             (ParameterType::Zone, NodeKind::Text(name)) if name.is_empty() => Argument::Missing,
             (ParameterType::Zone, NodeKind::Text(name)) => {
                 let zone = if name == "Local" { Ok(TimeZone::system()) } else { TimeZone::get(name) };
@@ -205,7 +224,14 @@ impl Parameter {
                     zone.map_err(|_| CompileError::new(node.at, format!("unknown time zone {name:?}")))?,
                 )
             }
-            (ParameterType::TimeFormat | ParameterType::Zone, _) => return Err(expected("a string literal")),
+            (
+                ParameterType::TimeFormat
+                | ParameterType::TimeLayout
+                | ParameterType::Zone
+                | ParameterType::Locale
+                | ParameterType::XPath,
+                _,
+            ) => return Err(expected("a string literal")),
             (ParameterType::Function, _) => return Err(expected("a function name")),
             _ => Argument::Value(self.kind.expression(node, compiler)?),
         })
@@ -358,6 +384,22 @@ impl Arguments {
         } else {
             Err("missing format argument".into())
         }
+    }
+
+    pub(super) fn time_layout(&self, at: usize) -> Result<&TimeLayout, RunError> {
+        if let Some(Argument::TimeLayout(layout)) = self.0.get(at) {
+            Ok(layout)
+        } else {
+            Err("missing format argument".into())
+        }
+    }
+
+    pub(super) fn locale(&self, at: usize) -> Locale {
+        if let Some(Argument::Locale(locale)) = self.0.get(at) { *locale } else { Locale::ENGLISH }
+    }
+
+    pub(super) fn xpath(&self, at: usize) -> Option<&XPath> {
+        if let Some(Argument::XPath(xpath)) = self.0.get(at) { Some(xpath) } else { None }
     }
 
     pub(super) fn zone(&self, at: usize) -> Option<&TimeZone> {

@@ -3,13 +3,14 @@
 
 mod aggregate;
 mod buckets;
+mod explicit;
 mod percentile;
 
 use std::borrow::Cow;
 
 use otlp::{Entry, FieldValue, Message, MetricKind, Value};
 
-use super::ParameterType::{BoolLiteral, DoubleLiteral, Text, TextLiteral, TextLiteralList};
+use super::ParameterType::{AnyList, BoolLiteral, DoubleLiteral, Text, TextLiteral, TextLiteralList};
 use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::context::{Context, EntryPart};
 use crate::error::RunError;
@@ -114,6 +115,13 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
     )
     .only_in(DATA_POINT)
     .with_check(buckets::check),
+    editor(
+        "convert_exponential_histogram_to_histogram",
+        &[required("distribution_fn", TextLiteral), required("explicit_bounds", AnyList)],
+        explicit::convert,
+    )
+    .only_in(METRIC)
+    .with_check(explicit::check),
 ];
 
 fn check_temporality(arguments: &Arguments) -> Result<(), String> {

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::ParameterType::{self, Int, Text, TextLiteral};
+use super::ParameterType::{self, Int, Text};
 use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::datum::Datum;
 use crate::error::RunError;
@@ -18,16 +18,12 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
         "Time",
         &[
             required("time", Text),
-            required("format", ParameterType::TimeFormat),
+            required("format", ParameterType::TimeLayout),
             optional("location", ParameterType::Zone),
-            optional("locale", TextLiteral),
+            optional("locale", ParameterType::Locale),
         ],
         parse_time,
-    )
-    .with_check(|arguments| match arguments.text_literal(3) {
-        None | Some("en" | "en-US" | "en-GB") => Ok(()),
-        Some(locale) => Err(format!("unsupported locale {locale:?}: day and month names must be in English")),
-    }),
+    ),
     converter(
         "FormatTime",
         &[TIME, required("format", ParameterType::TimeFormat)],
@@ -108,8 +104,8 @@ fn parse_time<'v>(
     arguments: &'v Arguments,
     eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
-    let (time, zone) =
-        arguments.time_format(1)?.read(&arguments.text(0, eval_context)?, arguments.zone(2))?;
+    let text = arguments.text(0, eval_context)?;
+    let (time, zone) = arguments.time_layout(1)?.read(&text, arguments.zone(2), arguments.locale(3))?;
     Ok(Datum::Time(time, zone))
 }
 

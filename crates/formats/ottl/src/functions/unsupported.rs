@@ -2,7 +2,6 @@
 
 const LAMBDAS: &str = "lambda functions (`=>`) are also disabled in the reference implementation";
 const LOG_FORMAT: &str = "use `ExtractPatterns` with a regular expression";
-const XML: &str = "only whole XML documents can be parsed; use `ParseXML` or `ParseSimplifiedXML`";
 
 const UNSUPPORTED: &[(&str, &str)] = &[
     ("All", LAMBDAS),
@@ -13,13 +12,6 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("MapKeys", LAMBDAS),
     ("Reduce", LAMBDAS),
     ("When", LAMBDAS),
-    ("ConvertAttributesToElementsXML", XML),
-    ("ConvertTextToElementsXML", XML),
-    ("GetXML", XML),
-    ("InsertXML", XML),
-    ("RemoveXML", XML),
-    ("UserAgent", "use `ExtractPatterns` or `IsMatch` on the header"),
-    ("convert_exponential_histogram_to_histogram", "the upstream implementation omits a bucket"),
     ("ParseCEF", LOG_FORMAT),
     ("ParseCLF", LOG_FORMAT),
     ("ParseELF", LOG_FORMAT),

@@ -1,13 +1,20 @@
-//! Functions that parse XML.
+//! Functions that parse, query and edit XML.
+
+mod edit;
+mod select;
+mod tree;
+mod xpath;
 
 use std::collections::HashMap;
 
 use otlp::Value;
 use roxmltree::{Document, Node};
 
-use super::ParameterType::Text;
+use self::tree::{NodeType, ROOT, Tree};
+pub(super) use self::xpath::XPath;
+use super::ParameterType::{self, Text, TextLiteral};
 use super::parse::insert;
-use super::{Arguments, FunctionDef, converter, required};
+use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
 use crate::path::EvalContext;
@@ -22,6 +29,31 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
         Ok(Datum::Plain(element(document.root_element(), 0)?))
     }),
     converter("ParseSimplifiedXML", &[required("target", Text)], parse_simplified),
+    converter("GetXML", &[required("target", Text), required("x_path", ParameterType::XPath)], edit::get),
+    converter(
+        "RemoveXML",
+        &[required("target", Text), required("x_path", ParameterType::XPath)],
+        edit::remove,
+    ),
+    converter(
+        "InsertXML",
+        &[required("target", Text), required("x_path", ParameterType::XPath), required("sub_document", Text)],
+        edit::insert,
+    ),
+    converter(
+        "ConvertAttributesToElementsXML",
+        &[required("target", Text), optional("x_path", ParameterType::XPath)],
+        edit::attributes_to_elements,
+    ),
+    converter(
+        "ConvertTextToElementsXML",
+        &[
+            required("target", Text),
+            optional("x_path", ParameterType::XPath),
+            optional("element_name", TextLiteral),
+        ],
+        edit::text_to_elements,
+    ),
 ];
 
 /// The maximum nesting depth of elements, which prevents stack overflow. The depth limit for writing values
@@ -64,34 +96,38 @@ fn parse_simplified<'v>(
     eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
     let text = arguments.text(0, eval_context)?;
-    Ok(Datum::Plain(Value::Map(children(document(&text)?.root(), 0)?)))
+    Ok(Datum::Plain(Value::Map(children(&Tree::parse(&text)?, ROOT, 0)?)))
 }
 
 /// Converts child elements to a map from tag name to text or nested map. Repeated names become lists, and
 /// empty elements are omitted.
-fn children(parent: Node<'_, '_>, depth: usize) -> Result<Pairs<'static>, RunError> {
+fn children(tree: &Tree, parent: usize, depth: usize) -> Result<Pairs<'static>, RunError> {
     check_depth(depth)?;
     let mut pairs: Pairs<'static> = Vec::new();
     let mut counts: HashMap<&str, usize> = HashMap::new();
-    for child in parent.children().filter(Node::is_element) {
-        *counts.entry(child.tag_name().name()).or_default() += 1;
+    let mut elements = tree.nodes[parent].children.clone();
+    elements.retain(|id| tree.nodes[*id].kind == NodeType::Element);
+    for id in &elements {
+        *counts.entry(tree.nodes[*id].local_name()).or_default() += 1;
     }
-    for child in parent.children().filter(Node::is_element) {
-        let name = child.tag_name().name();
+    for id in elements {
+        let child = &tree.nodes[id];
+        let name = child.local_name();
         let is_list = counts.get(name).is_some_and(|count| *count > 1);
-        let text = if child.children().any(|inner| inner.is_element()) {
+        let mut content = child.children.iter().map(|inner| &tree.nodes[*inner]);
+        let text = if content.clone().any(|inner| inner.kind == NodeType::Element) {
             ""
         } else {
-            child.text().unwrap_or_default()
+            content.find(|inner| inner.is_text()).map_or("", |inner| inner.value.as_str())
         };
         let value = match text {
-            "" => Value::Map(children(child, depth + 1)?),
+            "" => Value::Map(children(tree, id, depth + 1)?),
             text => text.to_owned().into(),
         };
         let is_empty = matches!(&value, Value::Map(inner) if inner.is_empty());
         match pairs.iter_mut().find(|(other, _)| other == name) {
             Some((_, Value::List(values))) if !is_empty => values.push(value),
-            None if is_list && child.has_children() => {
+            None if is_list && !child.children.is_empty() => {
                 let values = if is_empty { Vec::new() } else { vec![value] };
                 pairs.push((name.to_owned().into(), Value::List(values)));
             }

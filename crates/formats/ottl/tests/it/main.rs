@@ -3,5 +3,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
 mod conformance;
+mod functions;
 mod messages;
 mod random;

@@ -39,10 +39,6 @@ const STATEMENTS: &[(&str, &str)] = &[
         r#"set(resource.cache["a"], 1)"#,
         "column 5: only the cache of the current context is available: write `cache`, not `resource.cache`",
     ),
-    (
-        r#"set(resource.schema_url, "x")"#,
-        "column 5: `resource.schema_url`: the schema URL cannot be read or modified",
-    ),
     (r#"sett(name, "x")"#, "column 1: unknown function `sett`; did you mean `set`?"),
     (r#"Concat([name], "")"#, "column 1: `Concat` is a converter; a statement must start with an editor"),
     (
@@ -107,11 +103,7 @@ const STATEMENTS: &[(&str, &str)] = &[
         r#"set_semconv_span_name("1.10.0")"#,
         r#"column 1: `set_semconv_span_name`: expected a version from 1.37.0 to 1.40.0, found "1.10.0""#,
     ),
-    (
-        r#"set(name, GetXML(name, "/a"))"#,
-        "column 11: `GetXML` is not supported: only whole XML documents can be parsed; use `ParseXML` or \
-         `ParseSimplifiedXML`",
-    ),
+    (r#"set(name, GetXML(name, "/a[1"))"#, r#"column 24: invalid XPath "/a[1": missing `]`"#),
     ("set(name, Filter([1], (i, v) => v == 1))", "column 25: lambda functions (`=>`) are not supported"),
     (r#"set(start_time, Time("2024", "%Q"))"#, "column 30: unknown time format directive `%Q`"),
     (r#"set(start_time, Time("2024", "%Y", "Berlin"))"#, r#"column 36: unknown time zone "Berlin""#),

@@ -1,0 +1,77 @@
+//! Tests functions and paths that the recorded reference results do not cover.
+
+use std::sync::Arc;
+
+use model::Receipt;
+use otlp::{Kind, Origin, Telemetry, from_json, to_json};
+use ottl::{Condition, Context, Scratch, Statement};
+
+fn logs() -> Telemetry {
+    let json =
+        br#"{"resourceLogs":[{"schemaUrl":"old","scopeLogs":[{"logRecords":[{"severityText":"a"}]}]}]}"#;
+    let origin = Origin {
+        peer: Some([127, 0, 0, 1].into()),
+        headers: vec![("x-tenant".into(), "blue".into())],
+        attributes: vec![("user".into(), "ann".into())],
+    };
+    let logs = Telemetry::validate(Kind::Logs, from_json(Kind::Logs, json).unwrap().into()).unwrap();
+    logs.with_origin_and_receipt(Some(Arc::new(origin)), &Receipt::default())
+}
+
+fn assert_true(conditions: &[&str]) {
+    for text in conditions {
+        let condition = Condition::parse(text, Context::Log).unwrap();
+        let mut result = None;
+        drop(logs().rewrite(Context::Log.level(), &mut |entry| {
+            result = Some(condition.evaluate(entry, &Scratch::default()));
+            true
+        }));
+        assert_eq!(result, Some(Ok(true)), "{text}");
+    }
+}
+
+#[test]
+fn request_metadata_is_readable() {
+    assert_true(&[
+        r#"otelcol.client.metadata["X-Tenant"][0] == "blue""#,
+        r#"otelcol.client.metadata["other"] == nil"#,
+        r#"Len(otelcol.client.metadata) == 1"#,
+        r#"otelcol.client.auth.attributes["user"] == "ann""#,
+        r#"otelcol.client.addr == "127.0.0.1""#,
+        r#"otelcol.grpc.metadata["x-tenant"] == nil"#,
+    ]);
+    let statement = r#"set(log.body, otelcol.client.addr)"#;
+    assert_eq!(ottl::infer([statement], [], Kind::Logs), Ok(Context::Log));
+}
+
+#[test]
+fn schema_url_is_readable_and_writable() {
+    let text = r#"set(resource.schema_url, "new") where resource.schema_url == "old""#;
+    let statement = Statement::parse(text, Context::Log).unwrap();
+    let logs = logs()
+        .rewrite(Context::Log.level(), &mut |entry| statement.run(entry, &mut Scratch::default()).unwrap());
+    assert!(to_json(Kind::Logs, &logs.parts()[0].bytes).contains(r#""schemaUrl":"new""#));
+}
+
+#[test]
+fn xml_is_selected_and_edited() {
+    assert_true(&[
+        r#"GetXML("<a><b>1</b><b>2</b><c/></a>", "/a/b[last()]|//c") == "<b>2</b><c></c>""#,
+        r#"GetXML("<a><b k='x'>1</b><b k='y'>2</b></a>", "//b[. > 1]/@k") == "y""#,
+        r#"GetXML("<a><![CDATA[<]]></a>", "/a/text()") == "&lt;""#,
+        r#"RemoveXML("<a k='v'><b>xy</b><!--c--></a>", "//*[contains(text(), 'y')]|//@k") == "<a><!--c--></a>""#,
+        r#"InsertXML("<a/><a/>", "/a", "<b>1</b>") == "<a><b>1</b></a><a><b>1</b></a>""#,
+        r#"InsertXML("", "/", "<b/>") == "<b></b>""#,
+        r#"ConvertAttributesToElementsXML("<a k='v'><b/></a>") == "<a><b></b><k>v</k></a>""#,
+        r#"ConvertTextToElementsXML("<a>x<b>y</b></a>") == "<a><value>x</value><b>y</b></a>""#,
+        r#"ParseSimplifiedXML("<a>1</a><b>2</b>")["b"] == "2""#,
+    ]);
+}
+
+#[test]
+fn user_agent_is_parsed() {
+    assert_true(&[
+        r#"UserAgent("curl/7.81.0")["user_agent.version"] == "7.81.0""#,
+        r#"UserAgent("Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/126.0")["os.name"] == "Linux""#,
+    ]);
+}
