@@ -1,5 +1,7 @@
 //! `otelcol.processor.filter`: drops telemetry that matches OTTL conditions.
 
+use std::collections::BTreeMap;
+
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::{Entry, Kind, Otlp, Telemetry};
@@ -74,7 +76,7 @@ pub struct Logs {
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ContextConditions {
     /// OTTL context, which determines what is dropped: `resource`, `scope`, `span`, `spanevent`, `metric`,
-    /// `datapoint` or `log`. If empty, it is inferred from the path prefixes in the conditions.
+    /// `datapoint` or `log`. If empty, it is inferred for each condition from its path prefixes.
     pub context: String,
     /// OTTL conditions. An item is dropped if any of them is true.
     #[syntax(required)]
@@ -102,10 +104,12 @@ impl Arguments {
             )
         };
         let compile_blocks = |name: &str, kind: Kind, blocks: &[ContextConditions]| {
-            let group = |(at, block): (usize, &ContextConditions)| {
-                ConditionGroup::new(block, kind).map_err(|error| format!("{name} {}: {error}", at + 1))
-            };
-            blocks.iter().enumerate().map(group).collect::<Result<Vec<ConditionGroup>, String>>()
+            let mut groups = Vec::new();
+            for (at, block) in blocks.iter().enumerate() {
+                let compiled = ConditionGroup::from_block(block, kind);
+                groups.extend(compiled.map_err(|error| format!("{name} {}: {error}", at + 1))?);
+            }
+            Ok::<Vec<ConditionGroup>, String>(groups)
         };
         let traces = [
             compile_list("traces > span", Context::Span, &self.traces.span)?,
@@ -131,14 +135,23 @@ impl Arguments {
 }
 
 impl ConditionGroup {
-    fn new(block: &ContextConditions, kind: Kind) -> Result<Self, String> {
-        let context = if block.context.is_empty() {
-            ottl::infer([], block.conditions.iter().map(String::as_str), kind)
-                .map_err(|error| error.to_string())?
-        } else {
-            super::context(&block.context, kind)?
-        };
-        Ok(Self { context, conditions: super::conditions(&block.conditions, context)? })
+    /// Compiles a block into one group per context, the outermost context first.
+    fn from_block(block: &ContextConditions, kind: Kind) -> Result<Vec<Self>, String> {
+        if !block.context.is_empty() {
+            let context = super::context(&block.context, kind)?;
+            return Ok(vec![Self { context, conditions: super::conditions(&block.conditions, context)? }]);
+        }
+        let mut by_context: BTreeMap<Context, Vec<(String, Condition)>> = BTreeMap::new();
+        for (at, text) in block.conditions.iter().enumerate() {
+            // A condition without paths takes the context of the whole block.
+            let context = ottl::infer([], [text.as_str()], kind)
+                .or_else(|_| ottl::infer([], block.conditions.iter().map(String::as_str), kind))
+                .map_err(|error| error.to_string())?;
+            let condition =
+                Condition::parse(text, context).map_err(|error| format!("condition {}: {error}", at + 1))?;
+            by_context.entry(context).or_default().push((text.clone(), condition));
+        }
+        Ok(by_context.into_iter().map(|(context, conditions)| Self { context, conditions }).collect())
     }
 }
 

@@ -208,6 +208,10 @@ fn filter_drops_matching_items() {
             spans("", &[health, r#""name":"/user","events":[{"name":"y"}]"#]),
         ),
         ("trace_conditions { conditions = [\"span.name == \\\"/user\\\"\"] }", spans("", &[health])),
+        (
+            r#"trace_conditions { conditions = ["spanevent.name == \"none\"", "span.name == \"/user\""] }"#,
+            spans("", &[health]),
+        ),
         ("logs { log_record = [\"true\"] }", before.clone()),
     ] {
         assert_eq!(process::<Filter>(settings, Kind::Traces, &before), after, "{settings}");
