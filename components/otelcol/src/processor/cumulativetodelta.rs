@@ -112,7 +112,7 @@ impl MetricSelector {
     }
 }
 
-/// The maximum number of start times tracked per series. Several exist while an old and a new process overlap.
+/// The maximum number of start times per series. Several exist while an old and a new process overlap.
 const MAX_START_TIMES: usize = 4;
 
 /// The latest point of a series with a given start time.

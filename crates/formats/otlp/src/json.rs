@@ -253,7 +253,7 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
     Some(())
 }
 
-/// Returns a number that is too large for `intValue`. JavaScript SDKs use that field for every integral float.
+/// Returns a number that is too large for `intValue`, which JavaScript SDKs use for every integral float.
 fn beyond_int64(scalar: &Scalar) -> Option<f64> {
     match scalar {
         Scalar::Int(number) if i64::try_from(*number).is_err() => Some(*number as f64),

@@ -23,7 +23,7 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[converter(
     extract,
 )];
 
-const BUILTIN_PATTERNS: &str = include_str!("grok.txt");
+const BUILTIN_PATTERNS: &str = concat!(include_str!("grok.txt"), "\n", include_str!("grok_products.txt"));
 /// Limits on expansion, because definitions can be cyclic or grow exponentially. Real patterns nest six
 /// levels deep and expand to a few kilobytes.
 const MAX_DEPTH: usize = 32;

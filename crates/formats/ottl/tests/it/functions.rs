@@ -75,3 +75,9 @@ fn user_agent_is_parsed() {
         r#"UserAgent("Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/126.0")["os.name"] == "Linux""#,
     ]);
 }
+
+#[test]
+fn product_grok_patterns_are_defined() {
+    let line = r#""I, [2025-06-01T12:00:00 #42]  INFO -- app: ready""#;
+    assert_true(&[&format!(r#"ExtractGrokPatterns({line}, "%{{RUBY_LOGGER}}", true)["process.pid"] == 42"#)]);
+}

@@ -10,8 +10,8 @@ const STATEMENTS: &[(&str, &str)] = &[
     (r#"set(name, "x""#, "column 14: expected `)` or `,`, found end of input"),
     (r#"set(name "x")"#, r#"column 10: expected `)` or `,`, found `"x"`"#),
     (
-        r#"set(name, ExtractGrokPatterns(name, "%{S3_ACCESS_LOG}"))"#,
-        r#"column 11: `ExtractGrokPatterns`: unknown pattern `S3_ACCESS_LOG`; define it in the fourth argument, such as `["S3_ACCESS_LOG=…"]`"#,
+        r#"set(name, ExtractGrokPatterns(name, "%{MY_ACCESS_LOG}"))"#,
+        r#"column 11: `ExtractGrokPatterns`: unknown pattern `MY_ACCESS_LOG`; define it in the fourth argument, such as `["MY_ACCESS_LOG=…"]`"#,
     ),
     (
         r#"set(name, ExtractGrokPatterns(name, "%{A}", false, ["A=%{A}%{A}"]))"#,
