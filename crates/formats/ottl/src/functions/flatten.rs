@@ -94,6 +94,7 @@ impl<'v> Flattener<'v> {
                 }
             };
             key = format!("{key}.{count}").into();
+            self.pairs.retain(|(other, _)| *other != key);
         }
         self.pairs.push((key, value));
     }

@@ -41,7 +41,11 @@ fn parameters(query: &str) -> Result<Value<'static>, RunError> {
 
 fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
     let (rest, fragment) = text.split_once('#').unwrap_or((text, ""));
-    let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+    if rest.contains(|character: char| character.is_ascii_control()) {
+        return Err("the URL contains a control character".into());
+    }
+    let (rest, marked_query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
+    let query = marked_query.strip_prefix('?').unwrap_or_default();
     let is_scheme = |scheme: &str| {
         scheme.starts_with(|letter: char| letter.is_ascii_alphabetic())
             && scheme.chars().all(|letter| letter.is_ascii_alphanumeric() || "+-.".contains(letter))
@@ -56,9 +60,22 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
         authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
     let port_at = host.rfind(':').filter(|at| *at > host.rfind(']').unwrap_or(0)).unwrap_or(host.len());
     let (name, port) = host.split_at(port_at);
+    if name.contains([' ', '\\', '^', '`', '{', '|', '}']) {
+        return Err("the host name contains an invalid character".into());
+    }
+    // The reference implementation formats the parsed URL again.
+    let mut original = scheme.to_ascii_lowercase();
+    original.push_str(if scheme.is_empty() { "" } else { ":" });
+    original.push_str(&rest[..rest.len() - path.len()]);
+    original.push_str(&normalize_encoding(path, "")?);
+    original.push_str(marked_query);
+    if !fragment.is_empty() {
+        original.push('#');
+        original.push_str(&normalize_encoding(fragment, "?!()*")?);
+    }
     let path = percent_decode(path)?;
     let mut pairs: Pairs<'static> = Vec::new();
-    insert(&mut pairs, "url.original", text.to_owned().into());
+    insert(&mut pairs, "url.original", original.into());
     insert(&mut pairs, "url.domain", name.trim_matches(['[', ']']).to_owned().into());
     insert(&mut pairs, "url.scheme", scheme.to_ascii_lowercase().into());
     if port.len() > 1 {
@@ -82,7 +99,30 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
     }
     add("url.extension", path.rsplit_once('.').map_or("", |(_, extension)| extension).into());
     insert(&mut pairs, "url.path", path.into());
+    if user.and_then(|user| user.split_once(':')).is_some_and(|(_, password)| password.is_empty()) {
+        insert(&mut pairs, "url.password", "".into());
+    }
     Ok(pairs)
+}
+
+/// Returns a validly encoded path or fragment unchanged, and encodes any other again. `unescaped` lists the
+/// characters that need no escape, in addition to those of a path.
+fn normalize_encoding(text: &str, unescaped: &str) -> Result<String, RunError> {
+    let is_plain = |next: char| {
+        next.is_ascii_alphanumeric() || "-_.~$&+,/:;=@".contains(next) || unescaped.contains(next)
+    };
+    if text.chars().all(|next| is_plain(next) || "!'()*[]%".contains(next)) {
+        return Ok(text.to_owned());
+    }
+    let mut out = String::with_capacity(text.len());
+    for byte in percent_decode(text)?.into_bytes() {
+        if is_plain(char::from(byte)) {
+            out.push(char::from(byte));
+        } else {
+            out.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    Ok(out)
 }
 
 /// Decodes percent-encoding.

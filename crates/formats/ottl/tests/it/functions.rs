@@ -81,3 +81,27 @@ fn product_grok_patterns_are_defined() {
     let line = r#""I, [2025-06-01T12:00:00 #42]  INFO -- app: ready""#;
     assert_true(&[&format!(r#"ExtractGrokPatterns({line}, "%{{RUBY_LOGGER}}", true)["process.pid"] == 42"#)]);
 }
+
+#[test]
+fn url_is_normalized() {
+    assert_true(&[
+        r#"URL("HTTP://host/a b?c d#e f")["url.original"] == "http://host/a%20b?c d#e%20f""#,
+        r#"URL("http://ann:@host")["url.password"] == """#,
+    ]);
+}
+
+#[test]
+fn flatten_does_not_duplicate_keys() {
+    let mut scratch = Scratch::default();
+    let texts = [
+        r#"set(attributes["a.0"], 1)"#,
+        r#"set(attributes["a"], [2, 3])"#,
+        r#"flatten(attributes, resolveConflicts = true)"#,
+    ];
+    let logs = logs().rewrite(Context::Log.level(), &mut |entry| {
+        texts
+            .iter()
+            .all(|text| Statement::parse(text, Context::Log).unwrap().run(entry, &mut scratch).unwrap())
+    });
+    assert_eq!(to_json(Kind::Logs, &logs.parts()[0].bytes).matches(r#""key":"a.0""#).count(), 1);
+}
