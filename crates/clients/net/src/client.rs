@@ -15,6 +15,7 @@ pub(crate) mod lease;
 pub(crate) mod liveness;
 pub(crate) mod poller;
 pub(crate) mod pool;
+pub mod probe;
 pub(crate) mod proxy;
 pub(crate) mod redirect;
 pub(crate) mod resolve;

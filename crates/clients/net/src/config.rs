@@ -78,7 +78,7 @@ impl Default for HttpClientConfig {
 }
 
 impl HttpClientConfig {
-    fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         let methods = [
             self.basic_auth.is_some(),
             self.authorization.is_some(),
@@ -125,7 +125,7 @@ pub struct BasicAuth {
 }
 
 impl BasicAuth {
-    fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         if !self.password.is_empty() && !self.password_file.is_empty() {
             return Err("at most one of basic_auth password & password_file must be configured".to_owned());
         }
@@ -147,7 +147,7 @@ pub struct Authorization {
 }
 
 impl Authorization {
-    fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         if !self.credentials.is_empty() && !self.credentials_file.is_empty() {
             return Err(
                 "at most one of authorization credentials & credentials_file must be configured".to_owned()

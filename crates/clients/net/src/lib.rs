@@ -41,6 +41,7 @@ pub use client::headers::sensitive;
 pub use client::internal::{InternalAddress, InternalConnections, InternalHandler};
 pub use client::liveness::Liveness;
 pub use client::poller::{UrlPoller, UrlPollerConfig};
+pub use client::probe;
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
 pub use compression::{BodyEncoding, DecodeError, Decoder, DecompressError, Encoding, OUTPUT_BUFFER};
 pub use config::{

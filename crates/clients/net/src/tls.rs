@@ -2,6 +2,7 @@
 //! Certificate files are reloaded when they change. Connections that use the old files finish their requests
 //! and are not reused.
 
+mod chains;
 mod der;
 mod explain;
 pub(crate) mod mutual;
@@ -26,10 +27,13 @@ pub(crate) use pem::Pem;
 pub(crate) use provider::provider;
 use verify::{InsecureVerifier, PinningVerifier};
 
+static TLS12_ONLY: &[&SupportedProtocolVersion] = &[&version::TLS12];
+
 /// Provides a TLS configuration and rebuilds it when its files change.
 pub(crate) struct TlsSource {
     config: TlsConfig,
     http2: bool,
+    tls12_only: bool,
     server_name: Option<ServerName<'static>>,
     skip_name_check: bool,
     include_system_roots: bool,
@@ -58,6 +62,7 @@ impl TlsSource {
         let source = Self {
             config: config.clone(),
             http2,
+            tls12_only: false,
             server_name,
             skip_name_check: false,
             include_system_roots: false,
@@ -74,6 +79,11 @@ impl TlsSource {
     /// Disables host name verification. The certificate must still be signed by a trusted CA.
     pub(crate) fn without_name_check(self) -> Self {
         Self { skip_name_check: true, ..self }
+    }
+
+    /// Disables TLS 1.3 if `enabled` is true.
+    pub(crate) fn with_tls12_only(self, enabled: bool) -> Self {
+        if enabled { Self { tls12_only: true, cached: Mutex::new(None), ..self } } else { self }
     }
 
     /// Trusts the system's roots in addition to the configured CA if `enabled` is true.
@@ -119,7 +129,7 @@ impl TlsSource {
         let config = &self.config;
         let provider = provider();
         let builder = ClientConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(versions(config.min_version))
+            .with_protocol_versions(if self.tls12_only { TLS12_ONLY } else { versions(config.min_version) })
             .map_err(|error| ConfigError::new("tls_config.min_version", error))?;
         let builder = if config.insecure_skip_verify {
             builder.dangerous().with_custom_certificate_verifier(Arc::new(InsecureVerifier(provider)))

@@ -13,7 +13,7 @@ use http::Uri;
 use rand::seq::IndexedRandom;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::{TcpSocket, TcpStream, UnixStream};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -95,7 +95,7 @@ impl ConnectorState {
     }
 
     /// Connects to the proxy and, if needed, opens a tunnel to the host.
-    async fn connect_via_proxy(
+    pub(crate) async fn connect_via_proxy(
         &self,
         route: &Route,
         is_tls: bool,
@@ -200,6 +200,19 @@ impl ConnectorState {
     }
 }
 
+/// Connects from a local address.
+pub(crate) async fn dial_from(source: IpAddr, address: SocketAddr) -> Result<TcpStream, StepError> {
+    if LOOPBACK_ONLY.load(Ordering::Relaxed) && !address.ip().is_loopback() {
+        return Err(StepError::new(Step::Connect, format!("{} is not a loopback address", address.ip())));
+    }
+    let failed = |error: std::io::Error| StepError::new(Step::Connect, format!("from {source}: {error}"));
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.map_err(failed)?;
+    socket.bind(SocketAddr::new(source, 0)).map_err(failed)?;
+    let stream = socket.connect(address).await.map_err(failed)?;
+    stream.set_nodelay(true).map_err(failed)?;
+    Ok(stream)
+}
+
 /// Whether connections are restricted to loopback.
 static LOOPBACK_ONLY: AtomicBool = AtomicBool::new(false);
 
@@ -215,7 +228,7 @@ fn is_loopback_host(host: &str) -> bool {
 
 /// Returns the host and port of a URL. An IPv6 address loses its brackets, and its zone is in the system's
 /// notation (`fe80::1%eth0`).
-fn host_and_port(uri: &Uri) -> Result<(Cow<'_, str>, u16), StepError> {
+pub(crate) fn host_and_port(uri: &Uri) -> Result<(Cow<'_, str>, u16), StepError> {
     let host = uri
         .host()
         .filter(|host| !host.is_empty())

@@ -1,6 +1,7 @@
 //! Connections for protocols other than HTTP, with or without TLS.
 
 use std::fmt;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use rustls_pki_types::CertificateDer;
 use tokio::net::UnixStream;
 use tokio::time::Instant;
 
-use crate::client::connect::{ConnectorState, without_zone};
+use crate::client::connect::{ConnectorState, dial_from, without_zone};
 use crate::client::resolve::Resolver;
 use crate::client::stream::{Io, OpenConnections};
 use crate::config::TlsConfig;
@@ -20,7 +21,7 @@ use crate::tls::TlsSource;
 pub type BoxedStream = Box<dyn Io>;
 
 /// Opens TCP, Unix socket and TLS connections.
-pub struct Dialer(ConnectorState);
+pub struct Dialer(pub(super) ConnectorState);
 
 /// The negotiated parameters of a TLS connection.
 #[derive(Clone, Debug)]
@@ -65,6 +66,39 @@ impl Dialer {
     #[must_use]
     pub fn without_name_check(self) -> Self {
         Self(ConnectorState { tls: self.0.tls.without_name_check(), ..self.0 })
+    }
+
+    /// Disables TLS 1.3 if `enabled` is true.
+    #[must_use]
+    pub fn with_tls12_only(self, enabled: bool) -> Self {
+        Self(ConnectorState { tls: self.0.tls.with_tls12_only(enabled), ..self.0 })
+    }
+
+    /// Returns every valid chain from the server's certificate to a trusted root, including both. There are
+    /// none if verification is disabled.
+    #[must_use]
+    pub fn verified_chains(&self, tls_info: &TlsInfo) -> Vec<Vec<CertificateDer<'static>>> {
+        self.0.tls.verified_chains(&tls_info.chain)
+    }
+
+    /// Connects to `address`, from the local address `source` if it is set.
+    ///
+    /// # Errors
+    /// Fails if `source` cannot be bound, or the connection fails or times out.
+    pub async fn connect_from(
+        &self,
+        source: Option<IpAddr>,
+        address: SocketAddr,
+        deadline: Instant,
+    ) -> Result<BoxedStream, Error> {
+        let Some(source) = source else {
+            return self.connect(&address.ip().to_string(), address.port(), deadline).await;
+        };
+        let result = tokio::time::timeout_at(deadline, dial_from(source, address)).await;
+        match result.unwrap_or_else(|_| Err(StepError::new(Step::Connect, "connection timed out"))) {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => Err(error.with_address(address)),
+        }
     }
 
     /// Connects to a host name or IP address.

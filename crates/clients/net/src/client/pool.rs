@@ -322,7 +322,7 @@ impl PoolSlot {
 
 /// Prepares a request for HTTP/1.1: sets `Host`, and reduces the URL to its path unless a proxy needs all of
 /// it (RFC 9112, 3.2).
-fn prepare_http1(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
+pub(crate) fn prepare_http1(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
     let uri = request.uri().clone();
     if !request.headers().contains_key(HOST)
         && let Some(host) = host(&uri)
@@ -336,7 +336,7 @@ fn prepare_http1(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
 }
 
 /// Prepares a request for HTTP/2, in which `:authority` replaces `Host` (RFC 9113, 8.3.1).
-fn prepare_http2(request: &mut Request<Full<Bytes>>) {
+pub(crate) fn prepare_http2(request: &mut Request<Full<Bytes>>) {
     *request.version_mut() = Version::HTTP_2;
     let host_header = request.headers().get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
     let Some(authority) = host_header else { return };
@@ -349,7 +349,7 @@ fn prepare_http2(request: &mut Request<Full<Bytes>>) {
 }
 
 /// Returns the `Host` value for a URL, omitting the default port.
-fn host(uri: &Uri) -> Option<HeaderValue> {
+pub(crate) fn host(uri: &Uri) -> Option<HeaderValue> {
     let host = without_zone(uri.host()?);
     let default_port = if uri.scheme_str() == Some("https") { 443 } else { 80 };
     match uri.port_u16().filter(|port| *port != default_port) {

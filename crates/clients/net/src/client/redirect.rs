@@ -12,11 +12,13 @@ pub(crate) const MAX_REQUESTS: usize = 10;
 
 /// The next request.
 #[derive(Debug)]
-pub(crate) struct Redirect {
-    pub(crate) uri: Uri,
-    pub(crate) method: Method,
+pub struct Redirect {
+    /// The absolute URL.
+    pub uri: Uri,
+    /// The method, which some redirects change to GET.
+    pub method: Method,
     /// Whether the body is sent again.
-    pub(crate) keeps_body: bool,
+    pub keeps_body: bool,
 }
 
 /// Returns the next request if `response` is a redirect. As in Go, a response without `Location` is not one.
@@ -62,7 +64,8 @@ fn location_text(location: &[u8]) -> Cow<'_, str> {
 /// Whether credentials for `original` may be sent to `next`. As in Go and Prometheus (3.13), they go to the
 /// same host and its subdomains on any port. Unlike there, they are never sent after a downgrade from TLS to
 /// plain text.
-pub(crate) fn may_forward_credentials(original: &Uri, next: &Uri) -> bool {
+#[must_use]
+pub fn may_forward_credentials(original: &Uri, next: &Uri) -> bool {
     let is_downgrade = original.scheme_str() == Some("https") && next.scheme_str() != Some("https");
     let name = |uri: &Uri| uri.host().unwrap_or_default().to_ascii_lowercase();
     !is_downgrade && is_host_or_subdomain(&name(next), &name(original))
@@ -77,7 +80,7 @@ fn is_host_or_subdomain(name: &str, host: &str) -> bool {
 }
 
 /// Removes the headers that another host must not receive: credentials and all values marked as sensitive.
-pub(crate) fn remove_secrets(headers: &mut HeaderMap) {
+pub fn remove_secrets(headers: &mut HeaderMap) {
     for name in [
         header::AUTHORIZATION,
         header::WWW_AUTHENTICATE,
@@ -96,7 +99,7 @@ pub(crate) fn remove_secrets(headers: &mut HeaderMap) {
 }
 
 /// Removes the headers that describe a body which is not resent.
-pub(crate) fn remove_body_headers(headers: &mut HeaderMap) {
+pub fn remove_body_headers(headers: &mut HeaderMap) {
     for name in [
         header::CONTENT_ENCODING,
         header::CONTENT_LANGUAGE,

@@ -32,7 +32,7 @@ pub struct OAuth2Config {
 }
 
 impl OAuth2Config {
-    fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         let message = if self.client_id.is_empty() {
             "oauth2 client_id must be configured"
         } else if self.client_secret.is_empty() && self.client_secret_file.is_empty() {

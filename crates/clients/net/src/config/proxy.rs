@@ -31,7 +31,7 @@ impl ProxyConfig {
         Self { proxy_from_environment: true, ..Self::default() }
     }
 
-    fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         let has_url = self.proxy_url.parsed().is_some();
         if !self.proxy_connect_header.is_empty() && !self.proxy_from_environment && !has_url {
             return Err("if proxy_connect_header is configured, proxy_url or proxy_from_environment must also be configured".to_owned());
