@@ -3,25 +3,42 @@
 use std::fmt::Write as _;
 
 use component::exporter::Families;
-use net::TlsInfo;
+use net::{Dialer, TlsInfo};
 use ring::digest::{SHA256, digest};
 use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate, X509Name};
 
 use super::gauge;
 
-pub fn write_metrics(tls_info: &TlsInfo, out: &mut Families) {
-    let parsed: Vec<X509Certificate<'_>> =
-        tls_info.chain.iter().filter_map(|der| Some(X509Certificate::from_der(der).ok()?.1)).collect();
-    let expiry_times = parsed.iter().map(|certificate| certificate.validity().not_after.timestamp() as f64);
-    let earliest = expiry_times.fold(f64::INFINITY, f64::min);
-    gauge(out, "probe_ssl_earliest_cert_expiry", &[], earliest);
-    gauge(out, "probe_ssl_last_chain_expiry_timestamp_seconds", &[], earliest);
-    gauge(out, "probe_tls_version_info", &[("version", tls_info.version)], 1.0);
-    let (Some(leaf), Some(der)) = (parsed.first(), tls_info.chain.first()) else { return };
-    let fingerprint = digest(&SHA256, der).as_ref().iter().fold(String::new(), |mut text, byte| {
+/// Go's zero time, which blackbox_exporter reports if there is no verified chain.
+const NO_EXPIRY: i64 = -62_135_596_800;
+
+/// Writes the metrics of the presented certificates and the expiry of the longest-lived verified chain.
+pub fn write_metrics(tls_info: &TlsInfo, dialer: &Dialer, out: &mut Families) {
+    let chains = dialer.verified_chains(tls_info);
+    let last = chains.iter().map(|chain| earliest_expiry(chain)).max().unwrap_or(NO_EXPIRY);
+    gauge(out, "probe_ssl_last_chain_expiry_timestamp_seconds", &[], last as f64);
+    write_presented(tls_info, out);
+}
+
+fn earliest_expiry(chain: &[impl AsRef<[u8]>]) -> i64 {
+    let parsed = chain.iter().filter_map(|der| X509Certificate::from_der(der.as_ref()).ok());
+    parsed.map(|(_, certificate)| certificate.validity().not_after.timestamp()).min().unwrap_or(NO_EXPIRY)
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut text, byte| {
         let _ = write!(text, "{byte:02x}");
         text
-    });
+    })
+}
+
+/// Writes the metrics of the TLS version and of the certificates that the server presented.
+pub fn write_presented(tls_info: &TlsInfo, out: &mut Families) {
+    gauge(out, "probe_ssl_earliest_cert_expiry", &[], earliest_expiry(&tls_info.chain) as f64);
+    gauge(out, "probe_tls_version_info", &[("version", tls_info.version)], 1.0);
+    let Some(der) = tls_info.chain.first() else { return };
+    let Ok((_, leaf)) = X509Certificate::from_der(der) else { return };
+    let fingerprint = hex(digest(&SHA256, der).as_ref());
     let names = leaf.subject_alternative_name().ok().flatten();
     let names = names.iter().flat_map(|names| &names.value.general_names).filter_map(|name| match name {
         GeneralName::DNSName(name) => Some(*name),
@@ -54,20 +71,48 @@ fn format_distinguished_name(name: &X509Name<'_>) -> String {
     let mut others = Vec::new();
     for attribute in name.iter_attributes() {
         let id = attribute.attr_type().to_id_string();
+        let text = attribute.as_str().unwrap_or_default();
+        let Some(index) = ATTRIBUTE_NAMES.iter().position(|(oid, _)| *oid == id) else {
+            others.push(format!("{id}=#{}", hex(&encode_string(text))));
+            continue;
+        };
         let mut value = String::new();
-        for character in attribute.as_str().unwrap_or_default().chars() {
-            if matches!(character, ',' | '+' | '"' | '\\' | '<' | '>' | ';') {
+        for (offset, character) in text.char_indices() {
+            let is_special = match character {
+                ' ' => offset == 0 || offset + 1 == text.len(),
+                '#' => offset == 0,
+                _ => matches!(character, ',' | '+' | '"' | '\\' | '<' | '>' | ';'),
+            };
+            if is_special {
                 value.push('\\');
             }
             value.push(character);
         }
-        match ATTRIBUTE_NAMES.iter().position(|(oid, _)| *oid == id) {
-            Some(index) => known[index].push(format!("{}={value}", ATTRIBUTE_NAMES[index].1)),
-            None => others.push(format!("{id}={value}")),
+        let label = ATTRIBUTE_NAMES[index].1;
+        // Go keeps only the last value of these attributes.
+        if matches!(label, "SERIALNUMBER" | "CN") {
+            known[index].clear();
         }
+        known[index].push(format!("{label}={value}"));
     }
     let known = known.iter().filter(|values| !values.is_empty()).map(|values| values.join("+"));
     known.chain(others.into_iter().rev()).collect::<Vec<_>>().join(",")
+}
+
+/// Encodes text in DER as a PrintableString if possible, or else as a UTF8String.
+fn encode_string(text: &str) -> Vec<u8> {
+    let is_printable =
+        text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b" '()+,-./:=?".contains(&byte));
+    let mut der = vec![if is_printable { 0x13 } else { 0x0c }];
+    let length: Vec<u8> = text.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
+    if text.len() < 0x80 {
+        der.push(text.len() as u8);
+    } else {
+        der.push(0x80 | length.len() as u8);
+        der.extend(length);
+    }
+    der.extend_from_slice(text.as_bytes());
+    der
 }
 
 #[cfg(test)]

@@ -1,14 +1,21 @@
 //! Probe modules in the YAML format of `blackbox_exporter`
 //! (<https://github.com/prometheus/blackbox_exporter/blob/v0.24.0/CONFIGURATION.md>).
 
+mod client;
+
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
+use client::{Authorization, BasicAuth, ConnectHeaders, HeaderValues, OAuth2, SecretString, Tls};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use model::re2;
-use net::TlsConfig;
 use regex::Regex;
 use serde::{Deserialize, Deserializer, de};
 use syntax::Secret;
+
+/// The largest ICMP payload that fits in an IPv6 packet.
+const MAX_ICMP_PAYLOAD: usize = 65_527;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -65,29 +72,16 @@ impl Module {
         if !http.body.is_empty() && !http.body_file.is_empty() {
             return Err("body and body_file are mutually exclusive".to_owned());
         }
-        if self.prober == Prober::Dns && self.dns.query_name.is_empty() {
-            return Err("query name must be set for DNS module".to_owned());
-        }
-        if self.dns.dns_over_tls && self.dns.transport_protocol != "tcp" {
-            return Err("dns_over_tls requires transport_protocol: tcp".to_owned());
-        }
-        Ok(())
-    }
-
-    /// Returns an error message if the module uses an unsupported setting. Other modules remain usable.
-    pub fn unsupported_reason(&self) -> Option<&'static str> {
-        let http = &self.http;
-        let source = match self.prober {
-            Prober::Http if http.proxy_url.is_some() || http.proxy_from_environment => {
-                return Some("proxies are not supported yet");
+        match self.prober {
+            Prober::Http => http.check(),
+            Prober::Tcp => self.tcp.tls_config.check(),
+            Prober::Icmp if self.icmp.payload_size > MAX_ICMP_PAYLOAD => {
+                Err(format!("payload_size must not exceed {MAX_ICMP_PAYLOAD}"))
             }
-            Prober::Http if http.oauth2.is_some() => return Some("oauth2 is not supported yet"),
-            Prober::Tcp => &self.tcp.source_ip_address,
-            Prober::Icmp => &self.icmp.source_ip_address,
-            Prober::Dns => &self.dns.source_ip_address,
-            Prober::Http | Prober::Grpc => return None,
-        };
-        if source.is_empty() { None } else { Some("source_ip_address is not supported yet") }
+            Prober::Icmp => Ok(()),
+            Prober::Dns => super::dns::check(&self.dns),
+            Prober::Grpc => self.grpc.tls_config.check(),
+        }
     }
 }
 
@@ -120,11 +114,12 @@ pub struct Http {
     pub tls_config: Tls,
     pub follow_redirects: bool,
     pub enable_http2: bool,
-    pub oauth2: Option<de::IgnoredAny>,
-    pub proxy_url: Option<String>,
-    pub no_proxy: Option<String>,
+    pub http_headers: BTreeMap<String, HeaderValues>,
+    pub oauth2: Option<OAuth2>,
+    pub proxy_url: SecretString,
+    pub no_proxy: String,
     pub proxy_from_environment: bool,
-    pub proxy_connect_header: Option<de::IgnoredAny>,
+    pub proxy_connect_header: ConnectHeaders,
 }
 
 impl Default for Http {
@@ -156,49 +151,73 @@ impl Default for Http {
             bearer_token_file: String::new(),
             tls_config: Tls::default(),
             oauth2: None,
-            proxy_url: None,
-            no_proxy: None,
+            http_headers: BTreeMap::new(),
+            proxy_url: SecretString::default(),
+            no_proxy: String::new(),
             proxy_from_environment: false,
-            proxy_connect_header: None,
+            proxy_connect_header: BTreeMap::new(),
         }
     }
 }
 
-/// A string that is never printed.
-#[derive(Clone, Debug, Default)]
-pub struct SecretString(pub Secret);
-
-impl<'de> Deserialize<'de> for SecretString {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer).map(|text| Self(Secret::from(&*text)))
+impl Http {
+    fn check(&self) -> Result<(), String> {
+        self.request_method()?;
+        let headers = self.request_headers()?;
+        self.tls_config.check()?;
+        // Files are read by each probe, because they may not exist yet.
+        net::probe::validate(&self.client_config(|_| Ok(Secret::default()))?)?;
+        let compression = &self.compression;
+        if !matches!(&*compression.to_ascii_lowercase(), "" | "identity" | "gzip" | "deflate" | "br") {
+            return Err(format!(
+                "unsupported compression {compression:?}; use br, deflate, gzip or identity"
+            ));
+        }
+        let accepted = headers.get(http::header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
+        if !compression.is_empty() && accepted.is_some_and(|accepted| !accepts(accepted, compression)) {
+            return Err(format!("the Accept-Encoding header must include the compression {compression:?}"));
+        }
+        let mut rules = self.fail_if_header_matches.iter().chain(&self.fail_if_header_not_matches);
+        if rules.any(|rule| rule.header.is_empty()) {
+            return Err("header name must be set for HTTP header matchers".to_owned());
+        }
+        Ok(())
     }
-}
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct BasicAuth {
-    pub username: String,
-    pub password: SecretString,
-    pub password_file: String,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Authorization {
-    #[serde(rename = "type")]
-    pub kind: String,
-    pub credentials: SecretString,
-    pub credentials_file: String,
-}
-
-impl Default for Authorization {
-    fn default() -> Self {
-        Self {
-            kind: "Bearer".to_owned(),
-            credentials: SecretString::default(),
-            credentials_file: String::new(),
+    pub fn request_method(&self) -> Result<Method, String> {
+        match &*self.method {
+            "" => Ok(Method::GET),
+            method => method.parse().map_err(|_| format!("invalid HTTP method {method:?}")),
         }
     }
+
+    /// Parses `headers`. Errors never contain values.
+    pub fn request_headers(&self) -> Result<HeaderMap, String> {
+        let mut headers = HeaderMap::new();
+        for (name, value) in &self.headers {
+            let name: HeaderName = name.parse().map_err(|_| format!("invalid header name {name:?}"))?;
+            let value = HeaderValue::from_bytes(value.trim().as_bytes())
+                .map_err(|_| format!("the value of header {name} contains invalid characters"))?;
+            headers.insert(name, value);
+        }
+        Ok(headers)
+    }
+
+    /// Returns the configured `Host` header.
+    pub fn host_header(&self) -> Option<&str> {
+        let (_, value) = self.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host"))?;
+        (!value.is_empty()).then_some(value.as_str())
+    }
+}
+
+/// Whether an `Accept-Encoding` value allows `encoding`.
+fn accepts(header: &str, encoding: &str) -> bool {
+    header.is_empty()
+        || header.split(',').any(|entry| {
+            let (name, quality) = entry.rsplit_once(';').unwrap_or((entry, "1"));
+            let quality: f64 = quality.trim().trim_start_matches("q=").parse().unwrap_or_default();
+            (name.trim() == encoding || name.trim() == "*") && quality > 0.0
+        })
 }
 
 #[derive(Debug, Deserialize)]
@@ -215,7 +234,8 @@ pub struct HeaderMatch {
 pub struct Tcp {
     pub preferred_ip_protocol: String,
     pub ip_protocol_fallback: bool,
-    pub source_ip_address: String,
+    #[serde(deserialize_with = "source_address")]
+    pub source_ip_address: Option<IpAddr>,
     pub query_response: Vec<QueryResponse>,
     pub tls: bool,
     pub tls_config: Tls,
@@ -226,7 +246,7 @@ impl Default for Tcp {
         Self {
             ip_protocol_fallback: true,
             preferred_ip_protocol: String::new(),
-            source_ip_address: String::new(),
+            source_ip_address: None,
             query_response: Vec::new(),
             tls: false,
             tls_config: Tls::default(),
@@ -248,9 +268,10 @@ pub struct QueryResponse {
 pub struct Icmp {
     pub preferred_ip_protocol: String,
     pub ip_protocol_fallback: bool,
-    pub source_ip_address: String,
+    #[serde(deserialize_with = "source_address")]
+    pub source_ip_address: Option<IpAddr>,
     pub payload_size: usize,
-    /// Has no effect.
+    /// Applies to IPv4 only.
     pub dont_fragment: bool,
     pub ttl: u8,
 }
@@ -261,7 +282,7 @@ impl Default for Icmp {
             ip_protocol_fallback: true,
             ttl: 64,
             preferred_ip_protocol: String::new(),
-            source_ip_address: String::new(),
+            source_ip_address: None,
             payload_size: 0,
             dont_fragment: false,
         }
@@ -275,7 +296,8 @@ pub struct Dns {
     pub ip_protocol_fallback: bool,
     pub dns_over_tls: bool,
     pub tls_config: Tls,
-    pub source_ip_address: String,
+    #[serde(deserialize_with = "source_address")]
+    pub source_ip_address: Option<IpAddr>,
     pub transport_protocol: String,
     pub query_class: String,
     pub query_name: String,
@@ -298,7 +320,7 @@ impl Default for Dns {
             preferred_ip_protocol: String::new(),
             dns_over_tls: false,
             tls_config: Tls::default(),
-            source_ip_address: String::new(),
+            source_ip_address: None,
             query_name: String::new(),
             valid_rcodes: Vec::new(),
             validate_answer_rrs: RecordRules::default(),
@@ -340,37 +362,6 @@ impl Default for Grpc {
     }
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Tls {
-    pub ca: String,
-    pub cert: String,
-    pub key: SecretString,
-    pub ca_file: String,
-    pub cert_file: String,
-    pub key_file: String,
-    pub server_name: String,
-    pub insecure_skip_verify: bool,
-    pub min_version: String,
-    pub max_version: String,
-}
-
-impl Tls {
-    pub fn config(&self) -> TlsConfig {
-        TlsConfig {
-            ca_pem: self.ca.clone(),
-            cert_pem: self.cert.clone(),
-            key_pem: self.key.0.clone(),
-            ca_file: self.ca_file.clone(),
-            cert_file: self.cert_file.clone(),
-            key_file: self.key_file.clone(),
-            server_name: self.server_name.clone(),
-            insecure_skip_verify: self.insecure_skip_verify,
-            min_version: self.min_version.parse().ok(),
-        }
-    }
-}
-
 /// A regular expression in Go syntax, and the names of its groups.
 #[derive(Clone, Debug)]
 pub struct Pattern(pub Regex, pub Vec<Option<Box<str>>>);
@@ -395,16 +386,39 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::E
     syntax::parse_duration(&text).map_err(de::Error::custom)
 }
 
-/// Parses a size such as `10MB`, where M is 1024 × 1024, as in Go's `units.Base2Bytes`.
+fn source_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<IpAddr>, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    if text.is_empty() {
+        return Ok(None);
+    }
+    match text.parse::<IpAddr>() {
+        Ok(address) => Ok(Some(address.to_canonical())),
+        Err(_) => Err(de::Error::custom(format!("source_ip_address {text:?} is not an IP address"))),
+    }
+}
+
 fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     let text = String::deserialize(deserializer)?;
-    let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
-    let factor = match text[digits..].trim_end_matches(['B', 'i']) {
-        "" => 1,
-        "K" => 1 << 10,
-        "M" => 1 << 20,
-        "G" => 1 << 30,
-        _ => return Err(de::Error::custom(format!("invalid size {text:?}; expected a value such as 10MB"))),
-    };
-    text[..digits].parse::<u64>().map(|count| count * factor).map_err(de::Error::custom)
+    parse_size(&text)
+        .ok_or_else(|| de::Error::custom(format!("invalid size {text:?}; expected a value such as 10MB")))
+}
+
+/// Parses a size such as `1.5MB` or `1MiB512KiB`, where K is 1024, as in Go's `units.Base2Bytes`. A negative
+/// size means no limit, like 0.
+fn parse_size(text: &str) -> Option<u64> {
+    let is_numeric = |character: char| character.is_ascii_digit() || character == '.';
+    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let mut total = 0.0;
+    loop {
+        let (number, tail) =
+            rest.split_at(rest.find(|character| !is_numeric(character)).unwrap_or(rest.len()));
+        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
+        let prefix = unit.trim_end_matches(['B', 'i']);
+        let exponent = ["", "K", "M", "G", "T", "P", "E"].into_iter().position(|known| known == prefix)?;
+        total += number.parse::<f64>().ok()? * (1_u64 << (10 * exponent)) as f64;
+        if tail.is_empty() {
+            return Some(if text.starts_with('-') { 0 } else { total as u64 });
+        }
+        rest = tail;
+    }
 }

@@ -1,22 +1,59 @@
 //! The `dns` prober.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
 
 use component::exporter::Families;
 use hickory_proto::op::{Message, MessageType, OpCode, Query};
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
-use net::Dialer;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UdpSocket;
 
 use super::config::{Dns, RecordRules};
 use super::{Probe, gauge, resolver};
 
-/// The names of the response codes (<https://www.iana.org/assignments/dns-parameters>, RCODEs).
-const RESPONSE_CODES: [&str; 11] = [
-    "NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED", "YXDOMAIN", "YXRRSET", "NXRRSET",
-    "NOTAUTH", "NOTZONE",
+/// The response codes by name (<https://www.iana.org/assignments/dns-parameters>, RCODEs).
+const RESPONSE_CODES: &[(&str, u16)] = &[
+    ("NOERROR", 0),
+    ("FORMERR", 1),
+    ("SERVFAIL", 2),
+    ("NXDOMAIN", 3),
+    ("NOTIMP", 4),
+    ("REFUSED", 5),
+    ("YXDOMAIN", 6),
+    ("YXRRSET", 7),
+    ("NXRRSET", 8),
+    ("NOTAUTH", 9),
+    ("NOTZONE", 10),
+    ("NOTIMPL", 4),
+    ("BADSIG", 16),
+    ("BADKEY", 17),
+    ("BADTIME", 18),
+    ("BADMODE", 19),
+    ("BADNAME", 20),
+    ("BADALG", 21),
+    ("BADTRUNC", 22),
+    ("BADCOOKIE", 23),
+];
+
+/// The record types whose names hickory does not parse.
+const OTHER_TYPES: &[(&str, u16)] = &[
+    ("MINFO", 14),
+    ("RP", 17),
+    ("AFSDB", 18),
+    ("LOC", 29),
+    ("KX", 36),
+    ("APL", 42),
+    ("IPSECKEY", 45),
+    ("DHCID", 49),
+    ("HIP", 55),
+    ("ZONEMD", 63),
+    ("SPF", 99),
+    ("EUI48", 108),
+    ("EUI64", 109),
+    ("IXFR", 251),
+    ("URI", 256),
+    ("DLV", 32769),
 ];
 
 /// The measurements taken so far.
@@ -36,28 +73,57 @@ pub async fn run(probe: &Probe<'_>, module: &Dns, out: &mut Families) -> Result<
     let count = |part: fn(&Message) -> usize| measurements.response.as_ref().map_or(0, part) as f64;
     gauge(out, "probe_dns_answer_rrs", &[], count(|response| response.answers.len()));
     gauge(out, "probe_dns_authority_rrs", &[], count(|response| response.authorities.len()));
-    gauge(out, "probe_dns_additional_rrs", &[], count(|response| response.additionals.len()));
+    gauge(
+        out,
+        "probe_dns_additional_rrs",
+        &[],
+        count(|response| response.additionals.len() + usize::from(response.edns.is_some())),
+    );
     gauge(out, "probe_dns_query_succeeded", &[], f64::from(u8::from(measurements.response.is_some())));
     result?;
     let Some(response) = &measurements.response else { return Err("no response".to_owned()) };
-    if let Some(serial) = response.answers.iter().find_map(|record| match &record.data {
-        RData::SOA(zone) => Some(zone.serial),
-        _ => None,
-    }) {
-        gauge(out, "probe_dns_serial", &[], f64::from(serial));
+    if module.query_type == "SOA" {
+        let serial = response.answers.iter().rev().find_map(|record| match &record.data {
+            RData::SOA(zone) => Some(zone.serial),
+            _ => None,
+        });
+        gauge(out, "probe_dns_serial", &[], f64::from(serial.unwrap_or_default()));
     }
     validate_response(response, module)
 }
 
+/// Validates a module's settings.
+pub fn check(module: &Dns) -> Result<(), String> {
+    if module.query_name.is_empty() {
+        return Err("query name must be set for DNS module".to_owned());
+    }
+    if !matches!(&*module.transport_protocol, "" | "udp" | "tcp") {
+        return Err(format!("invalid transport_protocol {:?}; use udp or tcp", module.transport_protocol));
+    }
+    if module.dns_over_tls && module.transport_protocol != "tcp" {
+        return Err("dns_over_tls requires transport_protocol: tcp".to_owned());
+    }
+    if let Some(name) = module.valid_rcodes.iter().find(|name| response_code(name).is_none()) {
+        return Err(format!("valid_rcodes: unknown code {name:?}; expected a name such as NOERROR"));
+    }
+    module.tls_config.check()?;
+    build_query(module).map(drop)
+}
+
+fn response_code(name: &str) -> Option<u16> {
+    RESPONSE_CODES.iter().find(|(known, _)| *known == name).map(|(_, code)| *code)
+}
+
 fn validate_response(response: &Message, module: &Dns) -> Result<(), String> {
     let code = u16::from(response.metadata.response_code);
-    let code = RESPONSE_CODES.get(usize::from(code)).copied().unwrap_or("an unknown code");
     let is_valid = match &module.valid_rcodes[..] {
-        [] => code == "NOERROR",
-        codes => codes.iter().any(|valid| valid == code),
+        [] => code == 0,
+        names => names.iter().any(|name| response_code(name) == Some(code)),
     };
     if !is_valid {
-        return Err(format!("unexpected response code: {code}"));
+        let name =
+            RESPONSE_CODES.iter().find(|(_, known)| *known == code).map_or("unknown", |(name, _)| *name);
+        return Err(format!("unexpected response code: {name}"));
     }
     for (section, records, rules) in [
         ("answer", &response.answers, &module.validate_answer_rrs),
@@ -88,12 +154,11 @@ impl RecordRules {
         let matches = |record: &String, patterns: &[super::config::Pattern]| {
             patterns.iter().any(|pattern| pattern.0.is_match(record))
         };
-        let fail_if_all_match = &self.fail_if_all_match_regexp;
-        if !fail_if_all_match.is_empty()
-            && !records.is_empty()
-            && records.iter().all(|record| fail_if_all_match.iter().all(|pattern| pattern.0.is_match(record)))
-        {
-            return Err("all records match fail_if_all_match_regexp".to_owned());
+        // Despite its name, blackbox_exporter fails this rule unless all records match.
+        for pattern in &self.fail_if_all_match_regexp {
+            if let Some(record) = records.iter().find(|record| !pattern.0.is_match(record)) {
+                return Err(format!("{record:?} does not match {} (fail_if_all_match_regexp)", pattern.0));
+            }
         }
         let fail_if_none_match = &self.fail_if_none_matches_regexp;
         if !fail_if_none_match.is_empty() && !records.iter().any(|record| matches(record, fail_if_none_match))
@@ -108,7 +173,7 @@ impl RecordRules {
 fn format_record(record: &Record) -> String {
     let data = match &record.data {
         RData::TXT(text) => {
-            let parts = text.txt_data.iter().map(|part| format!("{:?}", String::from_utf8_lossy(part)));
+            let parts = text.txt_data.iter().map(|part| quote(part));
             parts.collect::<Vec<_>>().join(" ")
         }
         // `Display` decodes Punycode, but blackbox_exporter matches names as they are transmitted.
@@ -118,6 +183,16 @@ fn format_record(record: &Record) -> String {
     };
     let name = record.name.to_ascii();
     format!("{name}\t{}\t{}\t{}\t{data}", record.ttl, record.dns_class, record.record_type())
+}
+
+/// Quotes a character string as in a zone file (RFC 1035, 5.1).
+fn quote(text: &[u8]) -> String {
+    let escaped = text.iter().map(|&byte| match byte {
+        b'"' | b'\\' => format!("\\{}", char::from(byte)),
+        b' '..=b'~' => char::from(byte).to_string(),
+        _ => format!("\\{byte:03}"),
+    });
+    format!("\"{}\"", escaped.collect::<String>())
 }
 
 /// Returns the domain names in a record's data, in zone file order.
@@ -151,7 +226,7 @@ async fn run_probe(
     let response = if module.transport_protocol == "tcp" {
         query_tcp(probe, module, (&host, address, port), &query, measurements).await?
     } else {
-        query_udp(SocketAddr::new(address, port), &query, measurements).await?
+        query_udp(module.source_ip_address, SocketAddr::new(address, port), &query, measurements).await?
     };
     measurements.response = Some(Message::from_vec(&response).map_err(|error| error.to_string())?);
     Ok(())
@@ -160,10 +235,14 @@ async fn run_probe(
 fn build_query(module: &Dns) -> Result<Vec<u8>, String> {
     let mut name = Name::from_ascii(&module.query_name).map_err(|error| format!("query_name: {error}"))?;
     name.set_fqdn(true);
-    let kind: RecordType =
-        module.query_type.parse().map_err(|_| format!("invalid query type {:?}", module.query_type))?;
+    let type_name = if module.query_type.is_empty() { "ANY" } else { module.query_type.as_str() };
+    let kind: RecordType = match OTHER_TYPES.iter().find(|(known, _)| *known == type_name) {
+        Some((_, code)) => RecordType::from(*code),
+        None => type_name.parse().map_err(|_| format!("invalid query type {type_name:?}"))?,
+    };
     let class = match &*module.query_class {
-        "IN" => DNSClass::IN,
+        "" | "IN" => DNSClass::IN,
+        "CS" => DNSClass::Unknown(2),
         "CH" | "CHAOS" => DNSClass::CH,
         "HS" => DNSClass::HS,
         "NONE" => DNSClass::NONE,
@@ -179,14 +258,16 @@ fn build_query(module: &Dns) -> Result<Vec<u8>, String> {
 }
 
 async fn query_udp(
+    source: Option<IpAddr>,
     server: SocketAddr,
     query: &[u8],
     measurements: &mut Measurements,
 ) -> Result<Vec<u8>, String> {
     let to_message = |error: std::io::Error| error.to_string();
     let start = Instant::now();
-    let socket =
-        UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await.map_err(to_message)?;
+    let any: IpAddr =
+        if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind(SocketAddr::new(source.unwrap_or(any), 0)).await.map_err(to_message)?;
     socket.connect(server).await.map_err(to_message)?;
     measurements.phase_seconds[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();
@@ -210,10 +291,10 @@ async fn query_tcp(
     query: &[u8],
     measurements: &mut Measurements,
 ) -> Result<Vec<u8>, String> {
-    let dialer = Dialer::new(&module.tls_config.config()).map_err(|error| error.to_string())?;
+    let dialer = module.tls_config.dialer()?;
     let start = Instant::now();
     let mut stream = dialer
-        .connect(&address.to_string(), port, probe.deadline)
+        .connect_from(module.source_ip_address, SocketAddr::new(address, port), probe.deadline)
         .await
         .map_err(|error| error.to_string())?;
     if module.dns_over_tls {
@@ -246,6 +327,19 @@ mod tests {
         assert!(rules.check(&[]).is_err());
         assert!(rules.check(&["192.0.2.1".to_owned()]).is_ok());
         assert!(RecordRules::default().check(&[]).is_ok());
+    }
+
+    #[test]
+    fn all_match_rule_requires_every_record_to_match() {
+        let pattern = super::super::config::Pattern(regex::Regex::new("a").unwrap(), Vec::new());
+        let rules = RecordRules { fail_if_all_match_regexp: vec![pattern], ..RecordRules::default() };
+        assert!(rules.check(&["a".to_owned()]).is_ok());
+        assert!(rules.check(&["a".to_owned(), "b".to_owned()]).is_err());
+    }
+
+    #[test]
+    fn text_is_escaped_as_in_zone_files() {
+        assert_eq!(quote("a \"ü".as_bytes()), r#""a \"\195\188""#);
     }
 
     #[test]

@@ -5,53 +5,72 @@ use std::time::Instant;
 
 use component::exporter::Families;
 use http::Request;
-use http_body_util::{BodyExt as _, Full};
-use net::{Dialer, TlsInfo, grpc};
+use http_body_util::{BodyExt as _, Full, Limited};
+use net::probe::{ProbeClient, RequestOptions, Timings};
+use net::{Http2Use, HttpClientConfig, TlsInfo, grpc};
 use prost::Message as _;
 
 use super::config::Grpc;
-use super::exchange::Transport;
 use super::{Probe, certificate, gauge, resolver};
 
 /// The serving statuses, indexed by their enum value.
 const SERVING_STATUSES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
-/// The gRPC status code for an unreachable server.
-const UNAVAILABLE: f64 = 14.0;
+/// The gRPC status codes for a malformed response and for an unreachable server.
+const INTERNAL: u16 = 13;
+const UNAVAILABLE: u16 = 14;
+/// The size limit of a response, as in gRPC's default.
+const MAX_RESPONSE: usize = 4 << 20;
 
 /// The measurements taken so far.
 #[derive(Default)]
 struct Measurements {
     resolve_seconds: f64,
-    check_seconds: f64,
-    status_code: Option<f64>,
-    serving_status: Option<usize>,
+    /// `None` if the lookup failed.
+    check_start: Option<Instant>,
+    status_code: u16,
+    /// The serving status, which is a number if it has no name. Only set if the call succeeded.
+    serving_status: Option<String>,
+    /// Only set if the call succeeded.
     tls_info: Option<TlsInfo>,
 }
 
 pub async fn run(probe: &Probe<'_>, module: &Grpc, out: &mut Families) -> Result<(), String> {
     let mut measurements = Measurements::default();
     let result = probe.with_deadline(run_probe(probe, module, &mut measurements, out)).await;
-    for (phase, seconds) in [("resolve", measurements.resolve_seconds), ("check", measurements.check_seconds)]
-    {
-        gauge(out, "probe_grpc_duration_seconds", &[("phase", phase)], seconds);
+    gauge(out, "probe_grpc_duration_seconds", &[("phase", "resolve")], measurements.resolve_seconds);
+    let serving_status = measurements.serving_status.as_deref();
+    if let Some(start) = measurements.check_start {
+        gauge(out, "probe_grpc_duration_seconds", &[("phase", "check")], start.elapsed().as_secs_f64());
+        let unnamed = serving_status.filter(|status| !SERVING_STATUSES.contains(status));
+        for status in SERVING_STATUSES.into_iter().chain(unnamed) {
+            let value = f64::from(u8::from(serving_status == Some(status)));
+            gauge(out, "probe_grpc_healthcheck_response", &[("serving_status", status)], value);
+        }
     }
     gauge(out, "probe_grpc_ssl", &[], f64::from(u8::from(measurements.tls_info.is_some())));
-    gauge(out, "probe_grpc_status_code", &[], measurements.status_code.unwrap_or(UNAVAILABLE));
-    for (index, state) in SERVING_STATUSES.iter().enumerate() {
-        let value = f64::from(u8::from(measurements.serving_status == Some(index)));
-        gauge(out, "probe_grpc_healthcheck_response", &[("serving_status", state)], value);
-    }
-    if let Some(tls_info) = &measurements.tls_info {
-        certificate::write_metrics(tls_info, out);
+    gauge(out, "probe_grpc_status_code", &[], f64::from(measurements.status_code));
+    match &measurements.tls_info {
+        Some(tls_info) => certificate::write_presented(tls_info, out),
+        None => gauge(out, "probe_ssl_earliest_cert_expiry", &[], 0.0),
     }
     result?;
-    match (measurements.status_code, measurements.serving_status) {
-        (Some(0.0), Some(1)) => Ok(()),
-        (Some(0.0), state) => Err(format!(
-            "the service is {}",
-            state.map_or("in an unknown state", |index| SERVING_STATUSES[index])
-        )),
-        (code, _) => Err(format!("the server returned gRPC status code {}", code.unwrap_or(UNAVAILABLE))),
+    match serving_status {
+        Some("SERVING") => Ok(()),
+        Some(status) => Err(format!("the serving status is {status}")),
+        None => Err(format!("the call failed with gRPC status code {}", measurements.status_code)),
+    }
+}
+
+/// Maps the HTTP status of a response without a gRPC status
+/// (<https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md>).
+fn code_from_http(status: u16) -> u16 {
+    match status {
+        400 => INTERNAL,
+        401 => 16,
+        403 => 7,
+        404 => 12,
+        429 | 502..=504 => UNAVAILABLE,
+        _ => 2,
     }
 }
 
@@ -64,11 +83,16 @@ async fn run_probe(
     let target = probe.target.trim_start_matches("http://").trim_start_matches("https://");
     let target = target.split('/').next().unwrap_or(target);
     let (host, port) = crate::host_and_port(target, if module.tls { 443 } else { 80 })?;
-    let (address, seconds) =
+    // As in blackbox_exporter, this lookup only yields metrics. The call may use any address of the host.
+    let (_, seconds) =
         resolver::resolve(&host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
     measurements.resolve_seconds = seconds;
-    let start = Instant::now();
-    let dialer = Dialer::new(&module.tls_config.config()).map_err(|error| error.to_string())?;
+    measurements.check_start = Some(Instant::now());
+    measurements.status_code = UNAVAILABLE;
+    let tls = &module.tls_config;
+    let config = HttpClientConfig { tls_config: tls.config(), ..HttpClientConfig::default() };
+    let client = ProbeClient::new(&config, Http2Use::Always, tls.is_tls12_only())
+        .map_err(|error| error.to_string())?;
     let scheme = if module.tls { "https" } else { "http" };
     let url_host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
     let request = Request::post(format!("{scheme}://{url_host}:{port}/grpc.health.v1.Health/Check"))
@@ -76,24 +100,29 @@ async fn run_probe(
         .header("te", "trailers")
         .body(Full::new(grpc::frame(&HealthCheckRequest { service: module.service.clone() }.encode_to_vec())))
         .map_err(|error| error.to_string())?;
-    let transport = Transport {
-        dialer: &dialer,
-        address,
-        server_name: &host,
-        alpn_protocols: &[b"h2"],
-        deadline: probe.deadline,
-    };
-    let timed = transport.send(request).await?;
-    measurements.tls_info = timed.tls_session;
-    measurements.status_code = grpc::status_code(timed.response.headers()).map(f64::from);
-    let body = timed.response.into_body().collect().await.map_err(|error| error.to_string())?;
-    measurements.status_code =
-        measurements.status_code.or_else(|| body.trailers().and_then(grpc::status_code).map(f64::from));
+    let server_name = (!tls.server_name.is_empty()).then_some(tls.server_name.as_str());
+    let options = RequestOptions { address: None, server_name, is_trusted: true, deadline: probe.deadline };
+    let mut timings = Timings::default();
+    let (response, tls_info) =
+        client.send(request, options, &mut timings).await.map_err(|error| error.to_string())?;
+    let (head, body) = response.into_parts();
+    let body = Limited::new(body, MAX_RESPONSE).collect().await.map_err(|error| error.to_string())?;
+    measurements.status_code = grpc::status_code(&head.headers)
+        .or_else(|| body.trailers().and_then(grpc::status_code))
+        .unwrap_or_else(|| code_from_http(head.status.as_u16()));
+    if measurements.status_code != 0 {
+        return Ok(());
+    }
     let health = grpc::uncompressed_message(&body.to_bytes())
         .and_then(|message| HealthCheckResponse::decode(message).ok());
-    let state = health.map(|health| usize::try_from(health.status).unwrap_or_default());
-    measurements.serving_status = state.map(|state| state.min(SERVING_STATUSES.len() - 1));
-    measurements.check_seconds = start.elapsed().as_secs_f64();
+    let Some(health) = health else {
+        measurements.status_code = INTERNAL;
+        return Err("the response is not a health check response".to_owned());
+    };
+    let name = usize::try_from(health.status).ok().and_then(|index| SERVING_STATUSES.get(index));
+    measurements.serving_status =
+        Some(name.map_or_else(|| health.status.to_string(), |name| (*name).to_owned()));
+    measurements.tls_info = tls_info;
     Ok(())
 }
 

@@ -1,63 +1,78 @@
 //! The `http` prober.
 
+mod body;
+mod cookies;
+
+use std::net::IpAddr;
 use std::time::Instant;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use component::exporter::Families;
-use http::header::{self, HeaderMap, HeaderName, HeaderValue};
-use http::{Method, Request, Response, StatusCode, Version};
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::Incoming;
-use net::{Dialer, TlsInfo, read_body};
+use http::header::{self, HeaderMap, HeaderValue};
+use http::{Method, Request, Response, Uri, Version};
+use http_body_util::Full;
+use hyper::body::Body as _;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use net::probe::{ProbeClient, RequestOptions, Timings};
+use net::{Http2Use, ResponseBody, TlsInfo};
 use url::Url;
 
 use super::config::{HeaderMatch, Http};
-use super::exchange::Transport;
 use super::{Probe, certificate, gauge, resolver};
 
-/// The redirect limit, as in Go's HTTP client.
+/// The maximum number of redirects that are followed.
 const MAX_REDIRECTS: usize = 10;
-/// The size limit for a buffered body if the module sets no `body_size_limit`.
-const MAX_BODY: usize = 256 << 20;
-const PHASES: [&str; 5] = ["resolve", "connect", "tls", "processing", "transfer"];
+/// Firewall rules and log filters recognize probes by this prefix.
+const USER_AGENT: &str = concat!("Blackbox Exporter/", env!("CARGO_PKG_VERSION"));
 
 /// The measurements taken so far. They are exposed even if the probe fails.
 #[derive(Default)]
 struct Measurements {
-    phase_seconds: [f64; 5],
+    /// The duration of the target's lookup, unless it was skipped.
+    lookup_seconds: Option<f64>,
+    /// `None` until the first request starts.
+    timings: Option<Timings>,
+    /// The arrival of the final response head.
+    transfer_start: Option<Instant>,
     status: u16,
     content_length: f64,
-    body_length: f64,
+    content: body::Content,
     redirects: usize,
     version: f64,
     failed_by_pattern: bool,
-    last_modified: Option<f64>,
-    tls_info: Option<TlsInfo>,
+    last_modified: Option<i64>,
+    uses_tls: bool,
 }
 
 pub async fn run(probe: &Probe<'_>, module: &Http, out: &mut Families) -> Result<(), String> {
     let mut measurements = Measurements::default();
     let result = probe.with_deadline(run_probe(probe, module, &mut measurements, out)).await;
-    for (phase, seconds) in PHASES.iter().zip(measurements.phase_seconds) {
-        gauge(out, "probe_http_duration_seconds", &[("phase", phase)], seconds);
+    let mut phase = |name: &str, seconds: f64| {
+        gauge(out, "probe_http_duration_seconds", &[("phase", name)], seconds);
+    };
+    if measurements.lookup_seconds.is_some() || measurements.redirects > 0 {
+        let later_lookups = measurements.timings.unwrap_or_default().resolve.as_secs_f64();
+        phase("resolve", measurements.lookup_seconds.unwrap_or_default() + later_lookups);
+    }
+    if let Some(timings) = measurements.timings {
+        phase("connect", timings.connect.as_secs_f64());
+        phase("tls", timings.tls.as_secs_f64());
+        phase("processing", timings.processing.as_secs_f64());
+        phase("transfer", measurements.transfer_start.map_or(0.0, |start| start.elapsed().as_secs_f64()));
     }
     gauge(out, "probe_http_status_code", &[], f64::from(measurements.status));
     gauge(out, "probe_http_content_length", &[], measurements.content_length);
-    gauge(out, "probe_http_uncompressed_body_length", &[], measurements.body_length);
+    gauge(out, "probe_http_uncompressed_body_length", &[], measurements.content.length as f64);
     gauge(out, "probe_http_redirects", &[], measurements.redirects as f64);
     gauge(out, "probe_http_version", &[], measurements.version);
-    gauge(out, "probe_http_ssl", &[], f64::from(u8::from(measurements.tls_info.is_some())));
+    gauge(out, "probe_http_ssl", &[], f64::from(u8::from(measurements.uses_tls)));
     gauge(out, "probe_failed_due_to_regex", &[], f64::from(u8::from(measurements.failed_by_pattern)));
     if let Some(modified) = measurements.last_modified {
-        gauge(out, "probe_http_last_modified_timestamp_seconds", &[], modified);
-    }
-    if let Some(tls_info) = &measurements.tls_info {
-        certificate::write_metrics(tls_info, out);
+        gauge(out, "probe_http_last_modified_timestamp_seconds", &[], modified as f64);
     }
     result?;
-    match measurements.tls_info.is_some() {
+    match measurements.uses_tls {
         true if module.fail_if_ssl => Err("the final request used TLS".to_owned()),
         false if module.fail_if_not_ssl => Err("the final request did not use TLS".to_owned()),
         _ => Ok(()),
@@ -70,275 +85,239 @@ async fn run_probe(
     measurements: &mut Measurements,
     out: &mut Families,
 ) -> Result<(), String> {
-    let target = match probe.target {
-        target if target.starts_with("http://") || target.starts_with("https://") => target.to_owned(),
-        target => format!("http://{target}"),
+    let uri = parse_target(probe.target)?;
+    let mut address = None;
+    if !module.skip_resolve_phase_with_proxy || module.proxy_url.0.is_empty() {
+        let (host, start) = (uri.host().unwrap_or_default(), Instant::now());
+        let lookup = resolver::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out);
+        measurements.lookup_seconds = Some(0.0);
+        let result = lookup.await;
+        measurements.lookup_seconds = Some(start.elapsed().as_secs_f64());
+        address = Some(result?.0);
+    }
+    let config = module.client_config(net::secret_from_file)?;
+    let http2 = if module.enable_http2 { Http2Use::Offered } else { Http2Use::Never };
+    let client = ProbeClient::new(&config, http2, module.tls_config.is_tls12_only())
+        .map_err(|error| error.to_string())?;
+    let last = follow_redirects(probe, module, &client, uri, address, measurements).await?;
+    if let Some(tls_info) = &last.tls_info {
+        measurements.uses_tls = true;
+        certificate::write_metrics(tls_info, client.dialer(), out);
+    }
+    validate_response(last, module, measurements).await
+}
+
+/// Parses a target. Errors omit the target, because it may contain a password.
+fn parse_target(target: &str) -> Result<Uri, String> {
+    let has_scheme = target.starts_with("http://") || target.starts_with("https://");
+    let target = if has_scheme { target.to_owned() } else { format!("http://{target}") };
+    let mut url = Url::parse(&target).map_err(|error| format!("invalid target URL: {error}"))?;
+    url.set_fragment(None);
+    url.as_str().parse::<Uri>().map_err(|error| format!("invalid target URL: {error}"))
+}
+
+/// The last response of a probe.
+struct FinalResponse {
+    response: Response<ResponseBody>,
+    tls_info: Option<TlsInfo>,
+    is_head: bool,
+    /// Whether it is a redirect that is not followed. Its body is not read.
+    is_redirect: bool,
+}
+
+async fn follow_redirects(
+    probe: &Probe<'_>,
+    module: &Http,
+    client: &ProbeClient,
+    target: Uri,
+    target_address: Option<IpAddr>,
+    measurements: &mut Measurements,
+) -> Result<FinalResponse, String> {
+    let (mut method, mut headers) = (module.request_method()?, request_headers(probe, module)?);
+    let mut body: Bytes = match &*module.body_file {
+        "" => module.body.clone().into(),
+        path => std::fs::read(path).map_err(|error| format!("{path}: {error}"))?.into(),
     };
-    let mut url = Url::parse(&target).map_err(|error| format!("{target}: {error}"))?;
-    let mut chain = RedirectChain::new(probe, module)?;
-    let original_host = url.host_str().unwrap_or_default().to_owned();
+    let host_override = probe.hostname.or_else(|| module.host_header());
+    let server_name = match &*module.tls_config.server_name {
+        "" => host_override.map(without_port),
+        name => Some(name),
+    };
+    let mut options =
+        RequestOptions { address: target_address, server_name, is_trusted: true, deadline: probe.deadline };
+    let follows_redirects = module.no_follow_redirects.map_or(module.follow_redirects, |disabled| !disabled);
+    let (mut uri, mut jar) = (target.clone(), cookies::Jar::default());
+    let has_referer = headers.contains_key(header::REFERER);
     loop {
-        let response = chain.send(&url, &original_host, measurements, out).await?;
-        let follow_redirects =
-            module.no_follow_redirects.map_or(module.follow_redirects, |disabled| !disabled);
-        let redirect_target = if follow_redirects { redirect_target(&response, &url) } else { None };
-        match redirect_target {
-            Some(redirect_target) if measurements.redirects < MAX_REDIRECTS => {
-                measurements.redirects += 1;
-                chain.store_cookies(&response, &url);
-                chain.apply_redirect(response.status());
-                url = redirect_target;
-            }
-            _ => return validate_response(response, module, measurements).await,
-        }
-    }
-}
-
-/// Returns the target of a redirect.
-fn redirect_target(response: &Response<Incoming>, url: &Url) -> Option<Url> {
-    let is_redirect = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
-    let location = response.headers().get(header::LOCATION).filter(|_| is_redirect)?;
-    url.join(location.to_str().ok()?)
-        .ok()
-        .filter(|redirect_target| matches!(redirect_target.scheme(), "http" | "https"))
-}
-
-/// The state of a request across its redirects.
-struct RedirectChain<'a> {
-    probe: &'a Probe<'a>,
-    module: &'a Http,
-    dialer: Dialer,
-    method: Method,
-    headers: HeaderMap,
-    host: Option<String>,
-    body: Bytes,
-    /// Cookies set by earlier responses, as host, name and value.
-    cookies: Vec<(String, String, String)>,
-}
-
-impl<'a> RedirectChain<'a> {
-    fn new(probe: &'a Probe<'a>, module: &'a Http) -> Result<Self, String> {
-        let method = if module.method.is_empty() { "GET" } else { &module.method };
-        let mut headers = HeaderMap::new();
-        let mut host = probe.hostname.map(str::to_owned);
-        for (name, value) in &module.headers {
-            let name: HeaderName = name.parse().map_err(|_| format!("invalid header name {name:?}"))?;
-            if name == header::HOST {
-                host = host.or_else(|| Some(value.clone()));
-                continue;
-            }
-            headers.insert(name, value.parse().map_err(|_| "invalid header value".to_owned())?);
-        }
-        if let Some(authorization_header) = authorization_header(module)? {
-            headers.insert(header::AUTHORIZATION, authorization_header);
-        }
-        headers.entry(header::USER_AGENT).or_insert(HeaderValue::from_static(net::USER_AGENT));
-        if module.compression.is_empty() {
-            headers.entry(header::ACCEPT_ENCODING).or_insert(HeaderValue::from_static("gzip"));
-        } else {
-            let encoding = module.compression.parse().map_err(|_| "invalid compression value".to_owned())?;
-            headers.entry(header::ACCEPT_ENCODING).or_insert(encoding);
-        }
-        let body = match &*module.body_file {
-            "" => module.body.clone().into(),
-            path => std::fs::read(path).map_err(|error| format!("{path}: {error}"))?.into(),
+        let mut request = Request::new(Full::new(body.clone()));
+        *request.method_mut() = method.clone();
+        *request.uri_mut() = uri.clone();
+        *request.headers_mut() = headers.clone();
+        jar.apply(request.headers_mut(), &uri);
+        let timings = measurements.timings.get_or_insert_default();
+        let (response, tls_info) =
+            client.send(request, options, timings).await.map_err(|error| error.to_string())?;
+        let redirect = net::probe::redirect(&response, &uri, &method).transpose();
+        let is_head = method == Method::HEAD;
+        let Some(next) = redirect else {
+            return Ok(FinalResponse { response, tls_info, is_head, is_redirect: false });
         };
-        Ok(Self {
-            probe,
-            module,
-            dialer: Dialer::new(&module.tls_config.config()).map_err(|error| error.to_string())?,
-            method: method.parse().map_err(|_| format!("invalid HTTP method {method:?}"))?,
-            headers,
-            host,
-            body,
-            cookies: Vec::new(),
-        })
-    }
-
-    async fn send(
-        &self,
-        url: &Url,
-        original_host: &str,
-        measurements: &mut Measurements,
-        out: &mut Families,
-    ) -> Result<Response<Incoming>, String> {
-        let module = self.module;
-        let host = url.host_str().unwrap_or_default();
-        let is_original_host = host == original_host;
-        // Only the first lookup, that of the target itself, produces DNS metrics.
-        let mut discarded = Families::default();
-        let dns_metrics = if measurements.redirects == 0 { out } else { &mut discarded };
-        let (address, seconds) =
-            resolver::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, dns_metrics)
-                .await?;
-        measurements.phase_seconds[0] += seconds;
-        let host_override = if is_original_host { self.host.as_deref() } else { None };
-        let mut request = Request::builder().method(self.method.clone()).uri(url.as_str());
-        if let Some(headers) = request.headers_mut() {
-            *headers = self.headers.clone();
-            if !is_original_host {
-                headers.remove(header::AUTHORIZATION); // Never send credentials to another host.
-            }
-            let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
-            let host_header = host_override.map_or_else(|| format!("{host}{port}"), str::to_owned);
-            headers.insert(
-                header::HOST,
-                host_header.parse().map_err(|_| "the host name is not a valid header value".to_owned())?,
-            );
-            let cookies = self.cookies.iter().filter(|(cookie_host, ..)| cookie_host == host);
-            let cookies: Vec<String> = cookies.map(|(_, name, value)| format!("{name}={value}")).collect();
-            if !cookies.is_empty() {
-                headers.insert(
-                    header::COOKIE,
-                    cookies
-                        .join("; ")
-                        .parse()
-                        .map_err(|_| "a cookie is not a valid header value".to_owned())?,
-                );
+        // As in blackbox_exporter, a redirect counts even if it is not followed.
+        measurements.redirects += 1;
+        if !follows_redirects || measurements.redirects > MAX_REDIRECTS {
+            return Ok(FinalResponse { response, tls_info, is_head, is_redirect: true });
+        }
+        let next = next.map_err(|error| error.to_string())?;
+        jar.store(response.headers(), &uri);
+        // A relative redirect keeps the address, `Host` and server name. Any other is resolved again.
+        if !has_relative_location(response.headers()) {
+            headers.remove(header::HOST);
+            let is_target_address = match target_address {
+                Some(address) => next.uri.host().map(without_port) == Some(address.to_string().as_str()),
+                None => next.uri.host() == target.host(),
+            };
+            options.address = None;
+            options.server_name = if is_target_address && next.uri.port_u16() == target.port_u16() {
+                server_name.or(target.host().map(without_port))
+            } else {
+                None
+            };
+        }
+        if !net::probe::may_forward_credentials(&target, &next.uri) {
+            options.is_trusted = false;
+            net::probe::remove_secrets(&mut headers);
+        }
+        if !next.keeps_body {
+            body = Bytes::new();
+            net::probe::remove_body_headers(&mut headers);
+        }
+        if !has_referer {
+            headers.remove(header::REFERER);
+            if let Some(referer) = referer(&uri, &next.uri) {
+                headers.insert(header::REFERER, referer);
             }
         }
-        let request = request.body(Full::new(self.body.clone())).map_err(|error| error.to_string())?;
-        let name = host_override.map_or(host.trim_matches(['[', ']']), |host_override| {
-            host_override.split(':').next().unwrap_or(host_override)
-        });
-        let alpn_protocols: &[&[u8]] =
-            if module.enable_http2 { &[b"h2", b"http/1.1"] } else { &[b"http/1.1"] };
-        let transport = Transport {
-            dialer: &self.dialer,
-            address,
-            server_name: name,
-            alpn_protocols,
-            deadline: self.probe.deadline,
-        };
-        let timed = transport.send(request).await?;
-        for (sum, seconds) in measurements.phase_seconds[1..].iter_mut().zip([
-            timed.connect_seconds,
-            timed.tls_seconds,
-            timed.processing_seconds,
-        ]) {
-            *sum += seconds;
-        }
-        measurements.tls_info = timed.tls_session;
-        Ok(timed.response)
-    }
-
-    fn store_cookies(&mut self, response: &Response<Incoming>, url: &Url) {
-        let host = url.host_str().unwrap_or_default();
-        for cookie in response.headers().get_all(header::SET_COOKIE) {
-            let pair = cookie.to_str().ok().and_then(|cookie| cookie.split(';').next()?.split_once('='));
-            if let Some((name, value)) = pair {
-                self.cookies
-                    .retain(|(cookie_host, cookie_name, _)| cookie_host != host || cookie_name != name);
-                self.cookies.push((host.to_owned(), name.to_owned(), value.to_owned()));
-            }
-        }
-    }
-
-    /// Adjusts the request for a redirect. As in Go, only 307 and 308 keep the method and body.
-    fn apply_redirect(&mut self, status: StatusCode) {
-        if !matches!(status.as_u16(), 307 | 308) {
-            if self.method != Method::HEAD {
-                self.method = Method::GET;
-            }
-            self.body = Bytes::new();
-        }
+        (uri, method) = (next.uri, next.method);
     }
 }
 
-fn authorization_header(module: &Http) -> Result<Option<HeaderValue>, String> {
-    let read = |configured: &str, path: &str| {
-        if path.is_empty() {
-            return Ok(configured.to_owned());
+fn request_headers(probe: &Probe<'_>, module: &Http) -> Result<HeaderMap, String> {
+    let mut headers = module.request_headers()?;
+    if let Some(hostname) = probe.hostname {
+        let host = HeaderValue::from_str(hostname).map_err(|_| "invalid parameter `hostname`".to_owned())?;
+        headers.insert(header::HOST, host);
+    }
+    headers.entry(header::USER_AGENT).or_insert(HeaderValue::from_static(USER_AGENT));
+    // An empty value selects the URL's host, or no user agent.
+    for name in [header::HOST, header::USER_AGENT] {
+        if headers.get(&name).is_some_and(HeaderValue::is_empty) {
+            headers.remove(name);
         }
-        net::secret_from_file(path).map(|secret| secret.expose().to_owned())
-    };
-    let text = if let Some(configured) = &module.basic_auth {
-        let password = read(configured.password.0.expose(), &configured.password_file)?;
-        format!("Basic {}", STANDARD.encode(format!("{}:{password}", configured.username)))
-    } else if let Some(configured) = &module.authorization {
-        format!(
-            "{} {}",
-            configured.kind,
-            read(configured.credentials.0.expose(), &configured.credentials_file)?
-        )
-    } else {
-        match read(module.bearer_token.0.expose(), &module.bearer_token_file)? {
-            token if token.is_empty() => return Ok(None),
-            token => format!("Bearer {token}"),
-        }
-    };
-    let mut value: HeaderValue =
-        text.parse().map_err(|_| "the credentials are not a valid header value".to_owned())?;
-    value.set_sensitive(true);
-    Ok(Some(value))
+    }
+    // The body determines the framing.
+    for name in [header::CONTENT_LENGTH, header::TRANSFER_ENCODING, header::TRAILER] {
+        headers.remove(name);
+    }
+    Ok(headers)
+}
+
+/// Strips the port, and the brackets of an IPv6 address.
+fn without_port(host: &str) -> &str {
+    match host.strip_prefix('[') {
+        Some(rest) => rest.split(']').next().unwrap_or(rest),
+        None => host.split(':').next().unwrap_or(host),
+    }
+}
+
+/// Whether `Location` has neither a scheme nor a host.
+fn has_relative_location(headers: &HeaderMap) -> bool {
+    let Some(location) = headers.get(header::LOCATION) else { return false };
+    // URL parsing treats a backslash as a slash.
+    let location = String::from_utf8_lossy(location.as_bytes()).replace('\\', "/").replace('\t', "");
+    !location.starts_with("//") && Url::parse(&location).is_err()
+}
+
+/// Returns the previous URL without credentials, unless the redirect leaves TLS (RFC 9110, 10.1.3).
+fn referer(previous: &Uri, next: &Uri) -> Option<HeaderValue> {
+    let scheme = previous.scheme_str()?;
+    if scheme == "https" && next.scheme_str() != Some("https") {
+        return None;
+    }
+    let host = previous.authority()?.as_str().rsplit('@').next()?;
+    HeaderValue::from_str(&format!("{scheme}://{host}{}", previous.path_and_query()?)).ok()
+}
+
+/// Parses the three date formats of HTTP (RFC 9110, 5.6.7) to Unix time. The weekday is not checked.
+fn parse_date(text: &str) -> Option<i64> {
+    let date = text.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
+    let formats = ["%d %b %Y %H:%M:%S GMT", "%d-%b-%y %H:%M:%S GMT", "%b %d %H:%M:%S %Y"];
+    let time = formats.into_iter().find_map(|format| DateTime::strptime(format, &date).ok())?;
+    Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp().as_second())
 }
 
 /// Reads the response and validates it against the module.
 async fn validate_response(
-    response: Response<Incoming>,
+    last: FinalResponse,
     module: &Http,
     measurements: &mut Measurements,
 ) -> Result<(), String> {
-    let start = Instant::now();
-    let status = response.status();
-    measurements.status = status.as_u16();
-    let (version, name) = match response.version() {
+    measurements.transfer_start = Some(Instant::now());
+    let (head, body) = last.response.into_parts();
+    measurements.status = head.status.as_u16();
+    let (version, version_name) = match head.version {
         Version::HTTP_2 => (2.0, "HTTP/2.0"),
         Version::HTTP_10 => (1.0, "HTTP/1.0"),
         _ => (1.1, "HTTP/1.1"),
     };
     measurements.version = version;
-    let text = |name| response.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    measurements.last_modified = text(header::LAST_MODIFIED)
-        .and_then(|text| Some(jiff::fmt::rfc2822::parse(text).ok()?.timestamp().as_second() as f64));
-    let is_compressed = text(header::CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity");
-    let length = text(header::CONTENT_LENGTH).and_then(|length| length.parse().ok());
-    measurements.content_length = length.filter(|_| !is_compressed).unwrap_or(-1.0);
-    let is_valid = match &module.valid_status_codes[..] {
-        [] => status.is_success(),
-        codes => codes.contains(&status.as_u16()),
+    let text = |name: header::HeaderName| head.headers.get(name).and_then(|value| value.to_str().ok());
+    measurements.last_modified = text(header::LAST_MODIFIED).and_then(parse_date);
+    let length = if last.is_head {
+        text(header::CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok())
+    } else {
+        body.size_hint().exact()
     };
-    let header_mismatch = if is_valid { header_mismatch(response.headers(), module) } else { None };
+    measurements.content_length = length.map_or(-1.0, |length| length as f64);
+    let is_valid = match &module.valid_status_codes[..] {
+        [] => head.status.is_success(),
+        codes => codes.contains(&head.status.as_u16()),
+    };
+    let failure = if is_valid {
+        header_mismatch(&head.headers, module)
+    } else {
+        Some(format!("status {}", head.status))
+    };
     let has_patterns =
         !module.fail_if_body_matches_regexp.is_empty() || !module.fail_if_body_not_matches_regexp.is_empty();
-    let limit = usize::try_from(module.body_size_limit).ok().filter(|limit| *limit > 0).unwrap_or(MAX_BODY);
-    let body_mismatch = if has_patterns || is_compressed || module.body_size_limit > 0 {
-        let body = read_body(response, limit).await.map_err(|error| error.to_string())?;
-        measurements.body_length = body.len() as f64;
-        body_mismatch(&String::from_utf8_lossy(&body), module)
+    let matches_body = has_patterns && failure.is_none();
+    // A body that cannot be read, even because of the deadline, fails its patterns.
+    measurements.failed_by_pattern = matches_body || (is_valid && failure.is_some());
+    let read = if !last.is_redirect {
+        body::read(body, module, matches_body, &mut measurements.content).await
+    } else if matches_body && !body.is_end_stream() {
+        Err("body patterns cannot match a redirect that is not followed".to_owned())
     } else {
-        measurements.body_length = count_body_bytes(response).await?;
-        None
+        Ok(())
     };
-    measurements.phase_seconds[4] += start.elapsed().as_secs_f64();
-    if !is_valid {
-        return Err(format!("status {status}"));
+    if let Some(failure) = failure {
+        return Err(failure);
     }
-    if let Some(mismatch) = header_mismatch.or(body_mismatch) {
-        measurements.failed_by_pattern = true;
+    read?;
+    if let Some(mismatch) = body_mismatch(&String::from_utf8_lossy(&measurements.content.data), module) {
         return Err(mismatch);
     }
+    measurements.failed_by_pattern = false;
     match &module.valid_http_versions[..] {
         [] => Ok(()),
-        versions if versions.iter().any(|version| version == name) => Ok(()),
-        _ => Err(format!("{name} is not in valid_http_versions")),
+        versions if versions.iter().any(|version| version == version_name) => Ok(()),
+        _ => Err(format!("{version_name} is not in valid_http_versions")),
     }
-}
-
-/// Consumes a body without buffering it, and returns its length.
-async fn count_body_bytes(response: Response<Incoming>) -> Result<f64, String> {
-    let (mut body, mut length) = (response.into_body(), 0.0);
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| format!("failed to read the response body: {error}"))?;
-        length += frame.data_ref().map_or(0, Bytes::len) as f64;
-    }
-    Ok(length)
 }
 
 fn header_mismatch(headers: &HeaderMap, module: &Http) -> Option<String> {
     let values = |rule: &HeaderMatch| {
-        let values = headers.get_all(&*rule.header).iter().filter_map(|value| value.to_str().ok());
-        values.map(str::to_owned).collect::<Vec<_>>()
+        let values = headers.get_all(&*rule.header).iter();
+        values.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect::<Vec<_>>()
     };
     let rules = module.fail_if_header_matches.iter().map(|rule| (rule, true));
     let rules = rules.chain(module.fail_if_header_not_matches.iter().map(|rule| (rule, false)));

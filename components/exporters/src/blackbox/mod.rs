@@ -7,7 +7,6 @@ mod arguments;
 mod certificate;
 mod config;
 mod dns;
-mod exchange;
 mod grpc;
 mod http;
 mod icmp;
@@ -66,8 +65,11 @@ impl Exporter for Blackbox {
             |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let name = parameter("module").unwrap_or(DEFAULT_MODULE);
         let module = self.config.modules.get(name).ok_or_else(|| format!("unknown module {name:?}"))?;
-        if let Some(reason) = module.unsupported_reason() {
-            return Err(format!("module {name}: {reason}"));
+        if module.prober == Prober::Http
+            && let (Some(hostname), Some(host)) = (parameter("hostname"), module.http.host_header())
+            && hostname != host
+        {
+            return Err(format!("parameter `hostname` conflicts with the Host header of module {name}"));
         }
         let target = parameter("target").ok_or("missing parameter `target`")?;
         let start = Instant::now();

@@ -1,5 +1,8 @@
 //! The `tcp` prober.
 
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+
 use component::exporter::Families;
 use model::re2::Template;
 use net::{BoxedStream, Dialer};
@@ -29,9 +32,9 @@ async fn run_probe(
     let host = host.trim_matches(['[', ']']);
     let (address, _) =
         resolver::resolve(host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
-    let dialer = Dialer::new(&module.tls_config.config()).map_err(|error| error.to_string())?;
+    let dialer = module.tls_config.dialer()?;
     let mut stream = dialer
-        .connect(&address.to_string(), port, probe.deadline)
+        .connect_from(module.source_ip_address, SocketAddr::new(address, port), probe.deadline)
         .await
         .map_err(|error| error.to_string())?;
     let name = probe.hostname.unwrap_or(host);
@@ -42,19 +45,16 @@ async fn run_probe(
     for step in &module.query_response {
         let mut send = step.send.clone();
         if let Some(expected) = &step.expect {
-            *failed_by_pattern = true;
             let line = loop {
-                let mut line = Vec::new();
-                let read = (&mut io).take(MAX_LINE).read_until(b'\n', &mut line).await;
-                if read.map_err(|error| error.to_string())? == 0 {
+                let Some(line) = read_line(&mut io).await? else {
+                    // Only the end of the stream counts as a mismatch. Timeouts and read errors do not.
+                    *failed_by_pattern = true;
                     return Err(format!("no line matches {}", expected.0));
-                }
-                let line = String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']).to_owned();
+                };
                 if expected.0.is_match(&line) {
                     break line;
                 }
             };
-            *failed_by_pattern = false;
             // The line to send may reference capture groups of the expected line.
             if let Some(captures) = expected.0.captures(&line) {
                 let mut expanded = String::new();
@@ -74,6 +74,23 @@ async fn run_probe(
     Ok(())
 }
 
+/// Reads a line without its terminator. Returns `None` at the end of the stream.
+async fn read_line(io: &mut BufReader<BoxedStream>) -> Result<Option<String>, String> {
+    let mut line = Vec::new();
+    // Many servers close TLS connections without `close_notify`.
+    if let Err(error) = io.take(MAX_LINE).read_until(b'\n', &mut line).await
+        && error.kind() != ErrorKind::UnexpectedEof
+    {
+        return Err(error.to_string());
+    }
+    if line.len() as u64 == MAX_LINE && !line.ends_with(b"\n") {
+        return Err(format!("a line is longer than {MAX_LINE} bytes"));
+    }
+    let text = line.strip_suffix(b"\n").unwrap_or(&line);
+    let text = text.strip_suffix(b"\r").unwrap_or(text);
+    Ok((!line.is_empty()).then(|| String::from_utf8_lossy(text).into_owned()))
+}
+
 async fn start_tls(
     dialer: &Dialer,
     stream: BoxedStream,
@@ -83,6 +100,6 @@ async fn start_tls(
 ) -> Result<BoxedStream, String> {
     let tls_info = dialer.start_tls(stream, name, &[], probe.deadline).await;
     let (stream, tls_info) = tls_info.map_err(|error| error.to_string())?;
-    certificate::write_metrics(&tls_info, out);
+    certificate::write_metrics(&tls_info, dialer, out);
     Ok(stream)
 }

@@ -30,7 +30,16 @@ fn exporter(arguments: &str) -> Result<Blackbox, String> {
 
 /// Runs a probe and returns its metrics in the text format.
 async fn probe_metrics(module: &str, target: &str) -> String {
-    let exporter = exporter(&format!("config = {MODULES:?}")).unwrap();
+    probe_with(MODULES, module, target).await
+}
+
+/// Runs an HTTP probe with the given settings.
+async fn probe_http(settings: &str, target: &str) -> String {
+    probe_with(&format!("modules: {{m: {{prober: http, http: {{{settings}}}}}}}"), "m", target).await
+}
+
+async fn probe_with(modules: &str, module: &str, target: &str) -> String {
+    let exporter = exporter(&format!("config = {modules:?}")).unwrap();
     let mut scrape = Scrape::with_timeout(Duration::from_secs(60));
     scrape.parameters =
         [("module", module), ("target", target)].map(|(a, b)| (a.to_owned(), b.to_owned())).into();
@@ -52,6 +61,101 @@ async fn mock_http_server(responses: &'static [&'static str]) -> String {
         }
     });
     address
+}
+
+/// Serves one response per connection. Returns the address and a task that yields the request heads.
+async fn recording_server(responses: Vec<Vec<u8>>) -> (String, tokio::task::JoinHandle<Vec<String>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let task = tokio::spawn(async move {
+        let mut requests = Vec::new();
+        for response in responses {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(stream.read_u8().await.unwrap());
+            }
+            requests.push(String::from_utf8(head).unwrap());
+            stream.write_all(&response).await.unwrap();
+            // Closing with an unread request body would reset the connection.
+            tokio::spawn(async move { stream.read_to_end(&mut Vec::new()).await });
+        }
+        requests
+    });
+    (address, task)
+}
+
+fn response(status: u16, headers: &str, body: &[u8]) -> Vec<u8> {
+    let head = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n{headers}\r\n", body.len());
+    [head.as_bytes(), body].concat()
+}
+
+#[tokio::test]
+async fn request_keeps_credentials_and_cookies_across_redirects() {
+    let redirect = response(307, "Location: /über\r\nSet-Cookie: lb=1\r\n", b"");
+    let (address, server) = recording_server(vec![redirect, response(200, "", b"")]).await;
+    let settings =
+        "method: POST, headers: {Cookie: session=s, Host: shop.test}, http_headers: {X-A: {values: [b]}}";
+    let page = probe_http(settings, &format!("http://u:p@{address}/")).await;
+    assert_eq!(value(&page, "probe_success"), Some(1.0), "{page}");
+    let request = &server.await.unwrap()[1];
+    for line in [
+        "POST /%C3%BCber HTTP/1.1",
+        "Host: shop.test",
+        "Authorization: Basic dTpw",
+        "Content-Length: 0",
+        "Cookie: session=s; lb=1",
+        "X-A: b",
+    ] {
+        assert!(request.lines().any(|sent| sent == line), "{line} in\n{request}");
+    }
+    assert!(!request.contains("Accept-Encoding"), "{request}");
+}
+
+#[tokio::test]
+async fn responses_are_validated_as_in_blackbox_exporter() {
+    let brotli = response(200, "Content-Encoding: br\r\n", b"\x0b\x02\x80hello\x03");
+    let plain = response(200, "A: ü;\r\n b\r\nB : c\r\n", b"hello");
+    for (settings, sent, success, length) in [
+        ("", brotli.clone(), 1.0, 9.0),
+        ("compression: br, fail_if_body_not_matches_regexp: [hello]", brotli, 1.0, 5.0),
+        ("fail_if_header_not_matches: [{header: a, regexp: 'ü; b'}]", plain.clone(), 1.0, 5.0),
+        ("compression: gzip", plain.clone(), 0.0, 0.0),
+        ("body_size_limit: 1.5MB", plain.clone(), 1.0, 5.0),
+        ("body_size_limit: 3B", plain, 0.0, 3.0),
+        ("", response(200, &"X: 1\r\n".repeat(120), b""), 1.0, 0.0),
+    ] {
+        let (address, _server) = recording_server(vec![sent]).await;
+        let page = probe_http(settings, &address).await;
+        assert_eq!(value(&page, "probe_success"), Some(success), "{settings}\n{page}");
+        assert_eq!(value(&page, "probe_http_uncompressed_body_length"), Some(length), "{settings}\n{page}");
+    }
+}
+
+#[tokio::test]
+async fn http_probe_uses_proxy_and_oauth2() {
+    let token = br#"{"access_token":"t","token_type":"Bearer"}"#;
+    let (issuer, _issuer) =
+        recording_server(vec![response(200, "Content-Type: application/json\r\n", token)]).await;
+    let (proxy, server) = recording_server(vec![response(200, "", b"")]).await;
+    let settings = format!(
+        "proxy_url: 'http://{proxy}', skip_resolve_phase_with_proxy: true, \
+         oauth2: {{client_id: a, client_secret: b, token_url: 'http://{issuer}'}}"
+    );
+    let page = probe_http(&settings, "http://shop.test/a").await;
+    assert_eq!(value(&page, "probe_success"), Some(1.0), "{page}");
+    let request = &server.await.unwrap()[0];
+    assert!(request.starts_with("GET http://shop.test/a HTTP/1.1\r\n"), "{request}");
+    assert!(request.contains("Authorization: Bearer t\r\n"), "{request}");
+}
+
+#[tokio::test]
+async fn tcp_probe_binds_the_source_address() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let modules = "modules: {m: {prober: tcp, tcp: {source_ip_address: 127.0.0.2}}}";
+    let page = probe_with(modules, "m", &listener.local_addr().unwrap().to_string()).await;
+    assert_eq!(value(&page, "probe_success"), Some(1.0), "{page}");
+    assert_eq!(listener.accept().await.unwrap().1.ip().to_string(), "127.0.0.2");
 }
 
 fn value(page: &str, name: &str) -> Option<f64> {
@@ -134,6 +238,10 @@ fn invalid_modules_are_rejected_by_name() {
     for (config, expected) in [
         ("modules: {a: {prober: htp}}", "htp"),
         ("modules: {a: {prober: http, http: {methd: GET}}}", "methd"),
+        ("modules: {a: {prober: http, http: {compression: lz4}}}", "unsupported compression"),
+        ("modules: {a: {prober: tcp, tcp: {tls_config: {max_version: TLS11}}}}", "max_version"),
+        ("modules: {a: {prober: icmp, icmp: {source_ip_address: eth0}}}", "not an IP address"),
+        ("modules: {a: {prober: dns, dns: {query_name: a, query_type: X}}}", "invalid query type"),
         ("modules: {a: {prober: dns}}", "module a: query name must be set"),
         ("modules: {a: {prober: http, timeout: soon}}", "soon"),
         ("modules: {a: {prober: http, http: {fail_if_body_matches_regexp: ['(']}}}", "missing closing )"),

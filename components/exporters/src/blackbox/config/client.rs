@@ -1,0 +1,264 @@
+//! The HTTP client and TLS settings of a module, and their conversion to those of `net`.
+
+use std::collections::BTreeMap;
+
+use net::jwt::Algorithm;
+use net::{Assertion, Dialer, HttpClientConfig, JWT_BEARER, OAuth2Config, ProxyConfig, TlsConfig};
+use serde::{Deserialize, Deserializer};
+use serde_json::{Map, Value};
+use syntax::Secret;
+
+use super::Http;
+
+/// A string that is never printed.
+#[derive(Clone, Debug, Default)]
+pub struct SecretString(pub Secret);
+
+impl<'de> Deserialize<'de> for SecretString {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(|text| Self(Secret::from(&*text)))
+    }
+}
+
+/// The headers of CONNECT requests, by name.
+pub type ConnectHeaders = BTreeMap<String, Vec<SecretString>>;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct BasicAuth {
+    pub username: String,
+    pub username_file: String,
+    pub password: SecretString,
+    pub password_file: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Authorization {
+    /// The scheme. Empty means `Bearer`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub credentials: SecretString,
+    pub credentials_file: String,
+}
+
+/// The values of one entry of `http_headers`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct HeaderValues {
+    values: Vec<SecretString>,
+    secrets: Vec<SecretString>,
+    files: Vec<String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct OAuth2 {
+    client_id: String,
+    client_secret: SecretString,
+    client_secret_file: String,
+    grant_type: String,
+    client_certificate_key_id: String,
+    client_certificate_key: SecretString,
+    client_certificate_key_file: String,
+    signature_algorithm: String,
+    iss: String,
+    audience: String,
+    claims: BTreeMap<String, Value>,
+    scopes: Vec<String>,
+    token_url: String,
+    endpoint_params: BTreeMap<String, String>,
+    tls_config: Tls,
+    proxy_url: SecretString,
+    no_proxy: String,
+    proxy_from_environment: bool,
+    proxy_connect_header: ConnectHeaders,
+}
+
+impl OAuth2 {
+    /// Builds the JWT assertion, if the grant type uses one (RFC 7523, 2.1).
+    fn assertion(&self) -> Result<Option<Assertion>, String> {
+        if self.grant_type != JWT_BEARER {
+            return Ok(None);
+        }
+        let algorithm = match &*self.signature_algorithm {
+            "" | "RS256" => Algorithm::Rs256,
+            "RS384" => Algorithm::Rs384,
+            "RS512" => Algorithm::Rs512,
+            other => return Err(format!("invalid signature_algorithm {other:?}; use RS256, RS384 or RS512")),
+        };
+        let mut claims = Map::new();
+        for (name, value) in [
+            ("iss", if self.iss.is_empty() { &self.client_id } else { &self.iss }),
+            ("sub", &self.client_id),
+            ("aud", if self.audience.is_empty() { &self.token_url } else { &self.audience }),
+            ("scope", &self.scopes.join(" ")),
+        ] {
+            if !value.is_empty() {
+                claims.insert(name.to_owned(), Value::String(value.clone()));
+            }
+        }
+        claims.extend(self.claims.clone());
+        let key_id = &self.client_certificate_key_id;
+        Ok(Some(Assertion { algorithm, key_id: (!key_id.is_empty()).then(|| key_id.clone()), claims }))
+    }
+
+    fn config(&self) -> Result<OAuth2Config, String> {
+        let (name, secret, secret_file) = match &*self.grant_type {
+            "" | "client_credentials" => ("client_secret", &self.client_secret, &self.client_secret_file),
+            JWT_BEARER => {
+                ("client_certificate_key", &self.client_certificate_key, &self.client_certificate_key_file)
+            }
+            other => {
+                return Err(format!("invalid grant_type {other:?}; use client_credentials or {JWT_BEARER}"));
+            }
+        };
+        if secret.0.is_empty() == secret_file.is_empty() {
+            return Err(format!("exactly one of {name} and {name}_file must be set"));
+        }
+        self.tls_config.check()?;
+        if self.tls_config.is_tls12_only() {
+            return Err("tls_config.max_version is not supported for the token URL; remove it".to_owned());
+        }
+        Ok(OAuth2Config {
+            client_id: self.client_id.clone(),
+            client_secret: secret.0.clone(),
+            client_secret_file: secret_file.clone(),
+            scopes: self.scopes.clone(),
+            token_url: self.token_url.parse().map_err(|error| format!("token_url: {error}"))?,
+            endpoint_params: self.endpoint_params.clone(),
+            proxy: proxy_config(
+                &self.proxy_url,
+                &self.no_proxy,
+                self.proxy_from_environment,
+                &self.proxy_connect_header,
+            )?,
+            tls_config: self.tls_config.config(),
+        })
+    }
+}
+
+fn proxy_config(
+    url: &SecretString,
+    no_proxy: &str,
+    proxy_from_environment: bool,
+    headers: &ConnectHeaders,
+) -> Result<ProxyConfig, String> {
+    let headers = headers
+        .iter()
+        .map(|(name, values)| (name.clone(), values.iter().map(|value| value.0.clone()).collect()));
+    Ok(ProxyConfig {
+        proxy_url: url.0.expose().parse().map_err(|error| format!("proxy_url: {error}"))?,
+        no_proxy: no_proxy.to_owned(),
+        proxy_from_environment,
+        proxy_connect_header: headers.collect(),
+    })
+}
+
+impl Http {
+    /// Builds the client settings. `read` returns the content of `username_file` and of header files.
+    pub fn client_config(
+        &self,
+        read: fn(&str) -> Result<Secret, String>,
+    ) -> Result<HttpClientConfig, String> {
+        let mut config = HttpClientConfig {
+            authorization: self.authorization.as_ref().map(|authorization| net::Authorization {
+                scheme: authorization.kind.clone(),
+                credentials: authorization.credentials.0.clone(),
+                credentials_file: authorization.credentials_file.clone(),
+            }),
+            bearer_token: self.bearer_token.0.clone(),
+            bearer_token_file: self.bearer_token_file.clone(),
+            proxy: proxy_config(
+                &self.proxy_url,
+                &self.no_proxy,
+                self.proxy_from_environment,
+                &self.proxy_connect_header,
+            )?,
+            tls_config: self.tls_config.config(),
+            ..HttpClientConfig::default()
+        };
+        if let Some(oauth2) = &self.oauth2 {
+            config.oauth2 = Some(oauth2.config().map_err(|error| format!("oauth2: {error}"))?);
+            config.further.grant.assertion =
+                oauth2.assertion().map_err(|error| format!("oauth2: {error}"))?;
+        }
+        if let Some(basic_auth) = &self.basic_auth {
+            let username = match (&*basic_auth.username, &*basic_auth.username_file) {
+                (username, "") => username.to_owned(),
+                ("", path) => read(path)?.expose().to_owned(),
+                _ => return Err("basic_auth: username and username_file are mutually exclusive".to_owned()),
+            };
+            config.basic_auth = Some(net::BasicAuth {
+                username,
+                password: basic_auth.password.0.clone(),
+                password_file: basic_auth.password_file.clone(),
+            });
+        }
+        for (name, header) in &self.http_headers {
+            let mut values: Vec<Secret> =
+                header.values.iter().chain(&header.secrets).map(|value| value.0.clone()).collect();
+            for path in &header.files {
+                values.push(read(path)?);
+            }
+            config.http_headers.insert(name.clone(), values);
+        }
+        Ok(config)
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Tls {
+    pub ca: String,
+    pub cert: String,
+    pub key: SecretString,
+    pub ca_file: String,
+    pub cert_file: String,
+    pub key_file: String,
+    pub server_name: String,
+    pub insecure_skip_verify: bool,
+    pub min_version: String,
+    pub max_version: String,
+}
+
+impl Tls {
+    pub fn check(&self) -> Result<(), String> {
+        for version in [&self.min_version, &self.max_version] {
+            if !matches!(version.as_str(), "" | "TLS10" | "TLS11" | "TLS12" | "TLS13") {
+                return Err(format!("tls_config: unknown TLS version {version:?}; use TLS12 or TLS13"));
+            }
+        }
+        match (&*self.min_version, &*self.max_version) {
+            (_, "TLS10" | "TLS11") => {
+                Err("tls_config.max_version: TLS 1.0 and 1.1 are not supported; use TLS12 or TLS13"
+                    .to_owned())
+            }
+            ("TLS13", "TLS12") => Err("tls_config.max_version must not be below min_version".to_owned()),
+            _ => self.config().validate(),
+        }
+    }
+
+    pub fn is_tls12_only(&self) -> bool {
+        self.max_version == "TLS12"
+    }
+
+    pub fn dialer(&self) -> Result<Dialer, String> {
+        let dialer = Dialer::new(&self.config()).map_err(|error| error.to_string())?;
+        Ok(dialer.with_tls12_only(self.is_tls12_only()))
+    }
+
+    pub fn config(&self) -> TlsConfig {
+        TlsConfig {
+            ca_pem: self.ca.clone(),
+            cert_pem: self.cert.clone(),
+            key_pem: self.key.0.clone(),
+            ca_file: self.ca_file.clone(),
+            cert_file: self.cert_file.clone(),
+            key_file: self.key_file.clone(),
+            server_name: self.server_name.clone(),
+            insecure_skip_verify: self.insecure_skip_verify,
+            min_version: self.min_version.parse().ok(),
+        }
+    }
+}
