@@ -33,8 +33,8 @@ pub struct Arguments {
     /// set, all live series are cached.
     #[syntax(default = DEFAULT_CACHE_SIZE)]
     pub max_cache_size: usize,
-    /// Accepted for compatibility: entries are cached as long as their series exist. Must be at least `"1m"`
-    /// if `max_cache_size = 0`.
+    /// Entries are cached as long as their series exist. Must be at least `"1m"` if `max_cache_size = 0`.
+    #[syntax(ignored)]
     pub cache_ttl: Duration,
     /// A relabeling rule. Rules are applied in order.
     #[syntax(block)]

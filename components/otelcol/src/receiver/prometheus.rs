@@ -28,8 +28,8 @@ pub struct Arguments {
     /// The components that receive the metrics.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// The component always exposes the same metrics about itself.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

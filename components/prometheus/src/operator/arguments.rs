@@ -18,8 +18,8 @@ pub struct Arguments {
     /// Namespaces to search for monitors. If empty, all namespaces are searched. Each monitor selects the
     /// namespaces of its own targets.
     pub namespaces: Vec<String>,
-    /// Accepted for compatibility; has no effect. The component waits for the API server indefinitely.
-    #[syntax(default = Duration::from_secs(60))]
+    /// The component waits for the API server indefinitely.
+    #[syntax(default = Duration::from_secs(60), ignored)]
     pub informer_sync_timeout: Duration,
     /// Resource used to discover the targets of ServiceMonitors: `endpoints` or `endpointslice`.
     #[syntax(default = "endpoints".to_owned())]

@@ -130,11 +130,11 @@ pub struct MetadataConfig {
 /// Alloy's write-ahead log.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Wal {
-    /// Has no effect. In Alloy, the interval between WAL truncations.
-    #[syntax(default = Duration::from_secs(2 * 3600))]
+    /// Samples are removed from the disk queue after delivery, without periodic truncation.
+    #[syntax(default = Duration::from_secs(2 * 3600), ignored)]
     pub truncate_frequency: Duration,
-    /// Has no effect. In Alloy, the minimum retention of the WAL.
-    #[syntax(default = Duration::from_secs(5 * 60))]
+    /// Unsent samples stay in the disk queue until it is full or they exceed `max_keepalive_time`.
+    #[syntax(default = Duration::from_secs(5 * 60), ignored)]
     pub min_keepalive_time: Duration,
     /// Has no effect. In Alloy, the maximum retention of the WAL.
     #[syntax(default = Duration::from_secs(8 * 3600))]

@@ -63,8 +63,8 @@ pub struct Arguments {
     pub start_timestamp_zero_ingestion: bool,
     /// Convert explicit-bucket histograms to native histograms with custom buckets.
     pub convert_classic_histograms_to_nhcb: bool,
-    /// Has no effect.
-    #[syntax(block)]
+    /// The component always exposes the same metrics about itself.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
