@@ -26,7 +26,7 @@ pub struct Arguments {
     /// A destination for metrics. Each endpoint has its own queue.
     #[syntax(block)]
     pub endpoint: Vec<Endpoint>,
-    /// Accepted for compatibility; has no effect. Each endpoint stores unsent samples in its `disk_queue`.
+    /// Retention of unsent samples. Each endpoint stores them in its `disk_queue`.
     #[syntax(block)]
     pub wal: Wal,
 }
@@ -127,7 +127,7 @@ pub struct MetadataConfig {
     pub max_samples_per_send: usize,
 }
 
-/// Alloy's write-ahead log.
+/// Retention of unsent samples. The disk queues replace Alloy's write-ahead log.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Wal {
     /// Samples are removed from the disk queue after delivery, without periodic truncation.
@@ -136,8 +136,9 @@ pub struct Wal {
     /// Unsent samples stay in the disk queue until it is full or they exceed `max_keepalive_time`.
     #[syntax(default = Duration::from_secs(5 * 60), ignored)]
     pub min_keepalive_time: Duration,
-    /// Has no effect. In Alloy, the maximum retention of the WAL.
-    #[syntax(default = Duration::from_secs(8 * 3600))]
+    /// Maximum age of an unsent sample, by its timestamp. Older samples are dropped and counted, as with
+    /// `sample_age_limit`; the lower of the two limits applies. If omitted or 0, only the size of the disk
+    /// queue limits retention.
     pub max_keepalive_time: Duration,
 }
 
@@ -159,6 +160,15 @@ impl Arguments {
 }
 
 impl Endpoint {
+    /// Returns a copy whose `sample_age_limit` is at most `limit`. 0 means no limit.
+    pub(super) fn with_age_limit(&self, limit: Duration) -> Self {
+        let limits = [self.queue_config.sample_age_limit, limit];
+        let mut endpoint = self.clone();
+        endpoint.queue_config.sample_age_limit =
+            limits.into_iter().filter(|limit| !limit.is_zero()).min().unwrap_or_default();
+        endpoint
+    }
+
     /// Returns the protocol version and compression.
     ///
     /// # Errors

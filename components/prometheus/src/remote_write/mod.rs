@@ -111,7 +111,7 @@ impl Writer for RemoteWrite {
 
     fn endpoints(arguments: &Arguments) -> Vec<EndpointConfig> {
         let endpoint_config = |endpoint: &Endpoint| EndpointConfig {
-            endpoint: endpoint.clone(),
+            endpoint: endpoint.with_age_limit(arguments.wal.max_keepalive_time),
             external_labels: arguments.external_labels.clone(),
         };
         arguments.endpoint.iter().map(endpoint_config).collect()

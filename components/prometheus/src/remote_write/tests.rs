@@ -29,6 +29,23 @@ fn disk_queue_size_is_explicit_or_from_volume() {
 }
 
 #[test]
+fn explicit_max_keepalive_time_limits_sample_age() {
+    let limit_in_hours = |queue: &str, wal: &str| {
+        let source = format!(
+            "endpoint {{\nurl = \"http://localhost/write\"\nqueue_config {{\n{queue}\n}}\n}}\nwal {{\n{wal}\n}}"
+        );
+        let endpoints = RemoteWrite::endpoints(&arguments(&source));
+        endpoints[0].endpoint.queue_config.sample_age_limit.as_secs() / 3600
+    };
+    let keepalive = "max_keepalive_time = \"2h\"";
+    assert_eq!(limit_in_hours("", ""), 0);
+    assert_eq!(limit_in_hours("", keepalive), 2);
+    assert_eq!(limit_in_hours("sample_age_limit = \"1h\"", keepalive), 1);
+    assert_eq!(limit_in_hours("sample_age_limit = \"3h\"", keepalive), 2);
+    assert_eq!(limit_in_hours("sample_age_limit = \"3h\"", ""), 3);
+}
+
+#[test]
 fn remote_write_v2_is_experimental() {
     let unstable_features = |extra: &str| {
         RemoteWrite::unstable_features(&arguments(&format!(
