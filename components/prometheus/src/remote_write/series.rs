@@ -1,11 +1,11 @@
-//! Counts active series for Alloy's dashboards.
+//! Counts active series and appended samples for Alloy's dashboards.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use model::{Chunk, Layout};
 use parking_lot::Mutex;
-use prometheus::{IntGauge, Registry};
+use prometheus::{IntCounter, IntGauge, Registry};
 
 /// The minimum table size that triggers a sweep on insert.
 const MIN_SWEEP_SIZE: usize = 1024;
@@ -14,6 +14,7 @@ const MIN_SWEEP_SIZE: usize = 1024;
 /// recently pushed series.
 pub(super) struct ActiveSeries {
     gauge: IntGauge,
+    appended: IntCounter,
     table: Mutex<ChunkTable>,
 }
 
@@ -24,19 +25,23 @@ struct ChunkTable {
 }
 
 impl ActiveSeries {
-    /// Registers the metric.
+    /// Registers the metrics.
     ///
     /// # Errors
-    /// The metric is already registered.
+    /// A metric is already registered.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let help = "Number of active series; in Alloy, the number of series in the write-ahead log.";
         let gauge = IntGauge::new("prometheus_remote_write_wal_storage_active_series", help)?;
         registry.register(Box::new(gauge.clone()))?;
-        Ok(Self { gauge, table: Mutex::default() })
+        let help = "Total number of samples received; in Alloy, those appended to the write-ahead log.";
+        let appended = IntCounter::new("prometheus_remote_write_wal_samples_appended_total", help)?;
+        registry.register(Box::new(appended.clone()))?;
+        Ok(Self { gauge, appended, table: Mutex::default() })
     }
 
     /// Records the series of a batch. Each known chunk costs one lookup.
     pub(super) fn record(&self, layout: &Layout) {
+        self.appended.inc_by(layout.len() as u64);
         let mut table = self.table.lock();
         for chunk in layout.chunks() {
             if table.chunks.contains_key(&chunk.id()) {
@@ -50,7 +55,7 @@ impl ActiveSeries {
         }
     }
 
-    /// Updates the metric.
+    /// Updates the gauge.
     pub(super) fn update_gauge(&self) {
         let series = self.table.lock().sweep();
         self.gauge.set(i64::try_from(series).unwrap_or(i64::MAX));
@@ -95,6 +100,7 @@ mod tests {
             active.record(&second);
         }
         assert_eq!(gauge_value(&active), 1200);
+        assert_eq!(active.appended.get(), 3600);
         drop(second);
         assert_eq!(gauge_value(&active), 600);
         (0..3 * MIN_SWEEP_SIZE).for_each(|from| active.record(&layout(from)));
