@@ -43,8 +43,8 @@ pub struct Arguments {
     pub include_target_info: bool,
     /// Emit an `otel_scope_info` metric for each instrumentation scope.
     pub include_scope_info: bool,
-    /// Add the labels `otel_scope_name` and `otel_scope_version` to every series.
-    #[syntax(default = true)]
+    /// Add the labels `otel_scope_name` and `otel_scope_version` to every series. Alloy 1.18.1 never adds
+    /// them, even if this is `true`.
     pub include_scope_labels: bool,
     /// Append the unit to metric names, and `_total` to the names of counters.
     #[syntax(default = true)]

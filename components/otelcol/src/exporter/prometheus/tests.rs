@@ -59,11 +59,12 @@ fn request(metric: &str) -> String {
 fn counter_has_unit_suffix_job_and_scope_labels() {
     let metric = r#"{"name":"sent","unit":"By","sum":{"aggregationTemporality":2,"isMonotonic":true,"dataPoints":[
         {"asInt":"7","timeUnixNano":"5000000","attributes":[{"key":"http.method","value":{"stringValue":"GET"}}]}]}}"#;
-    let actual = samples("", &request(metric));
+    let actual = samples("include_scope_labels = true", &request(metric));
     assert!(actual[0].starts_with(r#"{__name__="target_info", host_name="a", job="shop"} 1 "#), "{actual:?}");
     let expected = r#"{__name__="sent_bytes_total", http_method="GET", job="shop", otel_scope_name="lib", otel_scope_version="1"} 7 5"#;
     assert_eq!(actual[1..], [expected]);
-    let plain = "include_target_info = false\ninclude_scope_labels = false\nadd_metric_suffixes = false\nresource_to_telemetry_conversion = true";
+    let plain =
+        "include_target_info = false\nadd_metric_suffixes = false\nresource_to_telemetry_conversion = true";
     let expected =
         r#"{__name__="sent", host_name="a", http_method="GET", job="shop", service_name="shop"} 7 5"#;
     assert_eq!(samples(plain, &request(metric)), [expected]);
@@ -117,5 +118,8 @@ fn point_attributes_override_job_and_scope_labels() {
         r#"{__name__="g", job="backup", otel_scope_name="lib", otel_scope_version="1"} 1 1"#,
         r#"{__name__="g", job="shop", otel_scope_name="own", otel_scope_version="1"} 2 1"#,
     ];
-    assert_eq!(samples("include_target_info = false", &request(metric)), expected);
+    assert_eq!(
+        samples("include_target_info = false\ninclude_scope_labels = true", &request(metric)),
+        expected
+    );
 }
