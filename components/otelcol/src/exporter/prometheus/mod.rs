@@ -2,6 +2,7 @@
 //! specification (<https://opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics/>).
 
 mod histogram;
+mod order;
 mod rows;
 mod series;
 
@@ -21,6 +22,7 @@ use syntax::Block;
 
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
+use order::LatestTimestamps;
 use rows::{Resource, Rows};
 use series::ChunkCache;
 
@@ -49,7 +51,7 @@ pub struct Arguments {
     /// Append the unit to metric names, and `_total` to the names of counters.
     #[syntax(default = true)]
     pub add_metric_suffixes: bool,
-    /// How long the labels of inactive series stay cached.
+    /// How long the labels and latest timestamps of inactive series stay cached.
     #[syntax(default = Duration::from_secs(300))]
     pub gc_frequency: Duration,
     /// Add all resource attributes as labels to every series.
@@ -72,6 +74,8 @@ pub struct Arguments {
 pub struct Prometheus {
     arguments: Arguments,
     chunks: ChunkCache,
+    latest: LatestTimestamps,
+    out_of_order: IntCounter,
     /// When `target_info` was last emitted, by resource hash.
     target_info_sent: Mutex<HashMap<u64, Instant>>,
     dropped: IntCounter,
@@ -92,9 +96,13 @@ impl Bridge for Prometheus {
              very wide buckets.";
         let dropped = setup.metrics().counter("collector_otelcol_unsupported_points_total", help);
         let dropped = dropped.map_err(BuildError::new)?;
+        let help = "Total number of samples dropped because they were older than the latest of their series.";
+        let out_of_order = setup.metrics().counter("collector_otelcol_out_of_order_samples_total", help);
         Ok(Self {
             arguments: arguments.clone(),
             chunks: ChunkCache::default(),
+            latest: LatestTimestamps::default(),
+            out_of_order: out_of_order.map_err(BuildError::new)?,
             target_info_sent: Mutex::default(),
             dropped,
             health: setup.health().clone(),
@@ -128,6 +136,7 @@ impl Bridge for Prometheus {
         if self.last_dropped.swap(dropped, Ordering::Relaxed) == dropped {
             self.health.healthy("converting");
         }
+        self.latest.sweep(self.arguments.gc_frequency);
         self.chunks.sweep(self.arguments.gc_frequency);
         self.target_info_sent
             .lock()
@@ -152,7 +161,8 @@ impl Prometheus {
             self.dropped.inc_by(rows.dropped);
             self.health.degraded(UNSUPPORTED);
         }
-        let rows = rows.rows;
+        let mut rows = rows.rows;
+        self.out_of_order.inc_by(self.latest.drop_out_of_order(&mut rows) as u64);
         if rows.is_empty() {
             return None;
         }

@@ -123,3 +123,13 @@ fn point_attributes_override_job_and_scope_labels() {
         expected
     );
 }
+
+#[test]
+fn point_older_than_latest_of_its_series_is_dropped() {
+    let metric = r#"{"name":"g","gauge":{"dataPoints":[
+        {"asInt":"1","timeUnixNano":"2000000"},
+        {"asInt":"2","timeUnixNano":"1000000"},
+        {"asInt":"3","timeUnixNano":"1000000","attributes":[{"key":"a","value":{"stringValue":"b"}}]}]}}"#;
+    let expected = [r#"{__name__="g", job="shop"} 1 2"#, r#"{__name__="g", a="b", job="shop"} 3 1"#];
+    assert_eq!(samples(NO_INFO_LABELS, &request(metric)), expected);
+}
