@@ -266,11 +266,7 @@ impl Engine {
         current.dropped = set.dropped.into();
         current.dropped_count = set.sync_result.failures.len() + set.sync_result.duplicates;
         current.collision = set.collision;
-        current.invalid = set.sync_result.failures.first().map(|(_, error)| DroppedTargets {
-            count: set.sync_result.failures.len(),
-            discovered: current.discovered.len(),
-            reason: error.to_string().into(),
-        });
+        current.invalid = DroppedTargets::new(&set.sync_result.failures, current.discovered.len());
         current.job.record_sync(&self.shared.deps.metrics, &set.sync_result, start.elapsed());
         self.shared.inbox.set_targets(current.job.clone(), current.targets.clone());
         set.sync_result

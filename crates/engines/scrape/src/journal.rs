@@ -58,7 +58,7 @@ pub struct DroppedTargets {
     pub count: usize,
     /// The number of discovered label sets.
     pub discovered: usize,
-    /// The reason for the first one.
+    /// The distinct reasons, up to ten.
     pub reason: Box<str>,
 }
 
@@ -71,6 +71,32 @@ pub struct LabelCollision {
     pub labels: Labels,
     /// The URLs of those two targets.
     pub urls: [Box<str>; 2],
+}
+
+/// The maximum number of reasons in [`DroppedTargets`], which bounds the length of the message.
+const MAX_DROP_REASONS: usize = 10;
+
+impl DroppedTargets {
+    /// Summarizes the failures among `discovered` label sets. Returns `None` if there are none.
+    pub(crate) fn new(failures: &[(usize, crate::target::TargetError)], discovered: usize) -> Option<Self> {
+        let mut reasons: Vec<String> = Vec::new();
+        for (_, error) in failures {
+            let reason = error.to_string();
+            if reasons.contains(&reason) {
+                continue;
+            }
+            if reasons.len() == MAX_DROP_REASONS {
+                reasons.push("further reasons omitted".to_owned());
+                break;
+            }
+            reasons.push(reason);
+        }
+        (!failures.is_empty()).then(|| Self {
+            count: failures.len(),
+            discovered,
+            reason: reasons.join("; ").into(),
+        })
+    }
 }
 
 impl fmt::Display for DroppedTargets {

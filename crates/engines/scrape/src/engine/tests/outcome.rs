@@ -172,6 +172,16 @@ async fn invalid_targets_are_reported() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn overview_names_each_invalid_address() {
+    let harness = Harness::new(config(), |_| respond("a 1\n"));
+    let addresses = ["http://first:1", "second:99999"];
+    let labels = |address: &str| [("__address__", address)].into_iter().collect::<Labels>();
+    harness.engine.set_targets(addresses.into_iter().map(labels).collect::<Vec<_>>());
+    let message = harness.engine.overview().invalid.unwrap().to_string();
+    assert!(message.contains("first") && message.contains("second"), "{message}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn panicking_scrape_loses_one_slot() {
     let mut request_count = 0;
     let harness = Harness::new(config(), move |_| {
