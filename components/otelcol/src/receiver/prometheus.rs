@@ -134,6 +134,22 @@ fn is_renamed(name: &str, kind: MetricType, family: &str) -> bool {
         && !matches!(name.strip_prefix(family), Some("" | "_bucket" | "_sum" | "_count" | "_created"))
 }
 
+/// Returns the OTLP-side unit of a series that scrapes generate. As in Alloy, only the duration has one: a
+/// unit such as `targets` would rename `up` to `up_targets` on conversion back to Prometheus.
+fn report_unit(name: &str) -> Option<&'static str> {
+    match name {
+        "scrape_duration_seconds" => Some("seconds"),
+        "up"
+        | "scrape_samples_scraped"
+        | "scrape_samples_post_metric_relabeling"
+        | "scrape_series_added"
+        | "scrape_timeout_seconds"
+        | "scrape_sample_limit"
+        | "scrape_body_size_bytes" => Some(""),
+        _ => None,
+    }
+}
+
 impl<'a> Target<'a> {
     fn new(key: [&'a str; 2]) -> Self {
         Self { key, info: Vec::new(), families: Vec::new() }
@@ -175,6 +191,7 @@ impl<'a> Target<'a> {
         };
         let at = self.families.iter().rposition(is_same_family).unwrap_or_else(|| {
             let (help, unit) = metadata.map_or(("", ""), |metadata| (&*metadata.help, &*metadata.unit));
+            let unit = report_unit(name).unwrap_or(unit);
             let points = Points::new(shape);
             self.families.push(Family { scope, name: family, help, unit, shape, is_monotonic, points });
             self.families.len() - 1
@@ -332,5 +349,27 @@ mod tests {
         for (name, ..) in samples {
             assert!(actual.contains(&format!(r#""name":"{name}","gauge":"#)), "{actual}");
         }
+    }
+
+    /// Converts an `up` sample that has the unit `targets`, and returns the request as JSON.
+    fn convert_up() -> String {
+        let (family, unit) = ("up".into(), "targets".into());
+        let metadata = Metadata { family, unit, kind: MetricType::Gauge, ..Metadata::default() }.shared();
+        let mut layout = LayoutBuilder::default();
+        layout.push_with_metadata([("__name__", "up")].into_iter(), Some(&metadata)).unwrap();
+        let (consumer, collected) = (Consumer::new("to"), CollectedTelemetry::default());
+        consumer.fill(collected.clone());
+        let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
+        let next = Fanout::new(vec![consumer.only(Kind::Metrics)], &setup).unwrap();
+        let batch = Batch::new(1, layout.finish().into(), 5, vec![1.0]);
+        Prometheus.convert(batch, &next);
+        let telemetry = collected.take().remove(0);
+        to_json(Kind::Metrics, &telemetry.parts()[0].bytes)
+    }
+
+    #[test]
+    fn up_has_no_unit() {
+        let actual = convert_up();
+        assert!(actual.contains(r#"{"name":"up","gauge":"#), "{actual}");
     }
 }
