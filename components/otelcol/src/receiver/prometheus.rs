@@ -3,6 +3,7 @@
 //!
 //! `job` and `instance` become the resource. The series of a histogram are merged into one point.
 
+mod discovery;
 mod points;
 
 use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
@@ -82,7 +83,8 @@ impl Bridge for Prometheus {
             targets[at].add(series, &Sample { row: row as u32, time, value, details });
         }
         let mut out = Vec::with_capacity(batch.len() * 128);
-        let items = targets.into_iter().map(|target| target.write(&mut out)).sum();
+        let discovered = discovery::attributes(batch.target.as_deref());
+        let items = targets.into_iter().map(|target| target.write(&discovered, &mut out)).sum();
         if items > 0 {
             next.consume(Telemetry::from_part(
                 Kind::Metrics,
@@ -134,7 +136,7 @@ fn is_renamed(name: &str, kind: MetricType, family: &str) -> bool {
         && !matches!(name.strip_prefix(family), Some("" | "_bucket" | "_sum" | "_count" | "_created"))
 }
 
-/// Returns the OTLP-side unit of a series that scrapes generate. As in Alloy, only the duration has one: a
+/// Returns the unit for a series that scrapes generate. As in Alloy, only the duration has one: a
 /// unit such as `targets` would rename `up` to `up_targets` on conversion back to Prometheus.
 fn report_unit(name: &str) -> Option<&'static str> {
     match name {
@@ -200,14 +202,14 @@ impl<'a> Target<'a> {
     }
 
     /// Writes a `ResourceMetrics` and returns its number of points.
-    fn write(mut self, out: &mut Vec<u8>) -> usize {
+    fn write(mut self, discovered: &[(&str, &str)], out: &mut Vec<u8>) -> usize {
         self.families.sort_by_key(|family| family.scope); // The sort is stable.
         let mut items = 0;
         if self.families.is_empty() {
             return 0;
         }
         write::message(1, out, |out| {
-            write::message(1, out, |out| self.resource(out));
+            write::message(1, out, |out| self.resource(discovered, out));
             for families in self.families.chunk_by(|a, b| a.scope == b.scope) {
                 write::message(2, out, |out| {
                     let is_named = !families[0].scope[0].is_empty();
@@ -225,7 +227,7 @@ impl<'a> Target<'a> {
         items
     }
 
-    fn resource(&self, out: &mut Vec<u8>) {
+    fn resource(&self, discovered: &[(&str, &str)], out: &mut Vec<u8>) {
         let [job, instance] = self.key;
         let (host, port) = instance.rsplit_once(':').unwrap_or((instance, ""));
         let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -237,6 +239,12 @@ impl<'a> Target<'a> {
         }
         attribute(1, "net.host.port", port, out);
         attribute(1, "server.port", port, out);
+        for (name, value) in discovered {
+            // Attribute keys must be unique, and `target_info` takes precedence.
+            if !self.info.iter().any(|(label, _)| label == name) {
+                attribute(1, name, value, out);
+            }
+        }
         self.info.iter().for_each(|(name, value)| attribute(1, name, value, out));
     }
 }
@@ -352,7 +360,7 @@ mod tests {
     }
 
     /// Converts an `up` sample that has the unit `targets`, and returns the request as JSON.
-    fn convert_up() -> String {
+    fn convert_up(target: Option<model::ScrapedTarget>) -> String {
         let (family, unit) = ("up".into(), "targets".into());
         let metadata = Metadata { family, unit, kind: MetricType::Gauge, ..Metadata::default() }.shared();
         let mut layout = LayoutBuilder::default();
@@ -362,14 +370,31 @@ mod tests {
         let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
         let next = Fanout::new(vec![consumer.only(Kind::Metrics)], &setup).unwrap();
         let batch = Batch::new(1, layout.finish().into(), 5, vec![1.0]);
-        Prometheus.convert(batch, &next);
+        Prometheus.convert(Batch { target: target.map(std::sync::Arc::new), ..batch }, &next);
         let telemetry = collected.take().remove(0);
         to_json(Kind::Metrics, &telemetry.parts()[0].bytes)
     }
 
     #[test]
     fn up_has_no_unit() {
-        let actual = convert_up();
+        let actual = convert_up(None);
         assert!(actual.contains(r#"{"name":"up","gauge":"#), "{actual}");
+    }
+
+    #[test]
+    fn resource_has_attributes_of_scraped_target() {
+        let labels = [
+            ("__meta_kubernetes_pod_name", "web-0"),
+            ("__meta_kubernetes_pod_controller_kind", "StatefulSet"),
+            ("__meta_kubernetes_pod_controller_name", "web"),
+        ];
+        let target = model::ScrapedTarget { discovered: labels.into_iter().collect(), is_https: true };
+        let actual = convert_up(Some(target));
+        for (key, value) in
+            [("k8s.pod.name", "web-0"), ("k8s.statefulset.name", "web"), ("url.scheme", "https")]
+        {
+            let expected = format!(r#"{{"key":"{key}","value":{{"stringValue":"{value}"}}}}"#);
+            assert!(actual.contains(&expected), "{actual}");
+        }
     }
 }

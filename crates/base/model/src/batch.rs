@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::details::{Details, Exemplar};
+use crate::labels::Labels;
 use crate::layout::Layout;
 use crate::stale::STALE_NAN;
 
@@ -33,6 +34,17 @@ pub struct Batch {
     /// edits labels must also edit these, and drop the markers of series that have become equal to a live
     /// series.
     pub live_layouts: Option<Arc<[Arc<Layout>]>>,
+    /// The target of the scrape, if it forwards metadata (`honor_metadata`). Disk queues do not store it.
+    pub target: Option<Arc<ScrapedTarget>>,
+}
+
+/// The properties of a scraped target that are not labels of its series.
+#[derive(Debug)]
+pub struct ScrapedTarget {
+    /// The labels as discovered, including `__meta_*`.
+    pub discovered: Labels,
+    /// Whether the target is scraped over HTTPS.
+    pub is_https: bool,
 }
 
 impl Batch {
@@ -42,7 +54,16 @@ impl Batch {
     pub fn new(source: u64, layout: Arc<Layout>, timestamp: i64, values: impl Into<Arc<[f64]>>) -> Self {
         let values = values.into();
         debug_assert_eq!(values.len(), layout.len());
-        Self { source, layout, timestamp, values, timestamps: None, details: None, live_layouts: None }
+        Self {
+            source,
+            layout,
+            timestamp,
+            values,
+            timestamps: None,
+            details: None,
+            live_layouts: None,
+            target: None,
+        }
     }
 
     /// Staleness markers for all series of a layout.

@@ -26,7 +26,7 @@ mod throttle;
 pub mod transform;
 mod truncated;
 
-pub use batch::Batch;
+pub use batch::{Batch, ScrapedTarget};
 pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, SeriesRef};
 pub use details::{Details, Exemplar};
 pub use histogram::{

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Uri;
-use model::Labels;
 use model::flow::Capacity;
 use model::relabel::{NameScheme, is_valid_label_name};
+use model::{Batch, Labels, ScrapedTarget};
 use parking_lot::Mutex;
 use syntax::Secret;
 
@@ -262,6 +262,15 @@ impl Target {
     /// Returns the URL to request.
     pub(crate) fn request_url(&self) -> &str {
         self.secret_url.as_ref().map_or(&*self.url, Secret::expose)
+    }
+
+    /// Attaches the discovered labels and the scheme to batches of this target.
+    pub(crate) fn attach_to(&self, batches: &mut [Batch]) {
+        let is_https = self.request_url().starts_with("https:");
+        let target = Arc::new(ScrapedTarget { discovered: self.discovered.clone(), is_https });
+        for batch in batches {
+            batch.target = Some(target.clone());
+        }
     }
 
     /// Replaces the status, for tests of code that displays targets.

@@ -96,7 +96,11 @@ impl ScheduleEntry {
         let own = self.scrape_state.take().map(|mut scrape_state| {
             scrape_state.end(timestamp.max(scrape_state.last_timestamp.saturating_add(1)))
         });
-        own.or(inherited).unwrap_or_default()
+        let mut markers = own.or(inherited).unwrap_or_default();
+        if job.rules.honor_metadata {
+            self.target.attach_to(&mut markers);
+        }
+        markers
     }
 
     /// Clears all state except the target.

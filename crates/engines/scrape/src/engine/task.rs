@@ -101,6 +101,9 @@ impl ScrapeTask {
             metrics.duration.observe(elapsed.as_secs_f64());
         }
         attach_live_layouts(&mut batches);
+        if self.scrape_state.job.rules.honor_metadata {
+            self.scrape_state.target.attach_to(&mut batches);
+        }
         let key = self.scrape_state.target.key;
         if error.as_ref().is_some_and(may_be_network_failure) {
             let failure =

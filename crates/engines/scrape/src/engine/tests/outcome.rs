@@ -292,3 +292,21 @@ async fn stop_cancels_running_scrape() {
     assert_eq!(start.elapsed(), Duration::ZERO);
     assert!(sink.batches().is_empty(), "no scrape completed");
 }
+
+#[tokio::test(start_paused = true)]
+async fn batches_have_discovered_labels_only_with_honor_metadata() {
+    for honor_metadata in [false, true] {
+        let rules = crate::series::Rules { honor_metadata, ..crate::series::Rules::default() };
+        let harness = Harness::new(Config { rules, ..config() }, |_| respond("a 1\n"));
+        harness.engine.set_targets(vec![target("t")]);
+        harness.advance_to(5.0).await;
+        harness.engine.set_targets(vec![]);
+        harness.advance_to(60.0).await;
+        let batches = harness.sink.batches();
+        assert!(batches.len() > 2, "samples and staleness markers");
+        for batch in &batches {
+            let discovered = batch.target.as_ref().map(|scraped| scraped.discovered.clone());
+            assert_eq!(discovered, honor_metadata.then(|| target("t")));
+        }
+    }
+}
