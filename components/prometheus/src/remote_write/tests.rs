@@ -32,7 +32,8 @@ fn disk_queue_size_is_explicit_or_from_volume() {
 fn explicit_max_keepalive_time_limits_sample_age() {
     let limit_in_hours = |queue: &str, wal: &str| {
         let source = format!(
-            "endpoint {{\nurl = \"http://localhost/write\"\nqueue_config {{\n{queue}\n}}\n}}\nwal {{\n{wal}\n}}"
+            "endpoint {{\nurl = \"http://localhost/write\"\nqueue_config {{\n{queue}\n}}\n}}\n\
+             wal {{\n{wal}\n}}"
         );
         let endpoints = RemoteWrite::endpoints(&arguments(&source));
         endpoints[0].endpoint.queue_config.sample_age_limit.as_secs() / 3600
