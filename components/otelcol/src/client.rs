@@ -64,10 +64,13 @@ pub struct ClientTls {
     /// Has no effect: the highest version that both sides support is negotiated.
     pub max_version: String,
     /// Has no effect: files are reloaded when they change.
+    #[syntax(ignored)]
     pub reload_interval: Duration,
     /// Has no effect: only secure cipher suites are available.
     pub cipher_suites: Vec<String>,
-    /// Has no effect.
+    /// Has no effect: insecure cipher suites are not available. The peer must support ECDHE with AES-GCM or
+    /// ChaCha20-Poly1305.
+    #[syntax(unsupported)]
     pub include_insecure_cipher_suites: bool,
     /// Trust the system root certificates in addition to the configured CA.
     pub include_system_ca_certs_pool: bool,
@@ -90,11 +93,14 @@ pub struct ClientTls {
 pub struct Tpm {
     /// Must be `false`: TPM keys are not supported.
     pub enabled: bool,
-    /// Has no effect.
+    /// Has no effect: TPM keys are not supported; use `key_file`.
+    #[syntax(ignored)]
     pub path: String,
-    /// Has no effect.
+    /// Has no effect: TPM keys are not supported; use `key_file`.
+    #[syntax(ignored)]
     pub owner_auth: Secret,
-    /// Has no effect.
+    /// Has no effect: TPM keys are not supported; use `key_file`.
+    #[syntax(ignored)]
     pub auth: Secret,
 }
 

@@ -25,10 +25,11 @@ pub struct GrpcServer {
     pub max_recv_msg_size: ByteSize,
     /// Maximum number of concurrent requests per connection. 0 means 100.
     pub max_concurrent_streams: u32,
-    /// Has no effect.
-    #[syntax(default = ByteSize(512 << 10))]
+    /// Has no effect: buffers are sized automatically.
+    #[syntax(default = ByteSize(512 << 10), ignored)]
     pub read_buffer_size: ByteSize,
-    /// Has no effect.
+    /// Has no effect: buffers are sized automatically.
+    #[syntax(ignored)]
     pub write_buffer_size: ByteSize,
     /// Make the request headers available to downstream components, for example for `from_context` in
     /// `otelcol.auth.headers` and `metadata_keys` in `otelcol.processor.batch`.
@@ -64,7 +65,7 @@ pub struct HttpServer {
     #[syntax(default = ["", "gzip", "zstd", "zlib", "snappy", "deflate", "lz4"].map(str::to_owned).to_vec())]
     pub compression_algorithms: Vec<String>,
     /// Has no effect: connections are always kept alive.
-    #[syntax(default = true)]
+    #[syntax(default = true, ignored)]
     pub keep_alives_enabled: bool,
     /// How long a connection may be idle before it is closed.
     #[syntax(default = Duration::from_secs(60))]
@@ -75,7 +76,7 @@ pub struct HttpServer {
     #[syntax(default = Duration::from_secs(30))]
     pub write_timeout: Duration,
     /// Has no effect: `read_timeout` also covers the headers.
-    #[syntax(default = Duration::from_secs(60))]
+    #[syntax(default = Duration::from_secs(60), ignored)]
     pub read_header_timeout: Duration,
 }
 
@@ -101,7 +102,7 @@ pub struct Keepalive {
     #[syntax(block)]
     pub server_parameters: ServerParameters,
     /// Has no effect: the rate of client pings is not limited.
-    #[syntax(block)]
+    #[syntax(block, ignored)]
     pub enforcement_policy: EnforcementPolicy,
 }
 
@@ -113,6 +114,7 @@ pub struct ServerParameters {
     /// Age at which a connection is closed, so that clients rebalance over new servers. 0 means no limit.
     pub max_connection_age: Duration,
     /// Has no effect: requests in flight are allowed to finish.
+    #[syntax(ignored)]
     pub max_connection_age_grace: Duration,
     /// Period of inactivity after which the server pings the client. 0 disables pings.
     pub time: Duration,
@@ -133,8 +135,10 @@ pub struct EnforcementPolicy {
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct ServerTls {
     /// Has no effect: use `client_ca_file` to verify clients.
+    #[syntax(unsupported)]
     pub ca_pem: String,
     /// Has no effect: use `client_ca_file` to verify clients.
+    #[syntax(unsupported)]
     pub ca_file: String,
     /// PEM-encoded server certificate.
     pub cert_pem: String,
@@ -152,14 +156,18 @@ pub struct ServerTls {
     /// Has no effect: the highest version that both sides support is negotiated.
     pub max_version: String,
     /// Has no effect: files are reloaded when they change.
+    #[syntax(ignored)]
     pub reload_interval: Duration,
     /// Has no effect: only secure cipher suites are available.
     pub cipher_suites: Vec<String>,
-    /// Has no effect.
+    /// Has no effect: insecure cipher suites are not available. The peer must support ECDHE with AES-GCM or
+    /// ChaCha20-Poly1305.
+    #[syntax(unsupported)]
     pub include_insecure_cipher_suites: bool,
     /// Has no effect.
     pub curve_preferences: Vec<String>,
-    /// Has no effect.
+    /// Has no effect: client certificates are verified only against `client_ca_file`.
+    #[syntax(unsupported)]
     pub include_system_ca_certs_pool: bool,
     /// Settings for private keys in a Trusted Platform Module (TPM). Not supported; use `key_file`.
     #[syntax(block)]

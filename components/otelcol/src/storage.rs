@@ -86,16 +86,16 @@ pub struct Arguments {
     /// Octal permissions of a newly created directory, reduced by the process's umask.
     #[syntax(default = "0750")]
     pub directory_permissions: String,
-    /// Has no effect.
-    #[syntax(default = Duration::from_secs(1))]
+    /// Has no effect: the queue does not wait for a file lock.
+    #[syntax(default = Duration::from_secs(1), ignored)]
     pub timeout: Duration,
     /// Call `fsync` every second, so that written data also survives a power failure.
     pub fsync: bool,
     /// Has no effect: queue files are deleted as soon as they are no longer needed.
-    #[syntax(block)]
+    #[syntax(block, ignored)]
     pub compaction: Compaction,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

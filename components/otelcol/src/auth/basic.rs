@@ -26,8 +26,8 @@ pub struct Arguments {
     /// bcrypt hashes, `{SHA}` hashes or plain text.
     #[syntax(block)]
     pub htpasswd: Option<Htpasswd>,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

@@ -24,8 +24,8 @@ pub struct Arguments {
     /// Name of the header that carries the token.
     #[syntax(default = "Authorization")]
     pub header: String,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

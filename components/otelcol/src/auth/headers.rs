@@ -16,8 +16,8 @@ pub struct Arguments {
     /// `from_context` and `from_attribute`, unless `action` is `delete`.
     #[syntax(block)]
     pub header: Vec<Header>,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

@@ -63,8 +63,8 @@ pub struct Arguments {
     /// but is never less than 10 seconds.
     #[syntax(default = Duration::from_secs(300))]
     pub expiry_buffer: Duration,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

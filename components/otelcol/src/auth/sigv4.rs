@@ -18,8 +18,8 @@ pub struct Arguments {
     /// An IAM role to assume before signing requests.
     #[syntax(block)]
     pub assume_role: AssumeRole,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

@@ -36,11 +36,11 @@ pub struct Arguments {
     pub exponential_histogram_max_size: usize,
     /// Span or resource attributes to add to the series, prefixed with `client_` or `server_`.
     pub dimensions: Vec<String>,
-    /// Has no effect.
-    #[syntax(default = Duration::from_secs(60))]
+    /// Has no effect: no periodic cache cleanup runs.
+    #[syntax(default = Duration::from_secs(60), ignored)]
     pub cache_loop: Duration,
     /// Has no effect: unpaired spans are checked for expiry every second.
-    #[syntax(default = Duration::from_secs(2))]
+    #[syntax(default = Duration::from_secs(2), ignored)]
     pub store_expiration_loop: Duration,
     /// Interval at which metrics are emitted.
     #[syntax(default = Duration::from_secs(60))]
@@ -64,8 +64,8 @@ pub struct Arguments {
     /// The components that receive the generated metrics.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

@@ -36,8 +36,8 @@ pub struct Arguments {
     /// Has no effect.
     #[syntax(default = vec!["stdout".to_owned()])]
     pub output_paths: Vec<String>,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

@@ -52,6 +52,7 @@ pub struct Arguments {
     #[syntax(default = RoutingKey::TraceId)]
     pub routing_key: RoutingKey,
     /// Has no effect: use `timeout` in `protocol > otlp`.
+    #[syntax(ignored)]
     pub timeout: Duration,
     /// Retry settings, used if `protocol > otlp` has no `retry` block.
     #[syntax(block)]
@@ -59,8 +60,8 @@ pub struct Arguments {
     /// Queue settings, used if `protocol > otlp` has no `queue` block.
     #[syntax(block)]
     pub sending_queue: Option<SendingQueue>,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
@@ -102,6 +103,7 @@ pub struct BackendClientConfig {
     /// The `handler` export of an `otelcol.auth` component that authenticates the requests.
     pub auth: Option<Handler>,
     /// Has no effect: requests stay in the queue until the server is ready.
+    #[syntax(ignored)]
     pub wait_for_ready: bool,
     /// Has no effect.
     #[syntax(default = "round_robin")]
@@ -109,10 +111,11 @@ pub struct BackendClientConfig {
     /// Overrides the `:authority` header, for proxies that route by it. Defaults to the host and port of the
     /// endpoint. The server's certificate must match this name unless `tls` sets `server_name`.
     pub authority: String,
-    /// Has no effect.
+    /// Has no effect: buffers are sized automatically.
+    #[syntax(ignored)]
     pub read_buffer_size: syntax::ByteSize,
-    /// Has no effect.
-    #[syntax(default = syntax::ByteSize(512 << 10))]
+    /// Has no effect: buffers are sized automatically.
+    #[syntax(default = syntax::ByteSize(512 << 10), ignored)]
     pub write_buffer_size: syntax::ByteSize,
     /// TLS settings for connections to the server.
     #[syntax(block)]

@@ -30,8 +30,8 @@ pub struct Arguments {
     /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
@@ -51,6 +51,7 @@ pub struct Client {
     /// The `handler` export of an `otelcol.auth` component that authenticates the requests.
     pub auth: Option<Handler>,
     /// Has no effect: requests stay in the queue until the server is ready.
+    #[syntax(ignored)]
     pub wait_for_ready: bool,
     /// Has no effect.
     #[syntax(default = "round_robin")]
@@ -58,10 +59,11 @@ pub struct Client {
     /// Overrides the `:authority` header, for proxies that route by it. Defaults to the host and port of the
     /// endpoint. The server's certificate must match this name unless `tls` sets `server_name`.
     pub authority: String,
-    /// Has no effect.
+    /// Has no effect: buffers are sized automatically.
+    #[syntax(ignored)]
     pub read_buffer_size: ByteSize,
-    /// Has no effect.
-    #[syntax(default = ByteSize(512 << 10))]
+    /// Has no effect: buffers are sized automatically.
+    #[syntax(default = ByteSize(512 << 10), ignored)]
     pub write_buffer_size: ByteSize,
     /// TLS settings for connections to the server.
     #[syntax(block)]

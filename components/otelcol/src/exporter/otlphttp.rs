@@ -37,8 +37,8 @@ pub struct Arguments {
     /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
@@ -102,20 +102,23 @@ pub struct Client {
     pub headers: BTreeMap<String, Secret>,
     /// The `handler` export of an `otelcol.auth` component that authenticates the requests.
     pub auth: Option<Handler>,
-    /// Has no effect.
+    /// Has no effect: buffers are sized automatically.
+    #[syntax(ignored)]
     pub read_buffer_size: ByteSize,
-    /// Has no effect.
-    #[syntax(default = ByteSize(512 << 10))]
+    /// Has no effect: buffers are sized automatically.
+    #[syntax(default = ByteSize(512 << 10), ignored)]
     pub write_buffer_size: ByteSize,
-    /// Has no effect.
-    #[syntax(default = 100_u64)]
+    /// Has no effect: `num_consumers` limits the number of idle connections.
+    #[syntax(default = 100_u64, ignored)]
     pub max_idle_conns: u64,
-    /// Has no effect.
+    /// Has no effect: `num_consumers` limits the number of idle connections.
+    #[syntax(ignored)]
     pub max_idle_conns_per_host: u64,
     /// Has no effect: `num_consumers` limits the number of connections.
+    #[syntax(ignored)]
     pub max_conns_per_host: u64,
-    /// Has no effect.
-    #[syntax(default = Duration::from_secs(90))]
+    /// Has no effect: idle connections are closed after 5 minutes.
+    #[syntax(default = Duration::from_secs(90), ignored)]
     pub idle_conn_timeout: Duration,
     /// Has no effect.
     pub disable_keep_alives: bool,

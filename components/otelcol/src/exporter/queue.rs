@@ -25,7 +25,7 @@ pub struct SendingQueue {
     pub num_consumers: usize,
     /// With `sizer = "bytes"`, the queue's memory limit in bytes; values below 128 MiB are raised to 128 MiB.
     /// Has no effect with other sizers. Data that does not fit in memory is queued on disk.
-    #[syntax(default = 1000_u64)]
+    #[syntax(default = 1000_u64, ignored)]
     pub queue_size: u64,
     /// Unit of `queue_size`: `requests`, `items` or `bytes`.
     #[syntax(default = "requests")]
@@ -76,10 +76,10 @@ pub struct Retry {
     #[syntax(default = Duration::from_secs(5))]
     pub initial_interval: Duration,
     /// Has no effect: each backoff is a random value between 50% and 100% of the current interval.
-    #[syntax(default = 0.5)]
+    #[syntax(default = 0.5, ignored)]
     pub randomization_factor: f64,
     /// Has no effect: the interval doubles after each retry. Must be greater than 1.
-    #[syntax(default = 1.5)]
+    #[syntax(default = 1.5, ignored)]
     pub multiplier: f64,
     /// Maximum backoff between retries.
     #[syntax(default = Duration::from_secs(30))]

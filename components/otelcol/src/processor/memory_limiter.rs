@@ -23,7 +23,7 @@ const DEFAULT_SPIKE_DIVISOR: u64 = 5;
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// Must be greater than 0, but has no other effect: memory usage is checked every second.
-    #[syntax(required)]
+    #[syntax(required, ignored)]
     pub check_interval: Duration,
     /// Hard limit for the resident memory of the process. Set exactly one of `limit` and `limit_percentage`.
     pub limit: ByteSize,
@@ -37,8 +37,8 @@ pub struct Arguments {
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

@@ -16,8 +16,8 @@ pub struct Properties {
     /// How strings are compared: `strict` for equality, or `regexp` for unanchored regular expressions.
     #[syntax(required)]
     pub match_type: String,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: regular expressions are compiled once, and match results are not cached.
+    #[syntax(block, ignored)]
     pub regexp: Option<RegexpConfig>,
     /// Values to match against the resource attribute `service.name`.
     pub services: Vec<String>,

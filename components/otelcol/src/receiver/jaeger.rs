@@ -36,8 +36,8 @@ pub struct Arguments {
     /// The components that receive the traces.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
@@ -89,15 +89,16 @@ macro_rules! datagrams {
             #[syntax(default = $address.to_owned())]
             pub endpoint: String,
             /// Has no effect: datagrams are processed as they arrive.
-            #[syntax(default = 1000_u64)]
+            #[syntax(default = 1000_u64, ignored)]
             pub queue_size: u64,
             /// Has no effect: datagrams of any valid size are accepted.
-            #[syntax(default = ByteSize(65 << 10))]
+            #[syntax(default = ByteSize(65 << 10), ignored)]
             pub max_packet_size: ByteSize,
-            /// Has no effect.
-            #[syntax(default = 10_u64)]
+            /// Has no effect: datagrams are processed as they arrive, without a worker pool.
+            #[syntax(default = 10_u64, ignored)]
             pub workers: u64,
             /// Has no effect: the socket's receive buffer is 1 MiB.
+            #[syntax(ignored)]
             pub socket_buffer_size: ByteSize,
         }
     };

@@ -42,13 +42,14 @@ pub struct Arguments {
     /// Maximum number of series per resource and metric. Further series are merged into one with the
     /// attribute `otel.metric.overflow`. 0 means 100000.
     pub aggregation_cardinality_limit: usize,
-    /// Has no effect.
+    /// Has no effect: dimensions are stored with their series, without a separate cache.
+    #[syntax(ignored)]
     pub dimensions_cache_size: usize,
     /// Dimensions to omit from the series: `service.name`, `span.name`, `span.kind`, `status.code` or the
     /// name of a configured dimension.
     pub exclude_dimensions: Vec<String>,
-    /// Has no effect.
-    #[syntax(default = 1000_usize)]
+    /// Has no effect: there is no separate timestamp cache.
+    #[syntax(default = 1000_usize, ignored)]
     pub metric_timestamp_cache_size: usize,
     /// How long a resource may go without spans before its series are removed. 0 disables expiry.
     pub metrics_expiration: Duration,
@@ -88,8 +89,8 @@ pub struct Arguments {
     /// The components that receive the generated metrics.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

@@ -67,7 +67,7 @@ pub struct Kubernetes {
     /// StatefulSet.
     pub return_hostnames: bool,
     /// Has no effect: the Service's endpoints are watched continuously.
-    #[syntax(default = Duration::from_secs(60))]
+    #[syntax(default = Duration::from_secs(60), ignored)]
     pub timeout: Duration,
 }
 

@@ -33,13 +33,14 @@ pub struct Arguments {
     /// collector can then add the metadata.
     pub passthrough: bool,
     /// Has no effect: at startup, clients always wait until the pods are listed or the timeout expires.
+    #[syntax(ignored)]
     pub wait_for_metadata: bool,
     /// Maximum time that clients wait at startup for the pods to be listed. After it, telemetry is forwarded
     /// without pod metadata until they are.
     #[syntax(default = Duration::from_secs(10))]
     pub wait_for_metadata_timeout: Duration,
     /// Has no effect: objects are watched continuously.
-    #[syntax(default = Duration::from_secs(300))]
+    #[syntax(default = Duration::from_secs(300), ignored)]
     pub watch_sync_period: Duration,
     /// How long the metadata of a deleted pod is kept, for telemetry that is still in transit.
     #[syntax(default = Duration::from_secs(120))]
@@ -60,8 +61,8 @@ pub struct Arguments {
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 

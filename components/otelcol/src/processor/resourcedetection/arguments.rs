@@ -122,8 +122,8 @@ pub struct Arguments {
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
@@ -156,9 +156,10 @@ impl System {
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct KubernetesNode {
     /// Has no effect: the detector does not contact the API server.
-    #[syntax(default = "none")]
+    #[syntax(default = "none", unsupported)]
     pub auth_type: String,
-    /// Has no effect.
+    /// Has no effect: the detector does not contact the API server.
+    #[syntax(unsupported)]
     pub context: String,
     /// Name of the environment variable that holds the node name.
     #[syntax(default = "K8S_NODE_NAME")]
@@ -175,10 +176,13 @@ pub struct Ec2 {
     /// tags in its metadata.
     pub tags: Vec<String>,
     /// Has no effect: tags are always read from the instance metadata.
+    #[syntax(unsupported)]
     pub tags_from_imds: bool,
-    /// Has no effect.
+    /// Has no effect: the detector has no retry settings of its own.
+    #[syntax(ignored)]
     pub max_attempts: i64,
-    /// Has no effect.
+    /// Has no effect: the detector has no retry settings of its own.
+    #[syntax(ignored)]
     pub max_backoff: Duration,
     /// Same as the top-level `fail_on_missing_metadata`: if any detector fails, report the component as
     /// unhealthy and retry.
@@ -210,8 +214,10 @@ pub struct Azure {
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Platform {
     /// Has no effect: use the top-level `fail_on_missing_metadata`.
+    #[syntax(unsupported)]
     pub fail_on_missing_metadata: bool,
-    /// Has no effect.
+    /// Has no effect: the detector does not look up the node in the Kubernetes API.
+    #[syntax(unsupported)]
     pub node_from_env_var: String,
     /// Enables or disables individual resource attributes, with one block per attribute.
     #[syntax(block)]
@@ -296,6 +302,7 @@ attributes! {
         /// Node name, from the variable that `node_from_env_var` names. Enabled by default.
         k8s_node_name = "k8s.node.name" true,
         /// Has no effect: the detector does not look up the node UID. Enabled by default.
+        #[syntax(unsupported)]
         k8s_node_uid = "k8s.node.uid" true,
     }
     /// The attributes of the `ec2` detector.
@@ -332,16 +339,22 @@ attributes! {
         /// Region of the instance. Enabled by default.
         cloud_region = "cloud.region" true,
         /// Has no effect: serverless platforms are not detected. Enabled by default.
+        #[syntax(unsupported)]
         faas_id = "faas.id" true,
         /// Has no effect: serverless platforms are not detected. Enabled by default.
+        #[syntax(unsupported)]
         faas_instance = "faas.instance" true,
         /// Has no effect: serverless platforms are not detected. Enabled by default.
+        #[syntax(unsupported)]
         faas_name = "faas.name" true,
         /// Has no effect: serverless platforms are not detected. Enabled by default.
+        #[syntax(unsupported)]
         faas_version = "faas.version" true,
         /// Has no effect: Cloud Run jobs are not detected. Enabled by default.
+        #[syntax(unsupported)]
         gcp_cloud_run_job_execution = "gcp.cloud_run.job.execution" true,
         /// Has no effect: Cloud Run jobs are not detected. Enabled by default.
+        #[syntax(unsupported)]
         gcp_cloud_run_job_task_index = "gcp.cloud_run.job.task_index" true,
         /// Name of the managed instance group. Enabled by default.
         gcp_gce_instance_group_manager_name = "gcp.gce.instance.group_manager.name" true,

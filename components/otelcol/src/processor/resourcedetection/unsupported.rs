@@ -15,8 +15,8 @@ macro_rules! others {
         #[derive(Block, Clone, Debug, Default, PartialEq)]
         pub struct Others {
             $(
-                /// Has no effect: this detector is not supported.
-                #[syntax(block)]
+                /// Has no effect: this detector is not supported. Set its attributes with the `env` detector.
+                #[syntax(block, unsupported)]
                 pub $name: Option<Other>,
             )+
         }
@@ -116,28 +116,38 @@ attributes! {
     /// AWS region. Enabled by default for `ecs`; disabled for `eks`.
     cloud_region = "cloud.region"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     deployment_environment = "deployment.environment"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     faas_instance = "faas.instance"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     faas_max_memory = "faas.max_memory"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     faas_name = "faas.name"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     faas_version = "faas.version"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     heroku_app_id = "heroku.app.id"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     heroku_dyno_id = "heroku.dyno.id"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     heroku_release_commit = "heroku.release.commit"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     heroku_release_creation_timestamp = "heroku.release.creation_timestamp"
     /// EC2 instance ID of the node. Disabled by default for `eks`.
     host_id = "host.id"
     /// AMI ID of the node. Disabled by default for `eks`.
     host_image_id = "host.image.id"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     host_image_name = "host.image.name"
     /// Hostname of the Docker host or EKS node. Enabled by default for `docker`; disabled for `eks`.
     host_name = "host.name"
@@ -146,16 +156,21 @@ attributes! {
     /// Name of the Kubernetes cluster. Disabled by default for `eks` and `aks`.
     k8s_cluster_name = "k8s.cluster.name"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     k8s_cluster_uid = "k8s.cluster.uid"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     oracle_cloud_realm = "oracle_cloud.realm"
     /// Operating system type of the Docker host. Enabled by default for `docker`.
     os_type = "os.type"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     service_instance_id = "service.instance.id"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     service_name = "service.name"
     /// Has no effect: no supported detector sets this attribute.
+    #[syntax(unsupported)]
     service_version = "service.version"
 }
 

@@ -29,7 +29,8 @@ pub struct Arguments {
     pub num_traces: usize,
     /// Apply backpressure to clients when `num_traces` is reached.
     pub block_on_overflow: bool,
-    /// Has no effect.
+    /// Has no effect: memory for traces is allocated on demand, up to `num_traces`.
+    #[syntax(ignored)]
     pub expected_new_traces_per_sec: u64,
     /// Stop evaluating policies after the first one that samples the trace.
     pub sample_on_first_match: bool,
@@ -43,8 +44,8 @@ pub struct Arguments {
     /// The components that receive the sampled traces.
     #[syntax(block, required)]
     pub output: Output,
-    /// Has no effect.
-    #[syntax(block)]
+    /// Has no effect: the component's own metrics have no high-cardinality labels.
+    #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
 }
 
@@ -186,7 +187,8 @@ pub struct StringAttribute {
     pub values: Vec<String>,
     /// Treat `values` as unanchored regular expressions.
     pub enabled_regex_matching: bool,
-    /// Has no effect.
+    /// Has no effect: match results are not cached.
+    #[syntax(ignored)]
     pub cache_max_size: u64,
     /// Invert the result: match the traces in which no span or resource has a matching value.
     pub invert_match: bool,
@@ -292,7 +294,7 @@ pub struct Composite {
     #[syntax(required)]
     pub max_total_spans_per_second: u64,
     /// Has no effect, as in Alloy: all sub-policies are evaluated in the order of their blocks.
-    #[syntax(required)]
+    #[syntax(required, ignored)]
     pub policy_order: Vec<String>,
     /// A sub-policy. Repeat the block for more sub-policies.
     #[syntax(block)]

@@ -63,7 +63,7 @@ pub struct Cache {
     #[syntax(default = Duration::from_secs(3600))]
     pub error_cleanup_interval: Duration,
     /// Has no effect: the cache is cleaned once a minute.
-    #[syntax(default = Duration::from_secs(30))]
+    #[syntax(default = Duration::from_secs(30), ignored)]
     pub cleanup_check_interval: Duration,
 }
 

@@ -14,7 +14,7 @@ pub struct ServerConfig {
     #[syntax(block)]
     pub http: HttpServerConfig,
     /// Has no effect: this component does not serve gRPC.
-    #[syntax(block)]
+    #[syntax(block, ignored)]
     pub grpc: Option<GrpcServerConfig>,
     /// How long requests in progress may take to finish when the server stops.
     #[syntax(default = Duration::from_secs(30))]

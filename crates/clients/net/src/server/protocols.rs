@@ -17,23 +17,27 @@ const MIN_WINDOW: u32 = (64 << 10) - 1;
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Http2ServerConfig {
     /// Has no effect: HTTP/2 is always enabled.
+    #[syntax(ignored)]
     pub enabled: bool,
     /// Has no effect: `max_concurrent_streams` and `conn_limit` limit the concurrent requests.
+    #[syntax(ignored)]
     pub max_handlers: u32,
     /// Maximum number of concurrent requests per connection. If 0, the limit is 100.
     #[syntax(default = 100_u32)]
     pub max_concurrent_streams: u32,
-    /// Has no effect.
-    #[syntax(default = 4096_u32)]
+    /// Has no effect: the header compression table holds 4096 bytes.
+    #[syntax(default = 4096_u32, ignored)]
     pub max_decoder_header_table_size: u32,
-    /// Has no effect.
-    #[syntax(default = 4096_u32)]
+    /// Has no effect: the header compression table size is negotiated with the client.
+    #[syntax(default = 4096_u32, ignored)]
     pub max_encoder_header_table_size: u32,
     /// Maximum size in bytes of a frame from a client, from 16384 to 16777215. Any other value means 16384.
     pub max_read_frame_size: u32,
     /// Has no effect: the server has no cipher suites that HTTP/2 prohibits.
+    #[syntax(ignored)]
     pub permit_prohibited_ciphers: bool,
     /// Has no effect: `server_idle_timeout` also applies to HTTP/2.
+    #[syntax(ignored)]
     pub idle_timeout: Duration,
     /// How long a connection may receive no frames before the server sends a ping. If 0, no pings are sent.
     pub read_idle_timeout: Duration,
@@ -41,6 +45,7 @@ pub struct Http2ServerConfig {
     #[syntax(default = Duration::from_secs(15))]
     pub ping_timeout: Duration,
     /// Has no effect: `server_write_timeout` also applies to HTTP/2.
+    #[syntax(ignored)]
     pub write_byte_timeout: Duration,
     /// Flow control window per connection: how many unread bytes a client may send. Values below 65535 mean 1
     /// MiB.
