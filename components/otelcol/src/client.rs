@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use net::{HttpClientConfig, TlsConfig, TlsVersion};
+use net::{HttpClientConfig, TlsConfig, TlsPolicy, TlsVersion};
 use syntax::{Block, Secret};
 
 use crate::auth::{self, Client, Handler};
@@ -61,12 +61,14 @@ pub struct ClientTls {
     pub key_file: String,
     /// Minimum TLS version: `1.2` (the default) or `1.3`. Any other value is treated as `1.2`.
     pub min_version: String,
-    /// Has no effect: the highest version that both sides support is negotiated.
+    /// Maximum TLS version: `1.2` or `1.3` (the default).
     pub max_version: String,
     /// Has no effect: files are reloaded when they change.
     #[syntax(ignored)]
     pub reload_interval: Duration,
-    /// Has no effect: only secure cipher suites are available.
+    /// Allowed TLS 1.2 cipher suites, such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`. Only ECDHE suites with
+    /// AES-GCM or ChaCha20-Poly1305 are supported. If the list has none of them, TLS 1.3 is required. If it is
+    /// empty, all supported suites are allowed.
     pub cipher_suites: Vec<String>,
     /// Has no effect: insecure cipher suites are not available. The peer must support ECDHE with AES-GCM or
     /// ChaCha20-Poly1305.
@@ -74,7 +76,8 @@ pub struct ClientTls {
     pub include_insecure_cipher_suites: bool,
     /// Trust the system root certificates in addition to the configured CA.
     pub include_system_ca_certs_pool: bool,
-    /// Has no effect.
+    /// Allowed key exchange curves: `X25519`, `P256` and `P384`. `P521` and `X25519MLKEM768` are accepted but
+    /// never negotiated. If empty, all supported curves are allowed.
     pub curve_preferences: Vec<String>,
     /// Settings for private keys in a Trusted Platform Module (TPM). Not supported; use `key_file`.
     #[syntax(block)]
@@ -110,9 +113,35 @@ impl Tpm {
     }
 }
 
+/// Converts the arguments of a `tls` block that restrict the handshake.
+///
+/// # Errors
+///
+/// Fails if a name is unknown, or if the arguments allow no handshake.
+pub(crate) fn tls_policy(
+    min_version: &str,
+    max_version: &str,
+    cipher_suites: &[String],
+    curves: &[String],
+) -> Result<TlsPolicy, String> {
+    let max_version = match max_version {
+        "" | "1.3" => None,
+        "1.2" => Some(TlsVersion::Tls12),
+        other => return Err(format!("max_version {other:?} is not supported; use \"1.2\" or \"1.3\"")),
+    };
+    let policy = TlsPolicy { max_version, cipher_suites: cipher_suites.to_vec(), curves: curves.to_vec() };
+    policy.check((min_version == "1.3").then_some(TlsVersion::Tls13))?;
+    Ok(policy)
+}
+
 impl ClientTls {
     fn validate(&self) -> Result<(), String> {
+        self.policy()?;
         self.config().validate()
+    }
+
+    fn policy(&self) -> Result<TlsPolicy, String> {
+        tls_policy(&self.min_version, &self.max_version, &self.cipher_suites, &self.curve_preferences)
     }
 
     fn config(&self) -> TlsConfig {
@@ -148,6 +177,7 @@ impl ClientTls {
         sink::headers(&client.headers)?;
         let mut http = HttpClientConfig { tls_config: self.config(), ..client.http.clone() };
         http.further.include_system_roots = self.include_system_ca_certs_pool;
+        http.further.tls_policy = self.policy()?;
         Ok((http, client))
     }
 }

@@ -6,7 +6,7 @@ use net::server::{ClientAuth, HttpServerConfig, ServerTlsConfig};
 use syntax::{Block, ByteSize, Secret};
 
 use crate::auth::Handler;
-use crate::client::Tpm;
+use crate::client::{Tpm, tls_policy};
 
 /// The default idle timeout of a gRPC connection. It equals the default keepalive time of gRPC servers
 /// (`keepalive.ServerParameters` in grpc-go).
@@ -153,18 +153,21 @@ pub struct ServerTls {
     pub client_ca_file: String,
     /// Minimum TLS version: `1.2` (the default) or `1.3`.
     pub min_version: String,
-    /// Has no effect: the highest version that both sides support is negotiated.
+    /// Maximum TLS version: `1.2` or `1.3` (the default).
     pub max_version: String,
     /// Has no effect: files are reloaded when they change.
     #[syntax(ignored)]
     pub reload_interval: Duration,
-    /// Has no effect: only secure cipher suites are available.
+    /// Allowed TLS 1.2 cipher suites, such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`. Only ECDHE suites with
+    /// AES-GCM or ChaCha20-Poly1305 are supported. If the list has none of them, TLS 1.3 is required. If it is
+    /// empty, all supported suites are allowed.
     pub cipher_suites: Vec<String>,
     /// Has no effect: insecure cipher suites are not available. The peer must support ECDHE with AES-GCM or
     /// ChaCha20-Poly1305.
     #[syntax(unsupported)]
     pub include_insecure_cipher_suites: bool,
-    /// Has no effect.
+    /// Allowed key exchange curves: `X25519`, `P256` and `P384`. `P521` and `X25519MLKEM768` are accepted but
+    /// never negotiated. If empty, all supported curves are allowed.
     pub curve_preferences: Vec<String>,
     /// Has no effect: client certificates are verified only against `client_ca_file`.
     #[syntax(unsupported)]
@@ -240,7 +243,12 @@ fn listener_config(endpoint: &str, tls: Option<&ServerTls>) -> Result<HttpServer
     let mut config = HttpServerConfig::defaults().ok_or_else(invalid_endpoint)?;
     config.listen_address = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     config.listen_port = port.parse().map_err(|_| invalid_endpoint())?;
-    config.tls = tls.map(|tls| ServerTlsConfig {
+    config.tls = tls.map(tls_config).transpose()?;
+    Ok(config)
+}
+
+fn tls_config(tls: &ServerTls) -> Result<ServerTlsConfig, String> {
+    Ok(ServerTlsConfig {
         cert_pem: tls.cert_pem.clone(),
         cert_file: tls.cert_file.clone(),
         key_pem: tls.key_pem.clone(),
@@ -248,9 +256,9 @@ fn listener_config(endpoint: &str, tls: Option<&ServerTls>) -> Result<HttpServer
         client_ca_file: tls.client_ca_file.clone(),
         client_auth_type: (!tls.client_ca_file.is_empty()).then_some(ClientAuth::RequireAndVerify),
         min_version: if tls.min_version == "1.3" { "VersionTLS13".to_owned() } else { String::new() },
+        policy: tls_policy(&tls.min_version, &tls.max_version, &tls.cipher_suites, &tls.curve_preferences)?,
         ..ServerTlsConfig::default()
-    });
-    Ok(config)
+    })
 }
 
 #[cfg(test)]
@@ -268,5 +276,21 @@ mod tests {
             let server: GrpcServer = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
             assert_eq!(server.config(endpoint).unwrap().listen_address, expected, "{transport}");
         }
+    }
+
+    #[test]
+    fn tls_restrictions_reach_clients_and_servers() {
+        let source = "max_version = \"1.2\"\ncurve_preferences = [\"P384\"]\n\
+                      cipher_suites = [\"TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256\"]";
+        let expected = net::TlsPolicy {
+            max_version: Some(net::TlsVersion::Tls12),
+            cipher_suites: vec!["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256".to_owned()],
+            curves: vec!["P384".to_owned()],
+        };
+        let server: ServerTls = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
+        assert_eq!(tls_config(&server).unwrap().policy, expected);
+        let client: crate::client::ClientTls = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
+        let (http, _) = client.http_client(None, &std::collections::BTreeMap::new()).unwrap();
+        assert_eq!(http.further.tls_policy, expected);
     }
 }

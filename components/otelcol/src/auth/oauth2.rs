@@ -158,6 +158,7 @@ impl Authenticate for OAuth2 {
         let (http, mut client) = arguments.tls.http_client(None, &BTreeMap::new())?;
         client.http.further.grant = GrantOptions {
             include_system_roots: http.further.include_system_roots,
+            tls_policy: http.further.tls_policy,
             parameters: arguments.endpoint_params.clone(),
             timeout: Some(arguments.timeout).filter(|timeout| !timeout.is_zero()),
             renewal_margin: arguments.expiry_buffer,

@@ -186,7 +186,8 @@ impl Client {
         let offers_http2 = config.enable_http2.unwrap_or(options.http2 != Http2Use::Never);
         let connector = Connector(Arc::new(connect::ConnectorState {
             tls: TlsSource::new(&config.tls_config, offers_http2)?
-                .with_system_roots(config.further.include_system_roots),
+                .with_system_roots(config.further.include_system_roots)
+                .with_policy(&config.further.tls_policy),
             socket: options.socket.clone(),
             is_http2: options.http2 == Http2Use::Always,
             proxy: Proxy::new(&config.proxy, &options.environment)?,

@@ -52,4 +52,5 @@ pub use config::{
 pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};
 pub use tls::mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
+pub use tls::policy::TlsPolicy;
 pub use url::{HttpUrl, OptionalUrl, ProxyUrl};

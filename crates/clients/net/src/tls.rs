@@ -7,6 +7,7 @@ mod der;
 mod explain;
 pub(crate) mod mutual;
 mod pem;
+pub(crate) mod policy;
 mod provider;
 mod signatures;
 pub(crate) mod verify;
@@ -24,6 +25,7 @@ use crate::error::ConfigError;
 use crate::file::FileStamp;
 pub(crate) use explain::describe_handshake_error;
 pub(crate) use pem::Pem;
+use policy::TlsPolicy;
 pub(crate) use provider::provider;
 use verify::{InsecureVerifier, PinningVerifier};
 
@@ -37,6 +39,7 @@ pub(crate) struct TlsSource {
     server_name: Option<ServerName<'static>>,
     skip_name_check: bool,
     include_system_roots: bool,
+    policy: TlsPolicy,
     cached: Mutex<Option<(Vec<FileStamp>, VersionedTlsConfig)>>,
 }
 
@@ -66,6 +69,7 @@ impl TlsSource {
             server_name,
             skip_name_check: false,
             include_system_roots: false,
+            policy: TlsPolicy::default(),
             cached: Mutex::new(None),
         };
         let has_files = source.files().next().is_some();
@@ -89,6 +93,15 @@ impl TlsSource {
     /// Trusts the system's roots in addition to the configured CA if `enabled` is true.
     pub(crate) fn with_system_roots(self, enabled: bool) -> Self {
         if enabled { Self { include_system_roots: true, cached: Mutex::new(None), ..self } } else { self }
+    }
+
+    /// Restricts the versions and algorithms.
+    pub(crate) fn with_policy(self, policy: &TlsPolicy) -> Self {
+        if *policy == self.policy {
+            self
+        } else {
+            Self { policy: policy.clone(), cached: Mutex::new(None), ..self }
+        }
     }
 
     /// Returns the name to verify the server's certificate against, if it overrides the host.
@@ -127,9 +140,12 @@ impl TlsSource {
 
     fn build(&self) -> Result<ClientConfig, ConfigError> {
         let config = &self.config;
-        let provider = provider();
+        let (provider, versions) = self
+            .policy
+            .apply(provider(), if self.tls12_only { TLS12_ONLY } else { versions(config.min_version) })
+            .map_err(|error| ConfigError::new("tls", error))?;
         let builder = ClientConfig::builder_with_provider(provider.clone())
-            .with_protocol_versions(if self.tls12_only { TLS12_ONLY } else { versions(config.min_version) })
+            .with_protocol_versions(&versions)
             .map_err(|error| ConfigError::new("tls_config.min_version", error))?;
         let builder = if config.insecure_skip_verify {
             builder.dangerous().with_custom_certificate_verifier(Arc::new(InsecureVerifier(provider)))

@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use component::{BuildError, Component, Context, Event, NoExports, RunError, Setup, Stop};
 use net::server::{ClientAuth, ServerTlsConfig, TlsSource};
+use net::{TlsPolicy, TlsVersion};
 use percent_encoding::percent_decode_str;
 use runtime::Controller;
 use sha2::{Digest as _, Sha256};
@@ -109,18 +110,22 @@ struct Tls {
     client_auth_type: Option<ClientAuth>,
     /// Allowed TLS 1.2 cipher suites, by their Go names.
     cipher_suites: Vec<String>,
-    /// Has no effect: the curve is negotiated automatically.
+    /// Allowed key exchange curves: `X25519`, `CurveP256` and `CurveP384`. `CurveP521` is accepted but never
+    /// negotiated. If empty, all supported curves are allowed.
     #[syntax(unsupported)]
     curve_preferences: Vec<String>,
     /// Minimum TLS version: `TLS10` to `TLS13`. Versions below `TLS12` are never used.
     min_version: String,
-    /// Has no effect: the newest version that both sides support is used.
+    /// Maximum TLS version: `TLS12` or `TLS13` (the default).
     #[syntax(unsupported)]
     max_version: String,
 }
 
 impl Tls {
     fn check(&self) -> Result<(), String> {
+        if !matches!(&*self.max_version, "" | "TLS12" | "TLS13") {
+            return Err(format!("max_version {:?} is not supported; use TLS12 or TLS13", self.max_version));
+        }
         self.config().check()
     }
 
@@ -141,6 +146,11 @@ impl Tls {
             client_ca_file: self.client_ca_file.clone(),
             cipher_suites: self.cipher_suites.join(","),
             min_version,
+            policy: TlsPolicy {
+                max_version: (self.max_version == "TLS12").then_some(TlsVersion::Tls12),
+                curves: self.curve_preferences.clone(),
+                ..TlsPolicy::default()
+            },
         }
     }
 }

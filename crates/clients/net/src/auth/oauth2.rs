@@ -59,6 +59,7 @@ impl TokenSource {
             tls_config: config.tls_config.clone(),
             further: ExtraClientOptions {
                 include_system_roots: extra.grant.include_system_roots,
+                tls_policy: extra.grant.tls_policy.clone(),
                 ..ExtraClientOptions::default()
             },
             ..HttpClientConfig::default()

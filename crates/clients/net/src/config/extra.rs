@@ -7,12 +7,15 @@ use serde_json::{Map, Value};
 use syntax::{Block, Decoder, Object, Schema, Statement};
 
 use crate::auth::jwt::Algorithm;
+use crate::tls::policy::TlsPolicy;
 
 /// Client settings that have no shared arguments. Components set them from their own arguments.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ExtraClientOptions {
     /// Whether the system's root certificates are trusted in addition to the configured CA.
     pub include_system_roots: bool,
+    /// Restrictions on TLS versions and algorithms.
+    pub tls_policy: TlsPolicy,
     /// Options for `oauth2` token requests.
     pub grant: GrantOptions,
     /// Options for the role that `sigv4` assumes.
@@ -24,6 +27,8 @@ pub struct ExtraClientOptions {
 pub struct GrantOptions {
     /// Like [`ExtraClientOptions::include_system_roots`], but for the token server.
     pub include_system_roots: bool,
+    /// Like [`ExtraClientOptions::tls_policy`], but for the token server.
+    pub tls_policy: TlsPolicy,
     /// Additional request parameters, which replace parameters of the same name.
     pub parameters: BTreeMap<String, Vec<String>>,
     /// The timeout of a token request, if it is shorter than the default.

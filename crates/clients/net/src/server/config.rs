@@ -6,6 +6,7 @@ use syntax::{Block, Secret};
 
 use super::protocols::{GrpcServerConfig, Http2ServerConfig};
 use super::suites::versions;
+use crate::tls::policy::TlsPolicy;
 
 /// The server settings of a component that receives pushed data.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -129,6 +130,9 @@ pub struct ServerTlsConfig {
     /// Minimum TLS version to use: `VersionTLS10`, `VersionTLS11`, `VersionTLS12` (the default) or
     /// `VersionTLS13`.
     pub min_version: String,
+    /// Restrictions that only some servers expose as arguments.
+    #[syntax(squash)]
+    pub policy: TlsPolicy,
 }
 
 impl ServerTlsConfig {
@@ -159,7 +163,7 @@ impl ServerTlsConfig {
         if self.key_pem.is_empty() && self.key_file.is_empty() {
             return Err("one of key_pem or key_file must be configured".to_owned());
         }
-        versions(&self.min_version)?;
+        self.policy.apply(crate::tls::provider(), versions(&self.min_version)?)?;
         match self.client_auth_type.unwrap_or(ClientAuth::None) {
             ClientAuth::None if has_ca || has_ca_file => {
                 Err("a client CA is configured, but client_auth_type does not request certificates; set \

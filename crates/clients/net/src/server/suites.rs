@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
-use rustls::{ProtocolVersion, SupportedCipherSuite, SupportedProtocolVersion};
+use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 
 use super::config::ServerTlsConfig;
 use crate::error::ConfigError;
+use crate::tls::policy::{has_name, is_tls12, supported_suites};
 use crate::tls::provider as base_provider;
 
 const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
@@ -36,30 +37,23 @@ pub(super) fn provider(config: &ServerTlsConfig) -> Result<Arc<CryptoProvider>, 
         return Ok(default_provider);
     }
     let mut provider = Arc::unwrap_or_clone(default_provider);
-    let is_tls12 = |suite: &SupportedCipherSuite| suite.version().version == ProtocolVersion::TLSv1_2;
-    let supported: Vec<_> = provider.cipher_suites.iter().filter(|suite| is_tls12(suite)).map(name).collect();
-    let requested: Vec<_> = config.cipher_suites.split(',').map(str::trim).collect();
-    // Go also accepts names without the `_SHA256` suffix for two suites.
     let is_requested = |suite: &SupportedCipherSuite| {
-        requested
-            .iter()
-            .any(|configured| *configured == name(suite) || format!("{configured}_SHA256") == name(suite))
+        config.cipher_suites.split(',').any(|name| has_name(suite, name.trim()))
     };
     provider.cipher_suites.retain(|suite| !is_tls12(suite) || is_requested(suite));
     if !provider.cipher_suites.iter().any(is_tls12) {
-        let cause = format!("none of the listed suites is supported; choose from {}", supported.join(", "));
+        let cause = format!("none of the listed suites is supported; choose from {}", supported_suites());
         return Err(ConfigError::new("tls.cipher_suites", cause));
     }
     Ok(Arc::new(provider))
 }
 
-fn name(suite: &SupportedCipherSuite) -> &'static str {
-    suite.suite().as_str().unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
+    use rustls::ProtocolVersion;
+
     use super::*;
+    use crate::tls::policy::suite_name;
 
     fn tls12_suites(cipher_suites: &str) -> Result<Vec<&'static str>, String> {
         let config =
@@ -69,7 +63,7 @@ mod tests {
             provider.cipher_suites.iter().any(|suite| suite.version().version == ProtocolVersion::TLSv1_3),
             "{cipher_suites}"
         );
-        Ok(provider.cipher_suites.iter().map(name).filter(|name| name.contains("_WITH_")).collect())
+        Ok(provider.cipher_suites.iter().map(suite_name).filter(|name| name.contains("_WITH_")).collect())
     }
 
     #[test]

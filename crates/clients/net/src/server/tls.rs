@@ -67,13 +67,15 @@ fn stamps(config: &ServerTlsConfig) -> Result<Vec<FileStamp>, ConfigError> {
 }
 
 fn build(config: &ServerTlsConfig) -> Result<rustls::ServerConfig, ConfigError> {
-    let provider = suites::provider(config)?;
+    let versions = suites::versions(&config.min_version).map_err(|error| ConfigError::new("tls", error))?;
+    let (provider, versions) = config
+        .policy
+        .apply(suites::provider(config)?, versions)
+        .map_err(|error| ConfigError::new("tls", error))?;
     let cert = pem("tls.cert_pem", &config.cert_pem, "tls.cert_file", &config.cert_file)?;
     let key = pem("tls.key_pem", config.key_pem.expose(), "tls.key_file", &config.key_file)?;
     let builder = rustls::ServerConfig::builder_with_provider(provider.clone())
-        .with_protocol_versions(
-            suites::versions(&config.min_version).map_err(|error| ConfigError::new("tls", error))?,
-        )
+        .with_protocol_versions(&versions)
         .map_err(|error| ConfigError::new("tls", error))?;
     let builder = match client_verifier(config, provider)? {
         None => builder.with_no_client_auth(),

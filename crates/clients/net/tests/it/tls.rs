@@ -359,3 +359,33 @@ async fn body_ends_without_close_notify() {
     let client = client(&format!("enable_http2 = false\n{}", config_trusting(&ca, "")));
     assert_eq!(tokio::join!(server, fetch(&client, &url)).1.unwrap().1, "hello");
 }
+
+#[tokio::test]
+async fn client_and_server_enforce_their_tls_policies() {
+    let ca = TestCa::new();
+    let CertAndKey { cert, key } = ca.sign("127.0.0.1");
+    let policy = |suite: &str, curve: &str| net::TlsPolicy {
+        max_version: Some(net::TlsVersion::Tls12),
+        cipher_suites: vec![format!("TLS_ECDHE_ECDSA_WITH_{suite}")],
+        curves: vec![curve.to_owned()],
+    };
+    let tls = net::server::ServerTlsConfig {
+        cert_pem: cert,
+        key_pem: key.as_str().into(),
+        policy: policy("AES_128_GCM_SHA256", "P256"),
+        ..Default::default()
+    };
+    let (server_config, _) = net::server::TlsSource::new(&tls).unwrap().current();
+    let server = Server::tls(server_config.into(), |_| ok("")).await;
+    for (extra, tls_policy, succeeds) in [
+        ("", policy("AES_128_GCM_SHA256", "P256"), true),
+        ("", policy("AES_256_GCM_SHA384", "P256"), false),
+        ("", policy("AES_128_GCM_SHA256", "X25519"), false),
+        ("min_version = \"TLS13\"", net::TlsPolicy::default(), false),
+    ] {
+        let mut config = config(&config_trusting(&ca, extra));
+        config.further.tls_policy = tls_policy.clone();
+        let client = Client::new(&config, ClientOptions::default()).unwrap();
+        assert_eq!(fetch(&client, &server.url("/")).await.is_ok(), succeeds, "{extra} {tls_policy:?}");
+    }
+}
