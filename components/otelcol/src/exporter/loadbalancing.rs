@@ -105,7 +105,8 @@ pub struct BackendClientConfig {
     /// Has no effect: requests stay in the queue until the server is ready.
     #[syntax(ignored)]
     pub wait_for_ready: bool,
-    /// Has no effect.
+    /// Load balancing over the addresses of the server's hostname. `pick_first` uses the first reachable
+    /// address. `round_robin`, like any other value, sends requests to each address in turn.
     #[syntax(default = "round_robin")]
     pub balancer_name: String,
     /// Overrides the `:authority` header, for proxies that route by it. Defaults to the host and port of the
@@ -120,9 +121,10 @@ pub struct BackendClientConfig {
     /// TLS settings for connections to the server.
     #[syntax(block)]
     pub tls: ClientTls,
-    /// Has no effect.
+    /// Configures pings that detect dead connections. Without this block, a connection is pinged after 60
+    /// seconds of inactivity.
     #[syntax(block)]
-    pub keepalive: Keepalive,
+    pub keepalive: Option<Keepalive>,
 }
 
 impl Arguments {

@@ -1,10 +1,11 @@
 //! `otelcol.exporter.otlp`: sends telemetry over gRPC.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use http::uri::Authority;
-use net::HttpUrl;
+use net::{HttpUrl, Liveness};
 use otlp::Kind;
 use syntax::{Block, ByteSize, Secret};
 
@@ -39,7 +40,8 @@ pub struct Arguments {
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Client {
     /// Server address as `HOST:PORT`. The port defaults to 443. The prefix `http://` disables TLS and
-    /// `https://` enables it; without a prefix, TLS is used unless `tls` sets `insecure`.
+    /// `https://` enables it; without a prefix, TLS is used unless `tls` sets `insecure`. A Unix socket is
+    /// written as `unix:///PATH` or `unix-abstract:NAME`.
     #[syntax(required)]
     pub endpoint: String,
     /// Request compression: `gzip`, `snappy`, `zstd` or `none`. `zstd` is the fastest algorithm.
@@ -53,7 +55,8 @@ pub struct Client {
     /// Has no effect: requests stay in the queue until the server is ready.
     #[syntax(ignored)]
     pub wait_for_ready: bool,
-    /// Has no effect.
+    /// Load balancing over the addresses of the server's hostname. `pick_first` uses the first reachable
+    /// address. `round_robin`, like any other value, sends requests to each address in turn.
     #[syntax(default = "round_robin")]
     pub balancer_name: String,
     /// Overrides the `:authority` header, for proxies that route by it. Defaults to the host and port of the
@@ -68,26 +71,62 @@ pub struct Client {
     /// TLS settings for connections to the server.
     #[syntax(block)]
     pub tls: ClientTls,
-    /// Has no effect.
+    /// Configures pings that detect dead connections. Without this block, a connection is pinged after 60
+    /// seconds of inactivity.
     #[syntax(block)]
-    pub keepalive: Keepalive,
+    pub keepalive: Option<Keepalive>,
 }
 
-/// gRPC keepalive settings. They are accepted for compatibility and have no effect.
+/// Configures pings that detect dead connections.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Keepalive {
-    /// Has no effect.
+    /// Period of inactivity after which the client pings the server. Values below 10 seconds mean 10 seconds.
     pub ping_wait: Duration,
-    /// Has no effect.
+    /// How long to wait for the response to a ping before closing the connection. 0 means 20 seconds.
     pub ping_response_timeout: Duration,
-    /// Has no effect.
+    /// Send pings even if no request is in progress.
     pub ping_without_stream: bool,
 }
 
+impl Keepalive {
+    /// Returns the ping timing, with the minimum interval and the default timeout of grpc-go.
+    fn pings(&self) -> Liveness {
+        let timeout = self.ping_response_timeout;
+        Liveness {
+            idle: self.ping_wait.max(Duration::from_secs(10)),
+            timeout: if timeout.is_zero() { Duration::from_secs(20) } else { timeout },
+        }
+    }
+}
+
 impl Client {
+    /// Returns the Unix socket that the endpoint names, if any
+    /// (<https://github.com/grpc/grpc/blob/master/doc/naming.md>).
+    fn socket(&self) -> Result<Option<PathBuf>, String> {
+        let (is_abstract, name) = match self.endpoint.trim().split_once(':') {
+            Some(("unix", name)) => (false, name),
+            Some(("unix-abstract", name)) => (true, name),
+            _ => return Ok(None),
+        };
+        let path = name.strip_prefix("//").unwrap_or(name);
+        let has_host = name.starts_with("//") && !path.starts_with('/');
+        if path.is_empty() || has_host {
+            return Err(format!(
+                "endpoint {:?} must be unix:///ABSOLUTE_PATH, unix:PATH or unix-abstract:NAME",
+                self.endpoint
+            ));
+        }
+        Ok(Some(PathBuf::from(if is_abstract { format!("\0{path}") } else { path.to_owned() })))
+    }
+
     /// Returns the server URL without a path. The port defaults to 443, as in gRPC (`defaultPort` in
     /// grpc-go's `internal/resolver/dns`).
     pub(crate) fn server(&self) -> Result<HttpUrl, String> {
+        if self.socket()?.is_some() {
+            // gRPC uses this authority for all Unix sockets.
+            let url = if self.tls.insecure { "http://localhost" } else { "https://localhost" };
+            return url.parse().map_err(|error| format!("endpoint: {error}"));
+        }
         let endpoint = self.endpoint.trim();
         let explicit_scheme = ["http://", "https://"].into_iter().find(|scheme| endpoint.starts_with(scheme));
         let host_port = match explicit_scheme {
@@ -160,6 +199,12 @@ pub(super) fn target(
     }
     // This follows grpc-go. gRPC needs a tunnel, and the client requests one from a proxy only for TLS.
     http.proxy.proxy_from_environment = url.starts_with("https://");
+    http.further.socket = client.socket().ok()?;
+    http.further.balances_requests = client.balancer_name != "pick_first";
+    if let Some(keepalive) = &client.keepalive {
+        http.further.pings = Some(keepalive.pings());
+        http.further.skips_idle_pings = !keepalive.ping_without_stream;
+    }
     Some(Target {
         kind,
         name: kind.name().to_owned(),
@@ -200,5 +245,36 @@ mod tests {
             let server = client.server().ok();
             assert_eq!(server.as_ref().map(HttpUrl::as_written), expected, "{endpoint}");
         }
+    }
+
+    fn client_options(source: &str) -> Option<net::ExtraClientOptions> {
+        let source = format!("client {{\n{source}\n}}");
+        let arguments: Arguments = syntax::decode_str(&source, &syntax::Scope::new()).ok()?;
+        Some(Grpc::targets(&arguments).remove(0).http.further)
+    }
+
+    #[test]
+    fn unix_endpoints_select_a_socket() {
+        for (endpoint, expected) in [
+            ("unix:///run/otlp.sock", Some("/run/otlp.sock")),
+            ("unix:otlp.sock", Some("otlp.sock")),
+            ("unix-abstract:otlp", Some("\0otlp")),
+            ("unix://run/otlp.sock", None),
+            ("unix:", None),
+        ] {
+            let socket = client_options(&format!("endpoint = {endpoint:?}")).map(|options| options.socket);
+            assert_eq!(socket, expected.map(|path| Some(PathBuf::from(path))), "{endpoint}");
+        }
+    }
+
+    #[test]
+    fn keepalive_and_balancer_configure_the_client() {
+        let options = client_options("endpoint = \"a:1\"").unwrap();
+        assert!(options.balances_requests && options.pings.is_none());
+        let source = "endpoint = \"a:1\"\nbalancer_name = \"pick_first\"\nkeepalive { ping_wait = \"1s\" }";
+        let options = client_options(source).unwrap();
+        assert!(!options.balances_requests && options.skips_idle_pings);
+        let expected = Liveness { idle: Duration::from_secs(10), timeout: Duration::from_secs(20) };
+        assert_eq!(options.pings, Some(expected));
     }
 }

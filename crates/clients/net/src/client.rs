@@ -19,6 +19,7 @@ pub mod probe;
 pub(crate) mod proxy;
 pub(crate) mod redirect;
 pub(crate) mod resolve;
+pub(crate) mod round_robin;
 pub(crate) mod stream;
 
 use std::fmt;
@@ -188,7 +189,7 @@ impl Client {
             tls: TlsSource::new(&config.tls_config, offers_http2)?
                 .with_system_roots(config.further.include_system_roots)
                 .with_policy(&config.further.tls_policy),
-            socket: options.socket.clone(),
+            socket: config.further.socket.clone().or_else(|| options.socket.clone()),
             is_http2: options.http2 == Http2Use::Always,
             proxy: Proxy::new(&config.proxy, &options.environment)?,
             timeout: options.connect_timeout,
@@ -208,7 +209,7 @@ impl Client {
             keeps_body: options.keeps_body,
             keep_alive: options.keep_alive,
             timeout: options.timeout,
-            pool: Pool::new(connector, options),
+            pool: Pool::new(connector, options).with_extra_options(&config.further),
         })))
     }
 

@@ -27,6 +27,9 @@ use crate::client::stream::{Io, OpenConnections, Stream};
 use crate::error::{Step, StepError};
 use crate::tls::{TlsSource, describe_handshake_error};
 
+/// How long a preferred address may take to accept a connection before the other addresses are tried.
+const PREFERRED_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Opens connections. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Connector(pub(crate) Arc<ConnectorState>);
@@ -51,15 +54,15 @@ pub(crate) struct ConnectorState {
 }
 
 impl Connector {
-    /// Opens a connection for requests to `uri`.
+    /// Opens a connection for requests to `uri`. The `preferred` address of its host is tried first.
     ///
     /// # Errors
     /// Returns the step that failed, or a timeout.
-    pub(crate) async fn connect(&self, uri: &Uri) -> Result<Stream, StepError> {
+    pub(crate) async fn connect(&self, uri: &Uri, preferred: Option<IpAddr>) -> Result<Stream, StepError> {
         let (timeout, deadline) = (self.0.timeout, Instant::now() + self.0.timeout);
-        tokio::time::timeout_at(deadline, self.0.open_stream(uri, deadline)).await.unwrap_or_else(|_| {
-            Err(StepError::new(Step::Connect, format!("no connection within {timeout:?}")))
-        })
+        tokio::time::timeout_at(deadline, self.0.open_stream(uri, preferred, deadline)).await.unwrap_or_else(
+            |_| Err(StepError::new(Step::Connect, format!("no connection within {timeout:?}"))),
+        )
     }
 }
 
@@ -72,7 +75,37 @@ impl ConnectorState {
         }
     }
 
-    async fn open_stream(&self, uri: &Uri, deadline: Instant) -> Result<Stream, StepError> {
+    /// Returns the host of `uri` if connections go directly to its addresses.
+    pub(crate) fn direct_host(&self, uri: &Uri) -> Option<String> {
+        let (host, port) = host_and_port(uri).ok()?;
+        let is_internal = self.internal.as_ref().is_some_and(|internal| internal.matches(&host, port));
+        let is_blocked = LOOPBACK_ONLY.load(Ordering::Relaxed) && !is_loopback_host(&host);
+        let is_direct = self.socket.is_none() && matches!(self.route(uri), Ok(None));
+        (is_direct && !is_internal && !is_blocked).then(|| host.into_owned())
+    }
+
+    async fn dial_preferring(
+        &self,
+        preferred: Option<IpAddr>,
+        host: &str,
+        port: u16,
+        deadline: Instant,
+    ) -> Result<TcpStream, StepError> {
+        if let Some(address) = preferred {
+            let deadline = deadline.min(Instant::now() + PREFERRED_ADDRESS_TIMEOUT);
+            if let Ok(socket) = self.dial(&address.to_string(), port, deadline).await {
+                return Ok(socket);
+            }
+        }
+        self.dial(host, port, deadline).await
+    }
+
+    async fn open_stream(
+        &self,
+        uri: &Uri,
+        preferred: Option<IpAddr>,
+        deadline: Instant,
+    ) -> Result<Stream, StepError> {
         let is_tls = uri.scheme_str() == Some("https");
         let (host, port) = host_and_port(uri)?;
         let host = &*host;
@@ -82,7 +115,7 @@ impl ConnectorState {
                 (Some(path), _) => Box::new(UnixStream::connect(path).await.map_err(|error| {
                     StepError::new(Step::Connect, format!("{}: {error}", path.display()))
                 })?),
-                (None, None) => Box::new(self.dial(host, port, deadline).await?),
+                (None, None) => Box::new(self.dial_preferring(preferred, host, port, deadline).await?),
                 (None, Some(route)) => self.connect_via_proxy(route, is_tls, host, port, deadline).await?,
             };
         if !is_tls {
@@ -317,6 +350,23 @@ mod tests {
     async fn round_robin_uses_every_address() {
         let (state, port, _listeners) = host([true, true], true).await;
         assert_eq!(connected_addresses(&state, port).await, [true, true]);
+    }
+
+    #[tokio::test]
+    async fn requests_rotate_over_addresses_and_skip_unreachable_ones() {
+        for (listening, expected) in
+            [([true, true], ["127.0.0.2", "127.0.0.1"]), ([true, false], ["127.0.0.1"; 2])]
+        {
+            let (state, port, _listeners) = host(listening, false).await;
+            let uri: Uri = format!("http://h.example:{port}/").parse().unwrap();
+            let round_robin = crate::client::round_robin::RoundRobin::default();
+            for expected in expected {
+                let preferred = round_robin.next_address(&state, &uri).await;
+                let deadline = Instant::now() + state.timeout;
+                let socket = state.dial_preferring(preferred, "h.example", port, deadline).await.unwrap();
+                assert_eq!(socket.peer_addr().unwrap().ip().to_string(), expected);
+            }
+        }
     }
 
     #[tokio::test]

@@ -42,12 +42,17 @@ impl Drop for StreamSlot {
 
 impl Http2 {
     /// Performs the HTTP/2 handshake. `max_head` limits the size of response headers.
-    pub(crate) async fn new(stream: Stream, max_head: usize, pings: Liveness) -> hyper::Result<Self> {
+    pub(crate) async fn new(
+        stream: Stream,
+        max_head: usize,
+        pings: Liveness,
+        pings_while_idle: bool,
+    ) -> hyper::Result<Self> {
         let (sender, driver) = Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .keep_alive_interval(pings.idle)
             .keep_alive_timeout(pings.timeout)
-            .keep_alive_while_idle(true)
+            .keep_alive_while_idle(pings_while_idle)
             .initial_max_send_streams(1_usize)
             .max_header_list_size(u32::try_from(max_head).unwrap_or(u32::MAX))
             .handshake(stream)

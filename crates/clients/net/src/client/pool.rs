@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::error::Error as StdError;
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -21,7 +22,9 @@ use crate::client::ClientOptions;
 use crate::client::connect::Connector;
 use crate::client::connection::{Http1, ResponseBody, SendError};
 use crate::client::http2::{Http2, StreamSlot};
+use crate::client::round_robin::RoundRobin;
 use crate::client::stream::Stream;
+use crate::config::ExtraClientOptions;
 use crate::error::{Step, StepError, format_chain};
 
 /// How often the pool removes connections that have timed out or were closed by the server.
@@ -32,10 +35,12 @@ pub(crate) struct Pool {
     connector: Connector,
     options: ClientOptions,
     idle_connections: Arc<IdleConnections>,
+    round_robin: Option<RoundRobin>,
+    pings_while_idle: bool,
 }
 
-/// The pool key: whether TLS is used, and the host and port.
-type Peer = (bool, Authority);
+/// The pool key: whether TLS is used, the host and port, and the preferred address of the host.
+type Peer = (bool, Authority, Option<IpAddr>);
 
 /// The connections that are available for reuse.
 struct IdleConnections {
@@ -103,7 +108,21 @@ impl Pool {
     pub(crate) fn new(connector: Connector, options: ClientOptions) -> Self {
         let (max_idle_per_host, idle_timeout) = (options.max_idle_per_host, options.idle_timeout);
         let idle_connections = IdleConnections { max_idle_per_host, idle_timeout, state: Mutex::default() };
-        Self { connector, options, idle_connections: Arc::new(idle_connections) }
+        Self {
+            connector,
+            options,
+            idle_connections: Arc::new(idle_connections),
+            round_robin: None,
+            pings_while_idle: true,
+        }
+    }
+
+    /// Applies the load balancing and ping settings.
+    pub(crate) fn with_extra_options(mut self, extra: &ExtraClientOptions) -> Self {
+        self.round_robin = extra.balances_requests.then(RoundRobin::default);
+        self.options.liveness = extra.pings.or(self.options.liveness);
+        self.pings_while_idle = !extra.skips_idle_pings;
+        self
     }
 
     /// Sends a request on a pooled or new connection. `uses_tls` is true if the connection to the server or
@@ -117,7 +136,11 @@ impl Pool {
         let Some(authority) = uri.authority() else {
             return Err(StepError::new(Step::Request, "the URL has no host").into());
         };
-        let peer = (uri.scheme_str() == Some("https"), authority.clone());
+        let address = match &self.round_robin {
+            Some(round_robin) => round_robin.next_address(&self.connector.0, uri).await,
+            None => None,
+        };
+        let peer = (uri.scheme_str() == Some("https"), authority.clone(), address);
         let generation = self.generation(uses_tls)?;
         let (checkout, is_reused) = match self.idle_connections.take(&peer) {
             Some(checkout) => (checkout, true),
@@ -170,12 +193,14 @@ impl Pool {
 
     /// Opens a new connection.
     async fn open(&self, uri: &Uri, peer: &Peer, generation: u64) -> Result<Checkout, StepError> {
-        let stream = self.connector.connect(uri).await?;
+        let stream = self.connector.connect(uri, peer.2).await?;
         if !stream.is_http2() {
             return Ok(Checkout::Http1(stream));
         }
         let pings = self.options.liveness.unwrap_or(crate::Liveness::HTTP2);
-        let new_connection = Http2::new(stream, self.max_buffer(), pings).await.map_err(connect_error)?;
+        let new_connection = Http2::new(stream, self.max_buffer(), pings, self.pings_while_idle)
+            .await
+            .map_err(connect_error)?;
         let is_pooled = self.options.keep_alive && !self.connector.0.open_connections.exceeds_limit();
         let (connection, slot) = if is_pooled {
             self.idle_connections.add_http2(peer, new_connection, generation)

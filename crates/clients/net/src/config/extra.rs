@@ -1,12 +1,14 @@
 //! Additional client settings for `otelcol.*` components.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
 use syntax::{Block, Decoder, Object, Schema, Statement};
 
 use crate::auth::jwt::Algorithm;
+use crate::client::liveness::Liveness;
 use crate::tls::policy::TlsPolicy;
 
 /// Client settings that have no shared arguments. Components set them from their own arguments.
@@ -16,6 +18,15 @@ pub struct ExtraClientOptions {
     pub include_system_roots: bool,
     /// Restrictions on TLS versions and algorithms.
     pub tls_policy: TlsPolicy,
+    /// A Unix socket for all connections, except those that fetch credentials. A leading NUL byte selects
+    /// the abstract namespace.
+    pub socket: Option<PathBuf>,
+    /// Whether requests rotate over all addresses of the host, with separate connections to each.
+    pub balances_requests: bool,
+    /// The timing of HTTP/2 pings, if it differs from the default.
+    pub pings: Option<Liveness>,
+    /// Whether HTTP/2 pings are sent only while a request is in progress.
+    pub skips_idle_pings: bool,
     /// Options for `oauth2` token requests.
     pub grant: GrantOptions,
     /// Options for the role that `sigv4` assumes.
