@@ -16,8 +16,9 @@ const DEFAULT_GRPC_IDLE_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "GrpcServer::validate")]
 pub struct GrpcServer {
-    /// Network transport: `tcp`, `tcp4` or `tcp6`. The last two select the IP version if the endpoint's host
-    /// is empty or `localhost`. Unix sockets are not supported.
+    /// Network transport: `tcp`, `tcp4`, `tcp6` or `unix`. `tcp4` and `tcp6` select the IP version if the
+    /// endpoint's host is empty or `localhost`. With `unix`, `endpoint` is the path of the socket, or `@NAME`
+    /// for an abstract socket.
     #[syntax(default = "tcp")]
     pub transport: String,
     /// Maximum size of a request after decompression.
@@ -179,10 +180,10 @@ pub struct ServerTls {
 
 impl GrpcServer {
     fn validate(&self) -> Result<(), String> {
-        if matches!(self.transport.as_str(), "tcp" | "tcp4" | "tcp6") {
+        if matches!(self.transport.as_str(), "tcp" | "tcp4" | "tcp6" | "unix") {
             Ok(())
         } else {
-            Err(format!("transport {:?} is not supported; use tcp, tcp4 or tcp6", self.transport))
+            Err(format!("transport {:?} is not supported; use tcp, tcp4, tcp6 or unix", self.transport))
         }
     }
 
@@ -193,7 +194,14 @@ impl GrpcServer {
     /// Fails if `endpoint` is not `HOST:PORT`, or if `auth` cannot be used by receivers.
     pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
-        let mut config = listener_config(endpoint, self.tls.as_ref())?;
+        let tls = self.tls.as_ref();
+        let mut config = match (self.transport.as_str(), endpoint) {
+            ("unix", "") => return Err("endpoint must be the path of a socket".to_owned()),
+            ("unix", path) => {
+                HttpServerConfig { listen_address: format!("unix:{path}"), ..listener_config(":0", tls)? }
+            }
+            _ => listener_config(endpoint, tls)?,
+        };
         let address = match (self.transport.as_str(), config.listen_address.as_str()) {
             ("tcp4", "") => Some("0.0.0.0"),
             ("tcp4", "localhost") => Some("127.0.0.1"),

@@ -13,3 +13,4 @@ mod gateway;
 mod pipeline;
 mod results;
 mod support;
+mod transport;

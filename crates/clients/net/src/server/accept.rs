@@ -23,6 +23,7 @@ use super::listen::canonical;
 use super::metrics::{AbortReason, ServerMetrics, method_label};
 use super::protocols::Http2ServerConfig;
 use super::running::Phase;
+use super::socket::NO_ADDRESS;
 use super::timeout_stream::{Activity, TimeoutStream, Timeouts};
 use super::tls::TlsSource;
 use super::{Handler, Peer, Reply, RequestBody};
@@ -178,7 +179,6 @@ struct Connection {
 impl Connection {
     async fn serve(mut self, stream: AdmittedStream) {
         let _connection_gauge = self.metrics.track_connection();
-        let _ = stream.socket().set_nodelay(true); // a failure only adds latency
         let Some(tls) = self.settings.tls.clone() else { return self.serve_requests(stream).await };
         let (config, reload_error) = tls.current();
         if let Some(error) = reload_error {
@@ -208,7 +208,9 @@ impl Connection {
         let read_timeout = settings.timeouts.read;
         let service_metrics = metrics.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(Peer(peer_address));
+            if peer_address != NO_ADDRESS {
+                request.extensions_mut().insert(Peer(peer_address));
+            }
             let request_guards = (activity.begin(), usage.begin_request());
             let handler = handler.clone();
             let metrics = service_metrics.clone();

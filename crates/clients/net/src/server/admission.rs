@@ -1,4 +1,4 @@
-//! Admission of inbound TCP connections within the process's file descriptor limit.
+//! Admission of inbound connections within the process's file descriptor limit.
 //!
 //! A quarter of the limit is reserved for queues, files and outgoing connections. Another quarter, at most
 //! 4,096, is for the collector's own HTTP server, so that senders cannot lock out health checks or cluster
@@ -20,9 +20,11 @@ use parking_lot::Mutex;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
+
+use super::socket::{Socket, Stream};
 
 /// Minimum number of reserved descriptors.
 const MIN_RESERVE: usize = 48;
@@ -113,13 +115,13 @@ impl Budget {
 
 /// A listener that accepts connections within the shared descriptor budget.
 pub struct Acceptor {
-    socket: TcpListener,
+    socket: Socket,
     traffic: Traffic,
     budget: Arc<Budget>,
     /// The number of open connections of this listener.
     open: Arc<AtomicUsize>,
     /// A connection that is waiting for capacity. It is stored here so that `accept` is cancel safe.
-    pending: Option<(TcpStream, SocketAddr)>,
+    pending: Option<(Box<dyn Stream>, SocketAddr)>,
     last_warning: Option<Instant>,
 }
 
@@ -127,6 +129,10 @@ impl Acceptor {
     /// Wraps a bound socket.
     #[must_use]
     pub fn new(socket: TcpListener, traffic: Traffic) -> Self {
+        Self::from_socket(Socket::Tcp(socket), traffic)
+    }
+
+    pub(super) fn from_socket(socket: Socket, traffic: Traffic) -> Self {
         Self {
             socket,
             traffic,
@@ -317,15 +323,11 @@ impl Drop for Permit {
 /// An admitted connection. After an eviction, reads return end of file, as if the client had closed it.
 pub struct AdmittedStream {
     // Declared before `permit`, so that the descriptor is closed before the budget is released.
-    stream: TcpStream,
+    stream: Box<dyn Stream>,
     permit: Permit,
 }
 
 impl AdmittedStream {
-    pub(super) const fn socket(&self) -> &TcpStream {
-        &self.stream
-    }
-
     pub(super) fn usage(&self) -> Arc<Usage> {
         self.permit.usage.clone()
     }

@@ -27,6 +27,7 @@ pub struct ServerConfig {
 #[syntax(validate = "HttpServerConfig::validate")]
 pub struct HttpServerConfig {
     /// Address on which the server listens. If empty, it listens on all addresses of the machine.
+    /// `unix:PATH` selects a Unix socket, which does not use `listen_port`.
     pub listen_address: String,
     /// Port on which the server listens. If 0, the system assigns a free port.
     #[syntax(default = 8080_u16)]
@@ -56,14 +57,20 @@ pub struct HttpServerConfig {
 }
 
 impl HttpServerConfig {
-    /// Returns the `host:port` to bind. The host defaults to all addresses.
+    /// Returns the `host:port` to bind. The host defaults to all addresses. A Unix socket is `unix:PATH`.
     #[must_use]
     pub fn address(&self) -> String {
         match self.listen_address.as_str() {
             "" => format!("[::]:{}", self.listen_port),
+            socket if self.unix_path().is_some() => socket.to_owned(),
             host if host.contains(':') && !host.starts_with('[') => format!("[{host}]:{}", self.listen_port),
             host => format!("{host}:{}", self.listen_port),
         }
+    }
+
+    /// Returns the path of the Unix socket, if the server listens on one.
+    pub(super) fn unix_path(&self) -> Option<&str> {
+        self.listen_address.strip_prefix("unix:")
     }
 
     fn validate(&self) -> Result<(), String> {

@@ -15,6 +15,7 @@ mod metrics;
 mod protocols;
 mod reply;
 mod running;
+mod socket;
 mod suites;
 mod timeout_stream;
 mod tls;
@@ -38,7 +39,7 @@ pub use tls::TlsSource;
 /// A fully buffered response.
 pub type Reply = Response<ReplyBody>;
 
-/// The client's address, stored as a request extension.
+/// The client's address, stored as a request extension. Clients of a Unix socket have none.
 #[derive(Clone, Copy, Debug)]
 pub struct Peer(pub SocketAddr);
 

@@ -10,6 +10,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::accept::{AcceptLoop, Settings};
+use super::socket::Socket;
 use super::{Acceptor, Handler, HttpServerConfig, ServerMetrics, Traffic, listen};
 use crate::error::ConfigError;
 
@@ -67,7 +68,11 @@ impl Server {
     ) -> Result<Self, ServeError> {
         let settings = Settings::new(config)?;
         let listen_error = |source| ServeError::Listen { address: config.address(), source };
-        let socket = listen(&config.address()).and_then(TcpListener::from_std).map_err(listen_error)?;
+        let socket = match config.unix_path() {
+            Some(path) => Socket::bind_unix(path),
+            None => listen(&config.address()).and_then(TcpListener::from_std).map(Socket::Tcp),
+        };
+        let socket = socket.map_err(listen_error)?;
         let address = socket.local_addr().map_err(listen_error)?;
         let settings = Arc::new(ArcSwap::from_pointee(settings));
         let (phase, phases) = watch::channel(Phase::Open(0));
@@ -75,12 +80,12 @@ impl Server {
         let (release, released) = oneshot::channel();
         let accept_loop =
             AcceptLoop { handler, metrics: metrics.clone(), settings: settings.clone(), phases, release };
-        let accept_loop = tokio::spawn(accept_loop.run(Acceptor::new(socket, Traffic::Requests)));
+        let accept_loop = tokio::spawn(accept_loop.run(Acceptor::from_socket(socket, Traffic::Requests)));
         let released = Some(released);
         Ok(Self { config: config.clone(), address, settings, metrics, phase, accept_loop, released })
     }
 
-    /// Returns the bound address.
+    /// Returns the bound address, which is `0.0.0.0:0` for a Unix socket.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address

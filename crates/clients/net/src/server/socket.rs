@@ -1,0 +1,92 @@
+//! Listeners and connections that use either TCP or a Unix socket.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::PathBuf;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, UnixListener};
+
+/// The address that is reported for both ends of a Unix socket.
+pub(super) const NO_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+
+/// An accepted connection.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin> Stream for S {}
+
+/// A listening socket.
+pub(super) enum Socket {
+    Tcp(TcpListener),
+    /// The path is `None` in the abstract namespace.
+    Unix(UnixListener, Option<PathBuf>),
+}
+
+impl Socket {
+    /// Listens on a Unix socket. A leading `@` selects the abstract namespace, as in Go. A socket file
+    /// without a listener, which a crash leaves behind, is replaced.
+    pub(super) fn bind_unix(path: &str) -> io::Result<Self> {
+        if let Some(name) = path.strip_prefix('@') {
+            return Ok(Self::Unix(UnixListener::bind(format!("\0{name}"))?, None));
+        }
+        let is_stale = std::fs::symlink_metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket())
+            && std::os::unix::net::UnixStream::connect(path)
+                .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+        if is_stale {
+            std::fs::remove_file(path)?;
+        }
+        Ok(Self::Unix(UnixListener::bind(path)?, Some(PathBuf::from(path))))
+    }
+
+    /// Waits for a connection. This method is cancel safe.
+    pub(super) async fn accept(&self) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
+        match self {
+            Self::Tcp(listener) => {
+                let (stream, peer_address) = listener.accept().await?;
+                let _ = stream.set_nodelay(true); // a failure only adds latency
+                let stream: Box<dyn Stream> = Box::new(stream);
+                Ok((stream, peer_address))
+            }
+            Self::Unix(listener, _) => {
+                let stream: Box<dyn Stream> = Box::new(listener.accept().await?.0);
+                Ok((stream, NO_ADDRESS))
+            }
+        }
+    }
+
+    pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Self::Tcp(listener) => listener.local_addr(),
+            Self::Unix(..) => Ok(NO_ADDRESS),
+        }
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        if let Self::Unix(_, Some(path)) = self {
+            let _ = std::fs::remove_file(path); // the next start replaces a remaining file
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn replaces_only_stale_socket_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("otlp.sock");
+        let path = file.to_str().unwrap();
+        std::fs::write(path, "data").unwrap();
+        assert!(Socket::bind_unix(path).is_err(), "a regular file is kept");
+        std::fs::remove_file(path).unwrap();
+        drop(UnixListener::bind(path).unwrap());
+        let socket = Socket::bind_unix(path).unwrap();
+        assert!(Socket::bind_unix(path).is_err(), "a socket in use is kept");
+        drop(socket);
+        assert!(!file.exists());
+    }
+}
