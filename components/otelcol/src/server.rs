@@ -12,6 +12,9 @@ use crate::client::{Tpm, tls_policy};
 /// (`keepalive.ServerParameters` in grpc-go).
 const DEFAULT_GRPC_IDLE_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 
+/// The names of the algorithms that HTTP receivers can decompress.
+pub(crate) const COMPRESSION_ALGORITHMS: [&str; 7] = ["", "gzip", "zstd", "zlib", "snappy", "deflate", "lz4"];
+
 /// The settings of a gRPC server, except for the address, whose default depends on the receiver.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "GrpcServer::validate")]
@@ -62,8 +65,9 @@ pub struct HttpServer {
     /// Make the request headers available to downstream components, for example for `from_context` in
     /// `otelcol.auth.headers` and `metadata_keys` in `otelcol.processor.batch`.
     pub include_metadata: bool,
-    /// Has no effect: every supported algorithm is always accepted.
-    #[syntax(default = ["", "gzip", "zstd", "zlib", "snappy", "deflate", "lz4"].map(str::to_owned).to_vec())]
+    /// The accepted values of `Content-Encoding`, where `""` means no compression. Other requests are rejected
+    /// with status 400. An empty list accepts all algorithms.
+    #[syntax(default = COMPRESSION_ALGORITHMS.map(str::to_owned).to_vec())]
     pub compression_algorithms: Vec<String>,
     /// Has no effect: connections are always kept alive.
     #[syntax(default = true, ignored)]

@@ -10,7 +10,7 @@ use component::{BuildError, Setup};
 use http::{HeaderMap, Method, Request, StatusCode, header};
 use model::flow::{Consume as _, Downstream as _};
 use net::server::{Peer, ReadError, RequestBody};
-use net::{BodyEncoding, DecompressError};
+use net::{BodyEncoding, DecompressError, Encoding};
 use otlp::{Kind, NameValuePairs, Origin, Otlp, Telemetry};
 use prometheus::IntCounterVec;
 use push_source::{Listener, Push, PushState, Rejection};
@@ -20,7 +20,7 @@ use super::grpc::Code;
 use super::pending::PendingRequests;
 use crate::auth::Handler;
 use crate::expansion;
-use crate::server::{GrpcServer, HttpServer};
+use crate::server::{COMPRESSION_ALGORITHMS, GrpcServer, HttpServer};
 
 /// How long a request without a timeout of its own waits for a durable acknowledgement. SDKs time out after
 /// 10 seconds.
@@ -200,11 +200,44 @@ impl RequestError {
     }
 }
 
+/// Whether each of [`COMPRESSION_ALGORITHMS`] is accepted.
+#[derive(Clone, Copy)]
+struct AcceptedAlgorithms([bool; COMPRESSION_ALGORITHMS.len()]);
+
+impl AcceptedAlgorithms {
+    /// An empty list accepts all algorithms.
+    fn new(names: &[String]) -> Self {
+        Self(COMPRESSION_ALGORITHMS.map(|algorithm| {
+            let is_match =
+                |name: &String| name == algorithm || (name == "x-snappy-framed" && algorithm == "snappy");
+            names.is_empty() || names.iter().any(is_match)
+        }))
+    }
+
+    fn check(self, encoding: BodyEncoding, headers: &HeaderMap) -> Result<(), Rejection> {
+        let is_zlib = headers.get(header::CONTENT_ENCODING).is_some_and(|value| value == "zlib");
+        let name = match encoding {
+            BodyEncoding::Http(Encoding::Identity) => "",
+            BodyEncoding::Http(Encoding::Deflate) if is_zlib => "zlib",
+            BodyEncoding::Http(encoding) => encoding.as_str(),
+            BodyEncoding::Snappy | BodyEncoding::SnappyBlock => "snappy",
+            BodyEncoding::Lz4 => "lz4",
+        };
+        if COMPRESSION_ALGORITHMS.into_iter().zip(self.0).any(|entry| entry == (name, true)) {
+            return Ok(());
+        }
+        Err(Rejection::Malformed(format!(
+            "Content-Encoding {name:?} is not in the receiver's compression_algorithms"
+        )))
+    }
+}
+
 /// The options of the transport on which a request arrived.
 pub(super) struct TransportOptions {
     transport: &'static str,
     max_bytes: usize,
     include_headers: bool,
+    algorithms: AcceptedAlgorithms,
 }
 
 impl TransportOptions {
@@ -212,6 +245,7 @@ impl TransportOptions {
         Self {
             transport: "grpc",
             max_bytes: server.max_recv_msg_size.0 as usize,
+            algorithms: AcceptedAlgorithms::new(&[]),
             include_headers: server.include_metadata,
         }
     }
@@ -220,6 +254,7 @@ impl TransportOptions {
         Self {
             transport,
             max_bytes: server.max_request_body_size.0 as usize,
+            algorithms: AcceptedAlgorithms::new(&server.compression_algorithms),
             include_headers: server.include_metadata,
         }
     }
@@ -243,7 +278,7 @@ impl TransportOptions {
         // The body is read even without capacity downstream, because rejected items are counted. The server
         // limits the total memory of all bodies. The gRPC frame header adds five bytes.
         let (parts, body) = push_state.read(request, self.max_bytes.saturating_add(5)).await?;
-        let max = self.max_bytes;
+        let (max, algorithms) = (self.max_bytes, self.algorithms);
         let ack_timeout =
             net::grpc::timeout(&parts.headers).map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout / 10 * 9);
         // A client that times out retries with the same bytes. The hash includes the signal, headers and
@@ -257,7 +292,7 @@ impl TransportOptions {
             if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
         let telemetry = push_state
             .process(body, size, move |_, body| {
-                read(&parts.headers, decompress(&parts.headers, &body.bytes(), max)?)
+                read(&parts.headers, decompress(&parts.headers, &body.bytes(), max, algorithms)?)
             })
             .await?;
         let items = telemetry.items();
@@ -308,7 +343,12 @@ fn copy_headers(headers: &HeaderMap) -> NameValuePairs {
         .collect()
 }
 
-fn decompress(headers: &HeaderMap, body: &Bytes, max: usize) -> Result<Bytes, Rejection> {
+fn decompress(
+    headers: &HeaderMap,
+    body: &Bytes,
+    max: usize,
+    algorithms: AcceptedAlgorithms,
+) -> Result<Bytes, Rejection> {
     let (body, encoding) = if net::grpc::is_call(headers) {
         net::grpc::message(headers, body).map_err(Rejection::Malformed)?
     } else {
@@ -319,6 +359,7 @@ fn decompress(headers: &HeaderMap, body: &Bytes, max: usize) -> Result<Bytes, Re
                 .map_err(|other| Rejection::Unsupported(format!("unsupported Content-Encoding {other:?}")))?,
         )
     };
+    algorithms.check(encoding, headers)?;
     let decompressed = encoding.decompress(&body, max).map_err(|error| match error {
         DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
         other => Rejection::Malformed(other.to_string()),

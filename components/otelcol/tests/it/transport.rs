@@ -1,10 +1,13 @@
 //! Tests the transport settings of OTLP receivers and exporters.
 
+use http::Request;
+use http_body_util::Full;
 use model::flow::Consume as _;
+use net::Http2Use;
 use otelcol_components::exporter::otlp::Grpc;
 use otlp::Kind;
 
-use crate::support::{TestExporter, TestReceiver, telemetry, until};
+use crate::support::{TestExporter, TestReceiver, client, request, telemetry, until};
 
 #[tokio::test]
 async fn grpc_is_delivered_over_a_unix_socket() {
@@ -15,4 +18,19 @@ async fn grpc_is_delivered_over_a_unix_socket() {
     let exporter = TestExporter::<Grpc>::new(&source);
     exporter.input.consume(telemetry(Kind::Traces, 3));
     until(|| receiver.collected.items() == 3).await;
+}
+
+#[tokio::test]
+async fn unlisted_compression_is_rejected() {
+    for (algorithms, expected) in [("[\"gzip\"]", 400), ("[\"\", \"gzip\"]", 200), ("[]", 200)] {
+        let source =
+            format!("http {{\nendpoint = \"127.0.0.1:0\"\ncompression_algorithms = {algorithms}\n}}");
+        let receiver = TestReceiver::new(&source);
+        let uncompressed = Request::post(format!("http://{}/v1/logs", receiver.addresses()[0]))
+            .header("content-type", "application/x-protobuf")
+            .body(Full::new(request(Kind::Logs, 1)))
+            .unwrap();
+        let response = client(Http2Use::Never).send(uncompressed).await.unwrap();
+        assert_eq!(response.status().as_u16(), expected, "{algorithms}");
+    }
 }
