@@ -13,6 +13,7 @@ mod payload;
 pub mod prometheus;
 mod protocol;
 mod queue;
+mod queue_limit;
 mod redistribute;
 mod response;
 mod route;
@@ -44,6 +45,7 @@ use payload::ORDERED;
 pub use payload::QueuedTelemetry;
 use protocol::{Options, Sender, WireFormat};
 pub use queue::{Retry, SendingQueue};
+use queue_limit::QueueLimit;
 use route::{Router, RoutingKey};
 
 /// An exporter that sends OTLP.
@@ -195,7 +197,12 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             redistribution: self.router.clone().map(|router| (router, target.clone())),
             _metrics: metrics,
         };
-        let input = QueueInput { queue, target: target.clone(), next_source: AtomicU64::new(ORDERED + 1) };
+        let input = QueueInput {
+            queue,
+            limit: QueueLimit::new(&target.queue),
+            target: target.clone(),
+            next_source: AtomicU64::new(ORDERED + 1),
+        };
         Ok(StartedEndpoint { delivery, consumer: Arc::new(input) })
     }
 
@@ -260,6 +267,7 @@ impl Consume<Otlp> for ExporterInput {
 /// Enqueues the telemetry of one signal.
 struct QueueInput {
     queue: Arc<delivery::Endpoint<QueuedTelemetry>>,
+    limit: Option<QueueLimit>,
     target: Target,
     /// A round-robin counter. Traces and logs need no ordering between requests, so they rotate over the
     /// lanes.
@@ -270,6 +278,9 @@ impl Consume<Otlp> for QueueInput {
     fn consume(&self, telemetry: Telemetry) {
         if telemetry.kind() != self.target.kind {
             return Otlp::acknowledge(telemetry);
+        }
+        if let Some(limit) = &self.limit {
+            limit.record(&telemetry);
         }
         let acknowledge = self.target.queue.ack_mode(&self.target.retry);
         let (max_items, max_bytes) = self.target.queue.request_limits();
@@ -289,6 +300,10 @@ impl Consume<Otlp> for QueueInput {
         if kind == self.target.kind {
             visit(&ExporterQueueControl {
                 queue: &*self.queue,
+                within_limit: self
+                    .limit
+                    .as_ref()
+                    .map_or(Capacity::Available, |limit| limit.capacity(&self.queue.status())),
                 requires_ack: self.target.queue.requires_ack(),
             });
         }
@@ -321,12 +336,17 @@ impl QueueInput {
 /// acknowledgement.
 struct ExporterQueueControl<'a> {
     queue: &'a dyn QueueControl,
+    /// The capacity according to `queue_size`. Data beyond it is still queued, so none is dropped.
+    within_limit: Capacity,
     requires_ack: bool,
 }
 
 impl QueueControl for ExporterQueueControl<'_> {
     fn capacity(&self) -> Capacity {
-        self.queue.capacity()
+        match self.queue.capacity() {
+            Capacity::Available => self.within_limit,
+            other => other,
+        }
     }
 
     fn is_durable(&self) -> bool {

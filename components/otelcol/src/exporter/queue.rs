@@ -23,10 +23,10 @@ pub struct SendingQueue {
     /// order.
     #[syntax(default = 10_usize)]
     pub num_consumers: usize,
-    /// With `sizer = "bytes"`, the queue's memory limit in bytes; values below 128 MiB are raised to 128 MiB.
-    /// Has no effect with other sizers. Data that does not fit in memory is queued on disk.
-    #[syntax(default = 1000_u64, ignored)]
-    pub queue_size: u64,
+    /// Amount of undelivered data, in units of `sizer`, at which the queue is full and receivers reject
+    /// requests. Data on disk counts too. If unset, only the size of the disk queue is limited; Alloy's default
+    /// is 1000. With `sizer = "bytes"`, a value above 128 MiB also raises the queue's memory limit.
+    pub queue_size: Option<u64>,
     /// Unit of `queue_size`: `requests`, `items` or `bytes`.
     #[syntax(default = "requests")]
     pub sizer: String,
@@ -99,7 +99,7 @@ impl SendingQueue {
     fn validate(&self) -> Result<(), String> {
         match &*self.sizer {
             _ if !self.enabled => Ok(()),
-            _ if self.queue_size == 0 => Err("queue_size must be greater than zero".to_owned()),
+            _ if self.queue_size == Some(0) => Err("queue_size must be greater than zero".to_owned()),
             _ if self.num_consumers == 0 => Err("num_consumers must be greater than zero".to_owned()),
             "requests" | "items" | "bytes" => self.disk_queue.validate(),
             other => Err(format!("sizer {other:?} must be \"requests\", \"items\" or \"bytes\"")),
@@ -147,7 +147,7 @@ impl SendingQueue {
         };
         let mut disk = self.disk_queue.config(&self.queue_path(dir));
         disk.fsync |= self.storage.as_ref().is_some_and(|storage| storage.fsync);
-        let memory = if self.sizer == "bytes" { self.queue_size as usize } else { 0 };
+        let memory = if self.sizer == "bytes" { self.queue_size.unwrap_or(0) as usize } else { 0 };
         Config {
             name: kind.name().into(),
             url: url.into(),

@@ -2,12 +2,12 @@
 
 use http::Request;
 use http_body_util::Full;
-use model::flow::Consume as _;
+use model::flow::{Capacity, Consume as _, Downstream as _};
 use net::Http2Use;
 use otelcol_components::exporter::otlp::Grpc;
 use otlp::Kind;
 
-use crate::support::{TestExporter, TestReceiver, client, request, telemetry, until};
+use crate::support::{GRPC_AND_HTTP, TestExporter, TestReceiver, client, request, telemetry, until};
 
 #[tokio::test]
 async fn grpc_is_delivered_over_a_unix_socket() {
@@ -32,5 +32,32 @@ async fn unlisted_compression_is_rejected() {
             .unwrap();
         let response = client(Http2Use::Never).send(uncompressed).await.unwrap();
         assert_eq!(response.status().as_u16(), expected, "{algorithms}");
+    }
+}
+
+#[tokio::test]
+async fn queue_size_applies_backpressure_without_losing_data() {
+    for (queue, expected) in [
+        ("", Capacity::Available),
+        ("queue_size = 3", Capacity::Available),
+        ("queue_size = 2", Capacity::Full),
+        ("queue_size = 1\nblock_on_overflow = true", Capacity::Blocked),
+        ("queue_size = 10\nsizer = \"items\"", Capacity::Full),
+        ("queue_size = 10\nsizer = \"bytes\"", Capacity::Full),
+    ] {
+        let receiver = TestReceiver::new(GRPC_AND_HTTP);
+        receiver.collected.queue().set_capacity(Capacity::Full);
+        let exporter = TestExporter::<Grpc>::new(&format!(
+            "client {{ endpoint = \"http://{}\" }}\nsending_queue {{\n{queue}\n}}\n\
+             retry_on_failure {{ initial_interval = \"10ms\" }}",
+            receiver.addresses()[0]
+        ));
+        for _ in 0..2 {
+            exporter.input.consume(telemetry(Kind::Logs, 5));
+        }
+        until(|| exporter.input.capacity(Kind::Logs) == expected).await;
+        receiver.collected.queue().set_capacity(Capacity::Available);
+        until(|| receiver.collected.items() == 10).await;
+        until(|| exporter.input.capacity(Kind::Logs) == Capacity::Available).await;
     }
 }
