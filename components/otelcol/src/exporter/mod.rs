@@ -3,6 +3,7 @@
 //! The OTLP exporters differ only in their arguments. Each signal has its own endpoint and queue, so that one
 //! signal cannot block another.
 
+mod cookies;
 pub mod debug;
 pub mod loadbalancing;
 pub mod loki;
@@ -40,6 +41,7 @@ use tokio::runtime::Handle;
 use crate::auth::{self, Client};
 use crate::client::Compression;
 use crate::{Consumer, Exports};
+use cookies::CookieJar;
 use metrics::{BackendMetrics, Metrics};
 use payload::ORDERED;
 pub use payload::QueuedTelemetry;
@@ -81,6 +83,7 @@ pub struct Target {
     timeout: Duration,
     http: HttpClientConfig,
     auth: Client,
+    stores_cookies: bool,
     queue: SendingQueue,
     retry: Retry,
 }
@@ -186,7 +189,9 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let queue = opened.endpoint().clone();
         let options = target.options(memory, host);
         exporter_metrics.update_queue_gauges(&queue.status(), options.capacity);
-        let sender = Sender { poster, endpoint: queue.clone(), metrics: exporter_metrics, backend, options };
+        let cookies = target.stores_cookies.then(|| CookieJar::new(target.url.parsed().clone()));
+        let sender =
+            Sender { poster, cookies, endpoint: queue.clone(), metrics: exporter_metrics, backend, options };
         // Metrics need their order, and forwarded headers may hold credentials, which stay on this node.
         let is_transferable = target.kind == Kind::Logs && target.auth.from_origin.is_empty();
         let transfer =

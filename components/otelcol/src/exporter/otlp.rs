@@ -216,6 +216,7 @@ pub(super) fn target(
         timeout,
         http,
         auth,
+        stores_cookies: false,
         queue,
         retry,
     })

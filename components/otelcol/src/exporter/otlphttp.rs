@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use net::{HttpUrl, OptionalUrl, ProxyConfig};
+use net::{HttpUrl, Liveness, OptionalUrl, ProxyConfig};
 use otlp::Kind;
 use syntax::{Block, ByteSize, Secret};
 
@@ -120,20 +120,21 @@ pub struct Client {
     /// Has no effect: idle connections are closed after 5 minutes.
     #[syntax(default = Duration::from_secs(90), ignored)]
     pub idle_conn_timeout: Duration,
-    /// Has no effect.
+    /// Has no effect: connections are always reused.
+    #[syntax(ignored)]
     pub disable_keep_alives: bool,
-    /// Has no effect.
+    /// Period of inactivity after which an HTTP/2 connection is pinged. 0 means 60 seconds.
     pub http2_read_idle_timeout: Duration,
-    /// Has no effect.
+    /// How long to wait for the response to a ping before closing the connection. 0 means 15 seconds.
     #[syntax(default = Duration::from_secs(15))]
     pub http2_ping_timeout: Duration,
-    /// Has no effect: HTTP/2 is always offered on TLS connections.
+    /// Offer HTTP/2 on TLS connections. If `false`, only HTTP/1.1 is used.
     #[syntax(default = true)]
     pub force_attempt_http2: bool,
     /// TLS settings for connections to the server.
     #[syntax(block)]
     pub tls: ClientTls,
-    /// Has no effect.
+    /// Cookie settings.
     #[syntax(block)]
     pub cookies: Cookies,
 }
@@ -171,10 +172,11 @@ impl Client {
     }
 }
 
-/// Cookie settings. They are accepted for compatibility and have no effect.
+/// Cookie settings.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Cookies {
-    /// Has no effect.
+    /// Store the cookies that the server sets and send them with later requests. Each signal keeps up to 50
+    /// cookies of 4 KiB in memory.
     pub enabled: bool,
 }
 
@@ -226,6 +228,14 @@ fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
     // This follows the OpenTelemetry Collector ("Proxy Support" in its `exporter/README.md`).
     let proxy_from_environment = client.proxy_url == net::ProxyUrl::default();
     http.proxy = ProxyConfig { proxy_url: client.proxy_url.clone(), proxy_from_environment, ..http.proxy };
+    http.enable_http2 = Some(client.force_attempt_http2);
+    let or_seconds = |configured: Duration, seconds: u64| {
+        if configured.is_zero() { Duration::from_secs(seconds) } else { configured }
+    };
+    http.further.pings = Some(Liveness {
+        idle: or_seconds(client.http2_read_idle_timeout, 60),
+        timeout: or_seconds(client.http2_ping_timeout, 15),
+    });
     Some(Target {
         kind,
         name: kind.name().to_owned(),
@@ -241,6 +251,7 @@ fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
         timeout: client.timeout,
         http,
         auth,
+        stores_cookies: client.cookies.enabled,
         queue: arguments.sending_queue.clone(),
         retry: arguments.retry_on_failure.clone(),
     })
@@ -281,5 +292,16 @@ mod tests {
             let proxy = target(&arguments, Kind::Logs).unwrap().http.proxy;
             assert_eq!(proxy.proxy_from_environment, expected, "{extra}");
         }
+    }
+
+    #[test]
+    fn cookie_and_http2_settings_reach_the_target() {
+        let source = "client {\nendpoint = \"https://a\"\nforce_attempt_http2 = false\n\
+                      http2_read_idle_timeout = \"5s\"\ncookies { enabled = true }\n}";
+        let arguments: Arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
+        let target = target(&arguments, Kind::Logs).unwrap();
+        assert!(target.stores_cookies);
+        assert_eq!(target.http.enable_http2, Some(false));
+        assert_eq!(target.http.further.pings.unwrap().idle, Duration::from_secs(5));
     }
 }

@@ -8,11 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use delivery::{BuiltRequest, Endpoint, Outcome, Payload as _, Protocol, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
+use jiff::Timestamp;
 use net::{BodyEncoding, Encoding, grpc};
 use otlp::Kind;
 use sink::Poster;
 use tokio::time::{Instant, timeout};
 
+use super::cookies::CookieJar;
 use super::metrics::{BackendMetrics, Metrics};
 use super::payload::QueuedTelemetry;
 use super::response;
@@ -54,6 +56,7 @@ pub(super) struct Options {
 /// The state that all shards of an endpoint share.
 pub(super) struct Sender {
     pub poster: Poster,
+    pub cookies: Option<CookieJar>,
     pub endpoint: Arc<Endpoint<QueuedTelemetry>>,
     pub metrics: Metrics,
     /// Per-backend metrics, present when load balancing.
@@ -187,6 +190,9 @@ impl Sender {
         let post = self.poster.post(headers, body);
         let result =
             if request_timeout.is_zero() { Ok(post.await) } else { timeout(request_timeout, post).await };
+        if let (Some(cookies), Ok(Ok(raw_response))) = (&self.cookies, &result) {
+            cookies.store(&raw_response.headers, Timestamp::now());
+        }
         if self.options.wire_format == WireFormat::Grpc {
             let (code, response) = match &result {
                 // Exclude the gRPC frame header from the size.
@@ -241,6 +247,9 @@ impl Sender {
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
         if let Some(host) = &self.options.host {
             headers.insert(header::HOST, host.clone());
+        }
+        if let Some(cookies) = self.cookies.as_ref().and_then(|jar| jar.header(Timestamp::now())) {
+            headers.insert(header::COOKIE, cookies);
         }
         if let Some(name) = self.options.encoding.header() {
             headers.insert(encoding, HeaderValue::from_static(name));
