@@ -1,5 +1,7 @@
-//! `otelcol.exporter.debug`: writes telemetry to the collector's log.
+//! `otelcol.exporter.debug`: writes telemetry to the collector's log or to files.
 
+use std::fs::OpenOptions;
+use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
@@ -20,7 +22,7 @@ const MAX_JSON_BYTES: usize = 16 << 10;
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
     /// Level of detail. `basic` logs item counts. `normal` and `detailed` log the telemetry as JSON,
-    /// truncated to 16 KiB per request.
+    /// truncated to 16 KiB per request in the collector's log.
     #[syntax(default = "basic")]
     pub verbosity: String,
     /// Number of batches logged each second before sampling starts.
@@ -30,10 +32,11 @@ pub struct Arguments {
     /// logs none.
     #[syntax(default = 1_u64)]
     pub sampling_thereafter: u64,
-    /// Has no effect: output always goes to the collector's own log.
+    /// Write to the collector's own log. If `false`, the output goes to `output_paths`.
     #[syntax(default = true)]
     pub use_internal_logger: bool,
-    /// Has no effect.
+    /// Destinations of the output if `use_internal_logger` is `false`: `stdout`, `stderr` or file paths. Files
+    /// are appended to and never rotated.
     #[syntax(default = vec!["stdout".to_owned()])]
     pub output_paths: Vec<String>,
     /// Has no effect: the component's own metrics have no high-cardinality labels.
@@ -44,9 +47,31 @@ pub struct Arguments {
 impl Arguments {
     /// Validates `verbosity` case-insensitively, as Alloy does, because Alloy's `convert` writes `Basic`.
     fn check(&self) -> Result<(), String> {
+        if !self.use_internal_logger && self.output_paths.is_empty() {
+            return Err("output_paths must not be empty if use_internal_logger is false".to_owned());
+        }
         match &*self.verbosity.to_lowercase() {
             "basic" | "normal" | "detailed" => Ok(()),
             other => Err(format!("invalid verbosity {other:?}: expected basic, normal or detailed")),
+        }
+    }
+}
+
+/// An open entry of `output_paths`.
+type Destination = Box<dyn Write + Send>;
+
+fn open(path: &str) -> Result<Destination, BuildError> {
+    match path {
+        "stdout" => Ok(Box::new(io::stdout())),
+        "stderr" => Ok(Box::new(io::stderr())),
+        _ => {
+            let file = OpenOptions::new()
+                .create(true)
+                .append(true)
+                .open(path.strip_prefix("file://").unwrap_or(path));
+            let file = file
+                .map_err(|error| BuildError::new(format!("output_paths: cannot open {path:?}: {error}")))?;
+            Ok(Box::new(file))
         }
     }
 }
@@ -55,6 +80,7 @@ impl Arguments {
 pub struct Debug {
     arguments: Arguments,
     id: String,
+    destinations: Mutex<Vec<Destination>>,
     window_start: Mutex<Instant>,
     batches_in_window: AtomicU64,
 }
@@ -68,7 +94,22 @@ impl Transform for Debug {
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let (window_start, batches_in_window) = (Mutex::new(Instant::now()), AtomicU64::new(0));
-        Ok(Self { arguments: arguments.clone(), id: setup.id().to_owned(), window_start, batches_in_window })
+        let mut destinations = Vec::new();
+        if !arguments.use_internal_logger {
+            for path in &arguments.output_paths {
+                destinations.push(open(path)?);
+            }
+        } else if arguments.output_paths != ["stdout"] {
+            tracing::warn!(component_id = setup.id(), "output_paths requires use_internal_logger = false");
+        }
+        let destinations = Mutex::new(destinations);
+        Ok(Self {
+            arguments: arguments.clone(),
+            id: setup.id().to_owned(),
+            destinations,
+            window_start,
+            batches_in_window,
+        })
     }
 
     fn outputs(_: &Arguments) -> Vec<Consumer> {
@@ -83,7 +124,15 @@ impl Transform for Debug {
         if self.should_log() {
             let (component_id, kind, items) = (&*self.id, telemetry.kind(), telemetry.items());
             let item_type = kind.items().replace('_', " ");
-            if self.arguments.verbosity.eq_ignore_ascii_case("basic") {
+            let is_basic = self.arguments.verbosity.eq_ignore_ascii_case("basic");
+            if !self.arguments.use_internal_logger {
+                self.write_line(&format!("received {items} {item_type}"));
+                if !is_basic {
+                    for part in telemetry.parts() {
+                        self.write_line(&otlp::to_json(kind, &part.bytes));
+                    }
+                }
+            } else if is_basic {
                 tracing::info!(component_id, items, item_type = %item_type, "received telemetry");
             } else {
                 for part in telemetry.parts() {
@@ -98,6 +147,15 @@ impl Transform for Debug {
 }
 
 impl Debug {
+    fn write_line(&self, text: &str) {
+        let line = format!("{text}\n");
+        for destination in self.destinations.lock().iter_mut() {
+            if let Err(error) = destination.write_all(line.as_bytes()) {
+                tracing::warn!(component_id = &*self.id, %error, "failed to write to output_paths");
+            }
+        }
+    }
+
     /// Returns whether sampling selects the current batch for logging.
     fn should_log(&self) -> bool {
         let mut window_start = self.window_start.lock();

@@ -1,12 +1,14 @@
-//! Tests the transport settings of OTLP receivers and exporters.
+//! Tests the transport settings of receivers and exporters.
 
 use http::Request;
 use http_body_util::Full;
 use model::flow::{Capacity, Consume as _, Downstream as _};
 use net::Http2Use;
+use otelcol_components::exporter::debug;
 use otelcol_components::exporter::otlp::Grpc;
 use otlp::Kind;
 
+use crate::pipeline::RunningComponent;
 use crate::support::{GRPC_AND_HTTP, TestExporter, TestReceiver, client, request, telemetry, until};
 
 #[tokio::test]
@@ -60,4 +62,17 @@ async fn queue_size_applies_backpressure_without_losing_data() {
         until(|| receiver.collected.items() == 10).await;
         until(|| exporter.input.capacity(Kind::Logs) == Capacity::Available).await;
     }
+}
+
+#[tokio::test]
+async fn debug_exporter_writes_to_output_paths() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("debug.log").display().to_string();
+    let source = format!("use_internal_logger = false\noutput_paths = [{path:?}]");
+    let exporter = RunningComponent::stateless::<component::TransformComponent<debug::Debug>>(
+        &source,
+        &syntax::Scope::new(),
+    );
+    exporter.input().consume(telemetry(Kind::Traces, 2));
+    until(|| std::fs::read_to_string(&path).unwrap() == "received 2 spans\n").await;
 }
