@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kubernetes::{Access, HostEnvironment, Query};
+use net::{Environment, HttpClientConfig};
 use syntax::Block;
 
 use super::super::select::pattern;
@@ -17,6 +18,10 @@ syntax::text_enum! {
         ServiceAccount = "serviceAccount",
         /// The user of the kubeconfig.
         KubeConfig = "kubeConfig",
+        /// No credentials, and no verification of the server's certificate.
+        None = "none",
+        /// An alias of `kubeConfig`, which is where a client certificate is configured.
+        Tls = "tls",
     }
 }
 
@@ -26,7 +31,8 @@ syntax::text_enum! {
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// Credentials for the API server: `serviceAccount` uses the pod's service account, and `kubeConfig` uses
-    /// the kubeconfig file.
+    /// the kubeconfig file. `tls` is an alias of `kubeConfig`, which can name a client certificate. `none`
+    /// connects to the in-cluster address without credentials and does not verify the server's certificate.
     #[syntax(default = AuthType::ServiceAccount)]
     pub auth_type: AuthType,
     /// Only add the client's IP address as `k8s.pod.ip`, without contacting the API server. A downstream
@@ -202,9 +208,21 @@ impl Arguments {
     pub(super) fn access(&self) -> Access {
         match self.auth_type {
             AuthType::ServiceAccount => Access::Pod,
-            AuthType::KubeConfig => Access::detect(&HostEnvironment::from_process()),
+            AuthType::KubeConfig | AuthType::Tls => Access::detect(&HostEnvironment::from_process()),
+            // Without the variables, `Access::Pod` fails with an error that names them.
+            AuthType::None => anonymous_access(&Environment::from_process()).unwrap_or(Access::Pod),
         }
     }
+}
+
+/// Returns unauthenticated access to the in-cluster API server, or `None` outside a pod.
+fn anonymous_access(environment: &Environment) -> Option<Access> {
+    let host = environment.get("KUBERNETES_SERVICE_HOST")?;
+    let port = environment.get("KUBERNETES_SERVICE_PORT")?;
+    let host = if host.contains(':') { format!("[{host}]") } else { host };
+    let mut client = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
+    client.tls_config.insecure_skip_verify = true;
+    Some(Access::Server { url: format!("https://{host}:{port}/").parse().ok()?, client: Box::new(client) })
 }
 
 impl Field {
@@ -238,5 +256,24 @@ impl Filter {
             fields.push(format!("spec.nodeName={}", self.node));
         }
         Ok(Query { namespace: self.namespace.clone(), labels: labels.join(","), fields: fields.join(",") })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn auth_type_none_sends_no_credentials() {
+        let source = "auth_type = \"none\"\noutput { }";
+        let arguments: Arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
+        assert_eq!(arguments.auth_type, AuthType::None);
+        let variables = [("KUBERNETES_SERVICE_HOST", "::1"), ("KUBERNETES_SERVICE_PORT", "6443")];
+        let Some(Access::Server { url, client }) = anonymous_access(&Environment::from_pairs(variables))
+        else {
+            panic!("expected an explicit server");
+        };
+        assert_eq!(url.as_written(), "https://[::1]:6443/");
+        assert!(!client.authenticates());
     }
 }
