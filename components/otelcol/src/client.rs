@@ -67,8 +67,8 @@ pub struct ClientTls {
     #[syntax(ignored)]
     pub reload_interval: Duration,
     /// Allowed TLS 1.2 cipher suites, such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`. Only ECDHE suites with
-    /// AES-GCM or ChaCha20-Poly1305 are supported. If the list has none of them, TLS 1.3 is required. If it is
-    /// empty, all supported suites are allowed.
+    /// AES-GCM or ChaCha20-Poly1305 are supported. If the list has none of them, TLS 1.3 is required. If it
+    /// is empty, all supported suites are allowed.
     pub cipher_suites: Vec<String>,
     /// Has no effect: insecure cipher suites are not available. The peer must support ECDHE with AES-GCM or
     /// ChaCha20-Poly1305.

@@ -65,8 +65,8 @@ pub struct HttpServer {
     /// Make the request headers available to downstream components, for example for `from_context` in
     /// `otelcol.auth.headers` and `metadata_keys` in `otelcol.processor.batch`.
     pub include_metadata: bool,
-    /// The accepted values of `Content-Encoding`, where `""` means no compression. Other requests are rejected
-    /// with status 400. An empty list accepts all algorithms.
+    /// The accepted values of `Content-Encoding`, where `""` means no compression. Other requests are
+    /// rejected with status 400. An empty list accepts all algorithms.
     #[syntax(default = COMPRESSION_ALGORITHMS.map(str::to_owned).to_vec())]
     pub compression_algorithms: Vec<String>,
     /// Has no effect: connections are always kept alive.
@@ -164,8 +164,8 @@ pub struct ServerTls {
     #[syntax(ignored)]
     pub reload_interval: Duration,
     /// Allowed TLS 1.2 cipher suites, such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`. Only ECDHE suites with
-    /// AES-GCM or ChaCha20-Poly1305 are supported. If the list has none of them, TLS 1.3 is required. If it is
-    /// empty, all supported suites are allowed.
+    /// AES-GCM or ChaCha20-Poly1305 are supported. If the list has none of them, TLS 1.3 is required. If it
+    /// is empty, all supported suites are allowed.
     pub cipher_suites: Vec<String>,
     /// Has no effect: insecure cipher suites are not available. The peer must support ECDHE with AES-GCM or
     /// ChaCha20-Poly1305.

@@ -35,8 +35,8 @@ pub struct Arguments {
     /// Write to the collector's own log. If `false`, the output goes to `output_paths`.
     #[syntax(default = true)]
     pub use_internal_logger: bool,
-    /// Destinations of the output if `use_internal_logger` is `false`: `stdout`, `stderr` or file paths. Files
-    /// are appended to and never rotated.
+    /// Destinations of the output if `use_internal_logger` is `false`: `stdout`, `stderr` or file paths.
+    /// Files are appended to and never rotated.
     #[syntax(default = vec!["stdout".to_owned()])]
     pub output_paths: Vec<String>,
     /// Has no effect: the component's own metrics have no high-cardinality labels.

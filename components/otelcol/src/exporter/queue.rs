@@ -24,8 +24,8 @@ pub struct SendingQueue {
     #[syntax(default = 10_usize)]
     pub num_consumers: usize,
     /// Amount of undelivered data, in units of `sizer`, at which the queue is full and receivers reject
-    /// requests. Data on disk counts too. If unset, only the size of the disk queue is limited; Alloy's default
-    /// is 1000. With `sizer = "bytes"`, a value above 128 MiB also raises the queue's memory limit.
+    /// requests. Data on disk counts too. If unset, only the size of the disk queue is limited; Alloy's
+    /// default is 1000. With `sizer = "bytes"`, a value above 128 MiB also raises the queue's memory limit.
     pub queue_size: Option<u64>,
     /// Unit of `queue_size`: `requests`, `items` or `bytes`.
     #[syntax(default = "requests")]
