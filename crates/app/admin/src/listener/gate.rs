@@ -112,12 +112,10 @@ struct Tls {
     cipher_suites: Vec<String>,
     /// Allowed key exchange curves: `X25519`, `CurveP256` and `CurveP384`. `CurveP521` is accepted but never
     /// negotiated. If empty, all supported curves are allowed.
-    #[syntax(unsupported)]
     curve_preferences: Vec<String>,
     /// Minimum TLS version: `TLS10` to `TLS13`. Versions below `TLS12` are never used.
     min_version: String,
     /// Maximum TLS version: `TLS12` or `TLS13` (the default).
-    #[syntax(unsupported)]
     max_version: String,
 }
 
