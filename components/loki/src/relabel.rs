@@ -19,8 +19,8 @@ pub struct Arguments {
     /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Accepted for compatibility; has no effect. Rules run once per stream and batch, without a cache.
-    #[syntax(default = 10_000_i64)]
+    /// Has no effect. Rules run once per stream and batch, without a cache.
+    #[syntax(default = 10_000_i64, ignored)]
     pub max_cache_size: i64,
     /// A relabeling rule. Rules are applied in order.
     #[syntax(block)]

@@ -49,8 +49,8 @@ pub struct Arguments {
     /// HTTP client settings. Not used with a Unix socket.
     #[syntax(block)]
     pub http_client_config: HttpClientConfig,
-    /// Accepted for compatibility; has no effect. Stopped containers are checked every 5 s.
-    #[syntax(default = Duration::from_secs(60))]
+    /// Has no effect. Stopped containers are checked every 5 s.
+    #[syntax(default = Duration::from_secs(60), ignored)]
     pub refresh_interval: Duration,
 }
 

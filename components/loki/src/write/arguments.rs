@@ -19,8 +19,8 @@ pub struct Arguments {
     pub external_labels: BTreeMap<String, String>,
     /// Maximum number of streams in a request. 0 means no limit.
     pub max_streams: u64,
-    /// Accepted for compatibility; has no effect. Each endpoint stores unsent lines in its `disk_queue`.
-    #[syntax(block)]
+    /// Has no effect. Each endpoint stores unsent lines in its `disk_queue`.
+    #[syntax(block, ignored)]
     pub wal: Wal,
 }
 
@@ -77,8 +77,8 @@ pub struct QueueConfig {
     /// Initial number of concurrent requests. It increases automatically if needed.
     #[syntax(default = 1_usize)]
     pub min_shards: usize,
-    /// Accepted for compatibility; has no effect. Lines that are unsent at shutdown stay on disk.
-    #[syntax(default = Duration::from_secs(60))]
+    /// Has no effect. Lines that are unsent at shutdown stay on disk.
+    #[syntax(default = Duration::from_secs(60), ignored)]
     pub drain_timeout: Duration,
     /// Whether a full queue blocks the sources even if other receivers have capacity. By default, sources
     /// block only if no receiver accepts their lines. Alloy's default is true.

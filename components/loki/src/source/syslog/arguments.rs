@@ -69,8 +69,8 @@ pub struct Listener {
     pub use_incoming_timestamp: bool,
     /// Whether to forward the whole RFC 5424 message, including its header.
     pub use_rfc5424_message: bool,
-    /// Accepted for compatibility; has no effect. A timestamp without a year gets the year that is closest to
-    /// the current time.
+    /// Has no effect. A timestamp without a year gets the year that is closest to the current time.
+    #[syntax(ignored)]
     pub rfc3164_default_to_current_year: bool,
     /// Whether to forward messages without text as empty lines. Otherwise they are dropped.
     pub rfc5424_allow_empty_msg: bool,
@@ -88,14 +88,14 @@ pub struct Listener {
     /// Options for `syslog_format = "raw"`.
     #[syntax(block)]
     pub raw_format_options: Option<RawFormat>,
-    /// Accepted for compatibility; has no effect. Cisco extensions are always parsed.
-    #[syntax(block)]
+    /// Has no effect. Cisco extensions are always parsed.
+    #[syntax(block, ignored)]
     pub rfc3164_cisco_components: Option<Cisco>,
-    /// Accepted for compatibility; has no effect. All received datagrams are processed together.
-    #[syntax(default = 10_i64)]
+    /// Has no effect. All received datagrams are processed together.
+    #[syntax(default = 10_i64, ignored)]
     pub udp_queue_size: i64,
-    /// Accepted for compatibility; has no effect. Up to 1000 sender host names are cached.
-    #[syntax(default = 128_i64)]
+    /// Has no effect. Up to 1000 sender host names are cached.
+    #[syntax(default = 128_i64, ignored)]
     pub udp_host_cache_size: i64,
 }
 
