@@ -22,9 +22,6 @@ use crate::reader::PollRound;
 
 /// The retry interval under backpressure.
 const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
-/// The delay before the next round per file that has grown, up to four times the usual interval. Fetching new
-/// data from a file costs as much as a hundred lines.
-const DELAY_PER_GROWN_FILE: Duration = Duration::from_millis(10);
 /// The interval at which the positions of deleted files are removed.
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long a removed target is still read. Its last lines may have been written just before, for example by
@@ -200,7 +197,7 @@ impl TailedFiles {
             split_lines: 0,
             save_error: None,
         };
-        let (mut retry_delay, mut grown_files) = (None, 0);
+        let mut retry_delay = None;
         let active_draining = draining.values_mut().filter(|draining| !draining.is_finished);
         let active_draining =
             active_draining.map(|draining| (&mut draining.follower, draining.deadline <= now));
@@ -227,7 +224,6 @@ impl TailedFiles {
             if round.lines > lines_before
                 && let Some(reader) = follower.readers.back()
             {
-                grown_files += 1;
                 observer.on_read(
                     &follower.path,
                     round.lines - lines_before,
@@ -240,10 +236,7 @@ impl TailedFiles {
         self.split_lines += round.split_lines;
         self.save_error = round.save_error;
         self.end_round(now, observer);
-        let min_interval = self.options.min_poll_interval;
-        retry_delay.unwrap_or_else(|| {
-            (DELAY_PER_GROWN_FILE * grown_files).clamp(min_interval, min_interval.saturating_mul(4))
-        })
+        retry_delay.unwrap_or(self.options.min_poll_interval)
     }
 
     fn end_round(&mut self, now: Instant, observer: &mut dyn Observer) {

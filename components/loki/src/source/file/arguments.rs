@@ -86,8 +86,7 @@ pub struct Decompression {
 /// Polling intervals for file changes.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct FileWatch {
-    /// Polling interval for growing files. If many files grow, the interval rises to 10 ms per file, up to
-    /// four times this value.
+    /// Polling interval for growing files.
     #[syntax(default = Duration::from_millis(250))]
     pub min_poll_frequency: Duration,
     /// Polling interval for idle files. After a minute without a change, it is at least one second.

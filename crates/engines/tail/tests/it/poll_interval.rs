@@ -8,8 +8,8 @@ use tail::{Options, TailedFiles, Target};
 use crate::support::{MockSink, NoopObserver};
 
 #[test]
-fn poll_delay_grows_with_active_files_up_to_one_second() {
-    for (count, millis) in [(1, 250), (25, 250), (50, 500), (200, 1000)] {
+fn poll_delay_is_independent_of_the_number_of_growing_files() {
+    for count in [1, 50, 200] {
         let dir = tempfile::tempdir().unwrap();
         let target = |number| {
             let path = dir.path().join(format!("{number}.log"));
@@ -20,7 +20,7 @@ fn poll_delay_grows_with_active_files_up_to_one_second() {
         let mut files = TailedFiles::open(&dir.path().join("data"), Options::default()).unwrap();
         files.follow((0..count).map(target), now);
         let delay = files.poll_round(now, &sink, &mut NoopObserver);
-        assert_eq!((delay, sink.lines().len()), (Duration::from_millis(millis), count));
+        assert_eq!((delay, sink.lines().len()), (Duration::from_millis(250), count));
         assert_eq!(
             files.poll_round(now + delay, &sink, &mut NoopObserver),
             Duration::from_millis(250),
