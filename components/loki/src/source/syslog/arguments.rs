@@ -74,8 +74,9 @@ pub struct Listener {
     pub rfc3164_default_to_current_year: bool,
     /// Whether to forward messages without text as empty lines. Otherwise they are dropped.
     pub rfc5424_allow_empty_msg: bool,
-    /// Accepted for compatibility; has no effect. Messages are split only above 1 MiB.
-    #[syntax(default = 8192_i64)]
+    /// Maximum message size in bytes. Longer UDP datagrams are truncated, and longer octet-counted TCP
+    /// messages are dropped unless the format is `raw`. 0, the default, disables this limit; Alloy's default
+    /// is 8192. Messages above 1 MiB that are not dropped are split.
     pub max_message_length: i64,
     /// TLS certificate and key of the listener. With `ca_pem` or `ca_file`, clients must present a
     /// certificate signed by that CA.
@@ -140,6 +141,11 @@ impl Listener {
     /// The idle timeout. Zero selects the default, because Alloy's converter writes `0s` for an unset value.
     pub fn effective_idle_timeout(&self) -> Duration {
         if self.idle_timeout.is_zero() { DEFAULT_IDLE_TIMEOUT } else { self.idle_timeout }
+    }
+
+    /// The limit that `max_message_length` sets, or `usize::MAX` if it is disabled.
+    pub fn max_length(&self) -> usize {
+        usize::try_from(self.max_message_length).ok().filter(|max| *max > 0).unwrap_or(usize::MAX)
     }
 
     /// Whether the format is `raw`.

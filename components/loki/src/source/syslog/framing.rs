@@ -8,9 +8,7 @@ pub(super) const MAX_MESSAGE: usize = 1 << 20;
 /// Removes the next message from the buffer, or returns `None` if it is incomplete. `delimiter` is the
 /// delimiter of messages without a length prefix.
 pub(super) fn next(buffer: &mut BytesMut, delimiter: u8, is_raw: bool) -> Option<Bytes> {
-    while buffer.first().is_some_and(|byte| byte.is_ascii_whitespace() || *byte == 0) {
-        buffer.advance(1); // left over from the last delimiter
-    }
+    skip_delimiters(buffer);
     if let Some((header, length)) = length_prefix(buffer, is_raw) {
         let length = length.min(MAX_MESSAGE);
         if buffer.len() < header + length {
@@ -22,6 +20,42 @@ pub(super) fn next(buffer: &mut BytesMut, delimiter: u8, is_raw: bool) -> Option
     let line_end =
         memchr::memchr(delimiter, buffer).or_else(|| (buffer.len() >= MAX_MESSAGE).then_some(MAX_MESSAGE))?;
     Some(buffer.split_to(line_end).freeze())
+}
+
+/// Removes what is left of the previous message's delimiter.
+fn skip_delimiters(buffer: &mut BytesMut) {
+    while buffer.first().is_some_and(|byte| byte.is_ascii_whitespace() || *byte == 0) {
+        buffer.advance(1);
+    }
+}
+
+/// Drops the octet-counted messages of a stream that exceed a limit, without buffering them.
+pub(super) struct LengthLimit {
+    max: usize,
+    /// The bytes of the current oversized message that have not arrived yet.
+    remaining: usize,
+}
+
+impl LengthLimit {
+    pub fn new(max: usize) -> Self {
+        Self { max, remaining: 0 }
+    }
+
+    /// Removes oversized messages from the start of the buffer. Returns the number of newly found ones.
+    pub fn drop_oversized(&mut self, buffer: &mut BytesMut) -> u64 {
+        let mut dropped = 0;
+        loop {
+            let available = self.remaining.min(buffer.len());
+            buffer.advance(available);
+            self.remaining -= available;
+            skip_delimiters(buffer);
+            match length_prefix(buffer, false) {
+                Some((header, length)) if length > self.max => self.remaining = header + length,
+                _ => return dropped,
+            }
+            dropped += 1;
+        }
+    }
 }
 
 /// Splits a datagram into messages. It should hold one, but some senders include several lines, each with its
@@ -69,6 +103,24 @@ mod tests {
             next(&mut BytesMut::from(&vec![b'x'; MAX_MESSAGE + 1][..]), b'\n', false).unwrap().len(),
             MAX_MESSAGE
         );
+    }
+
+    #[test]
+    fn oversized_messages_are_dropped_with_any_chunking() {
+        let stream = b"5 <1>ab9 <2>c\n<3>d6 <4>efg<5>delimited\n4 <6>h";
+        for size in 1..=stream.len() {
+            let (mut limit, mut buffer) = (LengthLimit::new(5), BytesMut::new());
+            let (mut messages, mut dropped) = (Vec::new(), 0);
+            for chunk in stream.chunks(size) {
+                buffer.extend_from_slice(chunk);
+                messages.extend(std::iter::from_fn(|| {
+                    dropped += limit.drop_oversized(&mut buffer);
+                    next(&mut buffer, b'\n', false)
+                }));
+            }
+            assert_eq!(messages, ["<1>ab", "<5>delimited", "<6>h"].map(Bytes::from));
+            assert_eq!(dropped, 2);
+        }
     }
 
     #[test]

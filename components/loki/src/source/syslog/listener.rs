@@ -105,6 +105,9 @@ async fn serve(
 async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, (listener, processor): ListenerContext) {
     let mut buffer = BytesMut::new();
     let throttle = Throttle::default();
+    // Alloy does not apply the limit to raw streams.
+    let mut limit =
+        framing::LengthLimit::new(if listener.is_raw() { usize::MAX } else { listener.max_length() });
     loop {
         processor.wait_for_capacity(&throttle).await;
         buffer.reserve(READ_BYTES);
@@ -112,7 +115,11 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, (listener, proce
         let is_closed = !matches!(read, Ok(Ok(length)) if length > 0);
         let mut batch = Batch::default();
         let sender = processor.sender_labels(peer).await;
-        while let Some(message) = framing::next(&mut buffer, listener.delimiter(), listener.is_raw()) {
+        loop {
+            processor.over_max_length.add(limit.drop_oversized(&mut buffer));
+            let Some(message) = framing::next(&mut buffer, listener.delimiter(), listener.is_raw()) else {
+                break;
+            };
             processor.too_long.add(u64::from(message.len() == framing::MAX_MESSAGE));
             processor.add(&listener, &sender, &message, &mut batch);
             processor.forward_if_full(&mut batch, Some(&throttle));
@@ -137,7 +144,9 @@ async fn receive(mut socket: DatagramSocket, (listener, processor): ListenerCont
         let mut batch = Batch::default();
         let senders = processor.labels_by_sender(datagrams.iter().map(|(peer, _)| *peer)).await;
         for (peer, datagram) in &datagrams {
-            for message in framing::split_datagram(datagram) {
+            let length = datagram.len().min(listener.max_length());
+            processor.over_max_length.add(u64::from(length < datagram.len()));
+            for message in framing::split_datagram(&datagram[..length]) {
                 processor.add(&listener, &senders[peer], message, &mut batch);
                 processor.forward_if_full(&mut batch, None);
             }

@@ -97,6 +97,10 @@ impl Component for Syslog {
                 "dropped syslog datagrams because the pipeline is full",
             ),
             too_long: limit("message_size", "split a syslog message that is longer than 1 MiB"),
+            over_max_length: limit(
+                "max_message_length",
+                "truncated or dropped a syslog message that exceeds max_message_length",
+            ),
             structured_data_too_large: limit(
                 "structured_data",
                 "ignored structured data that is too large for labels",

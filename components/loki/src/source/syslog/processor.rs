@@ -49,6 +49,7 @@ pub(super) struct MessageProcessor {
     /// Datagrams dropped under backpressure.
     pub dropped: Warning,
     pub too_long: Warning,
+    pub over_max_length: Warning,
     pub structured_data_too_large: Warning,
     pub resolver: OnceCell<Option<TokioResolver>>,
     pub hostnames: Mutex<HashMap<IpAddr, (Instant, String)>>,

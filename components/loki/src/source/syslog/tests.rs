@@ -74,6 +74,17 @@ async fn messages_arrive_over_tcp_and_udp() {
 }
 
 #[tokio::test]
+async fn max_message_length_drops_tcp_messages_and_truncates_datagrams() {
+    let fixture = Fixture::new(&TCP_AND_UDP.replace("address =", "max_message_length = 21\naddress ="));
+    let [tcp, udp] = [0, 1].map(|index: usize| fixture.syslog.listeners[index].address);
+    let mut stream = TcpStream::connect(tcp).await.unwrap();
+    stream.write_all(b"22 <13>1 - - - - - - long21 <13>1 - - - - - - one").await.unwrap();
+    assert_eq!(fixture.lines(1).await[0].text, "one");
+    UdpSocket::bind("127.0.0.1:0").await.unwrap().send_to(b"<13>1 - - - - - - twofold", udp).await.unwrap();
+    assert_eq!(fixture.lines(1).await[0].text, "two");
+}
+
+#[tokio::test]
 async fn zero_idle_timeout_keeps_connections_open() {
     let fixture = Fixture::new("listener {\naddress = \"127.0.0.1:0\"\nidle_timeout = \"0s\"\n}");
     let mut stream = TcpStream::connect(fixture.syslog.listeners[0].address).await.unwrap();
