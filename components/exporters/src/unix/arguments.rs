@@ -10,7 +10,8 @@ use syntax::Block;
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(warnings = "super::collector_warnings")]
 pub struct Arguments {
-    /// Has no effect: use `prometheus.exporter.self` for the collector's own metrics.
+    /// Whether to expose `promhttp_metric_handler_requests_total` and
+    /// `promhttp_metric_handler_requests_in_flight`. For process metrics, use `prometheus.exporter.self`.
     pub include_exporter_metrics: bool,
     /// Mount point of procfs. In a container, set this to where the host's `/proc` is mounted.
     #[syntax(default = "/proc".to_owned())]
@@ -242,7 +243,7 @@ pub struct Netclass {
 /// Settings of the `netdev` collector, which reports the traffic of network devices.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Netdev {
-    /// Has no effect.
+    /// Whether to expose the IP addresses of all devices as `node_network_address_info`.
     pub address_info: bool,
     /// Regular expression for the devices to exclude. Mutually exclusive with `device_include`.
     pub device_exclude: String,

@@ -36,6 +36,8 @@ struct Machine {
     collectors: Vec<Collector>,
     /// The size of the previous scrape's output, used to preallocate the next.
     last_output_len: usize,
+    /// The number of completed scrapes, if `include_exporter_metrics` is set.
+    scrapes: Option<u64>,
 }
 
 struct Collector {
@@ -76,9 +78,10 @@ impl Exporter for Unix {
         let disabled = arguments.disable_collectors.iter().filter(|name| !UNIMPLEMENTED.contains(&&***name));
         let is_unknown = |name: &&String| !COLLECTORS.iter().any(|(key, ..)| key == name);
         let unavailable_collectors = requested.chain(disabled).filter(is_unknown).cloned().collect();
+        let scrapes = arguments.include_exporter_metrics.then_some(0);
         Ok(Self {
             id: setup.id().into(),
-            machine: Arc::new(Mutex::new(Machine { host, collectors, last_output_len: 0 })),
+            machine: Arc::new(Mutex::new(Machine { host, collectors, last_output_len: 0, scrapes })),
             names,
             unavailable_collectors,
         })
@@ -157,6 +160,18 @@ fn is_enabled(arguments: &Arguments, name: &str, is_default: bool) -> bool {
     has(&arguments.enable_collectors) || is_selected && !has(&arguments.disable_collectors)
 }
 
+/// Writes the metrics of `include_exporter_metrics`. Scrapes run one at a time, and a failed collector does not
+/// fail the scrape.
+fn handler_metrics(scrapes: u64, page: &mut Page) {
+    page.gauge("promhttp_metric_handler_requests_in_flight", "Number of scrapes in progress.")
+        .add_unlabeled(1.0);
+    let family =
+        page.counter("promhttp_metric_handler_requests_total", "Number of scrapes by HTTP status code.");
+    for (code, count) in [("200", scrapes), ("500", 0), ("503", 0)] {
+        family.add(&[("code", code)], count as f64);
+    }
+}
+
 impl Machine {
     fn collect(&mut self, deadline: Instant) -> Families {
         let mut out = Families::default();
@@ -192,6 +207,10 @@ impl Machine {
         results
             .iter()
             .for_each(|(name, _, is_ok)| family.add(&[("collector", name)], f64::from(u8::from(*is_ok))));
+        if let Some(scrapes) = &mut self.scrapes {
+            handler_metrics(*scrapes, &mut page);
+            *scrapes += 1;
+        }
         let text = page.finish();
         self.last_output_len = text.len();
         out.set_text(text);

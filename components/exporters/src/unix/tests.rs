@@ -43,6 +43,28 @@ async fn local_machine_exposes_common_dashboard_metrics() {
     assert_eq!(names.len(), names.iter().collect::<BTreeSet<_>>().len(), "a metric family is duplicated");
 }
 
+#[tokio::test]
+async fn address_info_exposes_device_addresses() {
+    let loopback =
+        r#"node_network_address_info{address="127.0.0.1",device="lo",netmask="8",scope="link-local"} 1"#;
+    for is_enabled in [true, false] {
+        let arguments = format!("set_collectors = [\"netdev\"]\nnetdev {{\naddress_info = {is_enabled}\n}}");
+        let text = page(&exporter(&arguments).unwrap()).await;
+        assert_eq!(text.contains(loopback), is_enabled, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn include_exporter_metrics_counts_scrapes() {
+    let enabled = exporter("set_collectors = [\"uname\"]\ninclude_exporter_metrics = true").unwrap();
+    for count in 0..2 {
+        let expected = format!("promhttp_metric_handler_requests_total{{code=\"200\"}} {count}\n");
+        assert!(page(&enabled).await.contains(&expected), "{expected}");
+    }
+    let disabled = exporter("set_collectors = [\"uname\"]").unwrap();
+    assert!(!page(&disabled).await.contains("promhttp_metric_handler_requests"));
+}
+
 #[test]
 fn collector_selection_matches_alloy() {
     let names = |arguments| exporter(arguments).unwrap().names;

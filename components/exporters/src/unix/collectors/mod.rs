@@ -4,6 +4,7 @@
 //! (<https://github.com/prometheus/node_exporter>).
 
 mod adapters;
+mod addresses;
 mod attributes;
 mod bcache;
 mod cpu;
@@ -97,7 +98,11 @@ pub const COLLECTORS: &[(&str, bool, Constructor)] = &[
     ("netdev", true, |arguments| {
         let mut devices =
             Filter::new("netdev", &arguments.netdev.device_include, &arguments.netdev.device_exclude)?;
-        Ok(Box::new(move |host, out| network::netdev(&mut devices, host, out)))
+        let address_info = arguments.netdev.address_info;
+        Ok(Box::new(move |host, out| {
+            network::netdev(&mut devices, host, out)?;
+            if address_info { addresses::collect(host, out) } else { Ok(()) }
+        }))
     }),
     ("netstat", true, |arguments| {
         let mut netstat =
