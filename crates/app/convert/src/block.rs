@@ -5,7 +5,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use component::Registration;
-use syntax::{Diagnostics, Field, FieldKind, Schema, Stability, Statement, StdlibOptions, quoted, stdlib};
+use syntax::{
+    Diagnostics, Effect, Field, FieldKind, Schema, Stability, Statement, StdlibOptions, quoted, stdlib,
+};
 
 use super::Report;
 use super::conventions::{self, Arguments, KEEP_IF_SET};
@@ -164,10 +166,14 @@ impl Body {
     }
 
     /// Adds arguments that the source omits: to this body if `block` is empty, else to all blocks of that
-    /// name.
-    fn add_implicit_arguments(&mut self, block: &str, arguments: Arguments) {
+    /// name. Skips those that have no effect according to `schema`, because they would be reported at load time.
+    fn add_implicit_arguments(&mut self, block: &str, arguments: Arguments, schema: Option<&Schema>) {
+        let is_skipped = |name: &str| {
+            let field = schema.and_then(|schema| schema.field(name));
+            field.is_some_and(|field| !field.required && !matches!(field.effect, Effect::Applied))
+        };
         if block.is_empty() {
-            for (name, rendered) in arguments {
+            for (name, rendered) in arguments.iter().filter(|(name, _)| !is_skipped(name)) {
                 let existing = self.parts.iter_mut().find(|part| part.name == *name);
                 if let Some(BodyItem { value: ItemValue::Expression(current, _), always_emit, .. }) = existing
                 {
@@ -179,13 +185,14 @@ impl Body {
             return;
         }
         let name = block.trim_start_matches('+');
-        if name != block && self.parts.iter().all(|part| part.name != name) {
+        if name != block && !is_skipped(name) && self.parts.iter().all(|part| part.name != name) {
             self.add(name, Self::default());
         }
-        for part in &mut self.parts {
+        for part in self.parts.iter_mut().filter(|part| !is_skipped(&part.name)) {
             if let ItemValue::Block(inner) = &mut part.value {
                 part.always_emit |= part.name == name;
-                inner.add_implicit_arguments(if part.name == name { "" } else { name }, arguments);
+                let nested = schema.and_then(|schema| Some(schema.field(&part.name)?.nested?()));
+                inner.add_implicit_arguments(if part.name == name { "" } else { name }, arguments, nested);
             }
         }
     }
@@ -315,8 +322,9 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
     };
     let schema = Some((registration.arguments)());
     let mut body = body.clone();
+    let effects = schema.filter(|_| report.omits_ineffective_defaults);
     conventions::implicit_arguments(name)
-        .for_each(|(block, arguments)| body.add_implicit_arguments(block, arguments));
+        .for_each(|(block, arguments)| body.add_implicit_arguments(block, arguments, effects));
     let wrap = |body: &str| format!("{name} {} {{\n{body}}}\n", quoted(label));
     let RenderedText { text, origins } = body.render(name, schema, None);
     let full_text = wrap(&text);

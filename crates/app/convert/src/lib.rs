@@ -126,12 +126,20 @@ pub struct Report {
     catalog: Catalog,
     lines: Vec<String>,
     has_errors: bool,
+    /// Whether to omit arguments without effect that the source does not set. Alloy's converters write them, so
+    /// the test that compares the output with theirs disables this.
+    omits_ineffective_defaults: bool,
 }
 
 impl Report {
     /// Creates an empty report for a conversion to the components of `families`.
     pub const fn new(families: Families) -> Self {
-        Self { catalog: Catalog(families), lines: Vec::new(), has_errors: false }
+        Self {
+            catalog: Catalog(families),
+            lines: Vec::new(),
+            has_errors: false,
+            omits_ineffective_defaults: true,
+        }
     }
 
     /// Returns the errors and warnings in the order in which they were found.

@@ -163,7 +163,9 @@ fn server_blocks(config: &mut Section) {
             None => config.insert(&key, Some(node)),
         }
     }
-    blocks.into_iter().for_each(|(name, block)| config.put(name, Value::Map(block)));
+    for (name, block) in blocks.into_iter().filter(|(_, block)| !block.0.is_empty()) {
+        config.put(name, Value::Map(block));
+    }
 }
 
 fn write_client(

@@ -117,6 +117,20 @@ fn utf8_label_names_set_the_validation_scheme() {
 }
 
 #[test]
+fn arguments_without_effect_are_written_only_if_the_source_sets_them() {
+    let (text, _) = converted(
+        Format::Promtail,
+        "clients: [{url: http://l/loki/api/v1/push}]\n\
+         scrape_configs:\n- job_name: a\n  syslog: {listen_address: 'localhost:1514'}\n\
+         - job_name: b\n  loki_push_api: {server: {http_listen_port: 3500}}\n",
+    );
+    assert_contains_all(&text, &["loki.source.syslog", "listen_port = 3500"]);
+    for name in ["udp_queue_size", "udp_host_cache_size", "grpc"] {
+        assert!(!text.contains(name), "{name} is in\n{text}");
+    }
+}
+
+#[test]
 fn errors_have_source_line_numbers() {
     let file = "remote_write:\n- url: http://m\n  queue_config:\n    capacity: x\nscrape_configs:\n\
                 - job_name: a\n  static_configs: [{targets: [a, b]}]\n  relabel_configs:\n  \
@@ -516,8 +530,9 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
         let flags =
             format!("-config.expand-env={} -enable-features={features}", format == Some(Format::Static));
         let file = std::fs::read_to_string(path.with_extension("yaml")).unwrap();
-        let actual =
-            convert(&file, format, &flags, false, &mut Report::new(catalog::test_families())).unwrap();
+        let mut report = Report::new(catalog::test_families());
+        report.omits_ineffective_defaults = false;
+        let actual = convert(&file, format, &flags, false, &mut report).unwrap();
         if actual == expected {
             same += 1;
         } else {
