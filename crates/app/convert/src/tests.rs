@@ -131,6 +131,15 @@ fn arguments_without_effect_are_written_only_if_the_source_sets_them() {
 }
 
 #[test]
+fn hostmetrics_error_names_the_alternative() {
+    let file = "receivers: {hostmetrics: {}}\nexporters: {debug: {}}\n\
+                service: {pipelines: {metrics: {receivers: [hostmetrics], exporters: [debug]}}}";
+    let mut report = Report::new(catalog::test_families());
+    convert(file, None, "", false, &mut report).unwrap();
+    assert!(report.lines.concat().contains("use prometheus.exporter.unix"), "{:?}", report.lines);
+}
+
+#[test]
 fn errors_have_source_line_numbers() {
     let file = "remote_write:\n- url: http://m\n  queue_config:\n    capacity: x\nscrape_configs:\n\
                 - job_name: a\n  static_configs: [{targets: [a, b]}]\n  relabel_configs:\n  \

@@ -265,6 +265,14 @@ impl Converter {
             return report.error(format!("{} {id} is used in a pipeline but is not defined", kind.section));
         };
         let label = self.label(group, id);
+        if kind.section == "receivers" && component_type(id) == "hostmetrics" {
+            // An automatic conversion would rename every metric, and so break dashboards and alerts.
+            return report.error(format!(
+                "line {}: receivers {id} cannot be converted; use prometheus.exporter.unix, whose metrics have \
+                 different names",
+                node.line
+            ));
+        }
         let Some(name) = component_name(self.catalog, kind, id) else {
             return report.unsupported(&format!("{} {id}", kind.section), node.line);
         };
