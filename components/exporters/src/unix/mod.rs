@@ -160,8 +160,8 @@ fn is_enabled(arguments: &Arguments, name: &str, is_default: bool) -> bool {
     has(&arguments.enable_collectors) || is_selected && !has(&arguments.disable_collectors)
 }
 
-/// Writes the metrics of `include_exporter_metrics`. Scrapes run one at a time, and a failed collector does not
-/// fail the scrape.
+/// Writes the metrics of `include_exporter_metrics`. Scrapes run one at a time, and a failed collector does
+/// not fail the scrape.
 fn handler_metrics(scrapes: u64, page: &mut Page) {
     page.gauge("promhttp_metric_handler_requests_in_flight", "Number of scrapes in progress.")
         .add_unlabeled(1.0);

@@ -166,7 +166,7 @@ impl Body {
     }
 
     /// Adds arguments that the source omits: to this body if `block` is empty, else to all blocks of that
-    /// name. Skips those that have no effect according to `schema`, because they would be reported at load time.
+    /// name. Skips those that have no effect according to `schema`, because loading would report them.
     fn add_implicit_arguments(&mut self, block: &str, arguments: Arguments, schema: Option<&Schema>) {
         let is_skipped = |name: &str| {
             let field = schema.and_then(|schema| schema.field(name));

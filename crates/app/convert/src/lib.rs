@@ -126,8 +126,8 @@ pub struct Report {
     catalog: Catalog,
     lines: Vec<String>,
     has_errors: bool,
-    /// Whether to omit arguments without effect that the source does not set. Alloy's converters write them, so
-    /// the test that compares the output with theirs disables this.
+    /// Whether to omit arguments without effect that the source does not set. Alloy's converters write them,
+    /// so the test that compares the output with theirs disables this.
     omits_ineffective_defaults: bool,
 }
 

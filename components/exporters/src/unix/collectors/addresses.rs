@@ -14,7 +14,7 @@ type DeviceAddress = (String, IpAddr, u8);
 
 /// Collects `node_network_address_info`. As in node_exporter, the device filter does not apply.
 pub fn collect(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    // `if_addrs` omits link-local IPv6 addresses, so IPv6 comes from procfs. The file is missing without IPv6.
+    // `if_addrs` omits link-local IPv6 addresses, so IPv6 comes from procfs, if it is enabled.
     let ipv6 = host.proc_table("net/if_inet6").unwrap_or_default();
     let mut addresses: BTreeSet<DeviceAddress> = ipv6.lines().filter_map(parse_ipv6).collect();
     for interface in if_addrs::get_if_addrs()? {

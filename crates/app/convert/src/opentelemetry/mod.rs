@@ -268,8 +268,8 @@ impl Converter {
         if kind.section == "receivers" && component_type(id) == "hostmetrics" {
             // An automatic conversion would rename every metric, and so break dashboards and alerts.
             return report.error(format!(
-                "line {}: receivers {id} cannot be converted; use prometheus.exporter.unix, whose metrics have \
-                 different names",
+                "line {}: receivers {id} cannot be converted; use prometheus.exporter.unix, whose metrics \
+                 have different names",
                 node.line
             ));
         }
