@@ -8,14 +8,17 @@ mod collectors;
 mod source;
 mod status;
 
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 pub use arguments::Arguments;
 use collectors::{COLLECTORS, Collector, Converter, ServerVersion};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
 use component::{BuildError, Setup};
+use futures_util::FutureExt as _;
 use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, DriverError, Error};
+use mysql_async::{Conn, DriverError, Error, Opts};
 use source::DataSource;
 
 use crate::table::Rows;
@@ -26,6 +29,8 @@ pub struct Mysql {
     source: DataSource,
     collectors: Vec<&'static Collector>,
     unknown_collectors: Vec<String>,
+    /// Whether the previous connection attempt succeeded.
+    was_connected: AtomicBool,
 }
 
 impl Exporter for Mysql {
@@ -39,7 +44,13 @@ impl Exporter for Mysql {
         let is_unknown = |name: &&String| !COLLECTORS.iter().any(|collector| collector.name == **name);
         let unknown_collectors = configured.into_iter().flatten().filter(is_unknown).cloned().collect();
         let collectors = COLLECTORS.iter().filter(|collector| arguments.is_enabled(collector)).collect();
-        Ok(Self { arguments: arguments.clone(), source, collectors, unknown_collectors })
+        Ok(Self {
+            arguments: arguments.clone(),
+            source,
+            collectors,
+            unknown_collectors,
+            was_connected: AtomicBool::new(false),
+        })
     }
 
     fn instance(&self, _: &Setup) -> String {
@@ -70,20 +81,54 @@ impl Exporter for Mysql {
     }
 }
 
+/// The server's error code for a failed login.
+const ACCESS_DENIED: u16 = 1045;
+
 /// The name and help text of the per-collector status metrics.
 const DURATION_METRIC: (&str, &str) =
     ("mysql_exporter_collector_duration_seconds", "Duration of a collector run in seconds.");
 const SUCCESS_METRIC: (&str, &str) = ("mysql_exporter_collector_success", "Whether a collector succeeded.");
 
+/// Opens a connection. The driver panics on some authentication exchanges, such as `parsec` with an empty
+/// password or a password that is too long for the server's RSA key, so a panic is converted to an error.
+async fn open(options: Opts) -> Result<Conn, Error> {
+    match AssertUnwindSafe(Conn::new(options)).catch_unwind().await {
+        Ok(result) => result,
+        Err(_) => Err(Error::Other(
+            "the driver failed during authentication; check the user's password and authentication plugin"
+                .into(),
+        )),
+    }
+}
+
 impl Mysql {
-    async fn connect(&self) -> Result<Conn, String> {
-        let mut connected = Conn::new(self.source.options(&self.arguments)).await;
+    async fn try_connect(&self) -> Result<Conn, Error> {
+        let mut connected = open(self.source.options(&self.arguments)).await;
         if let Err(Error::Driver(DriverError::NoClientSslFlagFromServer)) = &connected
             && let Some(source) = self.source.plaintext_fallback()
         {
-            connected = Conn::new(source.options(&self.arguments)).await;
+            connected = open(source.options(&self.arguments)).await;
         }
-        connected.map_err(|error| error.to_string())
+        connected
+    }
+
+    async fn connect(&self) -> Result<Conn, String> {
+        let mut connected = self.try_connect().await;
+        // The driver strips a trailing zero byte from the random ed25519 nonce, so 1 in 256 logins fails.
+        // Retrying only after a success avoids doubling the failed logins of a wrong password.
+        if matches!(&connected, Err(Error::Server(error)) if error.code == ACCESS_DENIED)
+            && self.was_connected.load(Ordering::Relaxed)
+        {
+            connected = self.try_connect().await;
+        }
+        self.was_connected.store(connected.is_ok(), Ordering::Relaxed);
+        connected.map_err(|error| match error {
+            Error::Driver(DriverError::UnknownAuthPlugin { name }) => format!(
+                "the authentication plugin {name} is not supported; change the user's plugin with ALTER USER \
+                 to caching_sha2_password, mysql_native_password or, on MariaDB, ed25519"
+            ),
+            other => other.to_string(),
+        })
     }
 
     /// Marks the collectors that did not finish before the deadline as failed.

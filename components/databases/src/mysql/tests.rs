@@ -1,9 +1,11 @@
-//! Tests that need no server.
+//! Tests that need no real server.
 
 use std::path::Path;
 
 use component::Services;
 use syntax::Scope;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
 
 use super::*;
 
@@ -52,4 +54,43 @@ fn selects_collectors_like_alloy() {
     let warning =
         exporter("data_source_name = \"root@/\"\nenable_collectors = [\"perf\"]").unwrap().degradation();
     assert_eq!(warning.as_deref(), Some("ignoring unknown collectors: perf"));
+}
+
+/// Returns the connection error from a mock server that switches to `plugin` and then denies access.
+async fn authentication_error(plugin: &str) -> String {
+    let handshake = [
+        &b"\x0a8.0.0\0\x01\0\0\0abcdefgh\0\x01\x82\x21\x02\0\x08\0\x15"[..],
+        &[0; 10][..],
+        &b"ijklmnopqrst\0mysql_native_password\0"[..],
+    ]
+    .concat();
+    let switch = [&b"\xfe"[..], plugin.as_bytes(), &b"\0"[..], &[b'n'; 32][..]].concat();
+    let denial = b"\xff\x15\x04#28000Access denied".to_vec();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await?;
+        for (sequence, packet) in [(0_u8, handshake), (2, switch), (4, denial)] {
+            stream.write_all(&[packet.len() as u8, 0, 0, sequence]).await?;
+            stream.write_all(&packet).await?;
+            let length = stream.read_u32_le().await? & 0x00ff_ffff;
+            let mut response = vec![0_u8; length as usize];
+            stream.read_exact(&mut response).await?;
+        }
+        Ok::<(), std::io::Error>(())
+    });
+    let exporter = exporter(&format!("data_source_name = \"root:hunter2@tcp({address})/\"")).unwrap();
+    exporter.connect().await.map(drop).unwrap_err()
+}
+
+#[tokio::test]
+async fn ed25519_exchange_completes() {
+    let error = authentication_error("client_ed25519").await;
+    assert!(error.contains("Access denied"), "{error}");
+}
+
+#[tokio::test]
+async fn unsupported_plugin_error_names_the_remedy() {
+    let error = authentication_error("sha256_password").await;
+    assert!(error.contains("sha256_password is not supported") && error.contains("ALTER USER"), "{error}");
 }
