@@ -59,9 +59,12 @@ pub struct Arguments {
     pub enable_fcv: bool,
     /// Collect the usage count of each index. Requires `discovering_mode`.
     pub enable_index_stats: bool,
-    /// Has no effect: Percona Backup for MongoDB is not monitored.
+    /// Has no effect: the `mongodb_pbm_*` metrics of Percona Backup for MongoDB are not collected. Scrape a
+    /// standalone `mongodb_exporter` to collect them.
+    #[syntax(unsupported)]
     pub enable_pbm_metrics: bool,
-    /// Has no effect, as in Alloy.
+    /// Has no effect, as in Alloy: profiler metrics are not collected.
+    #[syntax(ignored)]
     pub enable_profile: bool,
     /// Collect the replica set configuration (`replSetGetConfig`).
     pub enable_replicaset_config: bool,
