@@ -1,16 +1,13 @@
 //! A minimal client that sends commands to MongoDB 3.6 and later
 //! (<https://www.mongodb.com/docs/manual/reference/mongodb-wire-protocol/>).
 
-use std::fmt::Write as _;
-
-use md5::{Digest as _, Md5};
-use net::scram::{ClientFirst, Hash};
 use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
 
+use super::auth::authenticate;
 use super::bson::{Bson, Document, doc};
-use super::uri::Uri;
+use super::uri::{Address, Uri};
 
 /// The opcode of `OP_MSG`.
 const OP_MSG: u32 = 2013;
@@ -33,10 +30,12 @@ pub enum CommandError {
     ConnectionLost(String),
 }
 
-/// An authenticated connection.
+/// A connection to one server.
 pub struct Connection {
     stream: BoxedStream,
     request_id: u32,
+    /// The reason why authentication failed, if the server is an arbiter.
+    pub arbiter_auth_error: Option<String>,
 }
 
 impl Connection {
@@ -50,24 +49,22 @@ impl Connection {
             uri
         };
         let mut failures = Vec::new();
-        for (index, (host, port)) in uri.hosts.iter().enumerate() {
+        for (index, address) in uri.hosts.iter().enumerate() {
             // Divide the remaining time, so that an unresponsive host leaves time for the others.
             let host_timeout =
                 deadline.saturating_duration_since(Instant::now()) / (uri.hosts.len() - index) as u32;
-            match Self::connect(uri, dialer, host, *port, Instant::now() + host_timeout).await {
-                Ok(mut connection) if direct => {
-                    return connection.authenticate(uri).await.map(|()| connection);
-                }
+            match Self::connect(uri, dialer, address, Instant::now() + host_timeout).await {
+                Ok(connection) if direct => return connection.log_in(uri).await,
                 Ok(mut connection) => {
                     let hello = connection.run("admin", doc([("isMaster", 1.into())])).await;
                     let hello = hello.map_err(|error| error.to_string())?;
                     let (current, primary) = (hello.text(&["me"]), hello.text(&["primary"]));
                     if current != primary
-                        && let Some((host, port)) = super::uri::host(primary)
+                        && let Some(address) = Address::parse_tcp(primary)
                     {
-                        connection = Self::connect(uri, dialer, &host, port, deadline).await?;
+                        connection = Self::connect(uri, dialer, &address, deadline).await?;
                     }
-                    return connection.authenticate(uri).await.map(|()| connection);
+                    return connection.log_in(uri).await;
                 }
                 Err(error) => failures.push(error),
             }
@@ -78,16 +75,33 @@ impl Connection {
     async fn connect(
         uri: &Uri,
         dialer: &Dialer,
-        host: &str,
-        port: u16,
+        address: &Address,
         deadline: Instant,
     ) -> Result<Self, String> {
-        let mut stream = dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
+        let (connected, host) = match address {
+            Address::Tcp(host, port) => (dialer.connect(host, *port, deadline).await, host.as_str()),
+            Address::Unix(path) => (Dialer::connect_unix(path).await, "localhost"),
+        };
+        let mut stream = connected.map_err(|error| error.to_string())?;
         if uri.tls.is_some() {
             let tls_result = dialer.start_tls(stream, host, &[], deadline).await;
             stream = tls_result.map_err(|error| error.to_string())?.0;
         }
-        Ok(Self { stream, request_id: 0 })
+        Ok(Self { stream, request_id: 0, arbiter_auth_error: None })
+    }
+
+    /// Authenticates the connection. Users are not replicated to arbiters, so an arbiter remains usable after
+    /// a failure. Authentication is still attempted, because an arbiter can have local users.
+    async fn log_in(mut self, uri: &Uri) -> Result<Self, String> {
+        if let Err(cause) = authenticate(&mut self, uri).await {
+            let error = format!("authentication failed: {cause}");
+            let hello = self.run("admin", doc([("isMaster", 1.into())])).await.unwrap_or_default();
+            if hello.get("arbiterOnly") != Some(&Bson::Bool(true)) {
+                return Err(error);
+            }
+            self.arbiter_auth_error = Some(error);
+        }
+        Ok(self)
     }
 
     /// Runs a command and returns its response.
@@ -146,72 +160,5 @@ impl Connection {
             response = self.run(database, get_more).await?;
         }
         Ok(documents)
-    }
-
-    /// Authenticates with SCRAM
-    /// (<https://github.com/mongodb/specifications/blob/master/source/auth/auth.md>).
-    async fn authenticate(&mut self, uri: &Uri) -> Result<(), String> {
-        if uri.user.is_empty() {
-            return Ok(());
-        }
-        let auth_error = |failure: CommandError| format!("authentication failed: {failure}");
-        let hash = match uri.mechanism.as_deref() {
-            Some("SCRAM-SHA-1") => Hash::Sha1,
-            Some(_) => Hash::Sha256,
-            None => {
-                let principal = format!("{}.{}", uri.auth_source(), uri.user);
-                let hello = doc([("isMaster", 1.into()), ("saslSupportedMechs", principal.as_str().into())]);
-                let hello = self.run("admin", hello).await.map_err(auth_error)?;
-                let mechanisms = hello.get("saslSupportedMechs");
-                let supports_sha256 =
-                    matches!(mechanisms, Some(Bson::Array(names)) if names.contains(&"SCRAM-SHA-256".into()));
-                if supports_sha256 { Hash::Sha256 } else { Hash::Sha1 }
-            }
-        };
-        let password = match hash {
-            // SCRAM-SHA-1 uses MongoDB's legacy password digest.
-            Hash::Sha1 => {
-                let digest = Md5::digest(format!("{}:mongo:{}", uri.user, uri.password.expose()));
-                digest.iter().fold(String::new(), |mut hex, byte| {
-                    let _ = write!(hex, "{byte:02x}");
-                    hex
-                })
-            }
-            _ => uri.password.expose().to_owned(),
-        };
-        let client_first = ClientFirst::new(hash, &uri.user);
-        let sasl_start = doc([
-            ("saslStart", 1.into()),
-            ("mechanism", hash.mechanism().into()),
-            ("payload", Bson::Binary(client_first.message().into_bytes())),
-            ("options", doc([("skipEmptyExchange", Bson::Bool(true))]).into()),
-        ]);
-        let response = self.run(uri.auth_source(), sasl_start).await.map_err(auth_error)?;
-        let client_final = client_first
-            .prove(&password, &payload(&response))
-            .map_err(|error| format!("authentication failed: {error}"))?;
-        let sasl_continue = |payload: String| {
-            let conversation = response.get("conversationId").cloned().unwrap_or(Bson::Int(1));
-            let payload = Bson::Binary(payload.into_bytes());
-            doc([("saslContinue", 1.into()), ("conversationId", conversation), ("payload", payload)])
-        };
-        let mut last_response =
-            self.run(uri.auth_source(), sasl_continue(client_final.message)).await.map_err(auth_error)?;
-        if payload(&last_response) != client_final.expected {
-            return Err("authentication failed: the server signature is invalid".to_owned());
-        }
-        // Servers before 4.4 require a final empty message.
-        while last_response.get("done") == Some(&Bson::Bool(false)) {
-            last_response =
-                self.run(uri.auth_source(), sasl_continue(String::new())).await.map_err(auth_error)?;
-        }
-        Ok(())
-    }
-}
-
-fn payload(response: &Document) -> String {
-    match response.get("payload") {
-        Some(Bson::Binary(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
-        _ => String::new(),
     }
 }

@@ -3,11 +3,15 @@
 //! Metric names and labels match `mongodb_exporter` 0.47, which Alloy 1.18 embeds
 //! (<https://github.com/percona/mongodb_exporter>).
 
+mod auth;
+mod aws;
 mod bson;
 mod collectors;
 mod connection;
 mod names;
 mod srv;
+#[cfg(test)]
+mod tests;
 mod uri;
 
 use std::time::{Duration, Instant};
@@ -27,7 +31,7 @@ use uri::Uri;
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// Connection string, such as `mongodb://user:password@localhost:27017/`. `mongodb+srv://` is supported
-    /// too. Authentication uses SCRAM.
+    /// too. `authMechanism` can be `SCRAM-SHA-256`, `SCRAM-SHA-1`, `MONGODB-X509`, `MONGODB-AWS` or `PLAIN`.
     #[syntax(required)]
     pub mongodb_uri: Secret,
     /// Enable all collectors and collection discovery, regardless of the `enable_*` arguments and
@@ -103,6 +107,10 @@ impl Exporter for MongoDb {
         self.uri.instance.clone()
     }
 
+    fn degradation(&self) -> Option<String> {
+        (!self.uri.warnings.is_empty()).then(|| self.uri.warnings.join(". "))
+    }
+
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let deadline = scrape.deadline.into();
         let mut metrics = Metrics::new(self.arguments.compatible_mode);
@@ -114,6 +122,12 @@ impl Exporter for MongoDb {
         let connected = tokio::time::timeout_at(deadline, connect).await;
         let role = match connected.unwrap_or_else(|_| Err("timed out".to_owned())) {
             Ok(mut server) => {
+                if let Some(error) = &server.connection.arbiter_auth_error {
+                    metrics.report_error(format!(
+                        "{}: querying the arbiter without a user, so metrics may be missing: {error}",
+                        self.uri.instance
+                    ));
+                }
                 let role = match server.role {
                     NodeRole::Mongod => "mongod",
                     NodeRole::Mongos => "mongos",

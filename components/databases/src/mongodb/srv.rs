@@ -4,26 +4,29 @@
 use hickory_resolver::TokioResolver;
 use hickory_resolver::proto::rr::RData;
 
-use super::uri::Uri;
+use super::uri::{Address, Uri};
 
 /// Returns the URI with its hosts and options resolved from SRV and TXT records.
 pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, String> {
-    let (name, _) = uri.hosts.first().ok_or("mongodb_uri has no host name")?;
+    let Some(Address::Tcp(name, _)) = uri.hosts.first() else {
+        return Err("mongodb_uri has no host name".to_owned());
+    };
     let resolver_result = TokioResolver::builder_tokio().and_then(|builder| builder.build());
     let resolver =
         resolver_result.map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
-    let service = format!("_mongodb._tcp.{name}.");
+    let service = format!("_{}._tcp.{name}.", uri.srv_service);
     let lookup = resolver.srv_lookup(service).await.map_err(|error| format!("{name}: {error}"))?;
     let servers = lookup.answers().iter().filter_map(|record| match &record.data {
         RData::SRV(server) => Some((server.target.to_utf8().trim_end_matches('.').to_owned(), server.port)),
         _ => None,
     });
-    let mut uri = uri.clone();
-    uri.hosts = servers.collect();
-    if let Some((foreign_host, _)) = uri.hosts.iter().find(|(server, _)| !is_in_parent_domain(name, server)) {
+    let servers: Vec<(String, u16)> = servers.collect();
+    if let Some((foreign_host, _)) = servers.iter().find(|(server, _)| !is_in_parent_domain(name, server)) {
         // A spoofed DNS response could otherwise send the credentials to another domain.
         return Err(format!("{name}: SRV target {foreign_host} is in a different domain"));
     }
+    let mut uri = uri.clone();
+    uri.hosts = servers.into_iter().map(|(host, port)| Address::Tcp(host, port)).collect();
     let options = resolver.txt_lookup(format!("{name}.")).await; // TXT records are optional.
     for record in options.iter().flat_map(|lookup| lookup.answers()) {
         if let RData::TXT(text) = &record.data {
