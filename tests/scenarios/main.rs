@@ -12,6 +12,7 @@ mod cli;
 mod clock_skew;
 mod cluster_tls;
 mod clustering;
+mod compare;
 mod compat;
 mod compose;
 mod delivery_reports;
