@@ -285,6 +285,6 @@ async fn send_http1(stream: Stream, mut request: Request<Full<Bytes>>) -> hyper:
 
 async fn send_http2(stream: Stream, mut request: Request<Full<Bytes>>) -> hyper::Result<Response<Incoming>> {
     prepare_http2(&mut request);
-    let connection = Http2::new(stream, MAX_HEAD_SIZE, PINGS).await?;
+    let connection = Http2::new(stream, MAX_HEAD_SIZE, PINGS, false).await?;
     connection.exchange(request, false).await.map_err(|failure| failure.error)
 }
