@@ -1,15 +1,22 @@
 //! `stage.cri` and `stage.docker`: parse the log formats of container runtimes.
 
 use std::collections::HashMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::fmt;
+use std::hash::BuildHasher as _;
 use std::ops::Range;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use component::BuildError;
+use hashbrown::DefaultHashBuilder;
+use jiff::tz::TimeZone;
 use parking_lot::Mutex;
-use serde::Deserialize;
+use serde::Deserializer as _;
+use serde::de::{IgnoredAny, MapAccess, Visitor};
 use syntax::{Block, ByteSize};
 
+use super::json::JsonString;
+use super::layout::Layout;
 use super::release::ReleaseScope;
 use super::row::{Origin, Row, Text};
 use super::stage::{BuildContext, Edit, Stage};
@@ -122,11 +129,24 @@ fn parse(line: &str) -> Option<CriFields> {
     Some(CriFields { time: 0..time.len(), stream, is_partial, text: line.len() - text.len()..line.len() })
 }
 
+/// Parses the timestamp of a record like Go's `RFC3339Nano` layout, which requires an uppercase `T` and `Z`.
+fn parse_time(text: &str) -> Option<i64> {
+    static LAYOUT: LazyLock<Layout> = LazyLock::new(|| Layout::new("2006-01-02T15:04:05Z07:00"));
+    if text.as_bytes().get(10) != Some(&b'T') || text.ends_with('z') {
+        return None;
+    }
+    rfc3339(text).or_else(|| LAYOUT.parse(text, &TimeZone::UTC, 0))
+}
+
 impl Stage for CriStage {
     fn run<'a>(&'a self, mut row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let Some(CriFields { time, stream, is_partial, text }) = parse(&row.line) else { return next(row) };
         let [time, text] = [time, text].map(|range| substring(&row.line, range));
-        row.time = rfc3339(&time).unwrap_or(row.time);
+        match parse_time(&time) {
+            Some(parsed) => row.time = parsed,
+            None if time.contains(char::is_whitespace) => return next(row),
+            None => {}
+        }
         row.labels.set("stream", stream);
         if self.extracts_values {
             row.extract("stream", stream);
@@ -155,6 +175,8 @@ impl Stage for CriStage {
             let mut held = previous.origin.into_held();
             held.add(row.origin.into_held());
             row.origin = Origin::Held(held);
+        }
+        if is_partial || started_at.is_some() {
             self.truncate(&mut row);
         }
         if is_partial && row.line.len() < MAX_LINE {
@@ -207,11 +229,15 @@ pub(super) fn substring<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
     }
 }
 
-/// Hashes the row's current labels.
+/// Hashes the row's current labels. Equal label sets have the same key, whichever changes produced them.
 pub(super) fn stream_key(row: &Row<'_>) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    (&*row.labels.base, &row.labels.changes).hash(&mut hasher);
-    hasher.finish()
+    static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
+    let changes = &row.labels.changes;
+    let unchanged =
+        row.labels.base.iter().filter(|(name, _)| !changes.iter().any(|(other, _)| other == name));
+    let changed =
+        changes.iter().map(|(name, value)| (&**name, &**value)).filter(|(_, value)| !value.is_empty());
+    unchanged.chain(changed).map(|label| HASHER.hash_one(label)).fold(0, u64::wrapping_add)
 }
 
 /// Parses Docker's JSON log format (content, stream and timestamp) and sets the `stream` label.
@@ -221,34 +247,72 @@ pub struct Docker {}
 pub(super) struct DockerStage;
 
 /// A record of the json-file logging driver (<https://docs.docker.com/engine/logging/drivers/json-file/>).
-#[derive(Deserialize)]
+#[derive(Default)]
 struct DockerLine<'a> {
-    #[serde(borrow, default)]
     log: Text<'a>,
-    #[serde(borrow, default)]
     time: Text<'a>,
-    #[serde(borrow, default)]
     stream: Text<'a>,
+}
+
+impl<'a> DockerLine<'a> {
+    fn parse(line: &'a str) -> Option<Self> {
+        let mut json = serde_json::Deserializer::from_str(line);
+        let parsed = json.deserialize_map(DockerVisitor).ok()?;
+        json.end().is_ok().then_some(parsed)
+    }
+
+    fn into_owned(self) -> DockerLine<'static> {
+        DockerLine {
+            log: Text::Owned(self.log.into_owned()),
+            time: Text::Owned(self.time.into_owned()),
+            stream: Text::Owned(self.stream.into_owned()),
+        }
+    }
+}
+
+/// Decodes a record as Go does: names are case-insensitive, the last duplicate wins, and null is ignored.
+struct DockerVisitor;
+
+impl<'d> Visitor<'d> for DockerVisitor {
+    type Value = DockerLine<'d>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<M: MapAccess<'d>>(self, mut map: M) -> Result<DockerLine<'d>, M::Error> {
+        let mut parsed = DockerLine::default();
+        while let Some(JsonString(name)) = map.next_key::<JsonString<'d>>()? {
+            let field = if name.eq_ignore_ascii_case("log") {
+                &mut parsed.log
+            } else if name.eq_ignore_ascii_case("stream") {
+                &mut parsed.stream
+            } else if name.eq_ignore_ascii_case("time") {
+                &mut parsed.time
+            } else {
+                map.next_value::<IgnoredAny>()?;
+                continue;
+            };
+            if let Some(JsonString(value)) = map.next_value::<Option<JsonString<'d>>>()? {
+                *field = value;
+            }
+        }
+        Ok(parsed)
+    }
 }
 
 impl Edit for DockerStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        let line = row.line.clone();
-        match &line {
-            Text::Borrowed(line) => {
-                if let Ok(parsed) = serde_json::from_str::<DockerLine<'a>>(line) {
-                    apply_docker_line(parsed, row);
-                }
-            }
-            Text::Owned(line) => {
-                if let Ok(DockerLine { log, time, stream }) = serde_json::from_str(line) {
-                    let owned = |text: Text<'_>| Text::Owned(text.into_owned());
-                    apply_docker_line(
-                        DockerLine { log: owned(log), time: owned(time), stream: owned(stream) },
-                        row,
-                    );
-                }
-            }
+        let mut parsed: Option<DockerLine<'a>> = match &row.line {
+            Text::Borrowed(line) => DockerLine::parse(line),
+            Text::Owned(line) => DockerLine::parse(line).map(DockerLine::into_owned),
+        };
+        if parsed.is_none() && (row.line.contains("\\ud") || row.line.contains("\\uD")) {
+            let repaired = model::repair_json(row.line.as_bytes());
+            parsed = DockerLine::parse(&String::from_utf8_lossy(&repaired)).map(DockerLine::into_owned);
+        }
+        if let Some(parsed) = parsed {
+            apply_docker_line(parsed, row);
         }
         true
     }
@@ -261,7 +325,7 @@ fn apply_docker_line<'a>(parsed: DockerLine<'a>, row: &mut Row<'a>) {
     row.extract("output", parsed.log.clone());
     row.extract("stream", parsed.stream.clone());
     row.labels.set("stream", parsed.stream);
-    row.time = rfc3339(&parsed.time).unwrap_or(row.time);
+    row.time = parse_time(&parsed.time).unwrap_or(row.time);
     row.extract("timestamp", parsed.time);
     row.line = parsed.log;
 }

@@ -7,11 +7,12 @@ use ::regex::Regex;
 use component::BuildError;
 use prometheus::IntCounter;
 use serde::Deserializer as _;
-use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, IgnoredAny, MapAccess, Visitor};
 use serde_json::Value as Json_;
 use serde_json::value::RawValue;
 use syntax::Block;
 
+use super::go_format::Encoder;
 use super::jmespath::Expression;
 use super::regex::compile;
 use super::row::{Row, Text, Value};
@@ -151,6 +152,8 @@ fn owned<'s>(extracted: Extracted<'s, '_>) -> Extracted<'s, 's> {
 
 impl JsonStage {
     fn extract_values<'s, 'd>(&'s self, text: &'d str) -> Result<Extracted<'s, 'd>, serde_json::Error> {
+        // Go decodes `null` into an empty map.
+        let text = if text.trim_ascii() == "null" { "{}" } else { text };
         let mut extracted = Vec::with_capacity(self.fields.len());
         // A missing field is extracted as null, which shadows a label of the same name.
         extracted.extend(self.fields.iter().map(|(name, _)| (Text::from(name), Value::Null)));
@@ -158,12 +161,15 @@ impl JsonStage {
         json.deserialize_map(FieldsVisitor { stage: self, extracted: &mut extracted })?;
         json.end()?;
         if !self.searches.is_empty() {
-            let document: Json_ = serde_json::from_str(text)?;
+            let document = parse_document(text)?;
+            // The fields that `regex` selects stay last, so that they take precedence.
+            let mut matched = extracted.split_off(self.fields.len());
             for (name, search) in &self.searches {
                 if let Some(result) = search.search(&document) {
                     extracted.push((name.into(), to_value(result)));
                 }
             }
+            extracted.append(&mut matched);
         }
         Ok(extracted)
     }
@@ -183,14 +189,15 @@ impl<'d> Visitor<'d> for FieldsVisitor<'_, '_, 'd> {
     }
 
     fn visit_map<M: MapAccess<'d>>(self, mut map: M) -> Result<(), M::Error> {
-        while let Some(Name(name)) = map.next_key()? {
+        while let Some(JsonString(name)) = map.next_key()? {
             let is_matched = self.stage.regex.as_ref().is_some_and(|regex| regex.is_match(&name));
             let is_configured = self.stage.fields.iter().any(|(_, field)| *field == name);
             if !is_configured && !is_matched {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             }
-            let value = map.next_value_seed(ValueVisitor)?;
+            let raw: &'d RawValue = map.next_value()?;
+            let value = parse_value(raw.get()).map_err(<M::Error as de::Error>::custom)?;
             for (index, (_, field)) in self.stage.fields.iter().enumerate() {
                 if *field == name {
                     self.extracted[index].1 = value.clone();
@@ -204,75 +211,77 @@ impl<'d> Visitor<'d> for FieldsVisitor<'_, '_, 'd> {
     }
 }
 
-/// A field name, borrowed if it has no escapes.
+/// A string, borrowed if it has no escapes.
 #[derive(serde::Deserialize)]
-struct Name<'d>(#[serde(borrow)] Text<'d>);
+pub(super) struct JsonString<'d>(#[serde(borrow)] pub Text<'d>);
 
-/// Deserializes a value. Scalars keep their type; arrays and objects become JSON strings.
-struct ValueVisitor;
-
-impl<'d> DeserializeSeed<'d> for ValueVisitor {
-    type Value = Value<'d>;
-
-    fn deserialize<D: serde::Deserializer<'d>>(self, deserializer: D) -> Result<Value<'d>, D::Error> {
-        deserializer.deserialize_any(self)
+/// Converts the text of a valid JSON value.
+fn parse_value(text: &str) -> Result<Value<'_>, serde_json::Error> {
+    match text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(inner) if !inner.contains('\\') => Ok(inner.into()),
+        _ => parse_document(text).map(to_value),
     }
 }
 
-impl<'d> Visitor<'d> for ValueVisitor {
-    type Value = Value<'d>;
+fn parse_document(text: &str) -> Result<Json_, serde_json::Error> {
+    let mut document: Json_ = serde_json::from_str(text)?;
+    correct_floats(&mut document, text)?;
+    Ok(document)
+}
 
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value")
+/// Parses the floats in `value` again from its `text`, because `serde_json` can be wrong in the last digit.
+/// The recursion is bounded by the nesting limit of `serde_json`.
+fn correct_floats(value: &mut Json_, text: &str) -> Result<(), serde_json::Error> {
+    if !contains_float(value) {
+        return Ok(());
     }
-
-    fn visit_borrowed_str<E>(self, text: &'d str) -> Result<Value<'d>, E> {
-        Ok(text.into())
+    match value {
+        Json_::Array(items) => {
+            let texts: Vec<&RawValue> = serde_json::from_str(text)?;
+            for (item, raw) in items.iter_mut().zip(texts) {
+                correct_floats(item, raw.get())?;
+            }
+        }
+        Json_::Object(fields) => {
+            let texts: BTreeMap<String, &RawValue> = serde_json::from_str(text)?;
+            for (name, raw) in texts {
+                if let Some(field) = fields.get_mut(&name) {
+                    correct_floats(field, raw.get())?;
+                }
+            }
+        }
+        number => {
+            if let Ok(exact) = text.parse::<f64>() {
+                *number = Json_::from(exact);
+            }
+        }
     }
+    Ok(())
+}
 
-    fn visit_str<E>(self, text: &str) -> Result<Value<'d>, E> {
-        Ok(text.to_owned().into())
-    }
-
-    fn visit_bool<E>(self, is_true: bool) -> Result<Value<'d>, E> {
-        Ok(Value::Bool(is_true))
-    }
-
-    fn visit_i64<E>(self, number: i64) -> Result<Value<'d>, E> {
-        let is_exact = number.unsigned_abs() <= MAX_EXACT_INTEGER;
-        Ok(if is_exact { Value::Number(number as f64) } else { number.to_string().into() })
-    }
-
-    fn visit_u64<E>(self, number: u64) -> Result<Value<'d>, E> {
-        Ok(if number <= MAX_EXACT_INTEGER { Value::Number(number as f64) } else { number.to_string().into() })
-    }
-
-    fn visit_f64<E>(self, number: f64) -> Result<Value<'d>, E> {
-        Ok(Value::Number(number))
-    }
-
-    fn visit_unit<E>(self) -> Result<Value<'d>, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_map<M: MapAccess<'d>>(self, map: M) -> Result<Value<'d>, M::Error> {
-        let value: Json_ = serde::Deserialize::deserialize(de::value::MapAccessDeserializer::new(map))?;
-        Ok(value.to_string().into())
-    }
-
-    fn visit_seq<S: SeqAccess<'d>>(self, seq: S) -> Result<Value<'d>, S::Error> {
-        let value: Json_ = serde::Deserialize::deserialize(de::value::SeqAccessDeserializer::new(seq))?;
-        Ok(value.to_string().into())
+fn contains_float(value: &Json_) -> bool {
+    match value {
+        Json_::Array(items) => items.iter().any(contains_float),
+        Json_::Object(fields) => fields.values().any(contains_float),
+        other => other.is_f64(),
     }
 }
 
+/// Scalars keep their type; arrays and objects become JSON strings.
 fn to_value(value: Json_) -> Value<'static> {
     match value {
         Json_::Null => Value::Null,
         Json_::Bool(is_true) => Value::Bool(is_true),
-        Json_::Number(number) => Value::Number(number.as_f64().unwrap_or_default()),
+        Json_::Number(number) => {
+            let magnitude = number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs));
+            if magnitude.is_some_and(|magnitude| magnitude > MAX_EXACT_INTEGER) {
+                number.to_string().into()
+            } else {
+                Value::Number(number.as_f64().unwrap_or_default())
+            }
+        }
         Json_::String(text) => text.into(),
-        other => other.to_string().into(),
+        other => Encoder::Iterator.encode(&other).into(),
     }
 }
 

@@ -7,6 +7,7 @@ use component::BuildError;
 use prometheus::IntCounterVec;
 use syntax::{Block, ByteSize};
 
+use super::go_format::Encoder;
 use super::row::{Row, Text, Value};
 use super::stage::{BuildContext, Edit};
 
@@ -49,22 +50,19 @@ pub struct Pack {
 
 impl Edit for Pack {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        let mut packed = serde_json::Map::new();
+        let mut text = String::from("{");
         let names: BTreeSet<&String> = self.labels.iter().collect();
         for name in names {
             if let Some(value) = row.text(name) {
-                packed.insert(name.clone(), value.into_owned().into());
+                Encoder::Iterator.write_string(name, &mut text);
+                text.push(':');
+                Encoder::Iterator.write_string(&value, &mut text);
+                text.push(',');
                 row.labels.remove(name);
             }
         }
-        let line = std::mem::take(&mut row.line).into_owned();
-        let mut text = serde_json::Value::Object(packed).to_string();
-        text.pop();
-        if text.len() > 1 {
-            text.push(',');
-        }
         text.push_str("\"_entry\":");
-        text.push_str(&serde_json::Value::String(line).to_string());
+        Encoder::Iterator.write_string(&row.line, &mut text);
         text.push('}');
         row.line = text.into();
         if self.ingest_timestamp {
@@ -82,9 +80,13 @@ pub(super) struct Decolorizer(Option<Regex>);
 
 impl Decolorizer {
     pub fn new() -> Self {
-        // Matches control sequences (ECMA-48, section 5.4) and BEL-terminated commands such as xterm titles.
-        let escape_sequences =
-            "[\u{1b}\u{9b}](?:\\[[0-?]*[ -/]*[@-~]|\\][^\u{7}\u{1b}]*(?:\u{7}|\u{1b}\\\\)|[0-?]*[@-~])";
+        let escape_sequences = concat!(
+            // Colors with subparameters, window titles and links. Alloy removes only their start.
+            r"\x1b\[[0-9;]*:[0-9;:]*m|\x1b\][0-9]+;[^\x07\x1b]*(?:\x07|\x1b\\)",
+            // As in Alloy: an introducer, then a command or parameters with a final byte.
+            r"|[\x1b\u{9b}][#()\[\];?]*",
+            r"(?:[;0-9A-Za-z]*\x07|(?:[0-9]{1,4}(?:;[0-9]{0,4})*)?[0-9<=>A-PRZcf-nqrty~])",
+        );
         Self(Regex::new(escape_sequences).ok())
     }
 }

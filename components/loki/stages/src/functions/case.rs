@@ -1,6 +1,7 @@
 //! Case conversion.
 
 use super::{Function, text};
+use crate::go_strings::{lower, upper};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     ("lower ToLower", "t", |a| text(a.text(0).chars().map(lower).collect::<String>())),
@@ -18,16 +19,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
     ("kebabcase", "t", |a| text(delimit(&a.text(0), '-'))),
     ("camelcase", "t", |a| text(pascal_case(&a.text(0)))),
 ];
-
-fn lower(char: char) -> char {
-    char.to_lowercase().next().unwrap_or(char)
-}
-
-/// Go maps one character to one character, so `ß` does not become `SS`.
-fn upper(char: char) -> char {
-    let mut mapped = char.to_uppercase();
-    if mapped.len() == 1 { mapped.next().unwrap_or(char) } else { char }
-}
 
 fn is_separator(char: char) -> bool {
     char.is_whitespace() || (char.is_ascii() && !char.is_ascii_alphanumeric() && char != '_')

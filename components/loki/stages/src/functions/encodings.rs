@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256, Sha512};
 use sha3::Sha3_256;
 
 use super::{Arguments, Function, Outcome, exec_error, string, text};
-use crate::go_format::{escape_html, escape_separators, json_number};
+use crate::go_format::{Encoder, escape_html, escape_separators, json_number};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     ("Hash", "t", |a| hex(&Sha3_256::digest(a.text(0) + &a.text(1)))),
@@ -28,7 +28,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     ("b32dec", "t", |a| decode(a, &BASE32, "base32")),
     ("fromJson", "t", |a| Ok(parse_json(a).unwrap_or(Value::Nil))),
     ("mustFromJson", "t", parse_json),
-    ("toJson mustToJson", "a", |a| text(escape_html(&to_json(&a.value(0)).to_string()))),
+    ("toJson mustToJson", "a", |a| text(Encoder::Standard.encode(&to_json(&a.value(0))))),
     ("toPrettyJson mustToPrettyJson", "a", |a| text(escape_html(&format!("{:#}", to_json(&a.value(0)))))),
     ("toRawJson mustToRawJson", "a", |a| text(escape_separators(&to_json(&a.value(0)).to_string()))),
 ];

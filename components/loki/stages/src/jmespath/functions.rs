@@ -7,7 +7,8 @@ use serde_json::{Map, Value as Json};
 
 use super::eval::{Scope, is_equal, owned};
 use super::parser::Node;
-use crate::go_format::{escape_html, json_number};
+use crate::go_format::{Encoder, json_number};
+use crate::go_strings::{lower, upper};
 
 /// The maximum width of `pad_left` and `pad_right`.
 const MAX_PADDED_WIDTH: usize = 1 << 20;
@@ -64,8 +65,7 @@ fn apply(name: &str, arguments: &[&Json]) -> Option<Json> {
             first.clone()
         }
         ("to_array", _) => Json::Array(vec![first.clone()]),
-        ("to_string", Json::Number(number)) => json_number(number.as_f64()?).to_string().into(),
-        ("to_string", _) => escape_html(&first.to_string()).into(),
+        ("to_string", _) => Encoder::Standard.encode(first).into(),
         ("to_number", _) => first.as_str().and_then(|text| text.parse().ok()).map_or(Json::Null, json_number),
         ("type", Json::Null) => "null".into(),
         ("type", Json::Bool(_)) => "boolean".into(),
@@ -168,8 +168,8 @@ fn string_function(name: &str, text: &str, arguments: &[&Json]) -> Option<Json> 
     let count = |index: usize| usize::try_from(integer(index, i64::from(i32::MAX))?).ok();
     Some(match name {
         "length" => text.chars().count().into(),
-        "lower" => text.to_lowercase().into(),
-        "upper" => text.to_uppercase().into(),
+        "lower" => Json::String(text.chars().map(lower).collect()),
+        "upper" => Json::String(text.chars().map(upper).collect()),
         "reverse" => Json::String(text.chars().rev().collect()),
         "contains" => Json::Bool(string(1, "").is_some_and(|part| text.contains(part))),
         "starts_with" => Json::Bool(text.starts_with(string(1, "")?)),
