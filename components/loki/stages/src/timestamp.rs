@@ -197,6 +197,9 @@ pub fn rfc3339(text: &str) -> Option<i64> {
     let mut nanos = 0;
     if matches!(bytes.get(position), Some(b'.' | b',')) {
         position += 1;
+        if !bytes.get(position)?.is_ascii_digit() {
+            return None;
+        }
         // The weight of each digit in nanoseconds. Digits after the ninth are ignored.
         let mut weights = [100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1000, 100, 10, 1].iter();
         while let Some(digit) = bytes.get(position).filter(|byte| byte.is_ascii_digit()) {
@@ -207,8 +210,9 @@ pub fn rfc3339(text: &str) -> Option<i64> {
     let offset = match (bytes.get(position), bytes.len() - position.min(bytes.len())) {
         (Some(b'Z' | b'z'), 1) => 0,
         (Some(sign @ (b'+' | b'-')), 6) if bytes[position + 3] == b':' => {
-            let seconds = number(&bytes[position + 1..position + 3])? * 3600
-                + number(&bytes[position + 4..position + 6])? * 60;
+            let hours = number(&bytes[position + 1..position + 3]).filter(|hours| *hours <= 24)?;
+            let minutes = number(&bytes[position + 4..position + 6]).filter(|minutes| *minutes <= 60)?;
+            let seconds = hours * 3600 + minutes * 60;
             if *sign == b'-' { -seconds } else { seconds }
         }
         _ => return None,

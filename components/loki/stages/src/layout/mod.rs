@@ -74,7 +74,8 @@ enum Element {
     Day(bool),
     /// `_2`
     SpacedDay,
-    DayOfYear,
+    /// `002`, which requires three digits, or `__2`.
+    DayOfYear(bool),
     Hour,
     Hour12(bool),
     Minute(bool),
@@ -99,7 +100,7 @@ const ELEMENTS: [(&str, Element); 33] = [
     ("Monday", Element::LongWeekday),
     ("MST", Element::Zone),
     ("Mon", Element::Weekday),
-    ("002", Element::DayOfYear),
+    ("002", Element::DayOfYear(true)),
     ("01", Element::MonthNumber(true)),
     ("02", Element::Day(true)),
     ("03", Element::Hour12(true)),
@@ -110,7 +111,7 @@ const ELEMENTS: [(&str, Element); 33] = [
     ("1", Element::MonthNumber(false)),
     ("2006", Element::LongYear),
     ("2", Element::Day(false)),
-    ("__2", Element::DayOfYear),
+    ("__2", Element::DayOfYear(false)),
     ("_2", Element::SpacedDay),
     ("3", Element::Hour12(false)),
     ("4", Element::Minute(false)),
@@ -204,6 +205,8 @@ struct Parser<'t> {
     rest: &'t str,
     civil: CivilTime,
     day_of_year: Option<i64>,
+    has_month: bool,
+    has_day: bool,
     is_afternoon: Option<bool>,
     /// The UTC offset in seconds.
     offset: Option<i64>,
@@ -212,6 +215,8 @@ struct Parser<'t> {
 
 impl<'t> Parser<'t> {
     fn parse_element(&mut self, part: &Element, next: Option<&Element>) -> Option<()> {
+        self.has_month |= matches!(part, Element::LongMonth | Element::Month | Element::MonthNumber(_));
+        self.has_day |= matches!(part, Element::Day(_) | Element::SpacedDay);
         match part {
             Element::Text(text) => self.literal(text)?,
             Element::LongYear => self.civil.year = self.digits(4, 4)?,
@@ -229,10 +234,11 @@ impl<'t> Parser<'t> {
                 self.rest = self.rest.strip_prefix(' ').unwrap_or(self.rest);
                 self.civil.day = self.number(false)?;
             }
-            Element::DayOfYear => {
+            Element::DayOfYear(true) => self.day_of_year = Some(self.digits(3, 3)?),
+            Element::DayOfYear(false) => {
                 let spaces = self.rest.len() - self.rest.trim_start_matches(' ').len();
                 self.rest = &self.rest[spaces.min(2)..];
-                self.day_of_year = Some(self.digits(3 - spaces.min(2), 3 - spaces.min(2))?);
+                self.day_of_year = Some(self.digits(1, 3)?);
             }
             Element::Hour => self.civil.hour = self.number(false)?,
             Element::Hour12(is_fixed) => {
@@ -326,29 +332,25 @@ impl<'t> Parser<'t> {
 
     /// Consumes a zone abbreviation such as `CEST` or `GMT+3`, or `+03` for a zone without one.
     fn zone_name(&mut self) -> Option<()> {
-        if let Some(digits) = self.rest.strip_prefix(['+', '-']) {
-            let count = digits.bytes().take_while(u8::is_ascii_digit).count();
-            let zone = self.take(1 + count)?;
-            if count < 2 {
-                return None;
-            }
-            self.zone = zone;
+        if let Some((length, _)) = signed_hours(self.rest) {
+            self.zone = self.take(length)?;
             return Some(());
         }
         let letters = self.rest.bytes().take_while(u8::is_ascii_uppercase).count();
-        if !(3..=5).contains(&letters) {
-            return None;
-        }
-        let name = self.rest.get(..letters)?;
-        self.take(letters)?;
-        self.zone = name;
-        if matches!(name, "UTC" | "GMT") {
+        let length = match self.rest.as_bytes() {
+            [b'U', b'T', b'C', ..] | [b'G', b'M', b'T', ..] => 3,
+            [b'C', b'h', b'S', b'T', ..] | [b'M', b'e', b'S', b'T', ..] => 4,
+            _ if letters == 3 || &self.rest[..letters] == "WITA" => letters,
+            bytes if (4..=5).contains(&letters) && bytes[letters - 1] == b'T' => letters,
+            _ => return None,
+        };
+        self.zone = self.take(length)?;
+        if self.zone == "UTC" {
             self.offset = Some(0);
-            if let Some(sign) = self.rest.chars().next().filter(|sign| "+-".contains(*sign)) {
-                self.take(1)?;
-                let hours = self.digits(1, 2)?;
-                self.offset = Some(if sign == '-' { -hours } else { hours } * 3600);
-            }
+        } else if self.zone == "GMT" {
+            let (length, hours) = signed_hours(self.rest).unwrap_or_default();
+            self.take(length)?;
+            self.offset = self.offset.or(Some(hours * 3600));
         }
         Some(())
     }
@@ -365,11 +367,11 @@ impl<'t> Parser<'t> {
             _ => return None,
         };
         let mut seconds = 0;
-        for (number, unit) in [3600, 60, 1].into_iter().take(length).enumerate() {
+        for (number, (unit, max)) in [(3600, 24), (60, 60), (1, 60)].into_iter().take(length).enumerate() {
             if number > 0 && colon {
                 self.rest = self.rest.strip_prefix(':')?;
             }
-            seconds += self.digits(2, 2)? * unit;
+            seconds += self.digits(2, 2).filter(|value| *value <= max)? * unit;
         }
         self.offset = Some(sign * seconds);
         Some(())
@@ -398,12 +400,24 @@ impl<'t> Parser<'t> {
         if let Some(day) = self.day_of_year {
             let new_year = Date::new(civil.year.try_into().ok()?, 1, 1).ok()?;
             let date = new_year.with().day_of_year(day.try_into().ok()?).build().ok()?;
-            (civil.month, civil.day) = (i64::from(date.month()), i64::from(date.day()));
+            let (month, day) = (i64::from(date.month()), i64::from(date.day()));
+            if (self.has_month && month != civil.month) || (self.has_day && day != civil.day) {
+                return None;
+            }
+            (civil.month, civil.day) = (month, day);
         }
         let seconds = days(civil)?.checked_mul(86_400)? + seconds_of_day(civil);
         let offset = self.offset.or_else(|| offset_in(zone, civil, self.zone))?;
         seconds.checked_sub(offset)?.checked_mul(NANOS)?.checked_add(civil.nanos)
     }
+}
+
+/// Returns the length and the value of a signed number of hours, such as `+3`, at the start of `text`.
+/// A larger number, as in `GMT+0200`, is not part of the zone name.
+fn signed_hours(text: &str) -> Option<(usize, i64)> {
+    let length = 1 + text.strip_prefix(['+', '-'])?.bytes().take_while(u8::is_ascii_digit).count();
+    let hours: i64 = text[..length].parse().ok()?;
+    (-23..=23).contains(&hours).then_some((length, hours))
 }
 
 fn seconds_of_day(civil: &CivilTime) -> i64 {
