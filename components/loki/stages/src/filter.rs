@@ -161,7 +161,7 @@ impl Drop {
         let reason = Some(self.drop_counter_reason.as_str()).filter(|reason| !reason.is_empty());
         Ok(DropStage {
             block: self.clone(),
-            sources: self.source.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect(),
+            sources: self.source.split(',').filter(|_| !self.source.is_empty()).map(str::to_owned).collect(),
             expression: expression.map_err(BuildError::new)?,
             dropped: context.dropped_counter(reason.unwrap_or("drop_stage"))?,
         })

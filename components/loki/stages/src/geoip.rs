@@ -21,6 +21,8 @@ syntax::text_enum! {
         Asn = "asn",
         /// Country and continent.
         Country = "country",
+        /// Only the values of `custom_lookups`.
+        Custom = "",
     }
 }
 
@@ -49,8 +51,6 @@ const CITY: &[(&str, &str)] = &[
     ("geoip_country_code", "/country/iso_code"),
     ("geoip_continent_name", "/continent/names/en"),
     ("geoip_continent_code", "/continent/code"),
-    ("geoip_location_latitude", "/location/latitude"),
-    ("geoip_location_longitude", "/location/longitude"),
     ("geoip_postal_code", "/postal/code"),
     ("geoip_timezone", "/location/time_zone"),
 ];
@@ -70,7 +70,7 @@ impl GeoIp {
         if self.db.is_empty() || self.source.is_empty() {
             return Err("db and source must not be empty".to_owned());
         }
-        if self.db_type.is_none() && self.custom_lookups.is_empty() {
+        if matches!(self.db_type, None | Some(Database::Custom)) && self.custom_lookups.is_empty() {
             return Err("db_type or custom_lookups is required".to_owned());
         }
         self.lookups().map(drop)
@@ -118,12 +118,18 @@ impl Edit for GeoIpStage {
             Some(Database::City) => CITY,
             Some(Database::Country) => COUNTRY,
             Some(Database::Asn) => ASN,
-            None => &[],
+            Some(Database::Custom) | None => &[],
         };
         for (name, pointer) in fields {
-            if let Some(value) = record.pointer(pointer).and_then(to_value) {
+            if let Some(value) = record.pointer(pointer).and_then(to_known_value) {
                 row.extract(*name, value);
             }
+        }
+        let location =
+            ["latitude", "longitude"].map(|name| record["location"][name].as_f64().unwrap_or_default());
+        if self.database == Some(Database::City) && location.iter().any(|degrees| *degrees != 0.0) {
+            row.extract("geoip_location_latitude", Value::Number(location[0]));
+            row.extract("geoip_location_longitude", Value::Number(location[1]));
         }
         if self.database == Some(Database::City)
             && let Some(last) = record["subdivisions"].as_array().and_then(|parts| parts.last())
@@ -131,7 +137,7 @@ impl Edit for GeoIpStage {
             for (name, pointer) in
                 [("geoip_subdivision_name", "/names/en"), ("geoip_subdivision_code", "/iso_code")]
             {
-                if let Some(value) = last.pointer(pointer).and_then(to_value) {
+                if let Some(value) = last.pointer(pointer).and_then(to_known_value) {
                     row.extract(name, value);
                 }
             }
@@ -151,10 +157,14 @@ fn parse_address(text: &str) -> Option<IpAddr> {
     text.trim().parse::<IpAddr>().ok().map(|address| address.to_canonical())
 }
 
+/// Converts a standard field, in which an empty string or zero means unknown.
+fn to_known_value(value: &Json) -> Option<Value<'static>> {
+    if value.as_str() == Some("") || value.as_u64() == Some(0) { None } else { to_value(value) }
+}
+
 fn to_value(value: &Json) -> Option<Value<'static>> {
     Some(match value {
         Json::Null => return None,
-        Json::String(text) if text.is_empty() => return None,
         Json::String(text) => text.clone().into(),
         Json::Number(number) => Value::Number(number.as_f64()?),
         Json::Bool(is_true) => Value::Bool(*is_true),

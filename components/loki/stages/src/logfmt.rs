@@ -88,7 +88,7 @@ fn pairs(text: &str) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
         rest = rest.trim_start_matches(|char: char| char <= ' ');
         let end = rest.find(|char: char| char <= ' ' || char == '=' || char == '"').unwrap_or(rest.len());
         let (key, after) = rest.split_at(end);
-        if key.is_empty() || after.starts_with('"') {
+        if key.is_empty() || after.starts_with('"') || (!key.is_ascii() && key.contains('\u{fffd}')) {
             rest = "";
             return None;
         }
@@ -122,7 +122,14 @@ fn parse_quoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
     if !inner.contains(['\\', '\n']) {
         return Some((inner.into(), after));
     }
-    Some((serde_json::from_str::<String>(literal).ok()?.into(), after))
+    let value = serde_json::from_str::<String>(literal).ok().or_else(|| parse_lenient(literal))?;
+    Some((value.into(), after))
+}
+
+/// Parses a quoted string with the escapes that only `go-logfmt` accepts: `\'` and unpaired surrogates.
+fn parse_lenient(literal: &str) -> Option<String> {
+    let parts: Vec<String> = literal.split(r"\\").map(|part| part.replace(r"\'", "'")).collect();
+    serde_json::from_slice(&model::repair_json(parts.join(r"\\").as_bytes())).ok()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use ::regex::Regex;
 use syntax::Block;
 
 use super::regex::compile;
-use super::row::Row;
+use super::row::{Row, Value};
 use super::stage::Edit;
 
 /// Redacts numbers that pass the Luhn check, such as credit card numbers.
@@ -55,7 +55,8 @@ impl Edit for LuhnStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         if let Some(input) = row.input(self.block.source.as_deref()) {
             let redacted = self.redact(&input);
-            if self.block.source.is_some() || redacted.is_some() {
+            let source = self.block.source.as_deref().and_then(|name| row.value(name));
+            if matches!(source, Some(Value::Text(_))) || redacted.is_some() {
                 row.line = redacted.map_or(input, Into::into);
             }
         }

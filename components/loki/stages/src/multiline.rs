@@ -1,6 +1,7 @@
 //! `stage.multiline`: merges consecutive lines into one record.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::time::{Duration, Instant};
 
 use ::regex::Regex;
@@ -25,7 +26,7 @@ pub struct Multiline {
     /// RE2 expression that matches the first line of a record.
     #[syntax(required)]
     pub firstline: String,
-    /// Maximum number of lines in a record. Further lines start a new record.
+    /// Maximum number of lines in a record. Further lines start a new record. 0 means no limit.
     #[syntax(default = 128)]
     pub max_lines: u64,
     /// Time to wait for the next line before the record is forwarded. Must be greater than 0.
@@ -99,23 +100,26 @@ impl Stage for MultilineStage {
         {
             let mut records = self.pending.lock();
             let key = stream_key(&row);
-            let Some(pending) = records.get_mut(&key) else {
-                if !is_first {
-                    drop(records);
-                    return next(row);
+            if !is_first && !records.contains_key(&key) {
+                drop(records);
+                return next(row);
+            }
+            let pending = match records.entry(key) {
+                Entry::Occupied(entry) => {
+                    let pending = entry.into_mut();
+                    if is_first || pending.last_line_at.elapsed() >= self.block.max_wait_time {
+                        completed.extend(pending.take());
+                    }
+                    if is_first {
+                        *pending = self.start_record(row);
+                    } else {
+                        self.append_line(pending, row);
+                    }
+                    pending
                 }
-                records.insert(key, self.start_record(row));
-                return;
+                Entry::Vacant(entry) => entry.insert(self.start_record(row)),
             };
-            if is_first || pending.last_line_at.elapsed() >= self.block.max_wait_time {
-                completed.extend(pending.take());
-            }
-            if is_first {
-                *pending = self.start_record(row);
-            } else {
-                self.append_line(pending, row);
-            }
-            if pending.lines >= self.block.max_lines.max(1) || pending.text.len() >= MAX_BYTES {
+            if pending.lines == self.block.max_lines || pending.text.len() >= MAX_BYTES {
                 reached_limit =
                     Some(if pending.text.len() >= MAX_BYTES { &self.too_long } else { &self.too_many_lines });
                 completed.extend(pending.take());

@@ -84,7 +84,7 @@ pub(super) struct PatternExtractor {
 impl Edit for PatternExtractor {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let Some(input) = row.input(self.source.as_deref()) else { return true };
-        if !input.starts_with(&self.prefix) {
+        if input.is_empty() || !input.starts_with(&self.prefix) {
             return true;
         }
         let mut offset = self.prefix.len();

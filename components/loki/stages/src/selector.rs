@@ -42,8 +42,8 @@ impl Selector {
         let syntax_error = |rest: &str, expected: &str| {
             format!("selector {text:?}: expected {expected} at position {}", text.len() - rest.len() + 1)
         };
-        let mut rest = text.trim_start();
-        rest = rest.strip_prefix('{').ok_or_else(|| syntax_error(rest, "{"))?.trim_start();
+        let mut rest = skip_space(text);
+        rest = skip_space(rest.strip_prefix('{').ok_or_else(|| syntax_error(rest, "{"))?);
         let mut labels = Vec::new();
         loop {
             let end = rest.find(|char: char| !(char.is_ascii_alphanumeric() || "_:.".contains(char)));
@@ -51,10 +51,10 @@ impl Selector {
             if name.is_empty() {
                 return Err(syntax_error(rest, "a label name"));
             }
-            let after = after.trim_start();
+            let after = skip_space(after);
             let operator = ["=~", "!~", "!=", "="].into_iter().find(|operator| after.starts_with(operator));
             let operator = operator.ok_or_else(|| syntax_error(after, "=, !=, =~ or !~"))?;
-            let value = after[operator.len()..].trim_start();
+            let value = skip_space(&after[operator.len()..]);
             let (value, after) = parse_quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
             let kind = if operator.ends_with('~') {
                 let regex = re2::translate_anchored(&value).and_then(|translation| translation.compile());
@@ -63,18 +63,18 @@ impl Selector {
                 MatchKind::Equals(value)
             };
             labels.push((name.to_owned(), Matcher { kind, is_negated: operator.starts_with('!') }));
-            rest = after.trim_start();
+            rest = skip_space(after);
             if let Some(after) = rest.strip_prefix('}') {
-                rest = after.trim_start();
+                rest = skip_space(after);
                 break;
             }
-            rest = rest.strip_prefix(',').ok_or_else(|| syntax_error(rest, ", or }"))?.trim_start();
+            rest = skip_space(rest.strip_prefix(',').ok_or_else(|| syntax_error(rest, ", or }"))?);
         }
         let mut line_filters = Vec::new();
         while !rest.is_empty() {
             let operator = ["|=", "|~", "!=", "!~"].into_iter().find(|operator| rest.starts_with(operator));
             let operator = operator.ok_or_else(|| syntax_error(rest, "|=, |~, !=, !~ or the end"))?;
-            let value = rest[operator.len()..].trim_start();
+            let value = skip_space(&rest[operator.len()..]);
             let (value, after) = parse_quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
             let kind = if operator.ends_with('~') {
                 MatchKind::Matches(compile(&value).map_err(|error| format!("selector {text:?}: {error}"))?)
@@ -82,7 +82,7 @@ impl Selector {
                 MatchKind::Contains(Box::new(Finder::new(&value).into_owned()))
             };
             line_filters.push(Matcher { kind, is_negated: operator.starts_with('!') });
-            rest = after.trim_start();
+            rest = skip_space(after);
         }
         Ok(Self { labels, line_filters })
     }
@@ -90,6 +90,22 @@ impl Selector {
     pub fn selects(&self, row: &Row<'_>) -> bool {
         self.labels.iter().all(|(name, matcher)| matcher.matches(&row.labels.get(name).unwrap_or_default()))
             && self.line_filters.iter().all(|matcher| matcher.matches(&row.line))
+    }
+}
+
+/// Skips whitespace and comments, which have Go's syntax.
+fn skip_space(text: &str) -> &str {
+    let mut rest = text.trim_start();
+    loop {
+        let after = if let Some(comment) = rest.strip_prefix("//") {
+            comment.split_once('\n').unwrap_or_default().1
+        } else if let Some((_, after)) = rest.strip_prefix("/*").and_then(|comment| comment.split_once("*/"))
+        {
+            after
+        } else {
+            return rest;
+        };
+        rest = after.trim_start();
     }
 }
 

@@ -32,6 +32,7 @@ impl Edit for EventLogMessage {
         let namer = FieldNamer {
             drop_invalid: self.drop_invalid_labels,
             overwrite_existing: self.overwrite_existing,
+            is_valid: is_name,
         };
         let Some(message) = row.text(&self.source) else { return row.value(&self.source).is_none() };
         for (name, value) in message.split("\r\n").filter_map(|line| line.split_once(':')) {
@@ -50,8 +51,7 @@ pub struct WindowsEvent {
     /// Name of the extracted value that contains the event message.
     #[syntax(default = "message".to_owned())]
     pub source: String,
-    /// Whether to skip fields whose names are not valid label names. If false, invalid characters are
-    /// replaced with `_`.
+    /// Whether to skip fields with an empty name. If false, they get the name `_`.
     pub drop_invalid_labels: bool,
     /// Whether fields overwrite existing extracted values. If false, a conflicting field gets the suffix
     /// `_extracted`.
@@ -60,7 +60,7 @@ pub struct WindowsEvent {
 
 impl WindowsEvent {
     fn check(&self) -> Result<(), String> {
-        check_names([self.source.as_str()].into_iter())
+        if self.source.is_empty() { Err("source must not be empty".to_owned()) } else { Ok(()) }
     }
 }
 
@@ -69,6 +69,7 @@ impl Edit for WindowsEvent {
         let namer = FieldNamer {
             drop_invalid: self.drop_invalid_labels,
             overwrite_existing: self.overwrite_existing,
+            is_valid: |name| !name.is_empty(),
         };
         let Some(message) = row.text(&self.source) else { return row.value(&self.source).is_none() };
         let strip_whitespace = |text: &str| text.replace(['\t', '\r', '\n'], "").trim().to_owned();
@@ -117,13 +118,14 @@ fn fields(section: &str) -> Vec<(String, String)> {
 struct FieldNamer {
     drop_invalid: bool,
     overwrite_existing: bool,
+    is_valid: fn(&str) -> bool,
 }
 
 impl FieldNamer {
     /// Returns the name to extract a field under, or `None` to skip the field.
     fn name_for(&self, name: &str, row: &Row<'_>) -> Option<String> {
         let mut field_name = name.to_owned();
-        if !is_name(name) {
+        if !(self.is_valid)(name) {
             if self.drop_invalid {
                 return None;
             }
