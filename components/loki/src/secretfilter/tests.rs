@@ -22,7 +22,7 @@ fn service_keys_are_redacted_and_other_text_is_kept() {
         (format!("key AKIA{} used", "ABCDEFGH23456723"), "key <aws-access-token> used"),
         (format!("x=ghp_{}", &letters[..36]), "x=<github-pat>"),
         (format!("{{\"token\":\"glpat-{}\"}}", &letters[..20]), "{\"token\":\"<gitlab-pat>\"}"),
-        (format!("a dop_v1_{} b", &hex[..64]), "a <digitalocean-access-token> b"),
+        (format!("a dop_v1_{} b", &hex[..64]), "a <digitalocean-pat> b"),
         (format!("GET /?t=ey{}.ey{}.{}", &letters[..30], &letters[..30], &letters[..30]), "GET /?t=<jwt>"),
         ("to postgres://me:hunter2@db/x".to_owned(), "to postgres://me:<url-password>@db/x"),
         ("to postgres://me:$9x@Word19@db/x".to_owned(), "to postgres://me:<url-password>@db/x"),
