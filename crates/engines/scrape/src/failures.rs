@@ -70,6 +70,7 @@ impl FailureLog {
 fn is_logged(error: &ScrapeError) -> bool {
     match error {
         ScrapeError::Timeout { .. }
+        | ScrapeError::Url(_)
         | ScrapeError::Transport(_)
         | ScrapeError::Status(_)
         | ScrapeError::Gzip(_)

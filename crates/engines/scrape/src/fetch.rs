@@ -50,6 +50,11 @@ pub enum ScrapeError {
         /// Whether the response had started.
         response_started: bool,
     },
+    /// The scheme, address and path do not form a valid URL.
+    #[error(
+        "{0:?} is not a valid URL: expected the scheme http or https, a host, a port up to 65535 and a path"
+    )]
+    Url(Box<str>),
     /// The request got no response.
     #[error(transparent)]
     Transport(#[from] TransportError),
@@ -157,9 +162,10 @@ pub(crate) struct FetchOutcome {
 }
 
 impl FetchOutcome {
-    pub(crate) fn failed(error: ScrapeError, counts: SampleCounts) -> Self {
+    /// Returns the outcome of a scrape without a complete body. As in Prometheus, it has no samples.
+    pub(crate) fn failed(error: ScrapeError) -> Self {
         let body_size = if matches!(error, ScrapeError::BodySize { .. }) { -1 } else { 0 };
-        Self { result: Err(error), counts, body_size }
+        Self { result: Err(error), counts: SampleCounts::default(), body_size }
     }
 }
 
@@ -175,8 +181,8 @@ pub(crate) async fn scrape(
     let timed_out = |response_started| ScrapeError::Timeout { after: options.timeout, response_started };
     let response = match timeout_at(deadline, transport.send(request.build())).await {
         Ok(Ok(response)) => response,
-        Ok(Err(error)) => return FetchOutcome::failed(error.into(), SampleCounts::default()),
-        Err(_) => return FetchOutcome::failed(timed_out(false), SampleCounts::default()),
+        Ok(Err(error)) => return FetchOutcome::failed(error.into()),
+        Err(_) => return FetchOutcome::failed(timed_out(false)),
     };
     let content_type = response.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let format = check_content_type(content_type, options.fallback);
@@ -237,7 +243,7 @@ impl ResponseReader<'_> {
             Err(ScrapeError::Series(error)) => {
                 FetchOutcome { result: Err(to_scrape_error(error)), counts, body_size }
             }
-            Err(error) => FetchOutcome::failed(error, counts),
+            Err(error) => FetchOutcome::failed(error),
         }
     }
 

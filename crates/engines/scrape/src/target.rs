@@ -71,11 +71,6 @@ pub enum TargetError {
         /// The interval.
         interval: Duration,
     },
-    /// The scheme, address and path do not form a valid URL.
-    #[error(
-        "{0:?} is not a valid URL: expected the scheme http or https, a host, a port up to 65535 and a path"
-    )]
-    Url(Box<str>),
     /// The target has too many labels.
     #[error("{0} labels exceed the maximum of 1000")]
     Labels(usize),
@@ -178,6 +173,8 @@ pub struct Target {
     pub url: Box<str>,
     /// The unredacted URL, if it may contain secrets.
     secret_url: Option<Secret>,
+    /// Whether the URL can be requested. If not, every scrape fails, so that `up` reveals the target.
+    pub(crate) has_valid_url: bool,
     /// The scrape interval.
     pub interval: Duration,
     /// The scrape timeout.
@@ -209,16 +206,13 @@ impl Target {
             uri.port_u16().is_some()
                 || !uri.authority().is_some_and(|authority| has_port_part(authority.as_str()))
         };
-        let scrapable = url.parse().is_ok_and(|uri: Uri| {
+        let has_valid_url = url.parse().is_ok_and(|uri: Uri| {
             matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some() && has_port(&uri)
         });
         let (url, secret_url) = match redacted_url(scheme, address, path, &params) {
             Some(redacted) => (redacted, Some(Secret::new(url))),
             None => (url, None),
         };
-        if !scrapable {
-            return Err(TargetError::Url(url.into()));
-        }
         let (labels, label_warning) = public_labels(discovered, config, address);
         if labels.len() > MAX_LABELS {
             return Err(TargetError::Labels(labels.len()));
@@ -246,6 +240,7 @@ impl Target {
             discovered: discovered.clone(),
             url,
             secret_url,
+            has_valid_url,
             interval,
             timeout,
             histograms,
@@ -302,6 +297,7 @@ impl Target {
             discovered,
             url,
             secret_url,
+            has_valid_url: _,
             interval,
             timeout,
             histograms,
@@ -520,16 +516,25 @@ mod tests {
     }
 
     #[test]
+    fn invalid_urls_are_detected() {
+        let is_valid = |address, scheme| {
+            target(&[("__address__", address), ("__scheme__", scheme)]).unwrap().has_valid_url
+        };
+        assert!(is_valid("h:9100", "https"));
+        for (address, scheme) in [("h:91000", "http"), ("h:99x", "http"), ("h h", "http"), ("h", "ftp")] {
+            assert!(!is_valid(address, scheme), "{scheme}://{address}");
+        }
+    }
+
+    #[test]
     fn invalid_target_errors_name_the_label() {
-        let cases: [(&[(&str, &str)], &str); 13] = [
+        let cases: [(&[(&str, &str)], &str); 9] = [
             (&[], "no address (label __address__)"),
             (&[("__address__", "")], "no address (label __address__)"),
             (
                 &[("__address__", "http://h:80")],
                 "\"http://h:80\" is not a valid hostname (label __address__)",
             ),
-            (&[("__address__", "h:91000")], "\"http://h:91000/metrics\" is not a valid URL"),
-            (&[("__address__", "h:99x")], "\"http://h:99x/metrics\" is not a valid URL"),
             (
                 &[("__address__", "h"), ("__scrape_interval__", "1")],
                 "\"1\" in label __scrape_interval__ is not a duration like 30s",
@@ -548,8 +553,6 @@ mod tests {
                 &[("__address__", "h"), ("__scrape_native_histograms__", "yes")],
                 "\"yes\" in label __scrape_native_histograms__ is not true or false",
             ),
-            (&[("__address__", "h h")], "\"http://h h/metrics\" is not a valid URL"),
-            (&[("__address__", "h"), ("__scheme__", "ftp")], "\"ftp://h/metrics\" is not a valid URL"),
         ];
         for (labels, text) in cases {
             let error = target(labels).expect_err(text).to_string();

@@ -288,7 +288,7 @@ fn report(target: &Target, job: &Job) -> ReportSeries {
 }
 
 fn request(target: &Target, job: &Job) -> RequestParts {
-    // The URL was parsed when the target was built.
+    // No request is sent for an invalid URL.
     let uri = Uri::try_from(target.request_url()).unwrap_or_default();
     RequestParts::new(uri, job.headers.clone(), target.timeout)
 }

@@ -48,9 +48,12 @@ impl ScrapeTask {
 
     async fn scrape(&mut self) -> FetchOutcome {
         if let Some(error) = self.forced_error.take() {
-            return FetchOutcome::failed(error, SampleCounts::default());
+            return FetchOutcome::failed(error);
         }
         let ScrapeState { target, job, series, request, .. } = &mut *self.scrape_state;
+        if !target.has_valid_url {
+            return FetchOutcome::failed(ScrapeError::Url(target.url.clone()));
+        }
         fetch::scrape(
             &*job.transport,
             request,

@@ -174,7 +174,7 @@ async fn invalid_targets_are_reported() {
 #[tokio::test(start_paused = true)]
 async fn overview_names_each_invalid_address() {
     let harness = Harness::new(config(), |_| respond("a 1\n"));
-    let addresses = ["http://first:1", "second:99999"];
+    let addresses = ["http://first:1", "second:1/path"];
     let labels = |address: &str| [("__address__", address)].into_iter().collect::<Labels>();
     harness.engine.set_targets(addresses.into_iter().map(labels).collect::<Vec<_>>());
     let message = harness.engine.overview().invalid.unwrap().to_string();
