@@ -30,7 +30,7 @@ use lines::{LineCache, Part};
 
 use crate::buffer::LabelBuffer;
 use crate::error::Error;
-use crate::number::parse_value;
+use crate::number::parse_label_float;
 use crate::series::{Series, Spans, is_space, quoted_end, skip_spaces, skip_while};
 use crate::visitor::{Comments, Entry, Visitor, lookup_row};
 
@@ -174,7 +174,7 @@ impl ClassicHistograms {
 
     /// Returns the bucket's upper bound if the `le` label is a valid number.
     fn bound(&self) -> Option<f64> {
-        parse_value(self.labels.get(BUCKET_LABEL)?.as_bytes()).ok().filter(|le| !le.is_nan())
+        parse_label_float(self.labels.get(BUCKET_LABEL)?).filter(|le| !le.is_nan())
     }
 
     /// Adds a line's value to the current histogram.

@@ -14,7 +14,7 @@ use model::{MetricType, labels::METRIC_NAME};
 use crate::buffer::{DuplicateLabel, LabelBuffer};
 use crate::error::{Reason, SyntaxError};
 use crate::float::open_metrics_float;
-use crate::number::parse_value;
+use crate::number::parse_label_float;
 
 /// Why lexing stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,7 +112,7 @@ impl<'a> Series<'a> {
         if !is_float_label {
             return None;
         }
-        parse_value(value.as_bytes()).ok().map(open_metrics_float)
+        parse_label_float(value).map(open_metrics_float)
     }
 
     fn slice(&self, span: &Span) -> &'a str {
