@@ -155,6 +155,8 @@ impl TokenSource {
             fields.retain(|(name, _)| !matches!(*name, "client_id" | "client_secret"));
             fields.extend([("client_id", self.client_id.as_str()), ("client_secret", secret.expose())]);
         }
+        // Go sends the parameters in name order.
+        fields.sort_by_key(|(name, _)| *name);
         let mut request = form_request(ERROR_PREFIX, &self.token_url, &fields)?;
         if !credentials_in_body {
             // RFC 6749 §2.3.1: the ID and secret are form-encoded before they are used for basic

@@ -43,7 +43,7 @@ async fn concurrent_requests_share_one_token() {
     assert_eq!(token_server.count(), 1);
     let request = token_server.last();
     assert_eq!(request.header("authorization"), Some("Basic aWQ6aHVudGVyMislMjY="), "id:hunter2+%26");
-    assert_eq!(&request.body[..], b"grant_type=client_credentials&scope=a+b&audience=us");
+    assert_eq!(&request.body[..], b"audience=us&grant_type=client_credentials&scope=a+b");
 }
 
 #[tokio::test]
@@ -135,8 +135,7 @@ async fn falls_back_to_credentials_in_body() {
     fetch(&client, &server.url("/")).await.unwrap();
     assert_eq!(rejected.load(Ordering::SeqCst), 1, "the fallback is remembered");
     assert!(
-        String::from_utf8_lossy(&token_server.last().body)
-            .ends_with("client_id=id&client_secret=hunter2+%26")
+        String::from_utf8_lossy(&token_server.last().body).contains("client_id=id&client_secret=hunter2+%26")
     );
 }
 
@@ -162,5 +161,5 @@ async fn endpoint_params_override_grant_type() {
     let server = Server::plain(|_| ok("")).await;
     let source = source(&token_server).replace("audience = \"us\"", "grant_type = \"password\"");
     fetch(&client(&source), &server.url("/")).await.unwrap();
-    assert_eq!(&token_server.last().body[..], b"scope=a+b&grant_type=password");
+    assert_eq!(&token_server.last().body[..], b"grant_type=password&scope=a+b");
 }
