@@ -94,7 +94,6 @@ fn target(application: Node<'_>, instance: Node<'_>) -> Target {
         ("vip_address", "vipAddress"),
         ("secure_vip_address", "secureVipAddress"),
         ("status", "status"),
-        ("country_id", "countryId"),
         ("id", "instanceId"),
         ("port", "port"),
         ("secure_port", "securePort"),
@@ -102,6 +101,8 @@ fn target(application: Node<'_>, instance: Node<'_>) -> Target {
     ] {
         builder.set(&format!("instance_{label}"), xml::text_at(instance, name));
     }
+    let country: i64 = xml::text_at(instance, "countryId").trim().parse().unwrap_or_default();
+    builder.set("instance_country_id", &country.to_string());
     for (label, name) in [("port_enabled", "port"), ("secure_port_enabled", "securePort")] {
         let enabled = xml::child(instance, name).and_then(|port| port.attribute("enabled"));
         builder.set(&format!("instance_{label}"), enabled.unwrap_or_default());
@@ -142,7 +143,7 @@ mod tests {
         assert_eq!(
             formatted(find("/eureka/").await),
             [
-                r#"{__address__="h:8080", __meta_eureka_app_instance_datacenterinfo_metadata_zone="a", __meta_eureka_app_instance_datacenterinfo_name="MyOwn", __meta_eureka_app_instance_hostname="h", __meta_eureka_app_instance_id="web-1", __meta_eureka_app_instance_metadata_management_port="9", __meta_eureka_app_instance_port="8080", __meta_eureka_app_instance_port_enabled="true", __meta_eureka_app_instance_status="UP", __meta_eureka_app_name="WEB", instance="web-1"}"#
+                r#"{__address__="h:8080", __meta_eureka_app_instance_country_id="0", __meta_eureka_app_instance_datacenterinfo_metadata_zone="a", __meta_eureka_app_instance_datacenterinfo_name="MyOwn", __meta_eureka_app_instance_hostname="h", __meta_eureka_app_instance_id="web-1", __meta_eureka_app_instance_metadata_management_port="9", __meta_eureka_app_instance_port="8080", __meta_eureka_app_instance_port_enabled="true", __meta_eureka_app_instance_status="UP", __meta_eureka_app_name="WEB", instance="web-1"}"#
             ]
         );
         assert!(find("").await.is_err());

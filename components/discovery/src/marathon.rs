@@ -93,7 +93,11 @@ impl Polled for Marathon {
         let mut failures = Vec::new();
         for _ in 0..self.arguments.servers.len() {
             self.api.url = self.arguments.servers[self.current_server].clone();
-            match self.api.get(&["v2", "apps"], "embed=apps.tasks", request_timeout(self.interval())).await {
+            match self
+                .api
+                .get(&["v2", "apps", ""], "embed=apps.tasks", request_timeout(self.interval()))
+                .await
+            {
                 Ok(response) => return Ok(list(&response, "apps")?.iter().flat_map(targets).collect()),
                 Err(error) => failures.push(error.to_string()),
             }
@@ -165,7 +169,7 @@ mod tests {
     #[tokio::test]
     async fn discovers_each_port_of_each_task() {
         let server = mock_service(|path| match path {
-            "/v2/apps?embed=apps.tasks" => json!({"apps": [
+            "/v2/apps/?embed=apps.tasks" => json!({"apps": [
                 {"id": "/own", "labels": {"a": "b"}, "tasks": [{"id": "t1", "host": "h1", "ports": [31000]}, {"id": "t2", "host": "h2", "ports": [32000]}]},
                 {"id": "/net", "networks": [{"mode": "container"}], "container": {"docker": {"image": "i"}, "portMappings": [{"containerPort": 80, "labels": {"m": "1"}}]},
                  "tasks": [{"id": "t3", "host": "h3", "ipAddresses": [{"ipAddress": "10.0.0.1"}]}]},

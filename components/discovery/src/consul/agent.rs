@@ -1,6 +1,7 @@
 //! `discovery.consulagent`: discovers the services of a single Consul agent. Only the agent is queried, so a
 //! collector on every machine puts no load on the Consul servers.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use component::Target;
@@ -20,7 +21,7 @@ pub struct Arguments {
     pub datacenter: String,
     /// Names of the services to discover. If empty, all services are discovered.
     pub services: Vec<String>,
-    /// Restricts discovery to service instances that have all of these tags.
+    /// Restricts discovery to services of which at least one instance has all of these tags.
     pub tags: Vec<String>,
     /// TLS settings for connections to the agent.
     #[syntax(block)]
@@ -70,9 +71,15 @@ impl Polled for ConsulAgent {
         let services = services.as_object().ok_or("the response is not a list of services")?;
         let checks: Vec<&Value> = checks.as_object().into_iter().flat_map(|checks| checks.values()).collect();
         let Arguments { services: names, tags, .. } = &self.arguments;
-        let selected = services.values().filter(|service| {
-            is_selected(names, tags, &string_at(service, "/Service"), &strings_at(service, "/Tags"))
-        });
+        // As in Alloy, one instance with the tags selects all instances of its service.
+        let selected_names: BTreeSet<String> = services
+            .values()
+            .map(|service| (string_at(service, "/Service"), strings_at(service, "/Tags")))
+            .filter(|(name, service_tags)| is_selected(names, tags, name, service_tags))
+            .map(|(name, _)| name)
+            .collect();
+        let selected =
+            services.values().filter(|service| selected_names.contains(&string_at(service, "/Service")));
         Ok(selected.map(|service| self.target(&agent, service, &checks)).collect())
     }
 }

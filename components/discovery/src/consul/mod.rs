@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use component::Target;
 use component::discovery::check_interval;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, stream};
 use http::HeaderName;
 use net::{Api, ApiError, BasicAuth, ClientOptions, CloudAuthConfig, HttpClientConfig};
 use serde_json::Value;
@@ -144,6 +144,8 @@ fn aggregated_status<'a>(checks: impl IntoIterator<Item = &'a Value>) -> &'stati
 pub struct Consul {
     arguments: Arguments,
     api: Api,
+    /// The targets of each service in the last refresh.
+    services: Vec<(String, Vec<Target>)>,
 }
 
 impl Polled for Consul {
@@ -152,7 +154,7 @@ impl Polled for Consul {
     type Arguments = Arguments;
 
     fn new(arguments: Arguments) -> Result<Self, String> {
-        Ok(Self { api: arguments.common.api(&arguments.client)?, arguments })
+        Ok(Self { api: arguments.common.api(&arguments.client)?, arguments, services: Vec::new() })
     }
 
     fn interval(&self) -> Duration {
@@ -180,13 +182,30 @@ impl Polled for Consul {
                 .collect()
         };
         let instances = stream::iter(names).map(|name| async move {
-            let instances = this.get(&["v1", "health", "service", &name], tags).await?;
-            Ok::<_, ApiError>(
-                instances.as_array().into_iter().flatten().map(|item| this.target(&name, item)).collect(),
-            )
+            let response = this.get(&["v1", "health", "service", &name], tags).await;
+            let targets: Result<Vec<Target>, ApiError> = response.map(|instances| {
+                instances.as_array().into_iter().flatten().map(|item| this.target(&name, item)).collect()
+            });
+            (name, targets)
         });
-        let targets: Vec<Vec<Target>> = instances.buffered(MAX_CONCURRENCY).try_collect().await?;
-        Ok(targets.into_iter().flatten().collect())
+        let results: Vec<(String, Result<Vec<Target>, ApiError>)> =
+            instances.buffered(MAX_CONCURRENCY).collect().await;
+        // One failing service must not block the updates of the others.
+        let has_success = results.iter().any(|(_, result)| result.is_ok());
+        let mut current = Vec::with_capacity(results.len());
+        for (name, result) in results {
+            let targets = match result {
+                Err(error) if has_success => {
+                    tracing::warn!(service = %name, %error, "failed to query a Consul service; keeping its previous targets");
+                    let previous = self.services.iter().find(|(other, _)| *other == name);
+                    previous.map(|(_, targets)| targets.clone()).unwrap_or_default()
+                }
+                result => result?,
+            };
+            current.push((name, targets));
+        }
+        self.services = current;
+        Ok(self.services.iter().flat_map(|(_, targets)| targets).cloned().collect())
     }
 }
 
@@ -207,11 +226,14 @@ impl Consul {
 
     fn target(&self, service: &str, instance: &Value) -> Target {
         let mut builder = TargetBuilder::new("__meta_consul_");
-        builder.set("service", service);
+        let datacenter = match self.arguments.datacenter.as_str() {
+            "" => string_at(instance, "/Node/Datacenter"),
+            configured => configured.to_owned(),
+        };
+        builder.set("service", service).set("dc", &datacenter);
         builder.set_from_json(
             instance,
             &[
-                ("dc", "/Node/Datacenter"),
                 ("address", "/Node/Address"),
                 ("node", "/Node/Node"),
                 ("namespace", "/Service/Namespace"),

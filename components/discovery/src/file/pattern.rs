@@ -42,8 +42,8 @@ impl Pattern {
             Path::new(text).file_name().and_then(|name| name.to_str()).filter(|_| !text.ends_with('/'));
         let name = name.ok_or_else(|| format!("files: {text:?} has no file name"))?;
         // If the extension contains a wildcard, each matching file is checked when it is read.
-        let extension = name.rsplit_once('.').map(|(_, extension)| extension);
-        if !has_supported_extension(name) && !extension.is_some_and(has_wildcards) {
+        let extension = name.rsplit_once('.').map_or(name, |(_, extension)| extension);
+        if !has_supported_extension(name) && !has_wildcards(extension) {
             return Err(format!(
                 "files: {text:?} must end in .json, .yml or .yaml, because the extension determines the \
                  format"
@@ -161,6 +161,7 @@ mod tests {
             "*/a.json",
             "a*b*.json",
             "/x/*.y*ml",
+            "/x/*",
         ] {
             assert!(Pattern::new(valid).is_ok(), "{valid}");
         }
@@ -169,7 +170,6 @@ mod tests {
             ("/x/", "has no file name"),
             ("a", "must end in .json, .yml or .yaml"),
             ("a.txt", "must end in .json, .yml or .yaml"),
-            ("/x/*", "must end in .json, .yml or .yaml"),
             ("/x/[a.json", "is not a valid pattern: "),
         ] {
             let error = Pattern::new(invalid).unwrap_err();
