@@ -16,7 +16,30 @@ pub(super) fn from_json(arguments: Arguments<'_>) -> Result<Value, CallError> {
 
 /// Parses JSON, at most 128 levels deep.
 pub(super) fn parse_json(text: &str) -> Result<Json, CallError> {
-    serde_json::from_str(text).map_err(|error| bad_argument(0, format!("is not valid JSON: {error}")))
+    serde_json::from_str(&replace_lone_surrogates(text))
+        .map_err(|error| bad_argument(0, format!("is not valid JSON: {error}")))
+}
+
+/// Replaces the escapes of unpaired surrogates with that of U+FFFD, as Go does. `serde_json` rejects them.
+fn replace_lone_surrogates(text: &str) -> String {
+    fn code_unit(escape: &str) -> Option<u16> {
+        u16::from_str_radix(escape.strip_prefix("\\u")?.get(..4)?, 16).ok()
+    }
+    let mut replaced = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(at) = rest.find('\\') {
+        let (before, escape) = rest.split_at(at);
+        let (length, replacement) = match (code_unit(escape), escape.get(6..).and_then(code_unit)) {
+            (Some(0xd800..=0xdbff), Some(0xdc00..=0xdfff)) => (12, None),
+            (Some(0xd800..=0xdfff), _) => (6, Some("\\ufffd")),
+            _ => (1 + usize::from(escape.starts_with("\\\\")), None),
+        };
+        replaced.push_str(before);
+        replaced.push_str(replacement.unwrap_or(&escape[..length]));
+        rest = &escape[length..];
+    }
+    replaced.push_str(rest);
+    replaced
 }
 
 /// Converts JSON to a value.

@@ -77,7 +77,14 @@ pub(super) fn to_upper(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [input] = arguments.strings()?;
     let upper = |character: char| {
         let mut mapped = character.to_uppercase();
-        if mapped.len() == 1 { mapped.next().unwrap_or(character) } else { character }
+        // Greek letters with an iota subscript expand, but also have a single-character mapping.
+        let offset = match character {
+            _ if mapped.len() == 1 => return mapped.next().unwrap_or(character),
+            '\u{1f80}'..='\u{1f87}' | '\u{1f90}'..='\u{1f97}' | '\u{1fa0}'..='\u{1fa7}' => 8,
+            '\u{1fb3}' | '\u{1fc3}' | '\u{1ff3}' => 9,
+            _ => 0,
+        };
+        char::from_u32(u32::from(character) + offset).unwrap_or(character)
     };
     Ok(text(input.chars().map(upper).collect::<String>()))
 }

@@ -290,10 +290,16 @@ fn go_escaped(character: char, ascii: bool) -> String {
         '\t' => "\\t".to_owned(),
         '\u{b}' => "\\v".to_owned(),
         other if other.is_ascii_control() => format!("\\x{code:02x}"),
-        other if other.is_control() || ascii && code > 0x7f && code <= 0xffff => format!("\\u{code:04x}"),
-        _ if ascii && code > 0xffff => format!("\\U{code:08x}"),
-        other => other.to_string(),
+        other if other.is_ascii() || !ascii && is_printable(other) => other.to_string(),
+        _ if code <= 0xffff => format!("\\u{code:04x}"),
+        _ => format!("\\U{code:08x}"),
     }
+}
+
+/// Go's `unicode.IsPrint` for a non-ASCII character. `escape_debug` has the same definition, except that it
+/// also escapes a combining mark at the start of a string.
+fn is_printable(character: char) -> bool {
+    format!("a{character}").escape_debug().count() == 2
 }
 
 /// `U+0041 'A'`; negative numbers in two's complement.
