@@ -22,8 +22,8 @@ use scan::ScanResult;
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Paths of the files to read. Each file name must end in `.json`, `.yml` or `.yaml`. Any path element may
-    /// contain wildcards.
+    /// Paths of the files to read. Each file name must end in `.json`, `.yml` or `.yaml`. Any path element
+    /// may contain wildcards.
     #[syntax(required)]
     pub files: Vec<String>,
     /// How often to reread the files even if no change was detected. Must be greater than 0.

@@ -1,5 +1,5 @@
-//! The conditions of JSONPath filters. Alloy's dialect adds arithmetic, `=~`, `in`, `has`, `exists` and `empty`
-//! to the operators and functions of RFC 9535.
+//! The conditions of JSONPath filters. Alloy's dialect adds arithmetic, `=~`, `in`, `has`, `exists` and
+//! `empty` to the operators and functions of RFC 9535.
 
 use std::cmp::Ordering;
 
