@@ -2,6 +2,7 @@
 
 mod body;
 mod cookies;
+mod target;
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -85,7 +86,7 @@ async fn run_probe(
     measurements: &mut Measurements,
     out: &mut Families,
 ) -> Result<(), String> {
-    let uri = parse_target(probe.target)?;
+    let uri = target::parse(probe.target)?;
     let mut address = None;
     if !module.skip_resolve_phase_with_proxy || module.proxy_url.0.is_empty() {
         let (host, start) = (uri.host().unwrap_or_default(), Instant::now());
@@ -105,15 +106,6 @@ async fn run_probe(
         certificate::write_metrics(tls_info, client.dialer(), out);
     }
     validate_response(last, module, measurements).await
-}
-
-/// Parses a target. Errors omit the target, because it may contain a password.
-fn parse_target(target: &str) -> Result<Uri, String> {
-    let has_scheme = target.starts_with("http://") || target.starts_with("https://");
-    let target = if has_scheme { target.to_owned() } else { format!("http://{target}") };
-    let mut url = Url::parse(&target).map_err(|error| format!("invalid target URL: {error}"))?;
-    url.set_fragment(None);
-    url.as_str().parse::<Uri>().map_err(|error| format!("invalid target URL: {error}"))
 }
 
 /// The last response of a probe.
