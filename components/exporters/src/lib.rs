@@ -7,6 +7,7 @@ pub mod cloudwatch;
 pub mod consul;
 pub mod dnsmasq;
 pub mod elasticsearch;
+mod float;
 pub mod github;
 pub mod kafka;
 pub mod memcached;

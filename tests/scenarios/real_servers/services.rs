@@ -66,7 +66,8 @@ async fn statsd_metrics_match_reference() {
         wait_until("lines over UDP are counted", TIMEOUT, async || has_count(2.0).await).await;
     }
     // Our exporter has no event queue.
-    assert_equal(&reference_url, &our_url, 50, &["event_queue_flushed_total{"]).await;
+    assert_equal(&reference_url, &our_url, 50, &["event_queue_flushed_total{", "udp_packet_drops_total{"])
+        .await;
 }
 
 #[tokio::test]

@@ -99,25 +99,25 @@ fn event(
     let [number, kind, extras @ ..] = &*parts else {
         return Err("malformed_component");
     };
-    let mut value: f64 = number.parse().map_err(|_| "malformed_value")?;
+    let mut value: f64 = crate::float::parse(number).ok_or("malformed_value")?;
     if extras.iter().any(|part| part.is_empty()) {
         return Err("malformed_component");
     }
     let mut weight = 1.0;
     for part in extras {
         if let Some(rate) = part.strip_prefix('@') {
-            let rate = rate.parse::<f64>().ok().filter(|rate| *rate > 0.0);
+            let rate = crate::float::parse(rate).filter(|rate| *rate >= 0.0);
             if rate.is_none() {
                 stats.increment_labeled("sample_errors_total", "invalid_sample_factor");
             }
-            match (rate.unwrap_or(1.0), *kind) {
+            match (rate.filter(|rate| *rate > 0.0).unwrap_or(1.0), *kind) {
                 (rate, "c") => value /= rate,
                 (rate, "ms" | "h" | "d") => weight = (1.0 / rate).clamp(1.0, MAX_WEIGHT),
                 _ => {}
             }
         } else if let Some(tags) = part.strip_prefix('#') {
             if dialects.dogstatsd {
-                let tags = tags.split(',').map(|tag| tag.strip_prefix('#').unwrap_or(tag));
+                let tags = tags.split_terminator(',').map(|tag| tag.strip_prefix('#').unwrap_or(tag));
                 tags.for_each(|tag| add_tag(tag, ':', labels, stats));
             }
         } else {
@@ -153,7 +153,8 @@ impl Dialects {
         labels: &mut BTreeMap<String, String>,
         stats: &mut ExporterStats,
     ) -> String {
-        let mut tags = |tags: &str| tags.split(',').for_each(|tag| add_tag(tag, '=', labels, stats));
+        let mut tags =
+            |tags: &str| tags.split_terminator(',').for_each(|tag| add_tag(tag, '=', labels, stats));
         if self.signalfx {
             match (tagged_name.find('['), tagged_name.find(']')) {
                 (Some(start), Some(end)) if start < end => {

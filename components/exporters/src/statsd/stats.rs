@@ -7,7 +7,7 @@ use component::exporter::{Families, Kind};
 use super::mapping::Mappings;
 
 /// Counters without labels. All are exposed from the start, except the relay counters.
-const UNLABELED: [(&str, &str); 15] = [
+const UNLABELED: [(&str, &str); 14] = [
     ("event_queue_flushed_total", "Always 0: there is no queue."),
     ("events_unmapped_total", "Number of events without a mapping."),
     ("lines_total", "Number of lines received."),
@@ -17,10 +17,6 @@ const UNLABELED: [(&str, &str); 15] = [
     ("tcp_connection_errors_total", "Number of TCP connection errors."),
     ("tcp_connections_total", "Number of TCP connections accepted."),
     ("tcp_too_long_lines_total", "Number of lines discarded because they were too long."),
-    (
-        "udp_packet_drops_total",
-        "Always 0: there is no queue, and the kernel counts the packets that it drops.",
-    ),
     ("udp_packets_total", "Number of UDP datagrams received."),
     ("unixgram_packets_total", "Number of datagrams received on the Unix socket."),
     ("relay_packets_total", "Number of datagrams relayed."),
@@ -34,7 +30,7 @@ const LABELED: [(&str, &str, &str); 6] = [
     ("events_actions_total", "action", "Number of mapped events by action."),
     ("events_conflict_total", "type", "Number of events that conflict with the type of an existing metric."),
     ("events_error_total", "reason", "Number of events discarded due to errors."),
-    ("metrics_total", "type", "Number of metrics by type."),
+    ("metrics_total", "type", "Number of distinct metric names and sets of label names, by type."),
     ("sample_errors_total", "reason", "Number of samples that could not be parsed."),
 ];
 
@@ -46,7 +42,11 @@ pub struct ExporterStats {
 
 impl ExporterStats {
     pub fn increment(&mut self, name: &'static str) {
-        *self.unlabeled.entry(name).or_default() += 1.0;
+        self.increment_by(name, 1);
+    }
+
+    pub fn increment_by(&mut self, name: &'static str, times: u32) {
+        *self.unlabeled.entry(name).or_default() += f64::from(times);
     }
 
     pub fn increment_labeled(&mut self, name: &'static str, label: &'static str) {

@@ -1,6 +1,6 @@
 //! Stores the received metrics.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,6 +28,8 @@ struct StoredFamily {
     kind: Kind,
     help: Arc<str>,
     series: HashMap<Labels, Series>,
+    /// The distinct label names of the series. `statsd_exporter_metrics_total` counts each set once.
+    label_names: HashSet<Vec<String>>,
 }
 
 struct Series {
@@ -46,9 +48,11 @@ impl Store {
     pub fn record(&mut self, mut event: Event, mappings: &mut Mappings, counts: &mut ExporterStats) {
         let mapped = mappings.find(&event);
         let (name, settings) = match &*mapped {
-            MappingResult::Dropped => return counts.increment_labeled("events_actions_total", "drop"),
+            MappingResult::Dropped => {
+                return counts.increment_labeled_by("events_actions_total", "drop", event.weight);
+            }
             MappingResult::Unmapped(settings) => {
-                counts.increment("events_unmapped_total");
+                counts.increment_by("events_unmapped_total", event.weight);
                 (super::line::sanitize_name(&event.name), settings)
             }
             MappingResult::Metric { name, labels, settings } => {
@@ -79,17 +83,27 @@ impl Store {
             (EventKind::Observer, Observer::Summary { .. }) => (Kind::Summary, "summary", "observer"),
         };
         if self.conflicts(&name, kind) {
-            return stats.increment_labeled("events_conflict_total", event_type);
+            return stats.increment_labeled_by("events_conflict_total", event_type, event.weight);
         }
-        let family = self.families.entry(name).or_insert_with(|| {
-            stats.increment_labeled("metrics_total", label);
-            StoredFamily { kind, help: settings.help.clone(), series: HashMap::new() }
+        // A second `__name__`, `quantile` or `le` label would invalidate the whole scrape.
+        if event.labels.keys().any(|key| key == "__name__" || kind.distribution_label() == Some(key.as_str()))
+        {
+            return stats.increment_labeled_by("events_error_total", "reserved_label", event.weight);
+        }
+        let family = self.families.entry(name).or_insert_with(|| StoredFamily {
+            kind,
+            help: settings.help.clone(),
+            series: HashMap::new(),
+            label_names: HashSet::new(),
         });
         let is_new = !family.series.contains_key(&event.labels);
         if is_new && self.len >= MAX_SERIES {
             return stats.increment_labeled("events_error_total", "too_many_metrics");
         }
         self.len += usize::from(is_new);
+        if is_new && family.label_names.insert(event.labels.keys().cloned().collect()) {
+            stats.increment_labeled("metrics_total", label);
+        }
         let series = family.series.entry(event.labels).or_insert_with(|| Series {
             value: Value::new(kind, &settings.observer),
             updated_at: Instant::now(),
@@ -105,17 +119,16 @@ impl Store {
     fn conflicts(&self, name: &str, kind: Kind) -> bool {
         let has_suffixes = |kind| matches!(kind, Kind::Histogram | Kind::Summary);
         let base_name = ["_bucket", "_count", "_sum"].iter().find_map(|suffix| name.strip_suffix(suffix));
-        if self.families.get(name).is_some_and(|family| family.kind != kind) {
-            return true;
+        if let Some(family) = self.families.get(name) {
+            return family.kind != kind;
         }
         let base_family = base_name.and_then(|base_name| self.families.get(base_name));
         if base_family.is_some_and(|family| has_suffixes(family.kind)) {
             return true;
         }
+        let is_taken = |suffix: &str| self.families.contains_key(&format!("{name}{suffix}"));
         has_suffixes(kind)
-            && ["_bucket", "_count", "_sum"]
-                .iter()
-                .any(|suffix| self.families.contains_key(&format!("{name}{suffix}")))
+            && (is_taken("_count") || is_taken("_sum") || (kind == Kind::Histogram && is_taken("_bucket")))
     }
 
     pub fn write_metrics(&mut self, out: &mut Families) {
@@ -125,6 +138,10 @@ impl Store {
                 .series
                 .retain(|_, series| series.ttl.is_zero() || series.updated_at.elapsed() <= series.ttl);
             self.len -= before - family.series.len();
+            if family.series.len() < before {
+                family.label_names =
+                    family.series.keys().map(|labels| labels.keys().cloned().collect()).collect();
+            }
         }
         self.families.retain(|_, family| !family.series.is_empty());
         for (name, family) in &mut self.families {
