@@ -33,6 +33,19 @@ pub const MAX_PAGES: usize = 10_000;
 /// exporter five.
 const MAX_ATTEMPTS: u32 = 5;
 
+/// The request counters that the reference exporter exposes before the first request.
+const INITIAL_COUNTERS: [&str; 9] = [
+    "apigatewayapi",
+    "autoscalingapi",
+    "dmsapi",
+    "ec2api",
+    "getmetricdata",
+    "getmetricstatistics",
+    "resourcegrouptaggingapi",
+    "storagegatewayapi",
+    "targetgroupapi",
+];
+
 /// An AWS account.
 #[derive(Clone, Debug)]
 pub struct Account {
@@ -94,6 +107,8 @@ pub struct Aws {
     counts: Mutex<RequestCounts>,
     /// The number of series requested from `GetMetricData`, which AWS bills for.
     pub billed_metrics: AtomicU64,
+    /// The number of duplicate series that scrapes have omitted.
+    pub duplicates: AtomicU64,
     /// The errors of the collection in progress.
     pub errors: Mutex<Vec<String>>,
 }
@@ -108,19 +123,24 @@ impl Aws {
             aliases: Mutex::default(),
             counts: Mutex::default(),
             billed_metrics: AtomicU64::default(),
+            duplicates: AtomicU64::default(),
             errors: Mutex::default(),
         }
     }
 
     /// Writes the request counters.
     pub fn write_metrics(&self, out: &mut Families) {
-        let mut other_api_totals = BTreeMap::<&str, f64>::new();
+        let mut other_api_totals: BTreeMap<&str, f64> =
+            INITIAL_COUNTERS.into_iter().map(|name| (name, 0.0)).collect();
         for ((api, action), (total, failed)) in &*self.counts.lock() {
             if *api != Api::CloudWatch {
                 if let Some(name) = api.descriptor().2 {
                     *other_api_totals.entry(name).or_default() += total;
                 }
                 continue;
+            }
+            if *action == "GetMetricData" {
+                *other_api_totals.entry("getmetricdata").or_default() += total;
             }
             let labels = [("api_name", *action)];
             out.get_or_create(
@@ -151,6 +171,11 @@ impl Aws {
             "Total number of metrics requested from GetMetricData, which AWS bills for.",
         )
         .add_unlabeled(billed_metrics);
+        out.counter(
+            "yace_cloudwatch_duplicate_metrics_filtered",
+            "Total number of omitted duplicate series.",
+        )
+        .add_unlabeled(self.duplicates.load(Ordering::Relaxed) as f64);
     }
 
     /// Like the AWS SDKs, honors the proxy environment variables. Roles are assumed in `sts_region`, which

@@ -116,7 +116,7 @@ impl Job {
                 self.metrics.iter().flat_map(series_queries).collect()
             }
         };
-        let windows = windows(series_queries);
+        let windows = windows(series_queries, self.is_static());
         let requests = windows
             .iter()
             .flat_map(|(window, series_queries)| {
@@ -125,6 +125,10 @@ impl Job {
             .map(|(window, chunk)| self.fetch_values(aws, scope, window, chunk, &common_labels));
         all_series.extend(self.run_requests(aws, requests.collect()).await);
         Ok(all_series)
+    }
+
+    fn is_static(&self) -> bool {
+        matches!(self.source, Source::Static { .. })
     }
 
     /// Runs requests concurrently and merges their results. Failures are recorded and do not affect the
@@ -216,7 +220,8 @@ impl Job {
         Ok(results.filter(has_required_dimensions).map(|dimensions| (metric, dimensions)).collect())
     }
 
-    /// Fetches the newest value of each series.
+    /// Fetches the newest value of each series. As in the reference exporter, the `Average` of a static job is
+    /// the mean of all values in the window instead.
     async fn fetch_values(
         &self,
         aws: &Aws,
@@ -237,20 +242,27 @@ impl Job {
         let (start, end) = window.range_at(SystemTime::now());
         let request = json!({"MetricDataQueries": queries, "StartTime": start, "EndTime": end, "ScanBy": "TimestampDescending"});
         let pages = aws.json_pages(Api::CloudWatch, scope, "GetMetricData", request, "NextToken").await?;
-        // A series may continue on the next page. Its newest value is on the first.
-        let mut newest: BTreeMap<usize, Option<(f64, f64)>> = BTreeMap::new();
+        // The values and their times, newest first. A series may continue on the next page.
+        let mut points_by_id: BTreeMap<usize, Vec<(f64, f64)>> = BTreeMap::new();
         for result in pages.iter().filter_map(|page| page["MetricDataResults"].as_array()).flatten() {
             let id = result["Id"].as_str().and_then(|id| id.strip_prefix("id_")?.parse().ok());
-            let value = result["Values"][0].as_f64().zip(result["Timestamps"][0].as_f64());
+            let numbers = |name: &str| -> Vec<f64> {
+                result[name].as_array().into_iter().flatten().filter_map(Value::as_f64).collect()
+            };
             if let Some(id) = id {
-                let entry = newest.entry(id).or_default();
-                *entry = entry.or(value);
+                let points = numbers("Values").into_iter().zip(numbers("Timestamps"));
+                points_by_id.entry(id).or_default().extend(points);
             }
         }
-        let series = |(index, value): (usize, Option<(f64, f64)>)| {
+        let series = |(index, points): (usize, Vec<(f64, f64)>)| {
             let SeriesQuery { metric, statistic, dimensions, labels } = series_queries.get(index)?;
+            let mut value = points.first().copied();
+            if self.is_static() && *statistic == "Average" {
+                let sum: f64 = points.iter().map(|point| point.0).sum();
+                value = value.map(|(_, time)| (sum / points.len() as f64, time));
+            }
             // Static jobs export only series that have a value, as in the reference exporter.
-            if value.is_none() && (metric.add_timestamp || matches!(self.source, Source::Static { .. })) {
+            if value.is_none() && (metric.add_timestamp || self.is_static()) {
                 return None;
             }
             let missing = if metric.nil_to_zero { 0.0 } else { f64::NAN };
@@ -270,7 +282,7 @@ impl Job {
                 time: value.filter(|_| metric.add_timestamp).map(|(_, time)| (time * 1000.0) as i64),
             })
         };
-        Ok(newest.into_iter().filter_map(series).collect())
+        Ok(points_by_id.into_iter().filter_map(series).collect())
     }
 }
 
@@ -319,12 +331,15 @@ impl Window {
     }
 }
 
-/// Groups series by window, because a request has only one.
-fn windows(series_queries: Vec<SeriesQuery<'_>>) -> Vec<(Window, Vec<SeriesQuery<'_>>)> {
+/// Groups series by window, because a request has only one. Unless `keeps_lengths` is set, series that
+/// differ only in length share the longest window.
+fn windows(series_queries: Vec<SeriesQuery<'_>>, keeps_lengths: bool) -> Vec<(Window, Vec<SeriesQuery<'_>>)> {
     let mut windows: Vec<(Window, Vec<SeriesQuery<'_>>)> = Vec::new();
     for query in series_queries {
         let Metric { period, delay, length, .. } = *query.metric;
-        match windows.iter_mut().find(|(window, _)| window.period == period && window.delay == delay) {
+        match windows.iter_mut().find(|(window, _)| {
+            window.period == period && window.delay == delay && (!keeps_lengths || window.length == length)
+        }) {
             Some((window, window_queries)) => {
                 window.length = window.length.max(length);
                 window_queries.push(query);

@@ -11,6 +11,7 @@ mod names;
 mod services;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use cluster::Cluster;
@@ -79,7 +80,8 @@ impl Exporter for CloudWatch {
         match latest {
             LatestResult::Own(result) => {
                 let (series, errors) = &*result;
-                names::write_metrics(series, self.arguments.labels_snake_case, out);
+                let duplicates = names::write_metrics(series, self.arguments.labels_snake_case, out);
+                self.aws.duplicates.fetch_add(duplicates, Ordering::Relaxed);
                 for message in errors {
                     out.report_error(message);
                 }

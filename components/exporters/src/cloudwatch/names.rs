@@ -6,8 +6,8 @@ use component::exporter::{Families, Kind, Metric, Points};
 
 use super::jobs::Series;
 
-/// Writes the series, skipping duplicates.
-pub(super) fn write_metrics(all_series: &[Series], snake_case: bool, out: &mut Families) {
+/// Writes the series, skipping duplicates. Returns the number of duplicates.
+pub(super) fn write_metrics(all_series: &[Series], snake_case: bool, out: &mut Families) -> u64 {
     let mut family_indexes = HashMap::new();
     let mut seen = HashSet::new();
     for series in all_series {
@@ -36,6 +36,7 @@ pub(super) fn write_metrics(all_series: &[Series], snake_case: bool, out: &mut F
             });
         }
     }
+    (all_series.len() - seen.len()) as u64
 }
 
 /// `AWS/EC2`, `CPUUtilization`, `Average`: `aws_ec2_cpuutilization_average`.
