@@ -19,6 +19,7 @@ use syntax::Block;
 
 /// The number of concurrent service health requests if no limit is configured.
 const MAX_CONCURRENCY: usize = 50;
+const MEMBER_STATUS_HELP: &str = "Status of the member: 1 alive, 2 leaving, 3 left, 4 failed.";
 
 /// Exposes the metrics of a Consul cluster as a scrape target. The ACL token is read from the environment
 /// variable `CONSUL_HTTP_TOKEN`, or from the file in `CONSUL_HTTP_TOKEN_FILE`.
@@ -113,8 +114,11 @@ impl Exporter for Consul {
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let results = [
-            self.collect_cluster(scrape, out).await,
-            self.members(scrape, out).await,
+            self.peers(scrape, out).await,
+            self.leader(scrape, out).await,
+            self.nodes(scrape, out).await,
+            self.lan_members(scrape, out).await,
+            self.wan_members(scrape, out).await,
             self.services(scrape, out).await,
             self.checks(scrape, out).await,
             self.collect_kv(scrape, out).await,
@@ -139,34 +143,45 @@ impl Consul {
     /// Returns the query parameter that selects the consistency mode.
     fn consistency(&self) -> &'static str {
         match (self.arguments.allow_stale, self.arguments.require_consistent) {
-            (true, _) => "stale",
-            (_, true) => "consistent",
+            (true, _) => "stale=",
+            (_, true) => "consistent=",
             _ => "",
         }
     }
 
-    async fn collect_cluster(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
+    async fn peers(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let peers = self.get(&["status", "peers"], "", scrape).await?;
         out.gauge("consul_raft_peers", "Number of Raft peers (servers) in the cluster.")
             .add_unlabeled(len(&peers));
+        Ok(())
+    }
+
+    async fn leader(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let leader = self.get(&["status", "leader"], "", scrape).await?;
         let has_leader = leader.as_str().is_some_and(|leader| !leader.is_empty());
         out.gauge("consul_raft_leader", "Whether the cluster has a leader.")
             .add_unlabeled(f64::from(u8::from(has_leader)));
+        Ok(())
+    }
+
+    async fn nodes(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let nodes = self.get(&["catalog", "nodes"], self.consistency(), scrape).await?;
         out.gauge("consul_serf_lan_members", "Number of nodes in the cluster.").add_unlabeled(len(&nodes));
         Ok(())
     }
 
-    async fn members(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
-        let help = "Status of the member: 1 alive, 2 leaving, 3 left, 4 failed.";
+    async fn lan_members(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let members = self.get(&["agent", "members"], "", scrape).await?;
-        let family = out.gauge("consul_serf_lan_member_status", help);
+        let family = out.gauge("consul_serf_lan_member_status", MEMBER_STATUS_HELP);
         for member in as_array(&members) {
             family.add(&[("member", text(member, "Name"))], member["Status"].as_f64().unwrap_or_default());
         }
+        Ok(())
+    }
+
+    async fn wan_members(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ApiError> {
         let members = self.get(&["agent", "members"], "wan=1", scrape).await?;
-        let family = out.gauge("consul_serf_wan_member_status", help);
+        let family = out.gauge("consul_serf_wan_member_status", MEMBER_STATUS_HELP);
         for member in as_array(&members) {
             let labels = [("member", text(member, "Name")), ("dc", text(&member["Tags"], "dc"))];
             family.add(&labels, member["Status"].as_f64().unwrap_or_default());
@@ -264,7 +279,7 @@ impl Consul {
         let family = out.gauge("consul_catalog_kv", "Numeric values in the key-value store.");
         for pair in as_array(&pairs) {
             let value = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, text(pair, "Value"));
-            let value = value.ok().and_then(|value| String::from_utf8(value).ok()?.parse().ok());
+            let value = value.ok().and_then(|value| crate::float::parse(std::str::from_utf8(&value).ok()?));
             if let Some(value) = value
                 && self.filter.is_match(text(pair, "Key"))
             {
