@@ -148,12 +148,12 @@ fn write_metrics(page: &str, out: &mut Families) {
     }
     // This metric is exposed even without `ExtendedStatus`.
     add("cpuload", Kind::Gauge, &[], number("CPULoad").unwrap_or_default());
-    for (kind, parts) in
-        [("user", ["CPUUser", "CPUChildrenUser"]), ("system", ["CPUSystem", "CPUChildrenSystem"])]
-    {
-        let seconds: Vec<f64> = parts.iter().filter_map(|part| number(part)).collect();
-        if !seconds.is_empty() {
-            add("cpu_time_ms_total", Kind::Counter, &[("type", kind)], 1000.0 * seconds.iter().sum::<f64>());
+    let cpu_fields =
+        [("user", ["CPUUser", "CPUChildrenUser"]), ("system", ["CPUSystem", "CPUChildrenSystem"])];
+    if cpu_fields.iter().any(|(_, parts)| parts.iter().any(|part| number(part).is_some())) {
+        for (kind, [own, children]) in cpu_fields {
+            let seconds = number(own).unwrap_or_default() + number(children).unwrap_or_default();
+            add("cpu_time_ms_total", Kind::Counter, &[("type", kind)], 1000.0 * seconds);
         }
     }
     let text = |name| fields.get(name).copied().unwrap_or("UNKNOWN");
@@ -162,9 +162,16 @@ fn write_metrics(page: &str, out: &mut Families) {
         add("version", Kind::Gauge, &[], version);
     }
     if let Some(scoreboard) = fields.get("Scoreboard") {
+        let mut counts = BTreeMap::<char, f64>::new();
+        for letter in scoreboard.chars() {
+            *counts.entry(letter).or_default() += 1.0;
+        }
         for (letter, state) in WORKER_STATES {
-            let count = scoreboard.chars().filter(|worker| *worker == letter).count();
-            add("scoreboard", Kind::Gauge, &[("state", state)], count as f64);
+            add("scoreboard", Kind::Gauge, &[("state", state)], counts.remove(&letter).unwrap_or_default());
+        }
+        // An unknown state is named after its character.
+        for (letter, count) in counts {
+            add("scoreboard", Kind::Gauge, &[("state", letter.to_string().as_str())], count);
         }
     }
     write_balancer_metrics(page, &mut add);

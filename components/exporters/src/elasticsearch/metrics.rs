@@ -24,8 +24,8 @@ fn text<'a>(value: &'a Value, name: &str) -> &'a str {
 /// Writes one metric per column. Milliseconds are converted to seconds.
 fn write_columns(prefix: &str, columns: &[Column], value: &Value, labels: &Labels<'_>, out: &mut Families) {
     for (name, kind, path) in columns {
-        let unit = if path.ends_with("_in_millis") { 1e-3 } else { 1.0 };
-        add(format!("elasticsearch_{prefix}{name}"), *kind, path, labels, number(value, path) * unit, out);
+        let divisor = if path.ends_with("_in_millis") { 1000.0 } else { 1.0 };
+        add(format!("elasticsearch_{prefix}{name}"), *kind, path, labels, number(value, path) / divisor, out);
     }
 }
 

@@ -66,7 +66,7 @@ impl Matcher {
             ("ExeFull", text(program)),
             ("Username", text(user(&process.uid))),
             ("PID", Value::Int(process.pid.into())),
-            ("StartTime", text(&process.start_time().to_string())),
+            ("StartTime", text(&process.start_time())),
             ("Cgroups", Value::List(groups.into())),
             ("Matches", Value::Map(matches.into())),
         ]

@@ -51,8 +51,11 @@ impl ProcessInfo {
         })
     }
 
-    pub fn start_time(&self) -> jiff::Timestamp {
-        jiff::Timestamp::from_second(self.start_seconds as i64).unwrap_or_default()
+    /// Formats the start time as Go does: `2020-09-13 12:26:45.4 +0000 UTC`.
+    pub fn start_time(&self) -> String {
+        let milliseconds = (self.start_seconds * 1000.0).round() as i64;
+        let time = jiff::Timestamp::from_millisecond(milliseconds).unwrap_or_default();
+        time.strftime("%Y-%m-%d %H:%M:%S%.f +0000 UTC").to_string()
     }
 }
 

@@ -211,6 +211,13 @@ impl Machine {
             handler_metrics(*scrapes, &mut page);
             *scrapes += 1;
         }
+        let family = page.counter(
+            "promhttp_metric_handler_errors_total",
+            "Always 0: errors are reported by node_scrape_collector_success.",
+        );
+        for cause in ["encoding", "gathering"] {
+            family.add(&[("cause", cause)], 0.0);
+        }
         let text = page.finish();
         self.last_output_len = text.len();
         out.set_text(text);

@@ -12,22 +12,27 @@ use super::super::host::{Host, names, number};
 
 pub fn thermal_zone(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const DIR: &str = "class/thermal";
-    let devices = host.sys_names(DIR)?;
-    let mut write_devices = |prefix: &str, file: &str, label: &'static str, family: &mut Page, scale: f64| {
-        for device in devices.iter() {
-            let Some(name) = device.strip_prefix(prefix) else { continue };
-            let kind = host.sys(&format!("{DIR}/{device}/type")).unwrap_or_default();
-            if let Ok(value) = host.sys_number(&format!("{DIR}/{device}/{file}")) {
-                family.add(&[(label, name), ("type", &kind)], value * scale);
-            }
-        }
+    let devices = match host.sys_names(DIR) {
+        // node_exporter reports success for a machine without thermal zones.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        devices => devices?,
     };
+    let mut write_devices =
+        |prefix: &str, file: &str, label: &'static str, family: &mut Page, divisor: f64| {
+            for device in devices.iter() {
+                let Some(name) = device.strip_prefix(prefix) else { continue };
+                let kind = host.sys(&format!("{DIR}/{device}/type")).unwrap_or_default();
+                if let Ok(value) = host.sys_number(&format!("{DIR}/{device}/{file}")) {
+                    family.add(&[(label, name), ("type", &kind)], value / divisor);
+                }
+            }
+        };
     write_devices(
         "thermal_zone",
         "temp",
         "zone",
         out.gauge("node_thermal_zone_temp", "Temperature of a zone in Celsius."),
-        1e-3,
+        1000.0,
     );
     let family = out.gauge("node_cooling_device_cur_state", "Current state of the cooling device.");
     write_devices("cooling_device", "cur_state", "name", family, 1.0);
