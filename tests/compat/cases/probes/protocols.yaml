@@ -106,7 +106,6 @@ cases:
         {name = "udp", module = "udp", address = "${HOST}:21013"},
         {name = "tcp", module = "tcp", address = "${HOST}:21013"},
         {name = "tls", module = "tls", address = "${HOST}:21014"},
-        {name = "tls-over-udp", module = "tls-over-udp", address = "${HOST}:21014"},
         {name = "refused-port", module = "udp", address = "${HOST}:21009"},
         {name = "source", module = "source", address = "${HOST}:21013"},
         {name = "missing", module = "missing", address = "${HOST}:21013"},
@@ -136,7 +135,6 @@ cases:
           udp: {prober: dns, dns: {query_name: site.test, query_type: A}}
           tcp: {prober: dns, dns: {query_name: site.test, query_type: A, transport_protocol: tcp}}
           tls: {prober: dns, dns: {query_name: site.test, query_type: A, transport_protocol: tcp, dns_over_tls: true, tls_config: {ca_file: "${DIR}/roots.pem", server_name: site.test}}}
-          tls-over-udp: {prober: dns, dns: {query_name: site.test, query_type: A, dns_over_tls: true, tls_config: {ca_file: "${DIR}/roots.pem", server_name: site.test}}}
           source: {prober: dns, dns: {query_name: site.test, query_type: A, source_ip_address: "${HOST}"}}
           missing: {prober: dns, dns: {query_name: missing.test, query_type: A}}
           missing-allowed: {prober: dns, dns: {query_name: missing.test, query_type: A, valid_rcodes: [NXDOMAIN]}}
@@ -201,3 +199,14 @@ cases:
           https: {prober: dns, dns: {query_name: site.test, query_type: HTTPS, validate_answer_rrs: {fail_if_none_matches_regexp: ['^site.test.\t300\tIN\tHTTPS\t1 . alpn="h2"$']}}}
           caa: {prober: dns, dns: {query_name: site.test, query_type: CAA, validate_answer_rrs: {fail_if_none_matches_regexp: ['^site.test.\t300\tIN\tCAA\t0 issue "ca.test"$']}}}
     server: probe-targets
+  - name: dns-tls-over-udp
+    with:
+      TARGETS: "{name = \"tls-over-udp\", module = \"tls-over-udp\", address = \"${HOST}:21009\"},\n"
+    files:
+      modules.yml: |
+        modules:
+          tls-over-udp: {prober: dns, dns: {query_name: site.test, query_type: A, dns_over_tls: true}}
+differences:
+  - summary: An invalid probe module, such as `dns_over_tls` over UDP, is an error at load time. In Alloy, each probe fails instead.
+    reason: A configuration error is not reported as an outage of the target.
+    cases: [dns-tls-over-udp]
