@@ -1,0 +1,71 @@
+# Functions for the server scripts. Servers are installed once, into the repository's target directory.
+set -euo pipefail
+servers=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+cache=$servers/../../../target/compat-servers
+mkdir -p "$cache"
+cache=$(cd "$cache" && pwd -P)
+export LC_ALL=C TZ=UTC
+
+# Skips the case.
+unavailable() {
+    echo "$1" >&2
+    exit 77
+}
+
+# Skips the case unless all the programs are installed.
+require() {
+    for program; do
+        command -v "$program" > /dev/null || unavailable "$program is not installed"
+    done
+}
+
+# `install_once NAME COMMAND...` sets $prefix to a directory of the cache, which the command fills on first use.
+install_once() {
+    prefix=$cache/$1
+    shift
+    [ -e "$prefix/installed" ] && return
+    (
+        # Cases run in parallel.
+        flock 9
+        [ -e "$prefix/installed" ] || { rm -rf "$prefix" && (umask 022 && "$@") && touch "$prefix/installed"; }
+    ) 9> "$cache/.lock" || unavailable "failed to install into $prefix"
+}
+
+# `install_conda PACKAGE=VERSION...` installs the packages and adds their programs to $PATH.
+install_conda() {
+    install_once "${1/=/-}" create_environment "$@"
+    PATH=$prefix/bin:$PATH
+}
+
+create_environment() {
+    micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$@"
+}
+
+# Repeats a command until it succeeds, for at least two minutes.
+retry() {
+    for _ in {1..600}; do
+        "$@" > retry.log 2>&1 && return
+        sleep 0.2
+    done
+    echo "timed out waiting for: $*" >&2
+    cat retry.log >&2
+    exit 1
+}
+
+# Creates ca.crt, and a .crt, .key and combined .pem file for `server` (valid for $HOST) and for `client`.
+create_certificates() {
+    require openssl
+    local request=(openssl req -config /dev/null -x509 -days 2 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256)
+    "${request[@]}" -subj /CN=ca -addext basicConstraints=critical,CA:TRUE -keyout ca.key -out ca.crt
+    for name in server client; do
+        "${request[@]}" -subj "/O=$name/CN=$name" -addext "subjectAltName=IP:$HOST" -CA ca.crt -CAkey ca.key \
+            -keyout "$name.key" -out "$name.crt"
+        cat "$name.crt" "$name.key" > "$name.pem"
+    done
+}
+
+# Reports that the servers are ready, and keeps them running.
+ready() {
+    touch "$DIR/ready"
+    wait
+}
