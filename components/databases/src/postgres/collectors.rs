@@ -364,27 +364,35 @@ pub const COLLECTORS: &[Collector] = &[
         query: statements_query,
         convert: Converter::Custom(add_statements),
     },
-    table!(
-        "stat_wal_receiver",
-        false,
-        0,
-        "SELECT COALESCE(TRIM(BOTH '''' FROM SUBSTRING(conninfo FROM 'host=([^ ]*)')), ''), slot_name, status, \
-         (receive_start_lsn - '0/0') % (2^52)::bigint, receive_start_tli, received_tli, \
-         EXTRACT(EPOCH FROM last_msg_send_time), EXTRACT(EPOCH FROM last_msg_receipt_time), \
-         (latest_end_lsn - '0/0') % (2^52)::bigint, EXTRACT(EPOCH FROM latest_end_time), \
-         SUBSTRING(slot_name FROM 'repmgr_slot_([0-9]*)') FROM pg_stat_wal_receiver",
-        ["upstream_host", "slot_name", "status"],
-        [
-            counter("receive_start_lsn"),
-            gauge("receive_start_tli"),
-            gauge("received_tli"),
-            counter("last_msg_send_time"),
-            counter("last_msg_receipt_time"),
-            counter("latest_end_lsn"),
-            counter("latest_end_time"),
-            gauge("upstream_node"),
-        ]
-    ),
+    Collector {
+        name: "stat_wal_receiver",
+        is_default: false,
+        min_version: 0,
+        query: |_, version| {
+            let flushed = if version >= 130_000 { "(flushed_lsn - '0/0') % (2^52)::bigint" } else { "NULL" };
+            format!(
+                "SELECT COALESCE(TRIM(BOTH '''' FROM SUBSTRING(conninfo FROM 'host=([^ ]*)')), ''), slot_name, \
+                 status, (receive_start_lsn - '0/0') % (2^52)::bigint, receive_start_tli, {flushed}, received_tli, \
+                 EXTRACT(EPOCH FROM last_msg_send_time), EXTRACT(EPOCH FROM last_msg_receipt_time), \
+                 (latest_end_lsn - '0/0') % (2^52)::bigint, EXTRACT(EPOCH FROM latest_end_time), \
+                 SUBSTRING(slot_name FROM 'repmgr_slot_([0-9]*)') FROM pg_stat_wal_receiver"
+            )
+        },
+        convert: Converter::Table(Table {
+            labels: &["upstream_host", "slot_name", "status"],
+            values: &[
+                counter("receive_start_lsn"),
+                gauge("receive_start_tli"),
+                counter("flushed_lsn"),
+                gauge("received_tli"),
+                counter("last_msg_send_time"),
+                counter("last_msg_receipt_time"),
+                counter("latest_end_lsn"),
+                counter("latest_end_time"),
+                gauge("upstream_node"),
+            ],
+        }),
+    },
     table!(
         "statio_user_indexes",
         false,

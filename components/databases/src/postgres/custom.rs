@@ -13,8 +13,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Families, Kind, Metric, Points};
+use data_encoding::HEXLOWER;
 use parking_lot::Mutex;
 use serde::Deserialize;
+use sha2::{Digest as _, Sha256};
 use tokio_postgres::types::Type;
 
 use super::connection::Connection;
@@ -69,6 +71,7 @@ impl CustomQueries {
     /// Reads and parses the file. On failure, reports the error and returns `None`.
     pub async fn load(&self, out: &mut Families) -> Option<LoadedQueries> {
         let read = tokio::fs::read_to_string(&self.path).await.map_err(|error| error.to_string());
+        let hash = read.as_ref().map(|text| HEXLOWER.encode(&Sha256::digest(text))).unwrap_or_default();
         let parsed = read.and_then(|text| {
             let text = text.trim_start_matches('\u{feff}');
             syntax::from_yaml_config::<BTreeMap<String, Query>>(text, &[]).map(Option::unwrap_or_default)
@@ -78,7 +81,7 @@ impl CustomQueries {
         let help = "Whether the custom queries file failed to load.";
         let family = out.get_or_create("pg_exporter_user_queries_load_error", help, Kind::Gauge);
         if family.metrics.is_empty() {
-            family.add(&[("filename", &name)], failed);
+            family.add(&[("filename", name.as_str()), ("hashsum", hash.as_str())], failed);
         }
         match parsed {
             Ok(queries) => Some(LoadedQueries(queries)),
