@@ -325,10 +325,13 @@ pub const COLLECTORS: &[Collector] = &[
             },
         ],
     ),
-    optional_collector(
-        "info_schema.replica_host",
-        V56,
-        &[table!(
+    Collector {
+        name: "info_schema.replica_host",
+        min_version: V56,
+        is_default: false,
+        // Only Aurora has the table.
+        precondition: "SELECT 1 FROM information_schema.replica_host_status LIMIT 1",
+        parts: &[table!(
             "SELECT server_id, IF(session_id = 'MASTER_SESSION_ID', 'writer', 'reader'), cpu, \
              master_slave_latency_in_microseconds, replica_lag_in_milliseconds, log_stream_speed_in_kib_per_second, \
              current_replay_latency_in_microseconds FROM information_schema.replica_host_status",
@@ -341,7 +344,7 @@ pub const COLLECTORS: &[Collector] = &[
                 gauge("info_schema_replica_host_replay_latency_seconds").divided_by(1e6),
             ]
         )],
-    ),
+    },
     optional_collector(
         "heartbeat",
         V51,
