@@ -119,7 +119,9 @@ impl Exporter for MongoDb {
             let connection = Connection::open(&self.uri, &self.dialer, direct, deadline).await?;
             Server::identify(connection).await.map_err(|error| error.to_string())
         };
+        let start = Instant::now();
         let connected = tokio::time::timeout_at(deadline, connect).await;
+        add_duration(&mut metrics, "general", start);
         let role = match connected.unwrap_or_else(|_| Err("timed out".to_owned())) {
             Ok(mut server) => {
                 if let Some(error) = &server.connection.arbiter_auth_error {
@@ -154,13 +156,18 @@ impl Exporter for MongoDb {
     }
 }
 
+/// Records the time since `start` as the duration of a collector.
+fn add_duration(out: &mut Metrics, collector: &str, start: Instant) {
+    let labels = Labels::from([("collector", collector.to_owned()), ("exporter", "mongodb".to_owned())]);
+    out.add("collector_scrape_time_ms", Kind::Gauge, labels, start.elapsed().as_millis() as f64);
+}
+
 /// Runs a collector and records its duration. Returns from the caller if the connection is lost.
 macro_rules! collect {
     ($out:ident, $name:literal, $run:expr) => {{
         let start = Instant::now();
         let result: Result<(), CommandError> = $run.await;
-        let labels = Labels::from([("collector", $name.to_owned()), ("exporter", "mongodb".to_owned())]);
-        $out.add("collector_scrape_time_ms", Kind::Gauge, labels, start.elapsed().as_millis() as f64);
+        add_duration($out, $name, start);
         match result {
             Err(error @ CommandError::ConnectionLost(_)) => {
                 $out.report_error(format!(
