@@ -235,7 +235,9 @@ fn write_keyspace(field: &str, value: &str, writer: &mut MetricWriter<'_>) -> bo
     let labels = [("db", field)];
     writer.add_gauge("db_keys", &labels, keys);
     writer.add_gauge("db_keys_expiring", &labels, expiring);
-    if let Some(cached) = number(value, "cached_keys") {
+    // Like `redis_exporter`, this reads the fourth field, whose name differs between servers.
+    let fourth = value.split(',').nth(3).and_then(|part| part.split_once('='));
+    if let Some(cached) = fourth.and_then(|(_, count)| count.parse::<f64>().ok()) {
         writer.add_gauge("db_keys_cached", &labels, cached);
     }
     if let Some(milliseconds) = number(value, "avg_ttl") {

@@ -160,6 +160,12 @@ impl<'a> KeyInspector<'a> {
         types: &[String],
         writer: &mut MetricWriter<'_>,
     ) -> Result<(), String> {
+        // As in `redis_exporter`, a missing key has the size 0, except in a cluster.
+        for (name, kind) in names.iter().zip(types) {
+            if kind == "none" && !self.redis.arguments.is_cluster {
+                writer.add_gauge("key_size", &[("db", database), ("key", name)], 0.0);
+            }
+        }
         // HyperLogLogs have the type `string`. PFCOUNT succeeds only for them.
         let commands = names.iter().zip(types).filter_map(|(name, kind)| {
             let command = match &**kind {
