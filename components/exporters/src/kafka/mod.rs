@@ -83,7 +83,7 @@ pub struct Arguments {
     #[syntax(ignored)]
     pub gssapi_kerberos_auth_type: String,
     /// Report a group's offsets for all partitions. If `false`, only partitions that are currently assigned
-    /// to a member are reported.
+    /// to a member are reported, or the committed offsets of a group without assignments.
     #[syntax(default = true)]
     pub offset_show_all: bool,
     /// Has no effect: one request covers all topics of a broker.

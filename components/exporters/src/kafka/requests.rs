@@ -179,12 +179,13 @@ impl Kafka {
         }
         for group in describe_groups(broker, ids).await? {
             let id = group.id.as_str().to_owned();
+            let is_inactive = group.partitions.is_empty();
             let assigned_partitions: BTreeSet<TopicPartition> = group
                 .partitions
                 .into_iter()
                 .filter(|(topic, _)| self.filters.includes_topic(topic))
                 .collect();
-            let topic_partitions = if self.arguments.offset_show_all {
+            let topic_partitions = if self.arguments.offset_show_all || is_inactive {
                 by_topic(cluster.partitions.keys())
             } else {
                 by_topic(&assigned_partitions)
@@ -200,8 +201,11 @@ impl Kafka {
                 errors.push(format!("failed to fetch the offsets of group {id}: {error}"));
                 continue;
             }
+            let only_committed = is_inactive && !self.arguments.offset_show_all;
             let offsets = response.topics.iter().flat_map(|topic| {
-                let entries = topic.partitions.iter().filter(|partition| partition.error_code == 0);
+                let entries = topic.partitions.iter().filter(move |partition| {
+                    partition.error_code == 0 && (partition.committed_offset >= 0 || !only_committed)
+                });
                 entries.map(|partition| {
                     ((topic.name.as_str().to_owned(), partition.partition_index), partition.committed_offset)
                 })
