@@ -144,3 +144,7 @@ cases:
       - {name: 'mysql_slave_status_(.*_pos|relay_log_space|seconds_behind_.*)', field: value}
       # Defaults that depend on the machine.
       - {name: 'mysql_global_variables_(innodb_(.*_threads|page_cleaners|buffer_pool_instances)|open_files_limit|temptable_max_ram)', field: value}
+differences:
+  - summary: The MySQL collector `mysql.user` also reports `mysql_mysql_create_role_priv` and `mysql_mysql_drop_role_priv`.
+    reason: The collector reports every privilege of the server. Alloy has a fixed list that predates roles.
+    cases: [source-and-replica]

@@ -21,7 +21,7 @@ cases:
             - missing: {usage: GAUGE}
             - hidden: {usage: DISCARD}
         each:
-          query: SELECT current_database() AS datname, 1.50 AS ratio, 2.5::float8 AS factor, '12.5' AS text, '250ms' AS wait
+          query: SELECT current_database() AS datname, 1.50 AS ratio, 2.5::float8 AS factor, '12.5' AS text, 250 AS wait
           cache_seconds: 60
           metrics:
             - datname: {usage: LABEL}
@@ -105,7 +105,7 @@ cases:
       prometheus.exporter.postgres "extra" {
         data_source_names  = ["postgresql://admin:secret@${HOST}:21002/shop?sslmode=disable"]
         enabled_collectors = [
-          "buffercache_summary", "database_wraparound", "long_running_transactions", "postmaster", "process_idle",
+          "buffercache_summary", "database_wraparound", "long_running_transactions", "postmaster",
           "stat_activity_autovacuum", "stat_checkpointer", "stat_statements", "statio_user_indexes", "xlog_location",
         ]
         stat_statements {
@@ -118,7 +118,7 @@ cases:
       series.scrape "extra" {
         config     = "extra"
         targets    = prometheus.exporter.postgres.extra.targets
-        keep       = `pg_(buffercache|database|long|postmaster|process|stat_check|stat_statements|statio|xlog|scrape_collector_success).*`
+        keep       = `pg_(buffercache|database|long|postmaster|stat_check|stat_statements|statio|xlog|scrape_collector_success).*`
         forward_to = [prometheus.relabel.stable.receiver]
       }
 
@@ -154,9 +154,43 @@ cases:
       - {name: 'pg_stat_replication_.*', field: 'labels\[slot_name\]|value'}
       # Activity, times and sizes.
       - {name: 'scrape_.*|pg_exporter_scrapes_total|pg_(exporter|scrape)_.*_duration_seconds|pg_stat_activity_max_tx_duration', field: value}
-      - {name: 'pg_(buffercache|stat_bgwriter|stat_checkpointer|statio|stat_wal_receiver|wal|postmaster|long_running|process_idle)_.*', field: value}
+      - {name: 'pg_(buffercache|stat_bgwriter|stat_checkpointer|statio|stat_wal_receiver|wal|postmaster|long_running)_.*', field: value}
       - {name: 'pg_stat_database_(active.*|blk.*|numbackends|tup_.*|xact_.*|stats_reset)|pg_database_(size|wraparound).*', field: value}
       - {name: 'pg_replication_(lag|last_replay)_seconds|pg_replication_slots?_.*(lsn|bytes).*', field: value}
       - {name: 'pg_stat_user_tables_(seq_.*|n_(dead|live)_tup)|pg_stat_statements_.*seconds_total', field: value}
       # Settings that depend on the machine.
       - {name: 'pg_settings_(max_stack_depth_bytes|shared_memory_size.*|tcp_.*)', field: value}
+  - name: idle-sessions-and-durations
+    server: postgres
+    quiet: 12
+    files:
+      series.alloy: {file: series.alloy}
+      queries.yaml: |
+        lock:
+          query: SELECT '250ms' AS wait, 1 AS count
+          metrics:
+            - wait: {usage: DURATION}
+            - count: {usage: GAUGE}
+    config: |
+      import.file "series" {
+        filename = "${DIR}/series.alloy"
+      }
+
+      prometheus.exporter.postgres "extra" {
+        data_source_names          = ["postgresql://admin:secret@${HOST}:21002/shop?sslmode=disable&application_name=watcher"]
+        enabled_collectors         = ["process_idle"]
+        custom_queries_config_path = "${DIR}/queries.yaml"
+      }
+      series.scrape "extra" {
+        config     = "extra"
+        targets    = prometheus.exporter.postgres.extra.targets
+        keep       = `pg_process_idle_seconds_count|lock_.*`
+        forward_to = [prometheus.remote_write.out.receiver]
+      }
+differences:
+  - summary: "`pg_process_idle_seconds` has a histogram for each state and application. Alloy reports only one of them."
+    reason: Alloy reads only the first row of the result, so the other idle sessions are missing.
+    cases: [idle-sessions-and-durations]
+  - summary: A `DURATION` column of a custom PostgreSQL query may contain text such as `250ms`. Alloy drops the value.
+    reason: Such text is the purpose of `DURATION`, and numbers give the same result in both.
+    cases: [idle-sessions-and-durations]

@@ -26,7 +26,7 @@ defaults:
       check_streams       = ["ev*"]
       count_keys          = ["user:*", "db3=*"]
       check_key_groups    = ["^(user):", "^(s)[ce]"]
-      script_path         = "${DIR}/script.lua"
+      script_path         = "${KEY_SCRIPT}"
       incl_system_metrics = true
       ping_on_connect     = true
     }
@@ -160,5 +160,11 @@ defaults:
 cases:
   - name: redis
     server: redis redis
+    with: {KEY_SCRIPT: ""}
   - name: valkey
     server: redis valkey
+    with: {KEY_SCRIPT: "${DIR}/script.lua"}
+differences:
+  - summary: Scripts of the Redis exporter run in database 0. In Alloy, they run in the last database that a key check selected.
+    reason: The result of a script should not change when an unrelated key check is added.
+    cases: [valkey]
