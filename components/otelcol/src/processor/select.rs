@@ -117,17 +117,37 @@ pub(super) struct ExtractPattern {
 }
 
 impl ExtractPattern {
+    /// Compiles a pattern that has at least one group, and no group without a name.
     pub fn new(text: &str) -> Result<Self, String> {
-        let translated = re2::translate(text).map_err(|error| format!("{text:?}: {error}"))?;
-        let names: Option<Vec<Box<str>>> = translated.group_names.iter().skip(1).cloned().collect();
-        let names = names.filter(|names| !names.is_empty());
-        let names = names.ok_or_else(|| {
-            format!(
+        let compiled = Self::with_any_groups(text)?;
+        if compiled.names.is_empty() || compiled.names.iter().any(|name| name.is_empty()) {
+            return Err(format!(
                 "{text:?}: at least one group is required, and every group must be named, such as \
                  (?P<id>.*)"
-            )
-        })?;
+            ));
+        }
+        Ok(compiled)
+    }
+
+    /// Compiles a pattern. A group without a name gets an empty name.
+    pub fn with_any_groups(text: &str) -> Result<Self, String> {
+        let translated = re2::translate(text).map_err(|error| format!("{text:?}: {error}"))?;
+        let names = translated.group_names.iter().skip(1).cloned().map(Option::unwrap_or_default).collect();
         Ok(Self { pattern: translated.compile().map_err(|error| format!("{text:?}: {error}"))?, names })
+    }
+}
+
+/// Formats a string, boolean or number for span names and regular expressions. Returns `None` for other
+/// types.
+pub(super) fn scalar_text<'a>(value: &'a Value<'_>) -> Option<Cow<'a, str>> {
+    match value {
+        Value::List(_) | Value::Map(_) | Value::Bytes(_) | Value::Empty => None,
+        Value::Double(number) if number.is_infinite() => {
+            Some(Cow::Borrowed(if *number > 0.0 { "+Inf" } else { "-Inf" }))
+        }
+        // `to_text` would use JSON's exponent notation.
+        Value::Double(number) => Some(Cow::Owned(number.to_string())),
+        _ => Some(value.to_text()),
     }
 }
 
@@ -235,8 +255,11 @@ impl Matcher {
             let text = text();
             texts.iter().any(|matcher| matcher.matches(&text))
         };
-        let service =
-            || entry.resource.attribute(1, "service.name").unwrap_or_default().to_text().into_owned();
+        let service = || match entry.resource.attribute(1, "service.name") {
+            Some(name) => name.to_text().into_owned(),
+            // Alloy matches against this placeholder, so `.+` includes resources without a service.
+            None => "<nil-service-name>".to_owned(),
+        };
         let (name_source, field) = match entry.kind {
             Kind::Traces => (&entry.item, 5),
             Kind::Metrics => (&entry.metric, 1),
@@ -278,7 +301,7 @@ fn all_attributes_match(matchers: &[AttributeMatcher], message: &Message<'_>, fi
         match value {
             None => true,
             Some(Ok(expected)) => *expected == found,
-            Some(Err(text)) => text.matches(&found.to_text()),
+            Some(Err(matcher)) => scalar_text(&found).is_some_and(|text| matcher.matches(&text)),
         }
     })
 }

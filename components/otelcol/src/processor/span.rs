@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Entry, FieldValue, Kind, Level, Message, Otlp, Telemetry, Value};
+use otlp::{Entry, FieldValue, Kind, Level, Message, Otlp, Telemetry};
 use syntax::Block;
 
-use super::select::{ExtractPattern, Properties, Selector};
+use super::select::{ExtractPattern, Properties, Selector, scalar_text};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -61,7 +61,8 @@ pub struct Name {
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ToAttributes {
     /// Regular expressions with named groups, applied in order. The text that a group matches becomes an
-    /// attribute, and is replaced in the span name by the group's name in braces.
+    /// attribute, and is replaced in the span name by the group's name in braces. A group without a name
+    /// has the empty name; write `(?:...)` to group without extracting.
     #[syntax(required)]
     pub rules: Vec<String>,
     /// Stop after the first rule that matches.
@@ -103,7 +104,7 @@ impl Status {
 }
 
 fn rules(config: Option<&ToAttributes>) -> Result<Vec<ExtractPattern>, String> {
-    let rule = |text: &String| ExtractPattern::new(text).map_err(|error| format!("rule {error}"));
+    let rule = |text: &String| ExtractPattern::with_any_groups(text).map_err(|error| format!("rule {error}"));
     config.map_or(&[][..], |config| &config.rules).iter().map(rule).collect()
 }
 
@@ -120,7 +121,9 @@ impl Span {
         if let Some(name) = self.name_from_attributes(span) {
             set_name(span, name);
         }
-        if let Some(settings) = &self.name.to_attributes {
+        if let Some(settings) = &self.name.to_attributes
+            && !span.bytes(NAME).is_empty()
+        {
             for rule in &self.rules {
                 let is_match = extract_attributes(span, rule, settings.keep_original_name);
                 if is_match && settings.break_after_match {
@@ -143,14 +146,8 @@ impl Span {
         let mut name = String::new();
         for (at, key) in self.name.from_attributes.iter().enumerate() {
             name.push_str(if at > 0 { &self.name.separator } else { "" });
-            match span.attribute(ATTRIBUTES, key)? {
-                Value::List(_) | Value::Map(_) | Value::Bytes(_) | Value::Empty => {
-                    name.push_str("<unknown-attribute-type>")
-                }
-                // `to_text` would use JSON's exponent notation.
-                Value::Double(number) => drop(write!(name, "{number}")),
-                value => name.push_str(&value.to_text()),
-            }
+            let value = span.attribute(ATTRIBUTES, key)?;
+            name.push_str(scalar_text(&value).as_deref().unwrap_or("<unknown-attribute-type>"));
         }
         if self.name.from_attributes.is_empty() { None } else { Some(name) }
     }
