@@ -19,19 +19,24 @@ pub struct SamplingState {
 }
 
 impl SamplingState {
-    /// Parses both values from their hexadecimal encoding.
-    pub fn read(randomness: Option<&str>, threshold: Option<&str>) -> Self {
-        let hex = |text: &str| {
-            let is_valid = (1..=DIGITS as usize).contains(&text.len())
-                && text.bytes().all(|digit| digit.is_ascii_hexdigit());
-            if is_valid { u64::from_str_radix(&format!("{text:0<14}"), 16).ok() } else { None }
+    /// Parses both values from their hexadecimal encoding. Returns `None` if one is invalid.
+    pub fn read(randomness: Option<&str>, threshold: Option<&str>) -> Option<Self> {
+        let hex = |text: Option<&str>, min_digits: usize| match text {
+            None => Some(None),
+            Some(text) => {
+                let is_valid = (min_digits..=DIGITS as usize).contains(&text.len())
+                    && text.bytes().all(|digit| digit.is_ascii_hexdigit());
+                u64::from_str_radix(&format!("{text:0<14}"), 16).ok().filter(|_| is_valid).map(Some)
+            }
         };
-        let randomness = randomness.filter(|text| text.len() == DIGITS as usize).and_then(hex);
-        Self { randomness, threshold: threshold.and_then(hex) }
+        Some(Self { randomness: hex(randomness, DIGITS as usize)?, threshold: hex(threshold, 1)? })
     }
 
-    /// Parses the `ot` member of a `tracestate`.
-    pub fn from_trace_state(state: &str) -> Self {
+    /// Parses the `ot` member of a `tracestate`. Returns `None` if the `tracestate` or a value is invalid.
+    pub fn from_trace_state(state: &str) -> Option<Self> {
+        if !is_valid_trace_state(state) {
+            return None;
+        }
         let member = state.split(',').find_map(|member| member.trim().strip_prefix("ot="));
         let field =
             |name: &str| member?.split(';').find_map(|field| field.strip_prefix(name)?.strip_prefix(':'));
@@ -59,6 +64,30 @@ impl SamplingState {
         let encoded = others.join(",");
         if encoded.len() > MAX_TRACE_STATE_LEN { state.to_owned() } else { encoded }
     }
+}
+
+/// Returns whether all members of a `tracestate` have the syntax of W3C Trace Context.
+pub fn is_valid_trace_state(state: &str) -> bool {
+    let is_key_byte = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'*' | b'/' | b'@');
+    state.split(',').map(str::trim).filter(|member| !member.is_empty()).all(|member| {
+        let (key, value) = member.split_once('=').unwrap_or_default();
+        // A key is `system` or `tenant@system`.
+        let system = key.split_once('@').map_or(key, |(_, system)| system);
+        system.starts_with(|letter: char| letter.is_ascii_lowercase())
+            && key.bytes().all(is_key_byte)
+            && (1..=256).contains(&value.len())
+            && value.bytes().all(|byte| matches!(byte, b' '..=b'~') && byte != b'=')
+    })
+}
+
+/// Returns the number of original spans that a span with this `tracestate` represents. A fraction is rounded
+/// up or down at random, so that totals are unbiased.
+pub fn adjusted_count(state: &str) -> u64 {
+    let Some(threshold) = SamplingState::from_trace_state(state).and_then(|state| state.threshold) else {
+        return 1;
+    };
+    let kept = NEVER - threshold;
+    NEVER / kept + u64::from(rand::random::<u64>() % kept < NEVER % kept)
 }
 
 /// Encodes a threshold in hexadecimal without trailing zeros.
@@ -125,14 +154,14 @@ mod tests {
 
     #[test]
     fn trace_state_preserves_other_members() {
-        let sampling = SamplingState::from_trace_state("a=1, ot=th:c;x:y;rv:abcdefabcdefab ,b=2");
+        let sampling = SamplingState::from_trace_state("a=1, ot=th:c;x:y;rv:abcdefabcdefab ,b=2").unwrap();
         assert_eq!(
             sampling,
             SamplingState { randomness: Some(0xab_cdef_abcd_efab), threshold: Some(0xc0_0000_0000_0000) }
         );
         let raised = SamplingState { threshold: Some(0xe0_0000_0000_0000), ..sampling };
         assert_eq!(raised.into_trace_state("a=1, ot=th:c;x:y,b=2"), "ot=rv:abcdefabcdefab;th:e;x:y,a=1,b=2");
-        assert_eq!(SamplingState::from_trace_state("ot=th:zz;rv:12"), SamplingState::default());
+        assert_eq!(SamplingState::from_trace_state("ot=th:zz;rv:12"), None);
         assert_eq!(SamplingState::default().into_trace_state(""), "");
     }
 }

@@ -2,7 +2,7 @@
 
 pub mod attributes;
 pub mod batch;
-mod consistent;
+pub(crate) mod consistent;
 pub mod cumulativetodelta;
 pub mod deltatocumulative;
 pub mod filter;

@@ -65,8 +65,8 @@ pub struct Arguments {
     pub attribute_source: AttributeSource,
     /// Log record attribute to hash. Required if `attribute_source` is `record`.
     pub from_attribute: String,
-    /// Log record attribute that holds a sampling percentage for that record. It applies if it is higher than
-    /// `sampling_percentage`.
+    /// Log record attribute that holds a sampling percentage for that record. A value above 0 and up to 100
+    /// replaces `sampling_percentage`.
     pub sampling_priority: String,
     /// The components that receive this component's output.
     #[syntax(block, required)]
@@ -77,6 +77,11 @@ pub struct Arguments {
 }
 
 impl Arguments {
+    /// Returns the sampling probability. Alloy stores the percentage in single precision.
+    fn fraction(&self) -> f64 {
+        (f64::from(self.sampling_percentage as f32) / 100.0).min(1.0)
+    }
+
     fn validate(&self) -> Result<(), String> {
         if self.sampling_percentage.is_nan() || self.sampling_percentage < 0.0 {
             return Err("sampling_percentage must not be negative".to_owned());
@@ -119,21 +124,22 @@ impl Sampler {
         if kind != Kind::Logs {
             return None;
         }
+        let hash =
+            |bytes: &[u8]| (!bytes.is_empty()).then(|| consistent::hashed_randomness(bytes, *hash_seed));
         let value = item.attribute(LOG_ATTRIBUTES, from_attribute)?;
-        Some(match &value {
-            Value::Bytes(bytes) => consistent::hashed_randomness(bytes, *hash_seed),
-            value => consistent::hashed_randomness(value.to_text().as_bytes(), *hash_seed),
-        })
+        match &value {
+            Value::Bytes(bytes) => hash(bytes),
+            value => hash(value.to_text().as_bytes()),
+        }
     }
 
     /// Returns the threshold that an item's randomness must reach.
     fn threshold(&self, sampling_state: SamplingState) -> u64 {
-        let Arguments { sampling_percentage, sampling_precision, .. } = &self.arguments;
         let (mode, threshold) = (self.mode, self.base_threshold);
         match (mode, sampling_state.threshold) {
             (Mode::Proportional, Some(previous)) if threshold < NEVER => {
-                let fraction = consistent::probability(previous) * (sampling_percentage / 100.0).min(1.0);
-                consistent::threshold(fraction, *sampling_precision)
+                let fraction = consistent::probability(previous) * self.arguments.fraction();
+                consistent::threshold(fraction, self.arguments.sampling_precision)
             }
             _ => threshold,
         }
@@ -145,48 +151,55 @@ impl Sampler {
         if priority == Some(false) {
             return false;
         }
-        let sampling_state = sampling_state(kind, item);
-        let randomness = self.randomness(kind, item, sampling_state);
-        // An item whose randomness is below its recorded threshold has an inconsistent state.
-        let is_consistent =
-            |randomness: &u64| sampling_state.threshold.is_none_or(|previous| previous <= *randomness);
-        let by_hash = self.mode == Mode::HashSeed;
-        let valid_randomness = randomness.filter(|randomness| by_hash || is_consistent(randomness));
-        let mut threshold = match valid_randomness {
-            Some(_) => self.threshold(sampling_state),
+        let parsed = sampling_state(kind, item);
+        let mut state = parsed.unwrap_or_default();
+        let by_hash = self.mode == Mode::HashSeed && self.base_threshold < NEVER;
+        let randomness = if self.base_threshold == NEVER {
+            // At 0%, only a priority keeps an item, and every priority does.
+            Some(NEVER - 1)
+        } else {
+            self.randomness(kind, item, state).filter(|_| by_hash || parsed.is_some())
+        };
+        let mut is_valid = parsed.is_some() && randomness.is_some();
+        let was_sampled = by_hash && state != SamplingState::default();
+        if was_sampled {
+            // Alloy treats this as an error. With `fail_closed`, that would drop all data in a second tier.
+            is_valid &= self.arguments.fail_closed;
+        } else if state.threshold.zip(randomness).is_some_and(|(previous, randomness)| previous > randomness)
+        {
+            // The earlier sampler should have dropped the item, so its threshold is wrong.
+            (is_valid, state.threshold) = (false, None);
+        }
+        let overriding = if kind == Kind::Logs { self.priority_threshold(item) } else { priority.map(|_| 0) };
+        let threshold = match overriding {
+            Some(threshold) => threshold,
+            None if is_valid => self.threshold(state),
             None if self.arguments.fail_closed => NEVER,
             None => 0,
         };
-        if priority == Some(true) {
-            threshold = 0;
-        } else if kind == Kind::Logs {
-            threshold = threshold.min(self.priority_threshold(item));
-        }
         let keep = threshold <= randomness.unwrap_or(NEVER - 1);
-        // In hash mode, upstream drops items that were sampled consistently before. This implementation only
-        // leaves their sampling state unchanged.
-        if keep && valid_randomness.is_some() && !(by_hash && sampling_state != SamplingState::default()) {
-            let randomness = if by_hash { randomness } else { sampling_state.randomness };
+        if keep && parsed.is_some() && !was_sampled {
+            if by_hash {
+                state.randomness = randomness.or((kind == Kind::Traces).then_some(NEVER - 1));
+            }
             // The recorded threshold never decreases.
-            let threshold = sampling_state.threshold.unwrap_or(0).max(threshold);
-            write_sampling_state(kind, item, SamplingState { randomness, threshold: Some(threshold) });
+            state.threshold = Some(state.threshold.unwrap_or(0).max(threshold));
+            write_sampling_state(kind, item, state);
         }
         keep
     }
 
-    /// Returns the threshold from a log record's `sampling_priority` attribute.
-    fn priority_threshold(&self, record: &Message<'_>) -> u64 {
+    /// Returns the threshold from a log record's `sampling_priority` attribute, if that is a valid
+    /// percentage.
+    fn priority_threshold(&self, record: &Message<'_>) -> Option<u64> {
         let name = &self.arguments.sampling_priority;
-        let percentage = match record.attribute(LOG_ATTRIBUTES, name).filter(|_| !name.is_empty()) {
-            Some(Value::Int(number)) => number as f64,
-            Some(Value::Double(number)) => number,
-            _ => 0.0,
+        let percentage = match record.attribute(LOG_ATTRIBUTES, name).filter(|_| !name.is_empty())? {
+            Value::Int(number) => number as f64,
+            Value::Double(number) => number,
+            _ => return None,
         };
-        if percentage > 0.0 {
-            consistent::threshold(percentage / 100.0, self.arguments.sampling_precision)
-        } else {
-            NEVER
-        }
+        (percentage > 0.0 && percentage <= 100.0)
+            .then(|| consistent::threshold(percentage / 100.0, self.arguments.sampling_precision))
     }
 }
 
@@ -202,13 +215,16 @@ fn priority(span: &Message<'_>) -> Option<bool> {
     if number >= 0.0 { Some(number > 0.0) } else { None }
 }
 
-fn sampling_state(kind: Kind, item: &Message<'_>) -> SamplingState {
+/// Returns the state that earlier samplers recorded, or `None` if it is invalid.
+fn sampling_state(kind: Kind, item: &Message<'_>) -> Option<SamplingState> {
     if kind == Kind::Traces {
         return SamplingState::from_trace_state(&item.text(TRACE_STATE));
     }
     let text = |name| item.attribute(LOG_ATTRIBUTES, name);
     let (randomness, threshold) = (text("sampling.randomness"), text("sampling.threshold"));
-    let text = |value: &'_ Option<Value<'_>>| value.as_ref().and_then(Value::as_text).map(str::to_owned);
+    let text = |value: &'_ Option<Value<'_>>| {
+        value.as_ref().and_then(Value::as_text).filter(|text| !text.is_empty()).map(str::to_owned)
+    };
     SamplingState::read(text(&randomness).as_deref(), text(&threshold).as_deref())
 }
 
@@ -242,7 +258,7 @@ impl Transform for Sampler {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let fraction = (arguments.sampling_percentage / 100.0).min(1.0);
+        let fraction = arguments.fraction();
         // Use single precision, as upstream does: the spans of one trace may pass through both
         // implementations.
         let buckets = (arguments.sampling_percentage.min(100.0) as f32 * 163.84) as u64;

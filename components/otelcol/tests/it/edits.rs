@@ -279,7 +279,7 @@ fn probabilistic_sampler_keeps_configured_percentage() {
     let prioritized = format!(r#""name":"a",{}"#, attributes(&[("sampling.priority", "1")]));
     assert_eq!(
         process::<Sampler>("sampling_percentage = 1", Kind::Traces, &spans("", &[&prioritized])),
-        spans("", &[&prioritized])
+        spans("", &[&format!(r#""traceState":"ot=rv:ffffffffffffff;th:0",{prioritized}"#)])
     );
     let state = process::<Sampler>(
         "sampling_percentage = 25\nmode = \"proportional\"",
@@ -303,7 +303,7 @@ fn probabilistic_sampler_defaults_to_hash_seed() {
     assert_eq!(process::<Sampler>("sampling_percentage = 100", Kind::Logs, &record), "");
     assert_eq!(
         process::<Sampler>("sampling_percentage = 1\nfail_closed = false", Kind::Logs, &record),
-        record
+        logs("", &[&format!(r#""severityText":"WARN",{}"#, attributes(&[("sampling.threshold", "0")]))])
     );
 }
 

@@ -12,6 +12,7 @@ use super::arguments::{
     And, BasePolicy, BooleanAttribute, Composite, CompositeSubPolicy, Latency, NumericAttribute, Policy,
     Probabilistic, SpanCount,
 };
+use crate::processor::consistent::is_valid_trace_state;
 use crate::processor::select::pattern;
 use crate::processor::statements::{ErrorMode, StatementFailures};
 
@@ -51,6 +52,8 @@ const TYPES: [&str; 17] = [
 /// The decision of one policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Decision {
+    /// The evaluation failed; other policies decide.
+    Failed,
     /// No match; other policies decide.
     NoMatch,
     /// Sample the trace.
@@ -290,13 +293,18 @@ impl CompiledPolicy {
                 // As upstream, 0 means no bound.
                 let (min, max) = (settings.min_value, settings.max_value);
                 let is_within = |number: i64| (min == 0 || number >= min) && (max == 0 || number <= max);
-                let predicate = |value: &Value<'_>| matches!(value, Value::Int(number) if is_within(*number));
+                // As in Alloy, a value of another type counts as 0.
+                let predicate = |value: &Value<'_>| match value {
+                    Value::Int(number) => is_within(*number),
+                    _ => is_within(0),
+                };
                 inverted(settings.invert_match, trace.has_attribute(&settings.key, predicate))
             }
-            Self::Boolean(settings) => inverted(
-                settings.invert_match,
-                trace.has_attribute(&settings.key, |value| *value == Value::Bool(settings.value)),
-            ),
+            Self::Boolean(settings) => {
+                // As in Alloy, a value of another type counts as false.
+                let predicate = |value: &Value<'_>| matches!(value, Value::Bool(true)) == settings.value;
+                inverted(settings.invert_match, trace.has_attribute(&settings.key, predicate))
+            }
             Self::Text { key, values, patterns, inverted: is_inverted } => {
                 let predicate = |value: &Value<'_>| {
                     let Some(text) = value.as_text().filter(|text| !text.is_empty()) else { return false };
@@ -331,18 +339,26 @@ impl CompiledPolicy {
                 let found =
                     state.split(',').find_map(|member| member.trim().strip_prefix(&**key)?.strip_prefix('='));
                 found.is_some_and(|value| values.iter().any(|expected| expected == value))
+                    && is_valid_trace_state(&state)
             })),
             Self::And(policies) => keep(policies.iter().all(|policy| policy.is_match(trace, failures))),
-            Self::Not(policy) => keep(!policy.is_match(trace, failures)),
+            Self::Not(policy) => keep(policy.evaluate(trace, failures) == Decision::NoMatch),
             Self::Drop(policies) if policies.iter().all(|policy| policy.is_match(trace, failures)) => {
                 Decision::Drop
             }
             Self::Drop(_) => Decision::NoMatch,
             Self::Composite { total, parts } => {
-                let first_match = parts.iter().find(|(policy, _)| policy.is_match(trace, failures));
-                keep(first_match.is_some_and(|(_, bucket)| {
-                    bucket.lock().try_take(trace.spans) && total.lock().try_take(trace.spans)
-                }))
+                for (policy, bucket) in parts {
+                    match policy.evaluate(trace, failures) {
+                        Decision::NoMatch => {}
+                        Decision::Keep => {
+                            let spans = trace.spans;
+                            return keep(bucket.lock().try_take(spans) && total.lock().try_take(spans));
+                        }
+                        decision => return decision,
+                    }
+                }
+                Decision::NoMatch
             }
         }
     }
@@ -352,19 +368,22 @@ impl CompiledPolicy {
     }
 }
 
-/// Returns whether the time from the earliest span start to the latest span end is within the thresholds.
+/// Returns whether the time from the earliest span start to the latest span end is within the thresholds. As
+/// in Alloy, this is checked after each span, so a trace can match although later spans exceed the upper
+/// bound.
 fn matches_latency(trace: &Trace<'_>, settings: &Latency) -> bool {
-    let spans =
+    let mut spans =
         trace.telemetry.resources().flat_map(|resource| resource.scopes()).flat_map(|scope| scope.items());
-    let (mut start, mut end) = (u64::MAX, 0);
-    for span in spans {
-        (start, end) = (start.min(span.number(START)), end.max(span.number(END)));
-    }
-    let duration_ms = end.saturating_sub(start) / 1_000_000;
-    match settings.upper_threshold_ms {
-        0 => duration_ms >= settings.threshold_ms,
-        upper => duration_ms > settings.threshold_ms && duration_ms <= upper,
-    }
+    let (mut start, mut end) = (0_u64, 0_u64);
+    spans.any(|span| {
+        start = if start == 0 { span.number(START) } else { start.min(span.number(START)) };
+        end = end.max(span.number(END));
+        let duration_ms = end.saturating_sub(start) / 1_000_000;
+        match settings.upper_threshold_ms {
+            0 => duration_ms >= settings.threshold_ms,
+            upper => duration_ms > settings.threshold_ms && duration_ms <= upper,
+        }
+    })
 }
 
 fn evaluate_conditions(
@@ -395,5 +414,9 @@ fn evaluate_conditions(
         }
         true
     });
-    if found { Decision::Keep } else { Decision::NoMatch }
+    match (found, has_failed) {
+        (true, _) => Decision::Keep,
+        (false, true) => Decision::Failed,
+        (false, false) => Decision::NoMatch,
+    }
 }
