@@ -1,5 +1,6 @@
 //! `otelcol.processor.cumulativetodelta`: converts cumulative metrics to delta temporality.
 
+use std::mem::discriminant;
 use std::time::Duration;
 
 use component::{BuildError, Fanout, Setup, Transform};
@@ -41,7 +42,7 @@ pub struct Arguments {
     /// Metrics to convert. Without this block, all monotonic sums and histograms are converted.
     #[syntax(block)]
     pub include: Metrics,
-    /// Metrics to leave unchanged, even if they match `include`.
+    /// Metrics to leave unchanged, even if they match `include`. A match of the name or the type is enough.
     #[syntax(block)]
     pub exclude: Metrics,
     /// The components that receive this component's output.
@@ -94,21 +95,18 @@ impl MetricSelector {
         Ok(Self { config: config.clone(), patterns })
     }
 
-    /// Returns whether a metric matches. An empty selector returns `if_empty`.
-    fn matches(&self, name: &str, shape: MetricKind, if_empty: bool) -> bool {
+    /// Returns whether the name and the type of a metric match. An empty list yields `if_empty`.
+    fn matches(&self, name: &str, shape: MetricKind, if_empty: bool) -> [bool; 2] {
         let kind = match shape {
             MetricKind::Histogram => "histogram",
             MetricKind::Exponential => "exponentialhistogram",
             _ => "sum",
         };
         let Metrics { metrics, metric_types, .. } = &self.config;
-        if metrics.is_empty() && metric_types.is_empty() {
-            return if_empty;
-        }
         let is_named = metrics.iter().any(|metric| metric == name) && self.patterns.is_empty();
-        (metrics.is_empty() || is_named || self.patterns.iter().any(|pattern| pattern.is_match(name)))
-            && (metric_types.is_empty()
-                || metric_types.iter().any(|metric_type| metric_type.eq_ignore_ascii_case(kind)))
+        let has_name = is_named || self.patterns.iter().any(|pattern| pattern.is_match(name));
+        let has_type = metric_types.iter().any(|metric_type| metric_type.eq_ignore_ascii_case(kind));
+        [has_name || (metrics.is_empty() && if_empty), has_type || (metric_types.is_empty() && if_empty)]
     }
 }
 
@@ -172,8 +170,8 @@ impl Transform for CumulativeToDelta {
                 !matches!(entry.shape, MetricKind::Gauge | MetricKind::Summary) && is_monotonic(entry);
             let name = entry.metric.text(1);
             let is_selected = is_convertible
-                && self.include.matches(&name, entry.shape, true)
-                && !self.exclude.matches(&name, entry.shape, false);
+                && self.include.matches(&name, entry.shape, true) == [true; 2]
+                && self.exclude.matches(&name, entry.shape, false) == [false; 2];
             !is_selected || self.convert_point(entry, &mut streams)
         });
         drop(streams);
@@ -193,22 +191,27 @@ impl CumulativeToDelta {
         if !has_temporality(entry, CUMULATIVE) {
             return true;
         }
+        entry.data.set(2, Some(FieldValue::Number(DELTA)));
         if has_no_value(entry) {
             return false;
         }
-        let Some(current) = PointValue::from_entry(entry) else { return true };
+        let Some(mut current) = PointValue::from_entry(entry) else { return true };
         let (start, time) = (entry.item.number(START), entry.item.number(TIME));
         let histogram = (entry.shape == MetricKind::Histogram).then(|| {
             let bounds: Vec<u8> = entry.item.fixed64s(7).into_iter().flat_map(u64::to_le_bytes).collect();
             (entry.item.number(4), xxhash_rust::xxh3::xxh3_64(&bounds))
         });
         let baselines = streams.get_or_insert(entry, usize::MAX, || Vec::with_capacity(1));
-        entry.data.set(2, Some(FieldValue::Number(DELTA)));
         let Some(baselines) = baselines else { return false };
-        // As in Alloy, a new start time begins a new series.
-        let previous =
-            baselines.iter().position(|baseline| baseline.start == start).map(|at| baselines.remove(at));
+        // As in Alloy, a new start time or a change between integer and double begins a new series.
+        let is_same_series = |baseline: &Baseline| {
+            baseline.start == start && discriminant(&baseline.value) == discriminant(&current)
+        };
+        let previous = baselines.iter().position(is_same_series).map(|at| baselines.remove(at));
         let delta = previous.as_ref().and_then(|previous| current.delta_since(&previous.value));
+        if let Some(previous) = &previous {
+            current.replace_nan_sum(&previous.value);
+        }
         if baselines.len() == MAX_START_TIMES {
             baselines.remove(0);
         }

@@ -116,20 +116,21 @@ impl Transform for DeltaToCumulative {
                 AccumulatedSeries { value: delta.clone(), start, last_time: time }
             });
             let sum = sum.ok_or("limit")?;
-            if !is_new {
-                if start < sum.start {
-                    return Err("delta.ErrOlderStart");
-                }
-                if time <= sum.last_time {
-                    return Err("delta.ErrOutOfOrder");
-                }
-                // An incompatible point, such as one with different bucket bounds, resets the series.
-                match sum.value.checked_add(&delta) {
-                    Some(total) => sum.value = total,
-                    None => *sum = AccumulatedSeries { value: delta, start, last_time: time },
-                }
-                sum.last_time = time;
+            if is_new {
+                return Ok(());
             }
+            if start < sum.start {
+                return Err("delta.ErrOlderStart");
+            }
+            if time <= sum.last_time {
+                return Err("delta.ErrOutOfOrder");
+            }
+            // An incompatible point, such as one with different bucket bounds, resets the series.
+            match sum.value.checked_add(&delta) {
+                Some(total) => sum.value = total,
+                None => *sum = AccumulatedSeries { value: delta, start, last_time: time },
+            }
+            sum.last_time = time;
             sum.value.write(&mut entry.item);
             entry.item.set(START, Some(FieldValue::Fixed64(sum.start)));
             Ok(())

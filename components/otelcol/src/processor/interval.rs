@@ -49,6 +49,8 @@ impl Arguments {
 struct LatestPoint {
     /// The encoded resource, scope, metric, data message (such as `Sum`) and point.
     messages: [Vec<u8>; 5],
+    /// The schema URLs of the resource and the scope.
+    schema_urls: [String; 2],
     shape: MetricKind,
     time: u64,
 }
@@ -101,9 +103,14 @@ impl Transform for Interval {
         let latest_points: Vec<LatestPoint> = streams.take().collect();
         drop(state);
         let mut builder = ExportBuilder::new(Kind::Metrics);
-        for LatestPoint { messages, shape, .. } in &latest_points {
-            let [resource, scope, metric, data, item] =
+        for LatestPoint { messages, schema_urls, shape, .. } in &latest_points {
+            let [mut resource, mut scope, metric, data, item] =
                 messages.each_ref().map(|message| Message::new(message));
+            for (message, url) in [&mut resource, &mut scope].into_iter().zip(schema_urls) {
+                if !url.is_empty() {
+                    message.set_schema_url(url.clone());
+                }
+            }
             let (kind, event) = (Kind::Metrics, Message::default());
             builder.add(&Entry {
                 kind,
@@ -146,7 +153,8 @@ fn store_latest(streams: &mut Streams<LatestPoint>, entry: &Entry<'_>) -> bool {
             out
         };
         let messages = [&entry.resource, &entry.scope, &entry.metric, &entry.data, &entry.item].map(encode);
-        LatestPoint { messages, shape: entry.shape, time }
+        let schema_urls = [&entry.resource, &entry.scope].map(|message| message.schema_url().into_owned());
+        LatestPoint { messages, schema_urls, shape: entry.shape, time }
     };
     let Some(stored) = streams.get_or_insert(entry, usize::MAX, to_latest_point) else { return false };
     if time > stored.time {

@@ -57,7 +57,8 @@ type Side = BTreeMap<i64, u64>;
 type Operation = fn(u64, u64) -> Option<u64>;
 
 impl PointValue {
-    /// Reads the value of a data point. Returns `None` for summaries and for points without a value.
+    /// Reads the value of a data point. A point without a value counts as 0. Returns `None` for summaries
+    /// and NaN.
     pub fn from_entry(entry: &Entry<'_>) -> Option<Self> {
         let item = &entry.item;
         let (buckets, extremes) = match entry.shape {
@@ -65,6 +66,7 @@ impl PointValue {
             MetricKind::Sum | MetricKind::Gauge => {
                 return match (item.double(DOUBLE), item.get(INT)) {
                     (_, Some(FieldValue::Fixed64(bits))) => Some(Self::Int(bits as i64)),
+                    (None, _) => Some(Self::Int(0)),
                     (number, _) => number.filter(|number| !number.is_nan()).map(Self::Double),
                 };
             }
@@ -89,7 +91,10 @@ impl PointValue {
     pub fn write(&self, item: &mut Message<'_>) {
         match self {
             Self::Int(number) => item.replace(INT, [FieldValue::Fixed64(*number as u64)]),
-            Self::Double(number) => item.replace(DOUBLE, [FieldValue::Fixed64(number.to_bits())]),
+            Self::Double(number) => {
+                item.set(INT, None);
+                item.replace(DOUBLE, [FieldValue::Fixed64(number.to_bits())]);
+            }
             Self::Histogram(histogram) => histogram.write(item),
         }
     }
@@ -99,8 +104,12 @@ impl PointValue {
         match (self, other) {
             (Self::Int(left), Self::Int(other)) => left.checked_add(*other).map(Self::Int),
             (Self::Double(left), Self::Double(other)) => Some(Self::Double(left + other)),
+            (Self::Double(number), Self::Int(0)) | (Self::Int(0), Self::Double(number)) => {
+                Some(Self::Double(*number))
+            }
             (Self::Histogram(left), Self::Histogram(other)) => {
-                let mut total = left.combine(other, u64::checked_add, 1.0)?;
+                let mut total = left.combine(other, u64::checked_add)?;
+                total.sum = left.sum.zip(other.sum).map(|(left, other)| left + other);
                 let extreme = |at: usize| left.extremes[at].zip(other.extremes[at]);
                 total.extremes = [extreme(0).map(|(a, b)| a.min(b)), extreme(1).map(|(a, b)| a.max(b))];
                 total.buckets.limit()?;
@@ -119,20 +128,34 @@ impl PointValue {
             (Self::Double(current), Self::Double(previous)) if current >= previous => {
                 Some(Self::Double(current - previous))
             }
-            (Self::Histogram(current), Self::Histogram(previous)) => {
-                Some(Self::Histogram(Box::new(current.combine(previous, u64::checked_sub, -1.0)?)))
+            (Self::Histogram(current), Self::Histogram(previous))
+                if current.buckets.zero_threshold() >= previous.buckets.zero_threshold() =>
+            {
+                let mut delta = current.combine(previous, u64::checked_sub)?;
+                delta.sum = current.sum.map(|sum| sum - previous.sum.unwrap_or(0.0));
+                Some(Self::Histogram(Box::new(delta)))
             }
             _ => None,
+        }
+    }
+
+    /// Replaces a histogram's sum with that of `previous` if it is NaN, so that the next delta has a valid
+    /// sum.
+    pub fn replace_nan_sum(&mut self, previous: &Self) {
+        if let (Self::Histogram(current), Self::Histogram(previous)) = (self, previous)
+            && current.sum.is_some_and(f64::is_nan)
+        {
+            current.sum = previous.sum;
         }
     }
 }
 
 impl Histogram {
-    /// Adds or subtracts `other`, depending on `operation` and `sign`. The result has no minimum or maximum.
-    fn combine(&self, other: &Self, operation: Operation, sign: f64) -> Option<Self> {
+    /// Adds or subtracts `other`, depending on `operation`. The result has no sum, minimum or maximum.
+    fn combine(&self, other: &Self, operation: Operation) -> Option<Self> {
         Some(Self {
             count: operation(self.count, other.count)?,
-            sum: self.sum.zip(other.sum).map(|(left, other)| left + sign * other),
+            sum: None,
             extremes: [None; 2],
             buckets: self.buckets.combine(&other.buckets, operation)?,
         })
@@ -148,7 +171,8 @@ impl Histogram {
                 item.set(COUNTS, Some(FieldValue::Bytes(packed.into())));
                 EXTREMES
             }
-            Buckets::Exponential { scale, zero_count, sides, .. } => {
+            Buckets::Exponential { scale, zero_threshold, zero_count, sides } => {
+                item.set(ZERO_THRESHOLD, Some(FieldValue::Fixed64(*zero_threshold)));
                 item.set(SCALE, Some(FieldValue::Number(zigzag(*scale))));
                 item.set(ZERO_COUNT, Some(FieldValue::Fixed64(*zero_count)));
                 for (field, side) in SIDES.into_iter().zip(sides) {
@@ -175,25 +199,49 @@ impl Buckets {
                 let counts = counts.iter().zip(other_counts).map(|(left, other)| operation(*left, *other));
                 Some(Self::Explicit { counts: counts.collect::<Option<_>>()?, bounds: bounds.clone() })
             }
-            (
-                Self::Exponential { scale, zero_threshold, zero_count, sides },
-                Self::Exponential {
-                    scale: other_scale,
-                    zero_threshold: other_zero_threshold,
-                    zero_count: other_zero_count,
-                    sides: other_sides,
-                },
-            ) if zero_threshold == other_zero_threshold => {
-                let common = *scale.min(other_scale);
-                let side = |at: usize| {
-                    let rescaled = merge_side(Side::new(), &sides[at], scale - common, u64::checked_add)?;
-                    merge_side(rescaled, &other_sides[at], other_scale - common, operation)
-                };
-                let (zero_count, sides) = (operation(*zero_count, *other_zero_count)?, [side(0)?, side(1)?]);
-                Some(Self::Exponential { scale: common, zero_threshold: *zero_threshold, zero_count, sides })
+            (Self::Exponential { scale, .. }, Self::Exponential { scale: other_scale, .. }) => {
+                let scale = *scale.min(other_scale);
+                let threshold = self.zero_threshold().max(other.zero_threshold());
+                let (zero_threshold, zero_count, [positive, negative]) = self.aligned(scale, threshold)?;
+                let (_, other_zero_count, other_sides) = other.aligned(scale, threshold)?;
+                Some(Self::Exponential {
+                    scale,
+                    zero_threshold: zero_threshold.to_bits(),
+                    zero_count: operation(zero_count, other_zero_count)?,
+                    sides: [
+                        merge_side(positive, &other_sides[0], 0, operation)?,
+                        merge_side(negative, &other_sides[1], 0, operation)?,
+                    ],
+                })
             }
             _ => None,
         }
+    }
+
+    fn zero_threshold(&self) -> f64 {
+        match self {
+            Self::Exponential { zero_threshold, .. } => f64::from_bits(*zero_threshold),
+            Self::Explicit { .. } => 0.0,
+        }
+    }
+
+    /// Returns the zero threshold, zero count and sides of exponential buckets at a scale that is not higher,
+    /// with the zero bucket widened to the bucket that contains `threshold`.
+    fn aligned(&self, target_scale: i64, threshold: f64) -> Option<(f64, u64, [Side; 2])> {
+        let Self::Exponential { scale, zero_count, sides, .. } = self else { return None };
+        let rescale = |side: &Side| merge_side(Side::new(), side, scale - target_scale, u64::checked_add);
+        let (mut zero_count, mut sides) = (*zero_count, [rescale(&sides[0])?, rescale(&sides[1])?]);
+        if threshold <= self.zero_threshold() {
+            return Some((self.zero_threshold(), zero_count, sides));
+        }
+        let factor = (target_scale as f64).exp2();
+        let first_index = (threshold.log2() * factor).ceil();
+        for side in &mut sides {
+            let above = side.split_off(&(first_index as i64));
+            zero_count = side.values().try_fold(zero_count, |total, count| total.checked_add(*count))?;
+            *side = above;
+        }
+        Some(((first_index / factor).exp2(), zero_count, sides))
     }
 
     /// Reduces the scale until each side has at most [`MAX_BUCKETS`] buckets.

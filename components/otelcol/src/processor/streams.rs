@@ -61,7 +61,7 @@ fn id(entry: &Entry<'_>) -> u128 {
         bytes.extend_from_slice(&message.bytes(field));
         bytes.push(0);
     }
-    bytes.push(entry.shape as u8);
+    bytes.extend([entry.shape as u8, u8::from(is_monotonic(entry))]);
     xxhash_rust::xxh3::xxh3_128(&bytes)
 }
 

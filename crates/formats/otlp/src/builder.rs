@@ -36,6 +36,10 @@ impl ExportBuilder {
         let encode_as_field = |message: &Message<'_>| {
             let mut out = Vec::new();
             write::message(1, &mut out, |out| message.write(out));
+            let schema_url = message.schema_url();
+            if !schema_url.is_empty() {
+                write::bytes(3, schema_url.as_bytes(), &mut out);
+            }
             out
         };
         let encode = |message: &Message<'_>| {
