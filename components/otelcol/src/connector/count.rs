@@ -14,6 +14,9 @@ use crate::output::DebugMetrics;
 use crate::processor::statements::{ErrorMode, StatementFailures};
 use crate::{Consumer, Exports, Output, processor};
 
+/// The scope of the generated metrics, as in Alloy.
+const SCOPE: &str = "github.com/open-telemetry/opentelemetry-collector-contrib/connector/countconnector";
+
 /// Counts spans, span events, metrics, data points and log records, and emits the counts as delta sums.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
@@ -85,7 +88,14 @@ impl Arguments {
     /// Compiles the count metrics, grouped by OTTL context.
     fn counts(&self) -> Result<Vec<(Context, Vec<CountMetric>)>, String> {
         let compile = |context: Context, block: &str, metrics: &[Metric], name: &str| {
-            let default_metric = [Metric { name: name.to_owned(), ..Metric::default() }];
+            let items = match block {
+                "spanevents" => "span events",
+                "datapoints" => "data points",
+                "logs" => "log records",
+                other => other,
+            };
+            let description = format!("The number of {items} observed.");
+            let default_metric = [Metric { name: name.to_owned(), description, ..Metric::default() }];
             let metrics = if metrics.is_empty() { &default_metric } else { metrics };
             let count_metric = |metric: &Metric| {
                 let conditions = processor::conditions(&metric.conditions, context)
@@ -220,7 +230,7 @@ fn write(counts: &[CountMetric], table: &CountTable, out: &mut Vec<u8>) {
     let end = now();
     for ((resource, metric_index), by_attributes) in table {
         let Metric { name, description, .. } = &counts[*metric_index].metric;
-        encode::resource(resource, "countconnector", out, |out| {
+        encode::resource(resource, SCOPE, out, |out| {
             encode::metric(name, [description, ""], (MetricKind::Sum, true), out, |out| {
                 by_attributes.iter().for_each(|(pairs, count)| {
                     encode::count(pairs, TimeRange { start: end, end }, *count, &[], out)

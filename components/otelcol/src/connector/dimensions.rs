@@ -42,9 +42,8 @@ impl Dimension {
 pub(super) struct Dimensions(Vec<(Dimension, Option<Regex>)>);
 
 impl Dimensions {
-    pub fn new(blocks: &[Dimension], excluded: &[String]) -> Result<Self, String> {
-        let included = blocks.iter().filter(|block| !excluded.contains(&block.name));
-        included.map(|block| Ok((block.clone(), block.glob()?))).collect::<Result<_, _>>().map(Self)
+    pub fn new(blocks: &[Dimension]) -> Result<Self, String> {
+        blocks.iter().map(|block| Ok((block.clone(), block.glob()?))).collect::<Result<_, _>>().map(Self)
     }
 
     /// Appends the dimensions found in `messages` to `pairs`. Earlier messages take precedence.

@@ -85,7 +85,7 @@ impl Transform for HostInfo {
             let resource_message = resource.header();
             for host in self.identifiers.iter().filter_map(|name| resource_message.attribute(1, name)) {
                 let host = host.to_text();
-                if state.0.len() < MAX_HOSTS && !host.is_empty() && !state.0.contains(&*host) {
+                if state.0.len() < MAX_HOSTS && !state.0.contains(&*host) {
                     state.0.insert(host.into());
                 }
             }

@@ -15,6 +15,7 @@ use otlp::{Kind, Message, Part, Telemetry, now};
 mod field {
     pub const TRACE: u32 = 1;
     pub const ID: u32 = 2;
+    pub const TRACE_STATE: u32 = 3;
     pub const PARENT: u32 = 4;
     pub const NAME: u32 = 5;
     pub const KIND: u32 = 6;

@@ -4,12 +4,12 @@ use std::sync::Once;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
-use otlp::{FieldValue, Kind, Message, Otlp, Telemetry, Value, hex};
+use otlp::{FieldValue, Kind, Message, Otlp, Telemetry, Value};
 use prometheus::IntCounter;
 use syntax::Block;
 
-use super::{duration, field, generated_telemetry, status};
-use crate::{Consumer, Exports, Output, expansion};
+use super::{field, generated_telemetry, status};
+use crate::{Consumer, Exports, Output, expansion, logfmt};
 
 /// Generates a logfmt log record for each span, root span, process or span event.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -155,29 +155,35 @@ impl SpanLogs {
     ) {
         let Arguments { spans, roots, processes, events, overrides, .. } = &self.arguments;
         let is_root = *roots && span.bytes(field::PARENT).iter().all(|byte| *byte == 0);
-        let trace = (&*overrides.trace_id_key, Value::from(hex(&span.bytes(field::TRACE))));
+        let trace = (&*overrides.trace_id_key, Value::from(otlp::id(&span.bytes(field::TRACE))));
         let mut process: Pairs<'_> = vec![(
             &overrides.service_key,
-            resource.attribute(1, "service.name").unwrap_or_else(|| "".into()),
+            resource
+                .attribute(1, "service.name")
+                .filter(|name| name.as_text().is_some())
+                .unwrap_or_else(|| "".into()),
         )];
         copy_attributes(resource, 1, &self.arguments.process_attributes, &mut process);
-        process.push(trace);
+        set_pair(&mut process, trace);
         if *processes && is_new_trace {
             write("process", &process);
         }
         if !(*spans || is_root || *events) {
             return;
         }
+        let nanos = span.number(field::END).wrapping_sub(span.number(field::START)) as i64;
         let mut pairs: Pairs<'_> = vec![
             (&overrides.span_name_key, Value::Text(span.text(field::NAME))),
-            (&overrides.duration_key, format!("{}ns", duration(span).as_nanos()).into()),
+            (&overrides.duration_key, format!("{nanos}ns").into()),
         ];
         let status = ["", "Ok", "Error"].get(status(span) as usize).copied().unwrap_or_default();
         if !status.is_empty() {
             pairs.push((&*overrides.status_key, status.into()));
         }
         copy_attributes(span, field::ATTRIBUTES, &self.arguments.span_attributes, &mut pairs);
-        pairs.extend(process);
+        for pair in process {
+            set_pair(&mut pairs, pair);
+        }
         if *spans {
             write("span", &pairs);
         }
@@ -211,14 +217,47 @@ impl SpanLogs {
 }
 
 fn copy_attributes<'a>(source: &Message<'a>, field: u32, names: &'a [String], pairs: &mut Pairs<'a>) {
-    pairs.extend(names.iter().filter_map(|name| Some((&**name, source.attribute(field, name)?))));
+    for name in names {
+        if let Some(value) = source.attribute(field, name) {
+            set_pair(pairs, (name.as_str(), value));
+        }
+    }
+}
+
+/// Replaces the value of a key in place, or appends the pair.
+fn set_pair<'a>(pairs: &mut Pairs<'a>, pair: (&'a str, Value<'a>)) {
+    match pairs.iter().position(|(key, _)| *key == pair.0) {
+        Some(at) => pairs[at] = pair,
+        None => pairs.push(pair),
+    }
+}
+
+/// Formats a number like Go's `%v`, which uses an exponent of at least two digits below 1e-4 and from 1e6.
+fn format_double(number: f64) -> String {
+    if number.is_infinite() {
+        return if number > 0.0 { "+Inf" } else { "-Inf" }.to_owned();
+    }
+    let scientific = format!("{number:e}");
+    let (digits, exponent) = scientific.split_once('e').unwrap_or_default();
+    match exponent.parse::<i32>() {
+        Ok(exponent) if !(-4..6).contains(&exponent) => format!("{digits}e{exponent:+03}"),
+        _ => number.to_string(),
+    }
 }
 
 /// Formats the pairs as logfmt.
 fn line(pairs: &Pairs<'_>) -> String {
     let mut line = String::new();
     for (key, value) in pairs {
-        crate::logfmt::pair(key, &value.to_text(), &mut line);
+        match value {
+            Value::Double(number) => logfmt::pair(key, &format_double(*number), &mut line),
+            Value::Bytes(bytes) => logfmt::pair(key, &String::from_utf8_lossy(bytes), &mut line),
+            Value::Empty => {
+                logfmt::pair(key, "", &mut line);
+                line.push_str("null");
+            }
+            _ => logfmt::pair(key, &value.to_text(), &mut line),
+        }
     }
     line
 }

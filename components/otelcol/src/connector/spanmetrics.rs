@@ -15,13 +15,17 @@ use prometheus::IntGauge;
 
 use super::dimensions::{Dimensions, attribute_sources};
 use super::{duration, field, generated_telemetry, now, status};
+use crate::processor::consistent::adjusted_count;
 use crate::{Consumer, Exports, expansion, flush};
 pub use arguments::Arguments;
-use arguments::{Temporality, Unit};
+use arguments::Temporality;
 
 /// The default cardinality limit per resource and metric. Further series are merged into one overflow series,
 /// so that high-cardinality span names, such as URL paths, cannot exhaust memory.
 const MAX_SERIES: usize = 100_000;
+/// How many resources may exceed `resource_metrics_cache_size` until the next flush. Evicting them earlier
+/// would lose their counts.
+const MAX_EXTRA_RESOURCES: usize = 10_000;
 /// The attribute of the overflow series (OpenTelemetry metrics specification, "Cardinality limits").
 const OVERFLOW: &str = "otel.metric.overflow";
 const KINDS: [&str; 6] = ["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
@@ -81,6 +85,8 @@ struct Series<T> {
     exemplars: Vec<Exemplar>,
     /// Whether the series has not been emitted yet.
     is_new: bool,
+    /// Whether the series collects the spans beyond the cardinality limit.
+    is_overflow: bool,
 }
 
 impl Transform for SpanMetrics {
@@ -93,8 +99,7 @@ impl Transform for SpanMetrics {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let dimensions =
-            |blocks: &[_]| Dimensions::new(blocks, &arguments.exclude_dimensions).map_err(BuildError::new);
+        let dimensions = |blocks: &[_]| Dimensions::new(blocks).map_err(BuildError::new);
         let series = setup
             .metrics()
             .gauge("collector_otelcol_spanmetrics_series", "Number of series currently tracked.");
@@ -148,7 +153,6 @@ impl Transform for SpanMetrics {
         if !flush_all && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
             return;
         }
-        self.expire(&mut state);
         let (mut out, mut points) = (Vec::new(), 0);
         for resource_series in state.resources.values() {
             points += self.write(resource_series, !flush_all && !self.is_delta(), &mut out);
@@ -157,6 +161,7 @@ impl Transform for SpanMetrics {
         if self.is_delta() {
             state.resources.clear();
         }
+        self.expire(&mut state);
         state.resources.values_mut().for_each(ResourceSeries::mark_emitted);
         (state.last_flush, state.flushed_at) = (Instant::now(), now());
         drop(state);
@@ -186,7 +191,7 @@ impl SpanMetrics {
         let mut bytes = Vec::new();
         key.write(1, &mut bytes);
         let resources = &mut state.resources;
-        if resources.len() >= self.arguments.resource_metrics_cache_size.max(1)
+        if resources.len() >= self.arguments.resource_metrics_cache_size.saturating_add(MAX_EXTRA_RESOURCES)
             && !resources.contains_key(&bytes)
         {
             let oldest =
@@ -239,7 +244,9 @@ impl SpanMetrics {
             let (name, version) = (scope.text(1), scope.text(2));
             if included_scopes.iter().any(|included| *included == *name) {
                 pairs.push("span.instrumentation.scope.name", &(&*name).into());
-                pairs.push("span.instrumentation.scope.version", &(&*version).into());
+                if !version.is_empty() {
+                    pairs.push("span.instrumentation.scope.version", &(&*version).into());
+                }
             }
         }
         self.common_dimensions.write(&attribute_sources(span, resource), pairs);
@@ -259,23 +266,17 @@ impl SpanMetrics {
             dimensions.write(&attribute_sources(span, resource), &mut pairs);
             pairs
         };
-        let elapsed = duration(span).as_secs_f64()
-            * if self.arguments.histogram.unit == Unit::Milliseconds { 1e3 } else { 1.0 };
-        let exemplar = || Exemplar {
-            time: now(),
-            value: elapsed,
-            trace: span.bytes(field::TRACE).into_owned(),
-            span: span.bytes(field::ID).into_owned(),
-        };
+        let elapsed = self.arguments.histogram.in_unit(duration(span));
+        let count = adjusted_count(&span.text(field::TRACE_STATE));
         let calls = self.series(&mut resource_series.calls, with_dimensions(&self.calls_dimensions), || 0);
-        calls.value += 1;
-        self.add_exemplar(&mut calls.exemplars, exemplar);
+        calls.value = calls.value.saturating_add(count);
+        self.add_exemplar(calls, span, elapsed);
         if !self.arguments.histogram.disable {
             let new = || self.arguments.histogram.new_histogram(&self.bounds);
             let durations =
                 self.series(&mut resource_series.durations, with_dimensions(&self.duration_dimensions), new);
-            durations.value.observe(elapsed, &self.bounds);
-            self.add_exemplar(&mut durations.exemplars, exemplar);
+            durations.value.observe_many(elapsed, count, &self.bounds);
+            self.add_exemplar(durations, span, elapsed);
         }
         if self.arguments.events.enabled {
             span.for_each_field(&mut |number, value| {
@@ -285,7 +286,7 @@ impl SpanMetrics {
                     if *budget > 0 {
                         pairs.clone_from(base_attributes);
                         self.event_dimensions
-                            .write(&[(&event, 3), (span, field::ATTRIBUTES), (resource, 1)], &mut pairs);
+                            .write(&[(span, field::ATTRIBUTES), (&event, 3), (resource, 1)], &mut pairs);
                     } else {
                         pairs.push(OVERFLOW, &otlp::Value::Bool(true));
                     }
@@ -294,20 +295,32 @@ impl SpanMetrics {
                         *budget = budget.saturating_sub(size);
                         0
                     };
-                    self.series(&mut resource_series.events, pairs, new).value += 1;
+                    let events = self.series(&mut resource_series.events, pairs, new);
+                    events.value = events.value.saturating_add(count);
+                    self.add_exemplar(events, span, elapsed);
                 }
                 true
             });
         }
     }
 
-    fn add_exemplar(&self, exemplars: &mut Vec<Exemplar>, new: impl Fn() -> Exemplar) {
+    fn add_exemplar<T>(&self, series: &mut Series<T>, span: &Message<'_>, value: f64) {
         let settings = &self.arguments.exemplars;
-        if settings.enabled
-            && (settings.max_per_data_point == 0
-                || exemplars.len() < settings.max_per_data_point.min(MAX_SERIES))
+        let max = settings.max_per_data_point;
+        if !settings.enabled
+            || series.is_overflow
+            || (max > 0 && series.exemplars.len() >= max.min(MAX_SERIES))
         {
-            exemplars.push(new());
+            return;
+        }
+        let trace = span.bytes(field::TRACE).into_owned();
+        if trace.iter().any(|byte| *byte != 0) {
+            series.exemplars.push(Exemplar {
+                time: now(),
+                value,
+                trace,
+                span: span.bytes(field::ID).into_owned(),
+            });
         }
     }
 
@@ -321,10 +334,11 @@ impl SpanMetrics {
             0 => MAX_SERIES,
             limit => limit,
         };
-        let mut typed = None;
+        let (mut typed, mut is_overflow) = (None, false);
         if !table.contains_key(&pairs) {
             let mut key = with_string_values(&pairs);
             if table.len() >= limit && !table.contains_key(&key) {
+                is_overflow = true;
                 pairs.clear();
                 pairs.push(OVERFLOW, &otlp::Value::Bool(true));
                 key = with_string_values(&pairs);
@@ -340,18 +354,26 @@ impl SpanMetrics {
             last_used: Instant::now(),
             exemplars: vec![],
             is_new: true,
+            is_overflow,
         });
         series.last_used = Instant::now();
         series
     }
 
-    /// Removes the resources and series that have expired.
+    /// Removes the resources and series that have expired, and the resources beyond the cache size.
     fn expire(&self, state: &mut State) {
         let is_fresh = |last_used: Instant, expiration: Duration| {
             expiration.is_zero() || last_used.elapsed() < expiration
         };
         let (resources, series) = (self.arguments.metrics_expiration, self.arguments.series_expiration);
         state.resources.retain(|_, resource| is_fresh(resource.last_used, resources));
+        let excess = state.resources.len().saturating_sub(self.arguments.resource_metrics_cache_size.max(1));
+        if excess > 0 {
+            let mut times: Vec<Instant> =
+                state.resources.values().map(|resource| resource.last_used).collect();
+            times.sort_unstable();
+            state.resources.retain(|_, resource| resource.last_used >= times[excess]);
+        }
         for resource in state.resources.values_mut() {
             resource.calls.retain(|_, entry| is_fresh(entry.last_used, series));
             resource.durations.retain(|_, entry| is_fresh(entry.last_used, series));

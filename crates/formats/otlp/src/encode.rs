@@ -163,13 +163,18 @@ impl Histogram {
 
     /// Records a non-negative value.
     pub fn observe(&mut self, value: f64, bounds: &[f64]) {
+        self.observe_many(value, 1, bounds);
+    }
+
+    /// Records a non-negative value `count` times.
+    pub fn observe_many(&mut self, value: f64, count: u64, bounds: &[f64]) {
         match self {
             Self::Explicit(buckets) => {
-                buckets.sum += value;
+                buckets.sum += value * count as f64;
                 let at = bounds.partition_point(|bound| *bound < value);
-                buckets.counts[at.min(bounds.len())] += 1;
+                buckets.counts[at] = buckets.counts[at].saturating_add(count);
             }
-            Self::Exponential(exponential) => exponential.observe(value),
+            Self::Exponential(exponential) => exponential.observe(value, count),
         }
     }
 
@@ -194,7 +199,7 @@ impl Histogram {
         write::message(1, out, |out| match self {
             Self::Explicit(Buckets { sum, counts }) => {
                 time_range.write(out);
-                write::fixed64(4, counts.iter().sum(), out);
+                write::fixed64(4, counts.iter().copied().fold(0, u64::saturating_add), out);
                 write::fixed64(5, sum.to_bits(), out);
                 write::bytes(
                     6,
@@ -227,6 +232,8 @@ pub struct Exponential {
     /// `None` until the first positive value.
     scale: Option<i32>,
     sum: f64,
+    /// The minimum and maximum.
+    extremes: Option<(f64, f64)>,
     zeros: u64,
     /// The index of the first bucket.
     offset: i32,
@@ -237,10 +244,12 @@ pub struct Exponential {
 const MAX_SCALE: i32 = 20;
 
 impl Exponential {
-    fn observe(&mut self, value: f64) {
-        self.sum += value;
+    fn observe(&mut self, value: f64, count: u64) {
+        self.sum += value * count as f64;
+        let (min, max) = self.extremes.unwrap_or((value, value));
+        self.extremes = Some((min.min(value), max.max(value)));
         if value <= 0.0 {
-            self.zeros += 1;
+            self.zeros = self.zeros.saturating_add(count);
             return;
         }
         let scale = *self.scale.get_or_insert(MAX_SCALE);
@@ -262,19 +271,19 @@ impl Exponential {
         if self.counts.len() <= at {
             self.counts.resize(at + 1, 0);
         }
-        self.counts[at] += 1;
+        self.counts[at] = self.counts[at].saturating_add(count);
     }
 
     /// Lowers the scale by one, merging each pair of buckets.
     fn downscale(&mut self) {
-        let mut merged = VecDeque::with_capacity(self.counts.len() / 2 + 1);
+        let mut merged = VecDeque::<u64>::with_capacity(self.counts.len() / 2 + 1);
         let offset = self.offset >> 1;
         for (at, count) in self.counts.iter().enumerate() {
             let merged_index = (((self.offset + at as i32) >> 1) - offset) as usize;
             if merged.len() <= merged_index {
                 merged.resize(merged_index + 1, 0);
             }
-            merged[merged_index] += count;
+            merged[merged_index] = merged[merged_index].saturating_add(*count);
         }
         (self.offset, self.counts) = (offset, merged);
         self.scale = self.scale.map(|scale| scale - 1);
@@ -282,7 +291,7 @@ impl Exponential {
 
     fn write(&self, out: &mut Vec<u8>) {
         let zigzag = |number: i32| u64::from(((number << 1) ^ (number >> 31)) as u32);
-        write::fixed64(4, self.zeros + self.counts.iter().sum::<u64>(), out);
+        write::fixed64(4, self.counts.iter().copied().fold(self.zeros, u64::saturating_add), out);
         write::fixed64(5, self.sum.to_bits(), out);
         write::number(6, zigzag(self.scale.unwrap_or(0)), out);
         write::fixed64(7, self.zeros, out);
@@ -290,6 +299,10 @@ impl Exponential {
             write::number(1, zigzag(self.offset), out);
             write::message(2, out, |out| self.counts.iter().for_each(|count| write::varint(*count, out)));
         });
+        if let Some((min, max)) = self.extremes {
+            write::fixed64(12, min.to_bits(), out);
+            write::fixed64(13, max.to_bits(), out);
+        }
     }
 }
 
@@ -343,7 +356,7 @@ mod tests {
         #[test]
         fn exponential_histogram_counts_each_value_in_its_bucket(values in prop::collection::vec(1e-9_f64..1e9, 1..200), max_size in 2_usize..200) {
             let mut histogram = Exponential { max_size, ..Exponential::default() };
-            values.iter().for_each(|value| histogram.observe(*value));
+            values.iter().for_each(|value| histogram.observe(*value, 1));
             prop_assert!(histogram.counts.len() <= max_size);
             prop_assert_eq!(histogram.counts.iter().sum::<u64>(), values.len() as u64);
             let scale = histogram.scale.unwrap();

@@ -45,8 +45,7 @@ pub struct Arguments {
     /// Has no effect: dimensions are stored with their series, without a separate cache.
     #[syntax(ignored)]
     pub dimensions_cache_size: usize,
-    /// Dimensions to omit from the series: `service.name`, `span.name`, `span.kind`, `status.code` or the
-    /// name of a configured dimension.
+    /// Default dimensions to omit from the series: `service.name`, `span.name`, `span.kind` or `status.code`.
     pub exclude_dimensions: Vec<String>,
     /// Has no effect: there is no separate timestamp cache.
     #[syntax(default = 1000_usize, ignored)]
@@ -61,8 +60,8 @@ pub struct Arguments {
     /// Prefix of the metric names, followed by a dot. If empty, the names have no prefix.
     #[syntax(default = "traces.span.metrics")]
     pub namespace: String,
-    /// Maximum number of tracked resources. When the limit is reached, the least recently used resource is
-    /// evicted.
+    /// Maximum number of tracked resources. After each flush, the least recently used resources above
+    /// this number are evicted.
     #[syntax(default = 1000_usize)]
     pub resource_metrics_cache_size: usize,
     /// Resource attributes that identify a resource for aggregation. If empty, all attributes are used.
@@ -143,7 +142,7 @@ pub struct Events {
 /// Settings for exemplars, which link data points to traces.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exemplars {
-    /// Attach exemplars to the data points of `calls` and `duration`.
+    /// Attach exemplars to the data points of all metrics.
     pub enabled: bool,
     /// Maximum number of exemplars per data point and flush. 0 means no limit.
     #[syntax(default = 5_usize)]
@@ -175,9 +174,14 @@ impl HistogramConfig {
     }
 
     pub(super) fn bounds(&self) -> Vec<f64> {
-        let unit = if self.unit == Unit::Milliseconds { 1e3 } else { 1.0 };
         let buckets = self.explicit.as_ref().map_or(&[][..], |explicit| &explicit.buckets);
-        buckets.iter().map(|bound| bound.as_secs_f64() * unit).collect()
+        buckets.iter().map(|bound| self.in_unit(*bound)).collect()
+    }
+
+    /// Converts a duration to the unit. A single division keeps bounds such as 7.3 ms free of rounding
+    /// errors.
+    pub(super) fn in_unit(&self, duration: Duration) -> f64 {
+        duration.as_nanos() as f64 / if self.unit == Unit::Milliseconds { 1e6 } else { 1e9 }
     }
 
     pub(super) fn new_histogram(&self, bounds: &[f64]) -> Histogram {
