@@ -1,7 +1,10 @@
 //! Translates OpenTelemetry names to Prometheus and Loki names, following
 //! `pkg/translator/prometheus/normalize_{name,label}.go` in the OpenTelemetry Collector.
 
+use std::sync::LazyLock;
+
 use otlp::MetricKind;
+use regex::Regex;
 
 /// Unit symbols and their full names.
 #[rustfmt::skip]
@@ -23,10 +26,20 @@ const PER_UNITS: &[(&str, &str)] = &[
     ("y", "year"),
 ];
 
+/// Returns whether a character is a letter or a decimal digit. `char::is_alphanumeric` also accepts others,
+/// such as `²`.
+fn is_letter_or_digit(letter: char) -> bool {
+    static PATTERN: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"[\p{L}\p{Nd}]").ok());
+    if letter.is_ascii() {
+        return letter.is_ascii_alphanumeric();
+    }
+    PATTERN.as_ref().is_some_and(|pattern| pattern.is_match(letter.encode_utf8(&mut [0; 4])))
+}
+
 /// Converts an attribute key to a label name.
 pub(crate) fn label(name: &str) -> String {
     let sanitized: String =
-        name.chars().map(|letter| if letter.is_alphanumeric() { letter } else { '_' }).collect();
+        name.chars().map(|letter| if is_letter_or_digit(letter) { letter } else { '_' }).collect();
     match sanitized.as_bytes() {
         [b'0'..=b'9', ..] => format!("key_{sanitized}"),
         [b'_', b'_', ..] => sanitized,
@@ -43,7 +56,8 @@ pub(crate) fn metric(
     is_monotonic: bool,
     suffixes: bool,
 ) -> String {
-    let is_allowed = |letter: char| letter.is_alphanumeric() || !suffixes && (letter == '_' || letter == ':');
+    let is_allowed =
+        |letter: char| is_letter_or_digit(letter) || !suffixes && (letter == '_' || letter == ':');
     let mut words: Vec<&str> =
         name.split(|letter| !is_allowed(letter)).filter(|word| !word.is_empty()).collect();
     let (main_unit, per_unit);
@@ -69,12 +83,18 @@ pub(crate) fn metric(
         }
     }
     let name = words.join("_");
-    if name.starts_with(|letter: char| letter.is_numeric()) { format!("_{name}") } else { name }
+    if name.starts_with(|letter: char| letter.is_ascii_digit()) { format!("_{name}") } else { name }
 }
 
 /// Converts a unit name from Prometheus metadata to its symbol.
-pub(crate) fn unit(word: &str) -> &str {
-    UNITS.iter().find(|(_, long)| *long == word && !word.is_empty()).map_or(word, |(short, _)| short)
+pub(crate) fn unit(word: &str) -> String {
+    let symbol = |word: &str, units: &[(&str, &str)]| {
+        let known = units.iter().find(|(_, long)| *long == word && !word.is_empty());
+        known.map_or_else(|| word.to_owned(), |(short, _)| (*short).to_owned())
+    };
+    let (numerator, denominator) = word.split_once("_per_").unwrap_or((word, ""));
+    let numerator = if numerator == "ratio" { "1".to_owned() } else { symbol(numerator, UNITS) };
+    if denominator.is_empty() { numerator } else { format!("{numerator}/{}", symbol(denominator, PER_UNITS)) }
 }
 
 /// Returns the full name of a unit, or an empty string for an annotation in braces.
@@ -85,7 +105,7 @@ fn full_unit_name(unit: &str, units: &[(&str, &str)]) -> String {
     }
     let words = units.iter().find(|(short, _)| *short == unit).map_or(unit, |(_, long)| long);
     words
-        .split(|letter: char| !letter.is_alphanumeric())
+        .split(|letter: char| !is_letter_or_digit(letter))
         .filter(|word| !word.is_empty())
         .collect::<Vec<_>>()
         .join("_")

@@ -150,10 +150,7 @@ impl Prometheus {
         let resource = Resource::new(group.header(), &self.arguments);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
         let mut rows = Rows::new(&self.arguments, &resource, now);
-        if self.arguments.include_target_info
-            && resource.has_attributes()
-            && self.is_target_info_due(resource.hash)
-        {
+        if self.arguments.include_target_info && self.is_target_info_due(resource.hash) {
             rows.target_info();
         }
         group.scopes().for_each(|scope| rows.scope(&scope));
@@ -177,8 +174,7 @@ impl Prometheus {
         let (mut histograms, mut exemplars, mut created) = (Vec::new(), Vec::new(), Vec::new());
         for (row_index, row) in rows.into_iter().enumerate() {
             let row_index = row_index as u32;
-            histograms
-                .extend(row.histogram.filter(|_| !row.is_stale).map(|histogram| (row_index, *histogram)));
+            histograms.extend(row.histogram.map(|histogram| (row_index, *histogram)));
             exemplars.extend(row.exemplars.into_iter().map(|exemplar| (row_index, exemplar)));
             created.extend(row.created.map(|created| (row_index, created)));
         }

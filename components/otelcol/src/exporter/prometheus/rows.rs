@@ -4,7 +4,8 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use model::{Exemplar, Histogram, Labels, LabelsBuilder, Metadata, MetricType};
+use model::stale::STALE_NAN;
+use model::{Counts, Exemplar, Histogram, Labels, LabelsBuilder, Metadata, MetricType};
 use otlp::{FieldValue, Group, Message, MetricKind, Points, Value};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -91,8 +92,13 @@ impl<'a> Resource<'a> {
             let value = attributes.iter().find(|(other, _)| other == key).map(|(_, value)| value.to_text());
             value.unwrap_or_default().into_owned()
         };
+        let has = |key: &str| attributes.iter().any(|(other, _)| other == key);
         let (name, namespace) = (text("service.name"), text("service.namespace"));
-        let job = if namespace.is_empty() || name.is_empty() { name } else { format!("{namespace}/{name}") };
+        let job = if has("service.namespace") && has("service.name") {
+            format!("{namespace}/{name}")
+        } else {
+            name
+        };
         let instance = text("service.instance.id");
         let mut labels = vec![("job".into(), job.clone()), ("instance".into(), instance.clone())];
         if arguments.resource_to_telemetry_conversion {
@@ -102,11 +108,6 @@ impl<'a> Resource<'a> {
             labels.extend(attributes.iter().map(label));
         }
         Self { hash: attributes_hash(&header, 1) as u64, job, instance, attributes, labels }
-    }
-
-    /// Returns whether the resource has any attributes.
-    pub fn has_attributes(&self) -> bool {
-        !self.attributes.is_empty()
     }
 }
 
@@ -168,7 +169,7 @@ impl<'a, 'r> Rows<'a, 'r> {
                     .iter()
                     .map(|(key, value)| (names::label(key).into(), value.to_text().into_owned())),
             );
-            self.info("otel_scope_info", "", labels, hash);
+            self.info("otel_scope_info", "", labels, hash ^ attributes_hash(&header, 3) as u64);
         }
         let mut labels = self.resource.labels.clone();
         if self.arguments.include_scope_labels {
@@ -235,10 +236,17 @@ impl<'a, 'r> Rows<'a, 'r> {
                     MetricKind::Histogram => (histogram::from_explicit(&point.message), 8),
                     _ => (histogram::from_exponential(&point.message), 11),
                 };
-                let Some(histogram) = converted else {
+                let Some(mut histogram) = converted else {
                     self.dropped += 1;
                     return;
                 };
+                if point.is_stale {
+                    // As in Prometheus' OTLP translation, the sum and the count both carry the marker.
+                    histogram.sum = STALE_NAN;
+                    if let Counts::Integer { count, .. } = &mut histogram.counts {
+                        *count = STALE_NAN.to_bits();
+                    }
+                }
                 let exemplars = exemplars(&point.message, field);
                 let row = point.row("", None, histogram.sum);
                 self.rows.push(Row { histogram: Some(Box::new(histogram)), exemplars, ..row });
@@ -261,7 +269,9 @@ impl<'a, 'r> Rows<'a, 'r> {
         let (bounds, counts) = (point.message.doubles(7), point.message.fixed64s(6));
         let mut remaining = exemplars(&point.message, 8);
         let mut total = 0.0;
-        let buckets = bounds.into_iter().zip(counts).chain([(f64::INFINITY, 0)]);
+        let mut buckets: Vec<(f64, u64)> = bounds.into_iter().zip(counts).collect();
+        buckets.sort_by(|(bound, _), (other, _)| bound.total_cmp(other));
+        buckets.push((f64::INFINITY, 0));
         for (bound, bucket_count) in buckets {
             total += bucket_count as f64;
             let value = if bound.is_infinite() { count } else { total };

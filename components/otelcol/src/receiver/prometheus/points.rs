@@ -56,6 +56,7 @@ impl<'a> Points<'a> {
         match suffix {
             "_sum" if !is_single => point.sum = Some(sample.value),
             "_count" if !is_single => point.count = Some(sample.value),
+            "_created" if !is_single => point.created = Some((sample.value * 1000.0) as i64),
             _ if !is_single => {
                 let bound = series.get(bound_label).and_then(|bound| bound.parse().ok());
                 point.parts.extend(bound.map(|bound: f64| (bound, sample.value)));
@@ -130,7 +131,7 @@ impl<'a> Point<'a> {
     }
 
     fn write_times(&self, out: &mut Vec<u8>) {
-        let nanos = |millis: i64| millis as u64 * 1_000_000;
+        let nanos = |millis: i64| (millis as u64).wrapping_mul(1_000_000);
         if let Some(created) = self.created {
             write::fixed64(2, nanos(created), out);
         }
@@ -189,7 +190,9 @@ impl<'a> Point<'a> {
             write::fixed64(4, self.count.unwrap_or(0.0) as u64, out);
             write::fixed64(5, self.sum.unwrap_or(0.0).to_bits(), out);
         }
-        for (quantile, value) in &self.parts {
+        let mut parts = self.parts.clone();
+        parts.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+        for (quantile, value) in &parts {
             write::message(6, out, |out| {
                 write::fixed64(1, quantile.to_bits(), out);
                 write::fixed64(2, if self.is_stale_marker { 0 } else { value.to_bits() }, out);
@@ -202,7 +205,7 @@ impl<'a> Point<'a> {
         self.write_common_fields(1, 0, 10, out);
         self.write_times(out);
         let Some(Histogram { schema, zero_threshold, sum, counts, positive_spans, negative_spans, .. }) =
-            &self.histogram
+            self.histogram.as_ref().filter(|_| !self.is_stale_marker)
         else {
             return;
         };
@@ -276,12 +279,15 @@ fn write_exemplar(exemplar: &Exemplar, out: &mut Vec<u8>) {
     for (name, value) in exemplar.labels.iter() {
         let id = |len: usize| {
             let digit = |at: usize| u8::from_str_radix(value.get(at..at + 2)?, 16).ok();
-            if value.len() != 2 * len {
+            // As in Alloy, a short ID is padded with leading zeros, and a long one is truncated.
+            let present = (value.len() / 2).min(len);
+            if present < len && !value.len().is_multiple_of(2) {
                 return None;
             }
-            (0..len).map(|at| digit(2 * at)).collect::<Option<Vec<u8>>>()
+            let padding = std::iter::repeat_n(Some(0), len - present);
+            padding.chain((0..present).map(|at| digit(2 * at))).collect::<Option<Vec<u8>>>()
         };
-        match (name, id(8), id(16)) {
+        match (name.to_ascii_lowercase().as_str(), id(8), id(16)) {
             ("span_id", Some(id), _) => write::bytes(4, &id, out),
             ("trace_id", _, Some(id)) => write::bytes(5, &id, out),
             _ => attribute(7, name, value, out),
