@@ -13,6 +13,7 @@ mod identity;
 mod logfmt;
 mod names;
 mod output;
+mod own_metrics;
 pub mod processor;
 pub mod receiver;
 mod rpc;
@@ -26,6 +27,7 @@ use sink::WriterComponent;
 
 use auth::Authentication;
 pub use output::{Exports, Output};
+use processor::counted::Counted;
 
 /// A destination for OTLP telemetry.
 pub type Consumer = Receiver<Otlp>;
@@ -48,20 +50,20 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlp::Grpc>>>(),
     Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlphttp::Http>>>(),
     Registration::of::<BridgeComponent<exporter::prometheus::Prometheus>>(),
-    Registration::of::<TransformComponent<processor::attributes::Attributes>>(),
+    Registration::of::<TransformComponent<Counted<processor::attributes::Attributes>>>(),
     Registration::of::<TransformComponent<processor::batch::Batch>>(),
-    Registration::of::<TransformComponent<processor::cumulativetodelta::CumulativeToDelta>>(),
+    Registration::of::<TransformComponent<Counted<processor::cumulativetodelta::CumulativeToDelta>>>(),
     Registration::of::<TransformComponent<processor::deltatocumulative::DeltaToCumulative>>(),
-    Registration::of::<TransformComponent<processor::filter::Filter>>(),
-    Registration::of::<TransformComponent<processor::groupbyattrs::GroupByAttrs>>(),
+    Registration::of::<TransformComponent<Counted<processor::filter::Filter>>>(),
+    Registration::of::<TransformComponent<Counted<processor::groupbyattrs::GroupByAttrs>>>(),
     Registration::of::<TransformComponent<processor::interval::Interval>>(),
-    Registration::of::<TransformComponent<processor::k8sattributes::K8sAttributes>>(),
-    Registration::of::<TransformComponent<processor::memory_limiter::MemoryLimiter>>(),
-    Registration::of::<TransformComponent<processor::probabilistic_sampler::Sampler>>(),
-    Registration::of::<TransformComponent<processor::resourcedetection::ResourceDetection>>(),
-    Registration::of::<TransformComponent<processor::span::Span>>(),
+    Registration::of::<TransformComponent<Counted<processor::k8sattributes::K8sAttributes>>>(),
+    Registration::of::<TransformComponent<Counted<processor::memory_limiter::MemoryLimiter>>>(),
+    Registration::of::<TransformComponent<Counted<processor::probabilistic_sampler::Sampler>>>(),
+    Registration::of::<TransformComponent<Counted<processor::resourcedetection::ResourceDetection>>>(),
+    Registration::of::<TransformComponent<Counted<processor::span::Span>>>(),
     Registration::of::<TransformComponent<processor::tail_sampling::TailSampling>>(),
-    Registration::of::<TransformComponent<processor::transform::TransformProcessor>>(),
+    Registration::of::<TransformComponent<Counted<processor::transform::TransformProcessor>>>(),
     Registration::of::<PushComponent<receiver::faro::Faro>>(),
     Registration::of::<PushComponent<receiver::jaeger::Jaeger>>(),
     Registration::of::<BridgeComponent<receiver::loki::Loki>>(),

@@ -6,11 +6,21 @@ use std::time::Duration;
 use otlp::Kind;
 use prometheus::HistogramVec;
 
-/// The bucket bounds of all histograms, which are the default of the OpenTelemetry SDKs
+use crate::own_metrics::DURATION_BUCKETS;
+
+/// The bucket bounds of the older histograms, which are the default of the OpenTelemetry SDKs
 /// (<https://opentelemetry.io/docs/specs/otel/metrics/sdk/#explicit-bucket-histogram-aggregation>).
 const BOUNDS: [f64; 15] =
     [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10000.0];
 const LABELS: [&str; 4] = ["rpc_system", "rpc_service", "rpc_method", "rpc_grpc_status_code"];
+
+/// The names of the gRPC status codes (<https://grpc.io/docs/guides/status-codes/>).
+#[rustfmt::skip]
+pub(crate) const CODES: [&str; 17] = [
+    "OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS",
+    "PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE",
+    "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED",
+];
 
 /// Returns the name of the gRPC service for a signal.
 pub(crate) const fn service(kind: Kind) -> &'static str {
@@ -33,6 +43,8 @@ pub(crate) struct Call {
 /// The metrics of a client or a server.
 #[derive(Clone)]
 pub(crate) struct RpcMetrics {
+    /// The only family in Alloy 1.18. The others come from its earlier versions, and its dashboards use them.
+    call_durations: HistogramVec,
     durations: HistogramVec,
     /// The sizes of requests and of responses.
     sizes: [HistogramVec; 2],
@@ -46,6 +58,12 @@ impl RpcMetrics {
             metrics.histograms(&format!("rpc_{side}_{name}"), help, labels, &BOUNDS)
         };
         Ok(Self {
+            call_durations: metrics.histograms(
+                &format!("rpc_{side}_call_duration_seconds"),
+                "Duration of gRPC calls in seconds.",
+                &["rpc_system_name", "rpc_method", "rpc_response_status_code"],
+                DURATION_BUCKETS,
+            )?,
             durations: histogram(
                 "duration_milliseconds",
                 "Duration of gRPC calls in milliseconds.",
@@ -63,6 +81,10 @@ impl RpcMetrics {
     }
 
     pub fn observe(&self, call: &Call) {
+        let method = format!("{}/Export", service(call.kind));
+        let status = CODES.get(usize::from(call.code)).copied().unwrap_or("UNKNOWN");
+        let call_durations = self.call_durations.with_label_values(&["grpc", method.as_str(), status]);
+        call_durations.observe(call.duration.as_secs_f64());
         let code = call.code.to_string();
         let labels = ["grpc", service(call.kind), "Export", &code];
         self.durations.with_label_values(&labels).observe(call.duration.as_secs_f64() * 1000.0);

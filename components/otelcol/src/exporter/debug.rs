@@ -7,11 +7,13 @@ use std::time::Instant;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Otlp, Telemetry};
+use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
+use prometheus::IntCounterVec;
 use syntax::Block;
 
 use crate::output::DebugMetrics;
+use crate::own_metrics::Identified;
 use crate::{Consumer, Exports};
 
 /// The maximum number of bytes of JSON logged per request.
@@ -80,6 +82,8 @@ fn open(path: &str) -> Result<Destination, BuildError> {
 pub struct Debug {
     arguments: Arguments,
     id: String,
+    /// Counters of received items, indexed by signal.
+    sent: Vec<IntCounterVec>,
     destinations: Mutex<Vec<Destination>>,
     window_start: Mutex<Instant>,
     batches_in_window: AtomicU64,
@@ -103,7 +107,14 @@ impl Transform for Debug {
             tracing::warn!(component_id = setup.id(), "output_paths requires use_internal_logger = false");
         }
         let destinations = Mutex::new(destinations);
+        let metrics = Identified::new("exporter", Self::NAME, setup);
+        let sent = Kind::ALL.into_iter().map(|kind| {
+            let help =
+                format!("Number of {} successfully sent to destination.", kind.items().replace('_', " "));
+            metrics.counters(&format!("otelcol_exporter_sent_{}_total", kind.items()), &help, &[])
+        });
         Ok(Self {
+            sent: sent.collect::<Result<_, _>>().map_err(BuildError::new)?,
             arguments: arguments.clone(),
             id: setup.id().to_owned(),
             destinations,
@@ -121,6 +132,7 @@ impl Transform for Debug {
     }
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
+        self.sent[telemetry.kind() as usize].with_label_values::<&str>(&[]).inc_by(telemetry.items() as u64);
         if self.should_log() {
             let (component_id, kind, items) = (&*self.id, telemetry.kind(), telemetry.items());
             let item_type = kind.items().replace('_', " ");

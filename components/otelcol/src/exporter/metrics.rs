@@ -3,10 +3,41 @@
 use std::time::Duration;
 
 use delivery::{Counters, Status};
-use otlp::Kind;
+use otlp::{Kind, Telemetry};
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 
+use crate::own_metrics::{DURATION_BUCKETS, ITEM_BUCKETS};
 use crate::rpc::RpcMetrics;
+
+/// Buckets of `otelcol_exporter_queue_batch_send_size_bytes`.
+const BYTE_BUCKETS: &[f64] =
+    &[10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2000.0, 3000.0, 4000.0, 5000.0, 6000.0];
+
+/// The label sets of an endpoint's metrics. Dropping them unregisters the metrics.
+pub(super) struct MetricSets {
+    pub endpoint: self_metrics::Metrics,
+    /// Adds `exporter`.
+    exporter: self_metrics::Metrics,
+    /// Adds `server_address` and `server_port`.
+    server: self_metrics::Metrics,
+    /// Adds all of these labels, and `url_path`.
+    destination: self_metrics::Metrics,
+}
+
+impl MetricSets {
+    pub fn new(endpoint: self_metrics::Metrics, exporter: &str, url: &url::Url, is_grpc: bool) -> Self {
+        let port = url.port_or_known_default().unwrap_or_default().to_string();
+        let labels = [("server_address", url.host_str().unwrap_or_default()), ("server_port", port.as_str())];
+        let server = endpoint.with_labels(labels);
+        let path = (!is_grpc).then_some(("url_path", url.path()));
+        Self {
+            exporter: endpoint.with_labels([("exporter", exporter)]),
+            destination: server.with_labels(path.into_iter().chain([("exporter", exporter)])),
+            server,
+            endpoint,
+        }
+    }
+}
 
 /// The metrics of one signal.
 #[derive(Clone)]
@@ -14,20 +45,20 @@ pub(super) struct Metrics {
     pub sent: IntCounter,
     pub failed: IntCounter,
     pub calls: RpcMetrics,
+    pub http_durations: HistogramVec,
+    batch_items: HistogramVec,
+    batch_bytes: HistogramVec,
     size: IntGauge,
     capacity: IntGauge,
 }
 
 impl Metrics {
-    pub fn new(
-        metrics: &self_metrics::Metrics,
-        kind: Kind,
-        queue: &Counters<usize>,
-    ) -> Result<Self, self_metrics::Error> {
+    pub fn new(sets: &MetricSets, kind: Kind, queue: &Counters<usize>) -> Result<Self, self_metrics::Error> {
+        let metrics = &sets.exporter;
         let items = kind.items();
         let item_name = items.replace('_', " ");
         let counter = |outcome: &str, help: &str| {
-            metrics.counter(
+            sets.destination.counter(
                 &format!("otelcol_exporter_{outcome}_{items}_total"),
                 &format!("Number of {item_name} {help}"),
             )
@@ -42,12 +73,36 @@ impl Metrics {
         Ok(Self {
             sent: counter("sent", "successfully sent to destination.")?,
             failed: counter("send_failed", "that could not be delivered to the destination.")?,
-            calls: RpcMetrics::new(metrics, "client")?,
+            calls: RpcMetrics::new(&sets.server, "client")?,
+            http_durations: sets.server.histograms(
+                "http_client_request_duration_seconds",
+                "Duration of HTTP client requests.",
+                &["http_request_method", "http_response_status_code"],
+                DURATION_BUCKETS,
+            )?,
+            batch_items: metrics.histograms(
+                "otelcol_exporter_queue_batch_send_size",
+                "Number of items in each batch that is added to the sending queue.",
+                &[],
+                ITEM_BUCKETS,
+            )?,
+            batch_bytes: metrics.histograms(
+                "otelcol_exporter_queue_batch_send_size_bytes",
+                "Size of each batch that is added to the sending queue, in bytes.",
+                &[],
+                BYTE_BUCKETS,
+            )?,
             size: metrics
                 .gauge("otelcol_exporter_queue_size", "Current size of the sending queue in bytes.")?,
             capacity: metrics
                 .gauge("otelcol_exporter_queue_capacity", "Capacity of the sending queue in bytes.")?,
         })
+    }
+
+    /// Records a batch that is added to the queue.
+    pub fn observe_batch(&self, batch: &Telemetry) {
+        self.batch_items.with_label_values::<&str>(&[]).observe(batch.items() as f64);
+        self.batch_bytes.with_label_values::<&str>(&[]).observe(batch.len() as f64);
     }
 
     /// Updates the queue gauges. `capacity` is the sum of the memory and disk limits.
@@ -91,9 +146,10 @@ mod tests {
     fn disk_evictions_count_as_enqueue_failures() {
         let metrics = self_metrics::Metrics::detached();
         let queue = sink::queue_counters(&metrics, "spans").unwrap();
-        Metrics::new(&metrics, Kind::Traces, &queue).unwrap();
+        let sets = MetricSets::new(metrics.clone(), "e", &"http://a".parse().unwrap(), true);
+        Metrics::new(&sets, Kind::Traces, &queue).unwrap();
         queue.rejected.inc_by(2);
         queue.disk_full.inc_by(3);
-        assert!(metrics.text().contains("otelcol_exporter_enqueue_failed_spans_total 5\n"));
+        assert!(metrics.text().contains("otelcol_exporter_enqueue_failed_spans_total{exporter=\"e\"} 5\n"));
     }
 }

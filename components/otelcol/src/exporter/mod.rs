@@ -40,9 +40,10 @@ use tokio::runtime::Handle;
 
 use crate::auth::{self, Client};
 use crate::client::Compression;
+use crate::own_metrics::qualified_id;
 use crate::{Consumer, Exports};
 use cookies::CookieJar;
-use metrics::{BackendMetrics, Metrics};
+use metrics::{BackendMetrics, MetricSets, Metrics};
 use payload::ORDERED;
 pub use payload::QueuedTelemetry;
 use protocol::{Options, Sender, WireFormat};
@@ -160,16 +161,20 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let url = url.split("/opentelemetry.proto.").next().unwrap_or_default();
         let labels = [("data_type", target.kind.name()), ("endpoint", &*target.address), ("url", url)];
         let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
+        let is_grpc = target.wire_format == WireFormat::Grpc;
         let metrics = setup.metrics().with_labels(labels);
-        let counters = sink::queue_counters(&metrics, QueuedTelemetry::ROW_NAME).map_err(BuildError::new)?;
+        let metrics = MetricSets::new(metrics, &qualified_id(E::NAME, setup), target.url.parsed(), is_grpc);
+        let counters =
+            sink::queue_counters(&metrics.endpoint, QueuedTelemetry::ROW_NAME).map_err(BuildError::new)?;
         let exporter_metrics = Metrics::new(&metrics, target.kind, &counters).map_err(BuildError::new)?;
         let config = target.queue.config(target.kind, target.url.as_written(), dir, &target.retry);
         let backend = E::IS_LOAD_BALANCED
-            .then(|| BackendMetrics::new(&metrics))
+            .then(|| BackendMetrics::new(&metrics.endpoint))
             .transpose()
             .map_err(BuildError::new)?;
         let mut headers = sink::headers(&target.auth.headers).map_err(BuildError::new)?;
         let host = headers.remove(http::header::HOST);
+        let content_type = if is_grpc { None } else { headers.remove(http::header::CONTENT_TYPE) };
         let tenant = headers.get("x-scope-orgid").cloned();
         let cloud = auth::sigv4::for_endpoint(&target.auth.cloud, &target.url);
         let poster_config = PosterConfig {
@@ -179,7 +184,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             headers,
             reserved_headers: &["te", "grpc-encoding", "grpc-timeout"],
             connections: config.queue.max_shards,
-            http2: if target.wire_format == WireFormat::Grpc { Http2Use::Always } else { Http2Use::Offered },
+            http2: if is_grpc { Http2Use::Always } else { Http2Use::Offered },
             round_robin_dns: false,
         };
         let per_request = target.auth.from_origin.iter().map(auth::headers::OriginHeader::name);
@@ -187,11 +192,17 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let memory = config.buffer.memory_bytes as u64;
         let opened = OpenedDelivery::new(&config, |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
-        let options = target.options(memory, host);
+        let options = target.options(memory, host, content_type);
         exporter_metrics.update_queue_gauges(&queue.status(), options.capacity);
         let cookies = target.stores_cookies.then(|| CookieJar::new(target.url.parsed().clone()));
-        let sender =
-            Sender { poster, cookies, endpoint: queue.clone(), metrics: exporter_metrics, backend, options };
+        let sender = Sender {
+            poster,
+            cookies,
+            endpoint: queue.clone(),
+            metrics: exporter_metrics.clone(),
+            backend,
+            options,
+        };
         // Metrics need their order, and forwarded headers may hold credentials, which stay on this node.
         let is_transferable = target.kind == Kind::Logs && target.auth.from_origin.is_empty();
         let transfer =
@@ -204,6 +215,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         };
         let input = QueueInput {
             queue,
+            metrics: exporter_metrics,
             limit: QueueLimit::new(&target.queue),
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
@@ -217,7 +229,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
 }
 
 impl Target {
-    fn options(&self, memory: u64, host: Option<HeaderValue>) -> Options {
+    fn options(&self, memory: u64, host: Option<HeaderValue>, content_type: Option<HeaderValue>) -> Options {
         let encoding = match self.compression {
             Compression::Gzip => BodyEncoding::Http(Encoding::Gzip),
             Compression::Zlib | Compression::Deflate => BodyEncoding::Http(Encoding::Deflate),
@@ -236,6 +248,7 @@ impl Target {
             level: self.level,
             timeout: self.timeout,
             host,
+            content_type,
             request_limits: self.queue.request_limits(),
             capacity: memory + if disk == 0 { delivery::DEFAULT_DISK_BYTES } else { disk },
         }
@@ -272,6 +285,7 @@ impl Consume<Otlp> for ExporterInput {
 /// Enqueues the telemetry of one signal.
 struct QueueInput {
     queue: Arc<delivery::Endpoint<QueuedTelemetry>>,
+    metrics: Metrics,
     limit: Option<QueueLimit>,
     target: Target,
     /// A round-robin counter. Traces and logs need no ordering between requests, so they rotate over the
@@ -284,6 +298,7 @@ impl Consume<Otlp> for QueueInput {
         if telemetry.kind() != self.target.kind {
             return Otlp::acknowledge(telemetry);
         }
+        self.metrics.observe_batch(&telemetry);
         if let Some(limit) = &self.limit {
             limit.record(&telemetry);
         }
@@ -383,7 +398,7 @@ pub struct RunningEndpoint {
     /// Moves the backlog to another node when this one leaves its cluster.
     transfer: Option<Transfer>,
     /// The endpoint's metrics, which are unregistered when it is dropped.
-    _metrics: component::Metrics,
+    _metrics: MetricSets,
 }
 
 impl RunningDelivery for RunningEndpoint {

@@ -47,6 +47,8 @@ pub(super) struct Options {
     pub timeout: Duration,
     /// The `Host` header, if it differs from the endpoint's address.
     pub host: Option<HeaderValue>,
+    /// The `Content-Type` header, if `headers` overrides it.
+    pub content_type: Option<HeaderValue>,
     /// The maximum number of items and bytes per request.
     pub request_limits: (usize, usize),
     /// The queue capacity in bytes.
@@ -210,6 +212,13 @@ impl Sender {
                 duration: started.elapsed(),
                 sizes,
             });
+        } else {
+            let status = match &result {
+                Ok(Ok(raw_response)) => raw_response.status.to_string(),
+                _ => String::new(),
+            };
+            let durations = self.metrics.http_durations.with_label_values(&["POST", status.as_str()]);
+            durations.observe(started.elapsed().as_secs_f64());
         }
         match result {
             Ok(Ok(raw_response)) if self.options.wire_format == WireFormat::Grpc => {
@@ -244,7 +253,8 @@ impl Sender {
             WireFormat::Protobuf => ("application/x-protobuf", header::CONTENT_ENCODING),
             WireFormat::Json => ("application/json", header::CONTENT_ENCODING),
         };
-        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+        let configured = self.options.content_type.clone();
+        headers.insert(header::CONTENT_TYPE, configured.unwrap_or(HeaderValue::from_static(content_type)));
         if let Some(host) = &self.options.host {
             headers.insert(header::HOST, host.clone());
         }

@@ -13,6 +13,8 @@ use http::HeaderMap;
 use proto::wire::{Reader, Value};
 use sink::HttpResponse;
 
+use crate::rpc::CODES;
+
 /// Binary gRPC headers may be padded or unpadded
 /// (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -62,14 +64,6 @@ fn advice(status: u16) -> &'static str {
         _ => "",
     }
 }
-
-/// The names of the gRPC status codes (<https://grpc.io/docs/guides/status-codes/>).
-#[rustfmt::skip]
-const CODES: [&str; 17] = [
-    "OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED",
-    "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE",
-    "DATA_LOSS", "UNAUTHENTICATED",
-];
 
 /// Returns the gRPC status code, if the response came from a gRPC server.
 pub fn code(raw_response: &HttpResponse) -> Option<u16> {

@@ -11,13 +11,10 @@ use prometheus::{Histogram, IntCounter, IntGauge};
 use syntax::Block;
 
 use crate::output::DebugMetrics;
+use crate::own_metrics::{ITEM_BUCKETS, Identified};
 use crate::{Consumer, Exports, Output, flush};
 
 /// Histogram buckets, as in the OpenTelemetry Collector (`processor/batchprocessor/metadata.yaml`).
-const ITEM_BUCKETS: &[f64] = &[
-    10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2000.0, 3000.0, 4000.0, 5000.0, 6000.0,
-    7000.0, 8000.0, 9000.0, 10_000.0, 20_000.0, 30_000.0, 50_000.0, 100_000.0,
-];
 const BYTE_BUCKETS: &[f64] = &[
     10.0,
     25.0,
@@ -144,7 +141,8 @@ impl Transform for Batch {
             keys: arguments.metadata_keys.clone(),
             max_pending: arguments.metadata_cardinality_limit.max(1),
             pending: Mutex::default(),
-            metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
+            metrics: Metrics::new(&Identified::new("processor", Self::NAME, setup))
+                .map_err(BuildError::new)?,
         })
     }
 
@@ -259,7 +257,7 @@ impl Batch {
 }
 
 impl Metrics {
-    fn new(metrics: &component::Metrics) -> Result<Self, prometheus::Error> {
+    fn new(metrics: &Identified<'_>) -> Result<Self, prometheus::Error> {
         let name = |name: &str| format!("otelcol_processor_batch_{name}");
         let sizes = |suffix: &str, help: &str, buckets: &[f64]| {
             metrics

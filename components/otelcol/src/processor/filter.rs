@@ -11,6 +11,7 @@ use syntax::Block;
 
 use super::statements::{ErrorMode, StatementFailures};
 use crate::output::DebugMetrics;
+use crate::own_metrics::Identified;
 use crate::{Consumer, Exports, Output};
 
 /// Drops spans, span events, metrics, data points and log records that match OTTL conditions.
@@ -174,7 +175,8 @@ impl Transform for Filter {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let counter = |(name, item_name): &(&str, &str)| {
             let help = format!("Number of {item_name} dropped by the filter processor");
-            setup.metrics().counter(&format!("otelcol_processor_filter_{name}_filtered_total"), &help)
+            Identified::new("filter", Self::NAME, setup)
+                .counter(&format!("otelcol_processor_filter_{name}_filtered_total"), &help)
         };
         // The names match the OpenTelemetry Collector's (`processor/filterprocessor/metadata.yaml`).
         let names = [("spans", "spans"), ("datapoints", "metric data points"), ("logs", "logs")];

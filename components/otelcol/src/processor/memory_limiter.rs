@@ -12,6 +12,7 @@ use prometheus::IntCounter;
 use syntax::{Block, ByteSize};
 
 use crate::output::DebugMetrics;
+use crate::own_metrics::Identified;
 use crate::{Consumer, Exports, Output};
 
 /// The default spike limit is the limit divided by this value.
@@ -95,7 +96,8 @@ impl Transform for MemoryLimiter {
         let rejected = otlp::Kind::ALL.map(|kind| {
             let items = kind.items();
             let help = format!("Number of {} rejected at the memory limit.", items.replace('_', " "));
-            setup.metrics().counter(&format!("otelcol_processor_refused_{items}_total"), &help)
+            Identified::new("processor", Self::NAME, setup)
+                .counter(&format!("otelcol_processor_refused_{items}_total"), &help)
         });
         let [traces, metrics, logs] = rejected;
         let rejected = [

@@ -3,6 +3,7 @@
 pub mod attributes;
 pub mod batch;
 pub(crate) mod consistent;
+pub(crate) mod counted;
 pub mod cumulativetodelta;
 pub mod deltatocumulative;
 pub mod filter;

@@ -12,7 +12,7 @@ use model::flow::{Consume as _, Downstream as _};
 use net::server::{Peer, ReadError, RequestBody};
 use net::{BodyEncoding, DecompressError, Encoding};
 use otlp::{Kind, NameValuePairs, Origin, Otlp, Telemetry};
-use prometheus::IntCounterVec;
+use prometheus::{HistogramVec, IntCounterVec};
 use push_source::{Listener, Push, PushState, Rejection};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -20,6 +20,7 @@ use super::grpc::Code;
 use super::pending::PendingRequests;
 use crate::auth::Handler;
 use crate::expansion;
+use crate::own_metrics::{DURATION_BUCKETS, Identified};
 use crate::server::{COMPRESSION_ALGORITHMS, GrpcServer, HttpServer};
 
 /// How long a request without a timeout of its own waits for a durable acknowledgement. SDKs time out after
@@ -48,6 +49,7 @@ pub(super) struct ReceiverState {
     /// Counters of accepted items, indexed by signal.
     accepted: [IntCounterVec; 3],
     rejected: [IntCounterVec; 3],
+    pub http_durations: HistogramVec,
     pending: PendingRequests,
     ports: ArcSwap<Vec<Port>>,
 }
@@ -67,15 +69,23 @@ impl Port {
 
 impl ReceiverState {
     pub fn new<R: TelemetryReceiver>(arguments: &R::Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        let metrics = Identified::new("receiver", R::NAME, setup);
         let counters = |outcome: &str, help: &str| -> Result<[IntCounterVec; 3], BuildError> {
             let counter_for = |kind: Kind| {
                 let name = format!("otelcol_receiver_{outcome}_{}_total", kind.items());
                 let help = format!("Number of {} {help}", kind.items().replace('_', " "));
-                setup.metrics().counters(&name, &help, &["transport"]).map_err(BuildError::new)
+                metrics.counters(&name, &help, &["transport"]).map_err(BuildError::new)
             };
             Ok([counter_for(Kind::Traces)?, counter_for(Kind::Metrics)?, counter_for(Kind::Logs)?])
         };
+        let http_durations = setup.metrics().histograms(
+            "http_server_request_duration_seconds",
+            "Duration of HTTP server requests.",
+            &["http_request_method", "http_response_status_code", "http_route"],
+            DURATION_BUCKETS,
+        );
         Ok(Self {
+            http_durations: http_durations.map_err(BuildError::new)?,
             accepted: counters("accepted", "successfully pushed into the pipeline.")?,
             rejected: counters("refused", "that could not be pushed into the pipeline.")?,
             pending: PendingRequests::default(),
@@ -356,7 +366,7 @@ fn decompress(
         (
             body.clone(),
             encoding
-                .map_err(|other| Rejection::Unsupported(format!("unsupported Content-Encoding {other:?}")))?,
+                .map_err(|other| Rejection::Malformed(format!("unsupported Content-Encoding {other:?}")))?,
         )
     };
     algorithms.check(encoding, headers)?;

@@ -11,12 +11,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup};
 use futures_util::future::BoxFuture;
-use http::{Request, Response, StatusCode, header};
+use http::{Request, Response, StatusCode};
 use net::server::{HttpServerConfig, Reply, RequestBody};
 use otlp::{Kind, Otlp};
 use push_source::{Push, PushState, Rejection, text_response};
 use syntax::{Block, ByteSize};
 
+use super::exchange::{Exchange, media_type};
 use super::grpc::{self, Code};
 use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
 use super::otlp::DebugInfo;
@@ -218,10 +219,15 @@ impl Push for Jaeger {
         Box::pin(async move {
             let arguments = push_state.push.arguments.load_full();
             if net::grpc::is_call(request.headers()) {
-                handle_grpc(&push_state, &arguments, request).await
-            } else {
-                handle_http(&push_state, &arguments, request).await
+                return handle_grpc(&push_state, &arguments, request).await;
             }
+            let cors = arguments.protocols.thrift_http.as_ref().map(|http| &http.server.cors);
+            let (exchange, preflight) = Exchange::start(&request, cors);
+            let response = match preflight {
+                Some(response) => response,
+                None => handle_http(&push_state, &arguments, request).await,
+            };
+            exchange.finish(response, &push_state.push.state, "")
         })
     }
 
@@ -275,11 +281,9 @@ async fn handle_http(
     }
     let options = TransportOptions::http("collector_http", server);
     let result = options.handle(push_state, Kind::Traces, request, |headers, body| {
-        let media_type =
-            headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let media_type = media_type.split(';').next().unwrap_or_default().trim();
+        let media_type = media_type(headers);
         if media_type != "application/x-thrift" && media_type != "application/vnd.apache.thrift.binary" {
-            return Err(Rejection::Unsupported(format!(
+            return Err(Rejection::Malformed(format!(
                 "Content-Type {media_type:?} is not application/x-thrift"
             )));
         }

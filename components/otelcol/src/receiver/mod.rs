@@ -1,6 +1,7 @@
 //! `otelcol.receiver.*`: components that receive telemetry.
 
 mod cors;
+mod exchange;
 pub mod faro;
 pub(crate) mod grpc;
 mod handling;

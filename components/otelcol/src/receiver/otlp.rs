@@ -10,10 +10,12 @@ use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
 use otlp::{Kind, Otlp, Telemetry};
+use percent_encoding::percent_decode_str;
 use proto::write;
 use push_source::{Push, PushState, Rejection};
 use syntax::Block;
 
+use super::exchange::{Exchange, media_type};
 use super::grpc::{self, Code};
 use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
 use crate::auth::Handler;
@@ -70,6 +72,16 @@ pub struct Http {
     /// URL path that accepts logs.
     #[syntax(default = "/v1/logs")]
     pub logs_url_path: String,
+}
+
+impl Http {
+    /// Returns the signal that a request path selects, and the configured path.
+    fn route(&self, path: &str) -> Option<(Kind, &str)> {
+        let path = percent_decode_str(path).decode_utf8_lossy();
+        let paths = [&self.traces_url_path, &self.metrics_url_path, &self.logs_url_path];
+        let mut routes = Kind::ALL.into_iter().zip(paths.map(String::as_str));
+        routes.find(|(_, configured)| configured.trim_matches('/') == path.trim_matches('/'))
+    }
 }
 
 impl Arguments {
@@ -153,12 +165,14 @@ impl Push for Receiver {
             if net::grpc::is_call(request.headers()) {
                 return handle_grpc(&push_state, &arguments, request).await;
             }
-            let origin = request.headers().get(header::ORIGIN).cloned();
-            let mut response = handle_http(&push_state, &arguments, request).await;
-            if let (Some(http), Some(origin)) = (&arguments.http, origin) {
-                http.server.cors.allow(&origin, response.headers_mut());
-            }
-            response
+            let http = arguments.http.as_ref();
+            let route = http.and_then(|http| http.route(request.uri().path())).map_or("", |(_, path)| path);
+            let (exchange, preflight) = Exchange::start(&request, http.map(|http| &http.server.cors));
+            let response = match preflight {
+                Some(response) => response,
+                None => handle_http(&push_state, &arguments, request).await,
+            };
+            exchange.finish(response, &push_state.push.state, route)
         })
     }
 
@@ -219,42 +233,31 @@ async fn handle_http(
             "only gRPC is enabled on this receiver; add an http block",
         );
     };
-    let is_path = |path: &str| path.trim_matches('/') == request.uri().path().trim_matches('/');
-    let kind = if is_path(&http.traces_url_path) {
-        Kind::Traces
-    } else if is_path(&http.metrics_url_path) {
-        Kind::Metrics
-    } else if is_path(&http.logs_url_path) {
-        Kind::Logs
-    } else {
+    let Some((kind, _)) = http.route(request.uri().path()) else {
         let [traces, metrics, logs] = [&http.traces_url_path, &http.metrics_url_path, &http.logs_url_path];
         let text = format!("telemetry is accepted at {traces}, {metrics} and {logs}");
         return push_source::text_response(StatusCode::NOT_FOUND, &text);
     };
-    if request.method() == Method::OPTIONS {
-        return http.server.cors.preflight(request.headers());
-    }
     if !arguments.output.accepts(kind) {
         return push_source::text_response(StatusCode::NOT_FOUND, &no_output_message(kind));
     }
-    let media_type =
-        request.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let media_type = media_type.to_ascii_lowercase();
-    let is_json = media_type.starts_with("application/json");
+    let media_type = media_type(request.headers());
+    let is_json = media_type == "application/json";
     let options = TransportOptions::http("http", &http.server);
     let result = if request.method() != Method::POST {
         Err(Rejection::MethodNotAllowed.into())
-    } else if is_json || media_type.starts_with("application/x-protobuf") {
+    } else if is_json || media_type == "application/x-protobuf" {
         options.handle(push_state, kind, request, move |_, bytes| decode_request(kind, bytes, is_json)).await
     } else {
         let text = format!("Content-Type {media_type:?} is not application/x-protobuf or application/json");
         Err(Rejection::Unsupported(text).into())
     };
     match result {
+        // Both forms hold an empty `partial_success`.
         Ok(()) => body(
             is_json,
             StatusCode::OK,
-            if is_json { b"{\"partialSuccess\":{}}".to_vec() } else { Vec::new() },
+            if is_json { b"{\"partialSuccess\":{}}".to_vec() } else { vec![0x0a, 0] },
         ),
         Err(error) => {
             let (code, status) = error.codes();

@@ -42,7 +42,10 @@ fn all_formats_decode_to_the_same_spans() {
             "{name}: {traces}"
         );
         let scope = &resource["scopeSpans"][0];
-        assert_eq!(scope["scope"], json!({"name": "lib", "version": "1.2"}), "{name}: {traces}");
+        // As in Alloy, the scope tags of Thrift spans remain attributes.
+        let is_thrift = ["thrift", "compact"].contains(&name);
+        let expected = if is_thrift { json!({}) } else { json!({"name": "lib", "version": "1.2"}) };
+        assert_eq!(scope["scope"], expected, "{name}: {traces}");
         let [child, root] = &scope["spans"].as_array().unwrap()[..] else { panic!("{name}: {traces}") };
         let summarize = |span: &Value| {
             let text = |field: &str| span[field].to_string().replace('"', "");
@@ -64,7 +67,12 @@ fn all_formats_decode_to_the_same_spans() {
         for expected in ["http.status_code=200", "ok=true", "share=0.5", "user=é"] {
             assert!(root_attributes.contains(&expected.to_owned()), "{name}: {root_attributes:?}");
         }
-        assert_eq!(child["status"], json!({"code": 2, "message": "gone"}), "{name}");
+        if ["JSON", "protobuf"].contains(&name) {
+            assert_eq!(child["status"], json!({"code": 2}), "{name}");
+            assert!(attributes(child).contains(&"error=gone".to_owned()), "{name}");
+        } else {
+            assert_eq!(child["status"], json!({"code": 2, "message": "gone"}), "{name}");
+        }
         assert!(child["events"][0]["timeUnixNano"].as_str().unwrap().starts_with("17000000000"), "{name}");
         assert_eq!(child["links"], Value::Null, "{name}");
     }

@@ -1,6 +1,6 @@
 //! Encodes spans that were decoded from other formats as OTLP.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use otlp::span::write_attributes;
 pub(super) use otlp::span::{Attributes, Event, Link, Span};
@@ -42,9 +42,23 @@ pub(super) fn take<'a>(attributes: &mut Attributes<'a>, name: &str) -> Option<Va
     Some(attributes.remove(at).1)
 }
 
-/// Removes an attribute and returns its value as a string, which is empty if the attribute is missing.
+/// Removes an attribute and returns its value, or an empty string if it is missing or has another type.
 pub(super) fn take_text(attributes: &mut Attributes<'_>, name: &str) -> String {
-    take(attributes, name).map(|value| value.to_text().into_owned()).unwrap_or_default()
+    take(attributes, name).and_then(|value| value.as_text().map(str::to_owned)).unwrap_or_default()
+}
+
+/// Keeps the last attribute of each name. OTLP requires unique names.
+pub(super) fn deduplicate(attributes: &mut Attributes<'_>) {
+    let mut is_last: Vec<bool> = {
+        let mut seen = HashSet::<&str>::with_capacity(attributes.len());
+        attributes.iter().rev().map(|(name, _)| seen.insert(&**name)).collect()
+    };
+    attributes.retain(|_| is_last.pop().unwrap_or(true));
+}
+
+/// Converts microseconds to nanoseconds. Negative values become 0.
+pub(super) fn nanos(micros: i64) -> u64 {
+    (micros.max(0) as u64).saturating_mul(1000)
 }
 
 /// Encoded spans, grouped by resource and scope.

@@ -1,4 +1,4 @@
-//! A reader for the subset of Apache Thrift's binary and compact protocols that Jaeger clients use
+//! A reader for the subset of Apache Thrift's binary and compact protocols that Jaeger and Zipkin clients use
 //! (<https://github.com/apache/thrift/tree/master/doc/specs>).
 
 use std::borrow::Cow;

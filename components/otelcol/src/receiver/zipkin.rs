@@ -1,20 +1,22 @@
-//! `otelcol.receiver.zipkin`: receives spans from Zipkin clients, as JSON or protobuf.
+//! `otelcol.receiver.zipkin`: receives spans from Zipkin clients, as JSON, protobuf or Thrift.
 
 pub(super) mod json;
 pub(super) mod protobuf;
 mod span;
+mod v1;
 
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup};
 use futures_util::future::BoxFuture;
-use http::{HeaderMap, Request, Response, StatusCode, header};
+use http::{Method, Request, Response, StatusCode};
 use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody};
-use otlp::{Kind, Otlp};
-use push_source::{Push, PushState, text_response};
+use otlp::{Kind, Otlp, Telemetry};
+use push_source::{Push, PushState, Rejection, text_response};
 use syntax::Block;
 
+use super::exchange::{Exchange, media_type};
 use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
 use super::otlp::DebugInfo;
 use crate::auth::Handler;
@@ -22,8 +24,8 @@ use crate::output::DebugMetrics;
 use crate::server::HttpServer;
 use crate::{Consumer, Output};
 
-/// Receives spans in the Zipkin v2 format, as JSON or protobuf, and converts them to OTLP. The v1 API is not
-/// supported.
+/// Receives Zipkin spans and converts them to OTLP. The v2 API accepts JSON and protobuf, and the v1 API
+/// accepts JSON and Thrift.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -99,16 +101,12 @@ impl Push for Zipkin {
     fn handle(push_state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
         Box::pin(async move {
             let arguments = push_state.push.arguments.load_full();
-            let cors = &arguments.server.cors;
-            if request.method() == http::Method::OPTIONS {
-                return cors.preflight(request.headers());
-            }
-            let origin = request.headers().get(header::ORIGIN).cloned();
-            let mut response = handle_http(&push_state, &arguments, request).await;
-            if let Some(origin) = origin {
-                cors.allow(&origin, response.headers_mut());
-            }
-            response
+            let (exchange, preflight) = Exchange::start(&request, Some(&arguments.server.cors));
+            let response = match preflight {
+                Some(response) => response,
+                None => handle_http(&push_state, &arguments, request).await,
+            };
+            exchange.finish(response, &push_state.push.state, "")
         })
     }
 
@@ -117,35 +115,30 @@ impl Push for Zipkin {
     }
 }
 
-fn has_media_type(headers: &HeaderMap, media_type: &str) -> bool {
-    let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-    content_type
-        .is_some_and(|content_type| content_type.split(';').next().unwrap_or_default().trim() == media_type)
-}
+/// Decodes a request body. The flag is `parse_string_tags`.
+type Decoder = fn(&[u8], bool) -> Result<Telemetry, Rejection>;
 
 async fn handle_http(
     push_state: &Arc<PushState<Zipkin>>,
     arguments: &Arguments,
-    request: Request<RequestBody>,
+    mut request: Request<RequestBody>,
 ) -> Reply {
-    let (transport, is_protobuf) = match request.uri().path() {
-        "/api/v1/spans" => {
-            return text_response(
-                StatusCode::NOT_FOUND,
-                "version 1 of the API is not supported; send to /api/v2/spans",
-            );
-        }
-        _ if has_media_type(request.headers(), "application/x-protobuf") => ("http_v2_proto", true),
-        _ => ("http_v2_json", false),
+    // Alloy accepts spans with any method.
+    *request.method_mut() = Method::POST;
+    let is_v1 = request.uri().path().contains("api/v1/spans");
+    let media_type = media_type(request.headers());
+    let (transport, decode) = match (is_v1, media_type.as_str()) {
+        (true, "application/x-thrift") => ("http_v1_thrift", v1::thrift::request as Decoder),
+        (true, _) => ("http_v1_json", v1::json::request as Decoder),
+        (false, "application/x-protobuf") => ("http_v2_proto", protobuf::request as Decoder),
+        (false, _) => ("http_v2_json", json::request as Decoder),
     };
     if !arguments.output.accepts(Kind::Traces) {
         return text_response(StatusCode::NOT_FOUND, &no_output_message(Kind::Traces));
     }
     let parse_tags = arguments.parse_string_tags;
     let options = TransportOptions::http(transport, &arguments.server);
-    let result = options.handle(push_state, Kind::Traces, request, move |_, body| {
-        if is_protobuf { protobuf::request(&body, parse_tags) } else { json::request(&body, parse_tags) }
-    });
+    let result = options.handle(push_state, Kind::Traces, request, move |_, body| decode(&body, parse_tags));
     match result.await {
         // The API specifies status 202: <https://zipkin.io/zipkin-api/#/default/post_spans>.
         Ok(()) => {

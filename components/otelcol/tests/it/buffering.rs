@@ -219,7 +219,12 @@ async fn requests_rejected_by_the_memory_limiter_are_counted() {
     let [grpc, http] = receiver.addresses()[..] else { panic!("expected a gRPC and an HTTP server") };
     assert_eq!(post(http, "/v1/traces", &[PROTOBUF], request(Kind::Traces, 3)).await, 503);
     assert_eq!(call(grpc, GRPC_TRACES, &[], &request(Kind::Traces, 4)).await, 14);
-    assert_eq!(metric(&setup, "otelcol_receiver_refused_spans_total{transport=\"http\"}"), Some(3));
-    assert_eq!(metric(&setup, "otelcol_receiver_refused_spans_total{transport=\"grpc\"}"), Some(4));
+    for (transport, expected) in [("http", 3), ("grpc", 4)] {
+        let labels = format!("receiver=\"otlp/otelcol.receiver.otlp\",transport=\"{transport}\"");
+        assert_eq!(
+            metric(&setup, &format!("otelcol_receiver_refused_spans_total{{{labels}}}")),
+            Some(expected)
+        );
+    }
     assert_eq!(metric(&limiter.setup, "otelcol_processor_refused_spans_total"), Some(7));
 }

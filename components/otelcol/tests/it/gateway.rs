@@ -36,7 +36,8 @@ async fn all_signals_arrive_with_every_transport_and_compression() {
         }
     }
     let metrics = receiver.setup.metrics().text();
-    assert!(metrics.contains("otelcol_receiver_accepted_spans_total{transport=\"grpc\"} 14"), "{metrics}");
+    let labels = "receiver=\"otlp/otelcol.receiver.otlp.x\",transport=\"grpc\"";
+    assert!(metrics.contains(&format!("otelcol_receiver_accepted_spans_total{{{labels}}} 14")), "{metrics}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,7 +137,7 @@ async fn http_statuses_follow_the_otlp_specification() {
         ("/v1/traces", &[PROTOBUF], Bytes::from_static(b"\x0a\x05x"), 400),
         ("/v1/traces", &[JSON], Bytes::from_static(b"{\"resourceSpans\": 7}"), 400),
         ("/v1/traces", &[("content-type", "text/plain")], valid.clone(), 415),
-        ("/v1/traces", &[PROTOBUF, ("content-encoding", "br")], valid.clone(), 415),
+        ("/v1/traces", &[PROTOBUF, ("content-encoding", "br")], valid.clone(), 400),
         ("/v1/traces", &[PROTOBUF, ("content-encoding", "gzip")], valid.clone(), 400),
         ("/v1/traces", &[PROTOBUF], request(Kind::Traces, 500), 413),
         ("/v1/other", &[PROTOBUF], valid.clone(), 404),

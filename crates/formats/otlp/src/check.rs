@@ -10,10 +10,19 @@ use crate::schema::{Field, FieldType, KEY_VALUE, Message};
 /// The maximum nesting depth of messages, which matches typed decoders (prost's `RECURSION_LIMIT`).
 pub(crate) const MAX_DEPTH: u32 = 100;
 
+/// The field number of the scopes in a resource.
+const SCOPES: u32 = 2;
+
+/// Whether a field holds scopes under the number that OTLP 0.15 to 0.18 gave to instrumentation libraries.
+/// Only resources have this depth.
+fn is_legacy_scope(number: u32, value: &Value<'_>, depth: u32) -> bool {
+    number == 1000 && depth == MAX_DEPTH - 1 && matches!(value, Value::Bytes(_))
+}
+
 /// The reason why validation failed.
 pub(crate) enum ValidationError {
-    /// A string is not valid UTF-8, which can be repaired.
-    InvalidUtf8,
+    /// A string is not valid UTF-8, or a resource has legacy scopes. [`repair`] fixes both.
+    Repairable,
     /// The message cannot be decoded.
     Malformed(Malformed),
 }
@@ -42,7 +51,12 @@ fn check_message(
     }
     *items += u32::from(message.is_item);
     while let Some((number, value)) = rest.field()? {
-        let Some(field) = message.field(number) else { continue };
+        let Some(field) = message.field(number) else {
+            if is_legacy_scope(number, &value, depth) {
+                return Err(ValidationError::Repairable);
+            }
+            continue;
+        };
         match (field.field_type, value) {
             (FieldType::Message(inner), Value::Bytes(content))
                 if std::ptr::eq(inner, &KEY_VALUE) && is_plain_pair(content.rest()) => {}
@@ -52,7 +66,7 @@ fn check_message(
             (FieldType::Text, Value::Bytes(text)) => {
                 // Most strings are short and ASCII, which is faster to check.
                 if !text.rest().is_ascii() {
-                    std::str::from_utf8(text.rest()).map_err(|_| ValidationError::InvalidUtf8)?;
+                    std::str::from_utf8(text.rest()).map_err(|_| ValidationError::Repairable)?;
                 }
             }
             (field_type, value) => check_scalar(field, field_type, value)?,
@@ -101,20 +115,37 @@ fn check_packed(field_type: FieldType, mut packed: Reader<'_>) -> Result<(), Mal
 }
 
 /// Copies a message, replacing invalid UTF-8 with U+FFFD. Clients in several languages truncate strings in
-/// the middle of a character.
-pub(crate) fn repair_utf8(mut rest: Reader<'_>, message: &'static Message, depth: u32, out: &mut Vec<u8>) {
-    while let (field_start, Ok(Some((number, value)))) = (rest.rest(), rest.field()) {
+/// the middle of a character. Legacy scopes are renumbered, or removed if the resource also has current ones.
+pub(crate) fn repair(mut rest: Reader<'_>, message: &'static Message, depth: u32, out: &mut Vec<u8>) {
+    let has_scopes = depth == MAX_DEPTH - 1 && has_field(rest.rest(), SCOPES);
+    while let (field_start, Ok(Some((mut number, value)))) = (rest.rest(), rest.field()) {
+        if is_legacy_scope(number, &value, depth) {
+            if has_scopes {
+                continue;
+            }
+            number = SCOPES;
+        }
         let field_type = message.field(number).map(|field| field.field_type);
         match (field_type, value) {
             (Some(FieldType::Text), Value::Bytes(text)) => {
                 write::bytes(number, String::from_utf8_lossy(text.rest()).as_bytes(), out);
             }
             (Some(FieldType::Message(inner)), Value::Bytes(content)) if depth > 0 => {
-                write::message(number, out, |out| repair_utf8(content, inner, depth - 1, out));
+                write::message(number, out, |out| repair(content, inner, depth - 1, out));
             }
             _ => out.extend_from_slice(&field_start[..field_start.len() - rest.rest().len()]),
         }
     }
+}
+
+fn has_field(content: &[u8], wanted: u32) -> bool {
+    let mut rest = Reader::new(content);
+    while let Ok(Some((number, _))) = rest.field() {
+        if number == wanted {
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]

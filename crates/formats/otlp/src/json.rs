@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use std::fmt;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use base64::engine::general_purpose::STANDARD;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use proto::wire::{Reader, Value, signed};
 use proto::write;
 use serde::Deserialize as _;
@@ -15,6 +16,14 @@ use serde_json::value::RawValue;
 use crate::Kind;
 use crate::schema::{Field, FieldType, Message, request};
 use crate::value::text;
+
+/// Decodes base64 with optional padding, and with any value in the unused bits of the last character.
+const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    GeneralPurposeConfig::new()
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+        .with_decode_allow_trailing_bits(true),
+);
 
 /// Transcodes an export request from JSON to protobuf.
 ///
@@ -209,6 +218,10 @@ impl Visitor<'_> for ScalarVisitor {
 /// Writes a field. Returns `None` if the value does not match the field's type.
 fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()> {
     if matches!(scalar, Scalar::Null) {
+        // The Go collector reads a null `stringValue` as an empty string, not as a missing value.
+        if matches!(field.field_type, FieldType::Text) {
+            write::bytes(field.number, b"", out);
+        }
         return Some(());
     }
     let (number, field_type) = (field.number, field.field_type);
@@ -223,7 +236,7 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
         FieldType::Text => write::bytes(number, as_text(scalar)?.as_bytes(), out),
         FieldType::Bytes => {
             let text = as_text(scalar)?;
-            let bytes = STANDARD.decode(text).or_else(|_| STANDARD_NO_PAD.decode(text)).ok()?;
+            let bytes = LENIENT_BASE64.decode(text).ok()?;
             write::bytes(number, &bytes, out);
         }
         FieldType::Id(len) => {
@@ -329,6 +342,17 @@ fn write_object(message: &'static Message, content: &[u8], out: &mut String) {
                 write_value(field.field_type, value, out);
             }
             out.push(']');
+        } else if let FieldType::Message(inner) = field.field_type {
+            // Protobuf merges the occurrences of a singular message field.
+            let mut merged: Cow<'_, [u8]> = Cow::default();
+            for value in values {
+                match value {
+                    Value::Bytes(part) if merged.is_empty() => merged = Cow::Borrowed(part.rest()),
+                    Value::Bytes(part) => merged.to_mut().extend_from_slice(part.rest()),
+                    _ => {}
+                }
+            }
+            write_object(inner, &merged, out);
         } else if let Some(value) = values.last() {
             write_value(field.field_type, value, out);
         }

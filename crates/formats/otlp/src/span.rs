@@ -49,6 +49,8 @@ pub struct Event<'a> {
     pub name: Cow<'a, str>,
     /// The event's attributes.
     pub attributes: Attributes<'a>,
+    /// The number of attributes that the client dropped.
+    pub dropped_attributes: u32,
 }
 
 /// A link to another span.
@@ -58,8 +60,12 @@ pub struct Link<'a> {
     pub trace: u128,
     /// The span ID.
     pub id: u64,
+    /// The W3C `tracestate`.
+    pub state: String,
     /// The link's attributes.
     pub attributes: Attributes<'a>,
+    /// The number of attributes that the client dropped.
+    pub dropped_attributes: u32,
 }
 
 /// Writes attributes as fields of a message.
@@ -81,6 +87,11 @@ impl Span<'_> {
                 write::bytes(field, text.as_bytes(), out);
             }
         };
+        let count = |field, count: u32, out: &mut Vec<u8>| {
+            if count > 0 {
+                write::number(field, u64::from(count), out);
+            }
+        };
         write::bytes(1, &self.trace.to_be_bytes(), out);
         write::bytes(2, &self.id.to_be_bytes(), out);
         text(3, &self.state, out);
@@ -97,16 +108,19 @@ impl Span<'_> {
                 write::fixed64(1, event.time, out);
                 text(2, &event.name, out);
                 write_attributes(3, &event.attributes, out);
+                count(4, event.dropped_attributes, out);
             });
         }
         for link in &self.links {
             write::message(13, out, |out| {
                 write::bytes(1, &link.trace.to_be_bytes(), out);
                 write::bytes(2, &link.id.to_be_bytes(), out);
+                text(3, &link.state, out);
                 write_attributes(4, &link.attributes, out);
+                count(5, link.dropped_attributes, out);
             });
         }
-        if self.status != 0 {
+        if self.status != 0 || !self.message.is_empty() {
             write::message(15, out, |out| {
                 text(2, &self.message, out);
                 write::number(3, self.status, out);

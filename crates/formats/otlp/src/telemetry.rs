@@ -81,8 +81,8 @@ impl Part {
 }
 
 impl Telemetry {
-    /// Validates a received export request. Invalid UTF-8 in strings is repaired, because the Go collector
-    /// also accepts such requests.
+    /// Validates a received export request. Invalid UTF-8 and legacy scope fields are repaired, because the
+    /// Go collector also accepts such requests.
     ///
     /// # Errors
     /// Returns an error if the bytes are not a valid export request.
@@ -91,13 +91,13 @@ impl Telemetry {
         let (bytes, items) = match check::check(&bytes, schema) {
             Ok(items) => (bytes, items),
             Err(ValidationError::Malformed(error)) => return Err(error),
-            Err(ValidationError::InvalidUtf8) => {
+            Err(ValidationError::Repairable) => {
                 let mut repaired = Vec::with_capacity(bytes.len() + 64);
-                check::repair_utf8(Reader::new(&bytes), schema, MAX_DEPTH, &mut repaired);
+                check::repair(Reader::new(&bytes), schema, MAX_DEPTH, &mut repaired);
                 match check::check(&repaired, schema) {
                     Ok(items) => (repaired.into(), items),
                     Err(ValidationError::Malformed(error)) => return Err(error),
-                    Err(ValidationError::InvalidUtf8) => {
+                    Err(ValidationError::Repairable) => {
                         return Err(Malformed("a string is not valid UTF-8"));
                     }
                 }

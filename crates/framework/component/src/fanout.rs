@@ -24,9 +24,13 @@ pub struct Fanout<S: Signal = Samples> {
     forwarded_by_kind: Arc<[Arc<AtomicU64>]>,
     rejected: IntCounterVec,
     debug_sink: DebugSink,
+    observer: Option<Observer<S::Kind>>,
     /// See [`Fanout::consume_paced`]. A transform keeps it across reloads.
     pub(crate) backlog: Arc<Backlog<S>>,
 }
+
+/// Receives the kind and the number of the items that are passed to a fan-out.
+type Observer<K> = Arc<dyn Fn(K, u64) + Send + Sync>;
 
 /// How forwarded data is exposed to live debugging.
 #[derive(Clone)]
@@ -63,6 +67,7 @@ impl<S: Signal> Fanout<S> {
                 &["receiver"],
             )?,
             debug_sink: DebugSink::Tap(setup.tap().clone()),
+            observer: None,
             backlog: Arc::new(Backlog::new(setup.id())),
         };
         setup.tap().mark_supported();
@@ -89,6 +94,14 @@ impl<S: Signal> Fanout<S> {
         self.with_debug_sink(DebugSink::Recorder(recorded.clone()))
     }
 
+    /// Returns a copy that calls `observer` with the kind and the number of the items that it is given.
+    #[must_use]
+    pub fn observed(&self, observer: Arc<dyn Fn(S::Kind, u64) + Send + Sync>) -> Self {
+        let mut copy = self.with_debug_sink(self.debug_sink.clone());
+        copy.observer = Some(observer);
+        copy
+    }
+
     /// Passes data to a receiver, and counts it if the receiver has ended or fails.
     fn deliver(&self, receiver: &Receiver<S>, data: S::Data<'_>, count: u64) {
         if !receiver.deliver(data) {
@@ -106,6 +119,7 @@ impl<S: Signal> Fanout<S> {
             forwarded_by_kind: forwarded_by_kind.clone(),
             rejected: rejected.clone(),
             debug_sink,
+            observer: self.observer.clone(),
             backlog: self.backlog.clone(),
         }
     }
@@ -155,6 +169,9 @@ impl<S: Signal> Consume<S> for Fanout<S> {
             }
         }
         let kind = S::kind(&data);
+        if let Some(observer) = &self.observer {
+            observer(kind, S::count(&data) as u64);
+        }
         let mut receivers = self.receivers.iter().filter(|receiver| receiver.accepts(kind));
         // The last receiver takes ownership of the data, which saves a clone.
         let Some(last) = receivers.next_back() else { return S::acknowledge(data) };

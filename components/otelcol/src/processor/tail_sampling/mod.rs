@@ -96,7 +96,8 @@ impl Metrics {
     fn new(metrics: &component::Metrics) -> Result<Self, prometheus::Error> {
         let name = |name: &str| format!("otelcol_processor_tail_sampling_{name}");
         let help = "Global count of traces that were sampled or not";
-        let decided = metrics.counters(&name("global_count_traces_sampled_total"), help, &["sampled"])?;
+        let decided =
+            metrics.counters(&name("global_count_traces_sampled_total"), help, &["sampled", "decision"])?;
         Ok(Self {
             buffered: metrics.gauge(
                 &name("sampling_traces_on_memory"),
@@ -107,11 +108,12 @@ impl Metrics {
                 &name("sampling_trace_dropped_too_early_total"),
                 "Count of traces that were decided before the configured wait time",
             )?,
-            decided: ["false", "true"].map(|sampled| decided.with_label_values(&[sampled])),
+            decided: [["false", "not_sampled"], ["true", "sampled"]]
+                .map(|labels| decided.with_label_values(&labels)),
             policies: metrics.counters(
                 &name("count_traces_sampled_total"),
                 "Count of traces that were sampled or not per sampling policy",
-                &["policy", "sampled"],
+                &["policy", "sampled", "decision"],
             )?,
         })
     }
@@ -310,11 +312,12 @@ impl TailSampling {
         let mut strongest = Decision::NoMatch;
         for (name, policy) in &self.policies {
             let decision = policy.evaluate(&view, &self.failures);
-            let is_sampled = decision == Decision::Keep;
-            self.metrics
-                .policies
-                .with_label_values(&[&**name, if is_sampled { "true" } else { "false" }])
-                .inc();
+            let (sampled, outcome) = match decision {
+                Decision::Keep => ("true", "sampled"),
+                Decision::Drop => ("false", "dropped"),
+                Decision::NoMatch => ("false", "not_sampled"),
+            };
+            self.metrics.policies.with_label_values(&[&**name, sampled, outcome]).inc();
             strongest = strongest.max(decision);
             if decision == Decision::Drop
                 || decision == Decision::Keep && self.arguments.sample_on_first_match

@@ -115,7 +115,11 @@ async fn api_key_cors_and_rate_limit_are_enforced() {
         harness.lines.take()[0].text,
         r#"{"browser_mobile":"false","kind":"log","message":"m","timestamp":"0001-01-01 00:00:00 +0000 UTC"}"#
     );
-    let preflight = harness.send(Request::options("/").header("origin", "https://shop.example"), "").await;
+    let preflight = Request::options("/")
+        .header("origin", "https://shop.example")
+        .header("access-control-request-method", "POST")
+        .header("access-control-request-headers", "x-faro-session-id");
+    let preflight = harness.send(preflight, "").await;
     assert!(
         preflight.headers()["access-control-allow-headers"].to_str().unwrap().contains("x-faro-session-id")
     );

@@ -5,7 +5,9 @@ use otlp::{FieldValue, Message, Telemetry, Value};
 use push_source::Rejection;
 
 use super::span::{self, Reference};
-use crate::receiver::spans::{Attributes, MAX_PER_SPAN, Span, SpanCollector, check, too_many_fields};
+use crate::receiver::spans::{
+    Attributes, MAX_PER_SPAN, Span, SpanCollector, check, take_text, too_many_fields,
+};
 
 /// Decodes a `PostSpansRequest`.
 pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> {
@@ -19,19 +21,27 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> 
         for content in repeated_messages(&batch, 1) {
             check(&content)?;
             let message = Message::new(&content);
-            if id(&message.bytes(2)) as u64 == 0 {
-                continue;
-            }
             if has_too_many_fields(&message) {
                 return Err(too_many_fields());
+            }
+            let mut span = read(&message);
+            if span::is_blank(&span) {
+                continue;
             }
             let span_process = message.bytes(10);
             let process = Message::new(if span_process.is_empty() { &process } else { &span_process });
             let service = process.text(1);
             let resource = span::resource(&service, tags(&process, 2));
-            let mut span = read(&message);
-            let scope = span::extract_special_tags(&mut span);
-            spans.add(&resource, scope.each_ref().map(String::as_str), &span)?;
+            span::extract_special_tags(&mut span);
+            // Alloy translates these tags for gRPC but not for Thrift.
+            span.state = take_text(&mut span.attributes, "w3c.tracestate");
+            let scope = take_text(&mut span.attributes, "otel.scope.name");
+            let version = if scope.is_empty() {
+                String::new()
+            } else {
+                take_text(&mut span.attributes, "otel.scope.version")
+            };
+            spans.add(&resource, [scope.as_str(), version.as_str()], &span)?;
         }
     }
     Ok(spans.finish())

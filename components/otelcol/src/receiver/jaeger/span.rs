@@ -3,7 +3,7 @@
 
 use otlp::Value;
 
-use crate::receiver::spans::{Attributes, Event, Link, Span, take, take_text};
+use crate::receiver::spans::{Attributes, Event, Link, Span, deduplicate, take, take_text};
 
 /// Converts the service name and tags of a process to resource attributes.
 pub(super) fn resource<'a>(service: &'a str, tags: Attributes<'a>) -> Attributes<'a> {
@@ -12,6 +12,7 @@ pub(super) fn resource<'a>(service: &'a str, tags: Attributes<'a>) -> Attributes
         attributes.push(("service.name".into(), service.into()));
     }
     attributes.extend(tags);
+    deduplicate(&mut attributes);
     for (jaeger_name, otel_name) in
         [("hostname", "host.name"), ("jaeger.version", "opencensus.exporterversion")]
     {
@@ -20,7 +21,11 @@ pub(super) fn resource<'a>(service: &'a str, tags: Attributes<'a>) -> Attributes
         }
         if let Some(value) = take(&mut attributes, jaeger_name) {
             let is_version = jaeger_name == "jaeger.version";
-            let value = if is_version { format!("Jaeger-{}", value.to_text()).into() } else { value };
+            let value = if is_version {
+                format!("Jaeger-{}", value.as_text().unwrap_or_default()).into()
+            } else {
+                value
+            };
             attributes.push((otel_name.into(), value));
         }
     }
@@ -29,8 +34,9 @@ pub(super) fn resource<'a>(service: &'a str, tags: Attributes<'a>) -> Attributes
 
 /// Converts the fields of a Jaeger log to a span event.
 pub(super) fn event(time: u64, mut fields: Attributes<'_>) -> Event<'_> {
+    deduplicate(&mut fields);
     let name = take_text(&mut fields, "event").into();
-    Event { time, name, attributes: fields }
+    Event { time, name, attributes: fields, dropped_attributes: 0 }
 }
 
 /// A span reference: whether its type is child-of, the trace ID and the span ID.
@@ -47,19 +53,21 @@ pub(super) fn apply_references(span: &mut Span<'_>, references: &[Reference]) {
     span.links = non_parent_references
         .map(|(is_child, trace, id)| {
             let kind = if *is_child { "child_of" } else { "follows_from" };
-            Link { trace: *trace, id: *id, attributes: vec![("opentracing.ref_type".into(), kind.into())] }
+            let attributes = vec![("opentracing.ref_type".into(), kind.into())];
+            Link { trace: *trace, id: *id, attributes, ..Link::default() }
         })
         .collect();
 }
 
-/// Moves tags that have dedicated OTLP fields out of the attributes. Returns the scope's name and version.
-pub(super) fn extract_special_tags(span: &mut Span<'_>) -> [String; 2] {
+/// Whether a span has neither IDs nor a name. Such spans are skipped.
+pub(super) fn is_blank(span: &Span<'_>) -> bool {
+    span.trace == 0 && span.id == 0 && span.name.is_empty()
+}
+
+/// Moves the tags for the kind and the status out of the attributes.
+pub(super) fn extract_special_tags(span: &mut Span<'_>) {
     let attributes = &mut span.attributes;
-    // `otel.scope.*` is the current name of the tags, and `otel.library.*` the former one.
-    let [scope, library] = ["scope", "library"].map(|prefix| {
-        ["name", "version"].map(|suffix| take_text(attributes, &format!("otel.{prefix}.{suffix}")))
-    });
-    let scope = if scope[0].is_empty() { library } else { scope };
+    deduplicate(attributes);
     span.kind = match &*take_text(attributes, "span.kind") {
         "internal" => 1,
         "server" => 2,
@@ -68,38 +76,47 @@ pub(super) fn extract_special_tags(span: &mut Span<'_>) -> [String; 2] {
         "consumer" => 5,
         _ => 0,
     };
-    span.state = take_text(attributes, "w3c.tracestate");
     (span.status, span.message) = status(attributes, span.kind);
-    scope
 }
 
 /// Returns the status code and message. The `error` tag takes precedence, then `otel.status_code`, then the
 /// HTTP status.
 fn status(attributes: &mut Attributes<'_>, kind: u64) -> (u64, String) {
-    let text = |attributes: &Attributes<'_>, name: &str| {
-        let found = attributes.iter().find(|(key, _)| key == name);
-        found.map(|(_, value)| value.to_text().into_owned()).unwrap_or_default()
-    };
-    let is_error = attributes.iter().any(|(name, value)| name == "error" && *value == Value::Bool(true));
-    let code = take_text(attributes, "otel.status_code").to_uppercase();
+    let is_error = find(attributes, "error") == Some(&Value::Bool(true));
+    let code = take(attributes, "otel.status_code");
     if is_error {
         take(attributes, "error");
-        let description = take_text(attributes, "otel.status_description");
-        let reason =
-            if description.is_empty() { text(attributes, "http.status_message") } else { description };
-        return (2, reason);
+        if find(attributes, "otel.status_description").is_none() {
+            return (2, http_message(attributes));
+        }
+        return (2, take_text(attributes, "otel.status_description"));
     }
-    if !code.is_empty() {
-        let status = match &*code {
+    if let Some(code) = code {
+        let status = match &*code.as_text().unwrap_or_default().to_uppercase() {
             "OK" => 1,
             "ERROR" => 2,
             _ => 0,
         };
         return (status, take_text(attributes, "otel.status_description"));
     }
-    // A 4xx response is not an error for a server span
-    // (https://opentelemetry.io/docs/specs/semconv/http/http-spans/#status).
-    let status = text(attributes, "http.status_code").parse().unwrap_or(0);
-    let has_failed = status >= 500 || (400..500).contains(&status) && kind != 2;
-    if has_failed { (2, text(attributes, "http.status_message")) } else { (0, String::new()) }
+    let http_status: Option<i64> = match find(attributes, "http.status_code") {
+        Some(Value::Int(number)) => Some(*number),
+        Some(Value::Text(text)) => text.parse().ok(),
+        _ => None,
+    };
+    match http_status {
+        None | Some(100..=398) => (0, String::new()),
+        // A 4xx response is not an error for a server span
+        // (https://opentelemetry.io/docs/specs/semconv/http/http-spans/#status).
+        Some(400..=499) if kind == 2 => (0, String::new()),
+        Some(_) => (2, http_message(attributes)),
+    }
+}
+
+fn http_message(attributes: &Attributes<'_>) -> String {
+    find(attributes, "http.status_message").and_then(|value| value.as_text()).unwrap_or_default().to_owned()
+}
+
+fn find<'v, 'a>(attributes: &'v Attributes<'a>, name: &str) -> Option<&'v Value<'a>> {
+    attributes.iter().find(|(key, _)| key == name).map(|(_, value)| value)
 }

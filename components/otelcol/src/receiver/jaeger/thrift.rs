@@ -7,7 +7,7 @@ use otlp::{Telemetry, Value};
 use push_source::Rejection;
 
 use super::span::{self, Reference};
-use crate::receiver::spans::{Attributes, Event, MAX_PER_SPAN, Span, SpanCollector};
+use crate::receiver::spans::{Attributes, Event, MAX_PER_SPAN, Span, SpanCollector, nanos};
 use crate::receiver::thrift::{Malformed, Protocol, Reader, Type};
 
 type Result<T> = std::result::Result<T, Malformed>;
@@ -52,20 +52,35 @@ pub(in crate::receiver) fn call(
     decoded.unwrap_or(Err(invalid_batch(Malformed)))
 }
 
-fn read_batch(reader: &mut Reader<'_>, size: usize) -> std::result::Result<Telemetry, Rejection> {
-    let (mut resource, mut spans, mut outcome) = (Attributes::new(), SpanCollector::new(size), Ok(()));
-    let read = reader.fields(&mut |reader, number, kind| match (number, kind) {
+fn read_batch<'a>(reader: &mut Reader<'a>, size: usize) -> std::result::Result<Telemetry, Rejection> {
+    let (mut spans, mut outcome) = (SpanCollector::new(size), Ok(()));
+    let mut read_spans = |reader: &mut Reader<'_>, resource: &Attributes<'_>| {
+        reader.list(&mut |reader, kind| {
+            let Some(span) = read_span(reader, kind)? else { return Ok(()) };
+            outcome = spans.add(resource, ["", ""], &span);
+            if outcome.is_ok() { Ok(()) } else { Err(Malformed) }
+        })
+    };
+    let mut resource: Option<Attributes<'static>> = None;
+    // The position of spans that precede their process.
+    let mut deferred: Option<Reader<'a>> = None;
+    let mut read = reader.fields(&mut |reader, number, kind| match (number, kind) {
         (1, Type::Struct) => {
-            resource = process(reader)?;
+            resource = Some(process(reader)?);
             Ok(())
         }
-        (2, Type::List) => reader.list(&mut |reader, kind| {
-            let Some((span, scope)) = read_span(reader, kind)? else { return Ok(()) };
-            outcome = spans.add(&resource, scope.each_ref().map(String::as_str), &span);
-            if outcome.is_ok() { Ok(()) } else { Err(Malformed) }
-        }),
+        (2, Type::List) => match &resource {
+            Some(resource) => read_spans(reader, resource),
+            None => {
+                deferred = Some(reader.clone());
+                reader.skip(kind)
+            }
+        },
         _ => reader.skip(kind),
     });
+    if let (Ok(()), Some(mut reader)) = (read, deferred) {
+        read = read_spans(&mut reader, &resource.unwrap_or_default());
+    }
     outcome?;
     read.map_err(invalid_batch)?;
     Ok(spans.finish())
@@ -85,12 +100,13 @@ fn process(reader: &mut Reader<'_>) -> Result<Attributes<'static>> {
     Ok(span::resource(&service, tags).into_iter().map(owned).collect())
 }
 
-/// Decodes a span, whose fields may be in any order. Returns `None` if the span has no ID.
-fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>, [String; 2])>> {
+/// Decodes a span, whose fields may be in any order. Returns `None` if the span is blank.
+fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<Span<'a>>> {
     if kind != Type::Struct {
         return Err(Malformed);
     }
-    let (mut span, mut duration, mut references) = (Span::default(), 0, Vec::new());
+    let (mut span, mut references) = (Span::default(), Vec::new());
+    let (mut start, mut duration) = (0_i64, 0_i64);
     let mut log_fields = 0;
     reader.fields(&mut |reader, number, kind| {
         match (number, kind) {
@@ -103,8 +119,8 @@ fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>
                 references.push(read_reference(reader)?);
                 check_count(references.len())
             })?,
-            (8, Type::Int) => span.start = nanos(reader.int(kind)?),
-            (9, Type::Int) => duration = nanos(reader.int(kind)?),
+            (8, Type::Int) => start = reader.int(kind)?,
+            (9, Type::Int) => duration = reader.int(kind)?,
             (10, Type::List) => span.attributes = read_tags(reader)?,
             (11, Type::List) => reader.list(&mut |reader, _| {
                 let event = read_log(reader)?;
@@ -116,14 +132,10 @@ fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>
         }
         Ok(())
     })?;
-    span.end = span.start.saturating_add(duration);
+    (span.start, span.end) = (nanos(start), nanos(start.saturating_add(duration)));
     span::apply_references(&mut span, &references);
-    let scope = span::extract_special_tags(&mut span);
-    Ok(if span.id == 0 { None } else { Some((span, scope)) })
-}
-
-fn nanos(micros: i64) -> u64 {
-    (micros.max(0) as u64).saturating_mul(1000)
+    span::extract_special_tags(&mut span);
+    Ok(if span::is_blank(&span) { None } else { Some(span) })
 }
 
 fn read_reference(reader: &mut Reader<'_>) -> Result<Reference> {
@@ -157,19 +169,30 @@ fn read_log<'a>(reader: &mut Reader<'a>) -> Result<Event<'a>> {
 fn read_tags<'a>(reader: &mut Reader<'a>) -> Result<Attributes<'a>> {
     let mut tags = Attributes::new();
     reader.list(&mut |reader, _| {
-        let (mut name, mut value) = (Cow::default(), Value::Text(Cow::default()));
+        let (mut name, mut text) = (Cow::default(), Cow::default());
+        let (mut tag_type, mut double, mut flag, mut long) = (0_i64, 0.0_f64, false, 0_i64);
+        let mut bytes: &'a [u8] = &[];
         reader.fields(&mut |reader, number, kind| {
             match (number, kind) {
                 (1, Type::Bytes) => name = reader.text()?,
-                (3, Type::Bytes) => value = Value::Text(reader.text()?),
-                (4, Type::Double) => value = Value::Double(reader.double()?),
-                (5, Type::Bool(_)) => value = Value::Bool(reader.int(kind)? != 0),
-                (6, Type::Int) => value = Value::Int(reader.int(kind)?),
-                (7, Type::Bytes) => value = Value::Bytes(reader.bytes()?.into()),
+                (2, Type::Int | Type::Short(_)) => tag_type = reader.int(kind)?,
+                (3, Type::Bytes) => text = reader.text()?,
+                (4, Type::Double) => double = reader.double()?,
+                (5, Type::Bool(_)) => flag = reader.int(kind)? != 0,
+                (6, Type::Int) => long = reader.int(kind)?,
+                (7, Type::Bytes) => bytes = reader.bytes()?,
                 _ => reader.skip(kind)?,
             }
             Ok(())
         })?;
+        // Some clients write every value field, so the type selects one.
+        let value = match tag_type {
+            1 => Value::Double(double),
+            2 => Value::Bool(flag),
+            3 => Value::Int(long),
+            4 => Value::Bytes(bytes.into()),
+            _ => Value::Text(text),
+        };
         check_count(tags.len())?;
         tags.push((name, value));
         Ok(())

@@ -11,7 +11,7 @@ use push_source::Rejection;
 use serde::de::{Deserialize, Deserializer as _, MapAccess, SeqAccess, Visitor};
 
 use super::span::{self, Endpoint};
-use crate::receiver::spans::{Event, Span, SpanCollector};
+use crate::receiver::spans::{Event, Span, SpanCollector, nanos};
 
 /// The maximum number of tags or annotations of one span.
 const MAX_ELEMENTS: usize = 10_000;
@@ -19,7 +19,8 @@ const MAX_ELEMENTS: usize = 10_000;
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct JsonSpan<'a> {
-    trace_id: &'a str,
+    #[serde(default)]
+    trace_id: Option<&'a str>,
     id: &'a str,
     #[serde(default)]
     parent_id: Option<&'a str>,
@@ -46,41 +47,57 @@ struct JsonSpan<'a> {
 #[derive(serde::Deserialize)]
 struct Annotation<'a> {
     timestamp: i64,
-    #[serde(borrow)]
+    #[serde(default, borrow)]
     value: Cow<'a, str>,
 }
 
 pub(in crate::receiver) fn request(body: &[u8], parse_tags: bool) -> Result<Telemetry, Rejection> {
-    read(body, parse_tags).or_else(|rejection| match model::repair_json(body) {
-        repaired if repaired == body => Err(rejection),
-        repaired => read(&repaired, parse_tags),
+    read_or_repair(body, |body| {
+        let mut spans = SpanCollector::new(body.len());
+        for_each_span(body, |span| add(&mut spans, span, parse_tags))?;
+        Ok(spans.finish())
     })
 }
 
-fn read(body: &[u8], parse_tags: bool) -> Result<Telemetry, Rejection> {
-    let mut spans = SpanCollector::new(body.len());
+/// Calls `read`, and calls it again with repaired strings if it fails.
+pub(super) fn read_or_repair(
+    body: &[u8],
+    read: impl Fn(&[u8]) -> Result<Telemetry, Rejection>,
+) -> Result<Telemetry, Rejection> {
+    read(body).or_else(|rejection| match model::repair_json(body) {
+        repaired if repaired == body => Err(rejection),
+        repaired => read(&repaired),
+    })
+}
+
+/// Calls `add` for each element of a list that is not null.
+pub(super) fn for_each_span<'de, T: Deserialize<'de>>(
+    body: &'de [u8],
+    mut add: impl FnMut(T) -> Result<(), String>,
+) -> Result<(), Rejection> {
     let mut reader = serde_json::Deserializer::from_slice(body);
-    let read =
-        reader.deserialize_seq(SpanListVisitor { spans: &mut spans, parse_tags }).and_then(|()| reader.end());
-    read.map_err(|error| Rejection::Malformed(format!("the body is not a list of Zipkin spans: {error}")))?;
-    Ok(spans.finish())
+    let read = reader.deserialize_any(SpanListVisitor::<T>(&mut add)).and_then(|()| reader.end());
+    read.map_err(|error| Rejection::Malformed(format!("the body is not a list of Zipkin spans: {error}")))
 }
 
-struct SpanListVisitor<'s> {
-    spans: &'s mut SpanCollector,
-    parse_tags: bool,
-}
+struct SpanListVisitor<'f, T>(&'f mut dyn FnMut(T) -> Result<(), String>);
 
-impl<'de> Visitor<'de> for SpanListVisitor<'_> {
+impl<'de, T: Deserialize<'de>> Visitor<'de> for SpanListVisitor<'_, T> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a list of spans")
     }
 
+    fn visit_unit<E>(self) -> Result<(), E> {
+        Ok(())
+    }
+
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        while let Some(json_span) = list.next_element::<JsonSpan<'de>>()? {
-            add(self.spans, json_span, self.parse_tags).map_err(serde::de::Error::custom)?;
+        while let Some(element) = list.next_element::<Option<T>>()? {
+            if let Some(span) = element {
+                (self.0)(span).map_err(serde::de::Error::custom)?;
+            }
         }
         Ok(())
     }
@@ -88,19 +105,16 @@ impl<'de> Visitor<'de> for SpanListVisitor<'_> {
 
 fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, parse_tags: bool) -> Result<(), String> {
     let id = |text: &str, digits: usize| {
-        let is_valid =
-            (1..=digits).contains(&text.len()) && text.bytes().all(|digit| digit.is_ascii_hexdigit());
-        let id = u128::from_str_radix(text, 16).ok().filter(|id| is_valid && *id != 0);
-        id.ok_or_else(|| format!("{text:?} is not a valid ID"))
+        span::parse_id(text, digits).ok_or_else(|| format!("{text:?} is not a valid ID"))
     };
-    let micros = |time: Option<i64>| (time.unwrap_or(0).max(0) as u64).saturating_mul(1000);
+    let micros = |time: Option<i64>| nanos(time.unwrap_or(0));
     let events = json_span.annotations.map(|items| items.0).unwrap_or_default();
     let event =
         |Annotation { timestamp, value }| -> Event<'_> { span::event(micros(Some(timestamp)), value) };
     // Some clients send an all-zero ID for a span without a parent.
     let parent = json_span.parent_id.filter(|id| id.bytes().any(|digit| digit != b'0'));
-    let span = Span {
-        trace: id(json_span.trace_id, 32)?,
+    let mut span = Span {
+        trace: json_span.trace_id.map_or(Ok(0), |text| id(text, 32))?,
         id: id(json_span.id, 16)? as u64,
         parent: parent.map_or(Ok(0), |text| id(text, 16))? as u64,
         name: json_span.name.unwrap_or_default(),
@@ -116,6 +130,12 @@ fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, parse_tags: bool) -> 
         attributes: json_span.tags.map(|tags| tags.0).unwrap_or_default(),
         ..Span::default()
     };
+    if span.id == 0 {
+        return Err("the span ID must not be zero".to_owned());
+    }
+    if span.start == 0 {
+        span.attributes.push((span::START_TIME_ABSENT.into(), Value::Bool(true)));
+    }
     let [local, remote] =
         [json_span.local_endpoint, json_span.remote_endpoint].map(Option::unwrap_or_default);
     let added = span::add(spans, span, micros(json_span.duration), [&local, &remote], parse_tags);
@@ -123,7 +143,7 @@ fn add(spans: &mut SpanCollector, json_span: JsonSpan<'_>, parse_tags: bool) -> 
 }
 
 /// A list of bounded length.
-struct BoundedList<T>(Vec<T>);
+pub(super) struct BoundedList<T>(pub Vec<T>);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for BoundedList<T> {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

@@ -1,0 +1,86 @@
+//! `otelcol_processor_incoming_items_total` and `otelcol_processor_outgoing_items_total`, for the processors
+//! that have them in Alloy.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use component::{BuildError, Fanout, Permission, Setup, Stability, Transform};
+use model::flow::Capacity;
+use otlp::{Kind, Otlp, Telemetry};
+use prometheus::IntCounterVec;
+
+use crate::Consumer;
+use crate::own_metrics::Identified;
+
+/// A processor whose input and output are counted.
+pub(crate) struct Counted<T> {
+    processor: T,
+    incoming: IntCounterVec,
+    outgoing: IntCounterVec,
+    count_outgoing: Arc<dyn Fn(Kind, u64) + Send + Sync>,
+}
+
+impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
+    const NAME: &'static str = T::NAME;
+    const STABILITY: Stability = T::STABILITY;
+    const ACTIVITY: &'static str = T::ACTIVITY;
+    const TICK: Option<Duration> = T::TICK;
+    const EMITS: Option<Kind> = T::EMITS;
+    type Signal = Otlp;
+    type Arguments = T::Arguments;
+    type Exports = T::Exports;
+
+    fn permissions(arguments: Option<&T::Arguments>) -> Vec<Permission> {
+        T::permissions(arguments)
+    }
+
+    fn new(arguments: &T::Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        let metrics = Identified::new("processor", T::NAME, setup);
+        let counters = |direction: &str, help: &str| {
+            let name = format!("otelcol_processor_{direction}_items_total");
+            metrics.counters(&name, help, &["otel_signal"]).map_err(BuildError::new)
+        };
+        let incoming = counters("incoming", "Number of items passed to the processor.")?;
+        let outgoing = counters("outgoing", "Number of items emitted from the processor.")?;
+        let forwarded = outgoing.clone();
+        let count_outgoing: Arc<dyn Fn(Kind, u64) + Send + Sync> =
+            Arc::new(move |kind: Kind, items: u64| forwarded.with_label_values(&[kind.name()]).inc_by(items));
+        Ok(Self { processor: T::new(arguments, setup)?, incoming, outgoing, count_outgoing })
+    }
+
+    fn outputs(arguments: &T::Arguments) -> Vec<Consumer> {
+        T::outputs(arguments)
+    }
+
+    fn exports(&self, input: Consumer) -> T::Exports {
+        self.processor.exports(input)
+    }
+
+    fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
+        let labels = [telemetry.kind().name()];
+        self.incoming.with_label_values(&labels).inc_by(telemetry.items() as u64);
+        // The series must exist even if the processor drops everything.
+        self.outgoing.with_label_values(&labels).inc_by(0);
+        self.processor.apply(telemetry, &next.observed(self.count_outgoing.clone()));
+    }
+
+    fn tick(&self) -> Option<Duration> {
+        self.processor.tick()
+    }
+
+    fn release(&self, all: bool, next: &Fanout<Otlp>) {
+        self.processor.release(all, &next.observed(self.count_outgoing.clone()));
+    }
+
+    fn has_buffered_data(&self) -> bool {
+        self.processor.has_buffered_data()
+    }
+
+    fn capacity(&self) -> Capacity {
+        self.processor.capacity()
+    }
+
+    fn count_rejected(&self, kind: Kind, items: usize) {
+        self.processor.count_rejected(kind, items);
+    }
+}
