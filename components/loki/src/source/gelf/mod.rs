@@ -1,6 +1,8 @@
 //! `loki.source.gelf`: receives messages in Graylog Extended Log Format, as sent by Docker's `gelf` logging
 //! driver.
 
+mod message;
+
 use std::collections::HashMap;
 use std::io::Read;
 use std::time::{Duration, Instant};
@@ -12,13 +14,12 @@ use model::logs::Logs;
 use model::{LabelsBuilder, Receipt};
 use prometheus::IntCounter;
 use push_source::DatagramSocket;
-use serde::Deserialize;
 use stages::Warning;
 use syntax::Block;
 
+use self::message::Message;
 use super::remote::{Batch, Line};
 use crate::LogsReceiver;
-use crate::labels::apply_relabel_rules;
 
 /// The maximum number of chunks in a message, and the time in which all must arrive
 /// (<https://go2docs.graylog.org/current/getting_in_log_data/gelf.html>).
@@ -68,17 +69,6 @@ pub struct Gelf {
     is_rejected: bool,
 }
 
-/// The message fields used for labels and the timestamp.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Message {
-    version: Option<String>,
-    host: Option<String>,
-    facility: Option<String>,
-    level: Option<f64>,
-    timestamp: Option<f64>,
-}
-
 impl Component for Gelf {
     const NAME: &'static str = "loki.source.gelf";
     type Arguments = Arguments;
@@ -125,10 +115,10 @@ impl Component for Gelf {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         let result = self.update(arguments, context.setup());
-                                                self.is_rejected = result.is_err();
-                                                if let Err(error) = result {
-                                                    context.health().reject_update(error);
-                                                }
+                        self.is_rejected = result.is_err();
+                        if let Err(error) = result {
+                            context.health().reject_update(error);
+                        }
                         self.report_health(context.setup());
                     }
                     Event::Debug(reply) => reply.send(&NoExports {}),
@@ -207,11 +197,12 @@ impl Gelf {
     /// Adds the line of a message, unless the rules drop it, and returns its size.
     fn add(&self, message: &[u8], batch: &mut Batch) -> Result<usize, String> {
         let text = decompress(message).map_err(|error| error.to_string())?;
+        let text = model::repair_json(&text);
         let text = String::from_utf8_lossy(&text);
         let text = text.trim_matches(['\0', ' ', '\r', '\n']);
-        let message: Message = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let message = Message::parse(text).map_err(|error| error.to_string())?;
         let mut labels = LabelsBuilder::default();
-        let level = message.level.and_then(|level| LEVELS.get(level as usize)).copied();
+        let level = message.level.and_then(|level| LEVELS.get(usize::try_from(level).ok()?)).copied();
         for (name, value) in [
             ("__gelf_message_level", level),
             ("__gelf_message_host", message.host.as_deref()),
@@ -220,19 +211,19 @@ impl Gelf {
         ] {
             labels.set(name, value.unwrap_or_default());
         }
-        // `apply_relabel_rules` drops an empty set, but a message may have none of these fields.
-        let labels = match &self.arguments.relabel_rules {
-            None => Some(LabelsBuilder::default()),
-            rules => apply_relabel_rules(labels, rules.as_ref()),
-        };
-        let Some(labels) = labels else { return Ok(0) };
+        // A message may have none of these fields, so an empty set of labels does not drop it.
+        if self.arguments.relabel_rules.as_ref().is_some_and(|rules| !rules.0.apply(&mut labels)) {
+            return Ok(0);
+        }
+        labels.retain(|name, _| !name.starts_with("__"));
         let stream = batch.stream_index(labels.build());
         let sender_time =
-            message.timestamp.filter(|time| self.arguments.use_incoming_timestamp && *time > 0.0);
+            message.timestamp.filter(|time| self.arguments.use_incoming_timestamp && *time != 0.0);
         let now = crate::now() + batch.lines.len() as i64;
         let time = sender_time.map_or(now, |seconds| (seconds * 1e9) as i64);
-        batch.lines.push(Line { time, text: text.to_owned(), stream });
-        Ok(text.len())
+        let size = message.line.len();
+        batch.lines.push(Line { time, text: message.line, stream });
+        Ok(size)
     }
 }
 
