@@ -67,7 +67,7 @@ pub struct Listener {
     pub labels: BTreeMap<String, String>,
     /// Whether to keep the sender's timestamp. Otherwise each line gets its time of arrival.
     pub use_incoming_timestamp: bool,
-    /// Whether to forward the whole RFC 5424 message, including its header.
+    /// Whether to forward the whole RFC 5424 message, including its header. Its structured data is sorted.
     pub use_rfc5424_message: bool,
     /// Has no effect. A timestamp without a year gets the year that is closest to the current time.
     #[syntax(ignored)]
@@ -89,8 +89,9 @@ pub struct Listener {
     /// Options for `syslog_format = "raw"`.
     #[syntax(block)]
     pub raw_format_options: Option<RawFormat>,
-    /// Has no effect. Cisco extensions are always parsed.
-    #[syntax(block, ignored)]
+    /// Cisco extensions are always parsed. With this block, a mnemonic such as `%SYS-5-CONFIG_I` is also
+    /// moved from the line to `__syslog_message_app_name`.
+    #[syntax(block)]
     pub rfc3164_cisco_components: Option<Cisco>,
     /// Has no effect. All received datagrams are processed together.
     #[syntax(default = 10_i64, ignored)]
@@ -110,15 +111,18 @@ pub struct RawFormat {
 /// Cisco extensions to RFC 3164.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Cisco {
-    /// Has no effect: all extensions are always parsed.
+    /// Enables all options.
     pub enable_all: bool,
-    /// Has no effect: the message counter is always parsed.
+    /// Whether messages start with a message counter.
     pub message_counter: bool,
-    /// Has no effect: the sequence number is always parsed.
+    /// Whether messages have a sequence number. Without `message_counter`, a single number before the
+    /// timestamp is the sequence number.
     pub sequence_number: bool,
     /// Has no effect: the host name is always parsed.
+    #[syntax(ignored)]
     pub hostname: bool,
     /// Has no effect: fractional seconds are always parsed.
+    #[syntax(ignored)]
     pub second_fractions: bool,
 }
 

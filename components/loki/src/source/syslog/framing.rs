@@ -58,9 +58,34 @@ impl LengthLimit {
     }
 }
 
-/// Splits a datagram into messages. It should hold one, but some senders include several lines, each with its
-/// own priority.
-pub(super) fn split_datagram(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
+/// Splits a datagram into messages, which may be octet-counted. `delimiter` applies to the raw format.
+pub(super) fn split_datagram(datagram: &[u8], delimiter: u8, is_raw: bool) -> Vec<&[u8]> {
+    if let Some(messages) = split_octet_counted(datagram, is_raw) {
+        return messages;
+    }
+    if !is_raw {
+        return split_at_priorities(datagram).collect();
+    }
+    let lines = datagram.split(|byte| *byte == delimiter).map(<[u8]>::trim_ascii);
+    lines.filter(|line| !line.is_empty()).collect()
+}
+
+/// Returns `None` unless octet-counted messages fill the datagram, because text may also start with a number.
+fn split_octet_counted(mut datagram: &[u8], is_raw: bool) -> Option<Vec<&[u8]>> {
+    let mut messages = Vec::new();
+    loop {
+        let (header, length) = length_prefix(datagram, is_raw)?;
+        let (message, rest) = datagram[header..].split_at_checked(length)?;
+        messages.push(message);
+        datagram = rest.trim_ascii_start();
+        if datagram.is_empty() {
+            return Some(messages);
+        }
+    }
+}
+
+/// A datagram should hold one message, but some senders include several lines, each with its own priority.
+fn split_at_priorities(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
     let starts_message = |at: &usize| {
         let digits = datagram[at + 1..].iter().skip(1).take_while(|byte| byte.is_ascii_digit()).count();
         datagram[at + 1..].first() == Some(&b'<')
@@ -126,12 +151,19 @@ mod tests {
     #[test]
     fn datagrams_may_have_several_messages_or_several_lines() {
         let split = |datagram: &str| {
-            split_datagram(datagram.as_bytes())
+            split_datagram(datagram.as_bytes(), b'\n', false)
+                .into_iter()
                 .map(|part| String::from_utf8_lossy(part).into_owned())
                 .collect::<Vec<_>>()
         };
         assert_eq!(split("<13>a\n<14>b\nc\n<html>"), ["<13>a", "<14>b\nc\n<html>"]);
         assert_eq!(split("a\n"), ["a\n"]);
+    }
+
+    #[test]
+    fn raw_datagram_is_octet_counted_only_if_the_lengths_match() {
+        assert_eq!(split_datagram(b"3 errors found", b'\n', true), [&b"3 errors found"[..]]);
+        assert_eq!(split_datagram(b"a\nb\0c\0", 0, true), [&b"a\nb"[..], &b"c"[..]]);
     }
 
     proptest! {

@@ -146,7 +146,9 @@ async fn receive(mut socket: DatagramSocket, (listener, processor): ListenerCont
         for (peer, datagram) in &datagrams {
             let length = datagram.len().min(listener.max_length());
             processor.over_max_length.add(u64::from(length < datagram.len()));
-            for message in framing::split_datagram(&datagram[..length]) {
+            for message in
+                framing::split_datagram(&datagram[..length], listener.delimiter(), listener.is_raw())
+            {
                 processor.add(&listener, &senders[peer], message, &mut batch);
                 processor.forward_if_full(&mut batch, None);
             }

@@ -2,11 +2,14 @@
 //! the message text.
 
 use std::borrow::Cow;
+use std::net::Ipv6Addr;
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
 use stages::rfc3339;
+
+use super::arguments::Cisco;
 
 /// Alloy's severity and facility names (go-syslog, `severityLevels` and `FacilityKeywords`).
 const SEVERITIES: [&str; 8] =
@@ -19,8 +22,11 @@ const FACILITIES: [&str; 24] = [
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 const SECOND: i64 = 1_000_000_000;
-/// The maximum length of a tag that no colon and space follow, as in go-syslog.
+/// The maximum lengths of a tag and a host name in RFC 3164 messages, as in go-syslog.
 const MAX_TAG_LEN: usize = 48;
+const MAX_HOST_LEN: usize = 255;
+/// The highest priority that has a facility name.
+const MAX_PRIORITY: u8 = 191;
 
 /// A parsed message. Missing fields are empty.
 #[derive(Debug, Default, PartialEq)]
@@ -40,7 +46,7 @@ pub(super) struct Message<'a> {
     /// The message counter and sequence number of Cisco devices.
     pub counter: &'a str,
     pub sequence: &'a str,
-    /// Structured data: element, name and value.
+    /// Structured data: element, name and value. An element without parameters has an empty name.
     pub structured_data: Vec<(&'a str, &'a str, Cow<'a, str>)>,
     pub text: &'a str,
 }
@@ -48,7 +54,7 @@ pub(super) struct Message<'a> {
 impl<'a> Message<'a> {
     /// Parses a message. `now` determines the year of timestamps that have none.
     pub fn parse(text: &'a str, now: i64) -> Self {
-        let mut message = Self::raw(text);
+        let mut message = Self::with_priority(text, MAX_PRIORITY);
         let rest = message.text;
         if let Some((version, header)) = rest.split_once(' ')
             && message.has_priority
@@ -58,22 +64,42 @@ impl<'a> Message<'a> {
             return message;
         }
         message.parse_rfc3164(rest, now);
+        for field in [&mut message.host, &mut message.app, &mut message.process] {
+            if *field == "-" {
+                *field = "";
+            }
+        }
         message
     }
 
-    /// Parses only the priority.
+    /// Parses only the priority, and trims the text.
     pub fn raw(text: &'a str) -> Self {
+        let message = Self::with_priority(text, u8::MAX);
+        Self { text: message.text.trim(), ..message }
+    }
+
+    fn with_priority(text: &'a str, max: u8) -> Self {
         let priority = text.strip_prefix('<').and_then(|rest| rest.split_once('>'));
-        let priority = priority.and_then(|(number, rest)| Some((number.parse::<usize>().ok()?, rest)));
-        match priority {
-            Some((number, rest)) if number / 8 < FACILITIES.len() => Self {
+        let priority = priority.filter(|(number, _)| !number.starts_with('+'));
+        match priority.and_then(|(number, rest)| Some((number.parse::<u8>().ok()?, rest))) {
+            Some((number, rest)) if number <= max => Self {
                 has_priority: true,
-                severity: SEVERITIES[number % 8],
-                facility: FACILITIES[number / 8],
+                severity: SEVERITIES[usize::from(number % 8)],
+                facility: FACILITIES.get(usize::from(number / 8)).copied().unwrap_or_default(),
                 text: rest,
                 ..Self::default()
             },
             _ => Self { text, ..Self::default() },
+        }
+    }
+
+    /// Applies `rfc3164_cisco_components`, which makes the mnemonic the tag and identifies a single number.
+    pub fn apply_cisco_components(&mut self, cisco: &Cisco) {
+        if cisco.sequence_number && !cisco.message_counter && !cisco.enable_all && self.sequence.is_empty() {
+            self.sequence = std::mem::take(&mut self.counter);
+        }
+        if !self.is_rfc5424 && self.app.is_empty() && starts_with_mnemonic(self.text) {
+            self.parse_tag(self.text);
         }
     }
 
@@ -95,7 +121,12 @@ impl<'a> Message<'a> {
 
     /// Parses RFC 3164 and Cisco's variant: `17: 000123: host: *Apr 11 10:02:08.123 UTC: %SYS-5-X: text`.
     fn parse_rfc3164(&mut self, text: &'a str, now: i64) {
-        let (counter, rest) = split_number(text);
+        let header = text.trim_start_matches(' ');
+        // A device that has the counter disabled may still send its colon.
+        let (counter, rest) = match header.strip_prefix(": ") {
+            Some(rest) if !split_number(rest).0.is_empty() => ("0", rest),
+            _ => split_number(header),
+        };
         let (sequence, rest) = split_number(rest);
         let parse_timestamp = |rest: &'a str| split_timestamp(rest.trim_start_matches(['*', '.']), now);
         let parse_host_and_timestamp = || {
@@ -117,18 +148,21 @@ impl<'a> Message<'a> {
             }
         };
         (self.counter, self.sequence, self.host, self.time) = (counter, sequence, host, Some(time));
+        let rest = rest.trim_start_matches(' ');
         let (zone, after) = rest.split_once(": ").unwrap_or((" ", ""));
         // Only Cisco's format has a time zone here. In other messages, an uppercase word is a tag.
-        let is_cisco = !counter.is_empty() || !host.is_empty() || after.starts_with('%');
+        let is_cisco = !counter.is_empty() || !host.is_empty() || starts_with_mnemonic(after);
         if zone.is_empty() || (is_cisco && zone.chars().all(|char| char.is_ascii_uppercase())) {
             self.text = after;
         } else if self.host.is_empty()
             && let Some((host, rest)) = rest.split_once(' ')
-            && !is_tag(host)
+            && is_host(host)
+            && !rest.trim_start_matches(' ').is_empty()
         {
             self.host = host;
-            match rest.strip_prefix(": ") {
-                // Firewalls send a separate colon after the host, and no tag.
+            let rest = rest.trim_start_matches(' ');
+            match rest.strip_prefix(": ").filter(|rest| starts_with_mnemonic(rest)) {
+                // Cisco's firewalls send a separate colon after the host.
                 Some(rest) => self.text = rest,
                 None => self.parse_tag(rest),
             }
@@ -141,29 +175,36 @@ impl<'a> Message<'a> {
     /// if a colon and a space follow, so that formats such as `CEF:0|...` stay intact.
     fn parse_tag(&mut self, text: &'a str) {
         self.text = text;
-        let end = text.find(|char: char| char.is_whitespace() || char == ':' || char == '[');
+        let end = text.find(|char: char| !char.is_ascii_graphic() || char == ':' || char == '[');
         let (app, rest) = text.split_at(end.unwrap_or(text.len()));
-        if app.is_empty() || !rest.starts_with([':', '[']) {
+        if app.is_empty() || app.len() > MAX_TAG_LEN || !rest.starts_with([':', '[']) {
             return;
         }
         let (process, rest) = rest
             .strip_prefix('[')
             .and_then(|rest| rest.split_once(']'))
-            .filter(|(process, _)| !process.contains(char::is_whitespace))
+            .filter(|(process, _)| !process.contains('['))
             .unwrap_or(("", rest));
-        if let Some(rest) = rest.strip_prefix(": ") {
+        if let Some(rest) = rest.strip_prefix(": ").filter(|rest| !rest.is_empty()) {
             (self.app, self.process, self.text) = (app, process, rest);
-        } else if self.time.is_some() && app.len() <= MAX_TAG_LEN {
+        } else if self.time.is_some() {
             // Without a timestamp, the message is not RFC 3164 and its first word is unlikely to be a tag.
             (self.app, self.process) = (app, process);
         }
     }
 }
 
-/// Whether the word in the host position is a tag, such as `app:` or `app[12]:`. An IPv6 address may end with
-/// two colons.
-fn is_tag(word: &str) -> bool {
-    word.ends_with(':') && !word.ends_with("::")
+/// Whether the word in the host position is a host. Senders without one continue with a tag or text, such as
+/// `app[12]:` or `CEF:0|...`.
+fn is_host(word: &str) -> bool {
+    let is_name_byte = |byte: u8| byte.is_ascii_graphic() && byte != b':' && byte != b'[';
+    let address = word.split_once('%').map_or(word, |(address, _)| address);
+    (word.len() <= MAX_HOST_LEN && word.bytes().all(is_name_byte)) || address.parse::<Ipv6Addr>().is_ok()
+}
+
+/// Whether the text starts with the ID of a Cisco message, such as `%SYS-5-CONFIG_I`.
+fn starts_with_mnemonic(text: &str) -> bool {
+    text.strip_prefix('%').is_some_and(|rest| rest.starts_with(|char: char| char.is_ascii_uppercase()))
 }
 
 /// `00:20:10`, or `1w2d`
@@ -227,6 +268,9 @@ fn parse_structured_data(mut text: &str) -> Option<(Elements<'_>, &str)> {
         let end = rest.find([' ', ']'])?;
         let id = &rest[..end];
         text = &rest[end..];
+        if text.starts_with(']') {
+            parameters.push((id, "", Cow::Borrowed("")));
+        }
         while let Some(rest) = text.strip_prefix(' ') {
             let (name, value) = rest.split_once("=\"")?;
             let (value, rest) = parse_param_value(value)?;
@@ -290,7 +334,7 @@ mod tests {
         );
         let data: Vec<String> =
             message.structured_data.iter().map(|(id, name, value)| format!("{id} {name} {value}")).collect();
-        assert_eq!(data, ["exampleSDID@32473 iut 3", "exampleSDID@32473 eventSource a\"]b\\c"]);
+        assert_eq!(data, ["exampleSDID@32473 iut 3", "exampleSDID@32473 eventSource a\"]b\\c", "x@1  "]);
         assert_eq!(message.text, "An application event");
         let message = Message::parse("<0>1 - - - - - -", NOW);
         assert_eq!(

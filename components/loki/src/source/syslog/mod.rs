@@ -1,6 +1,7 @@
 //! `loki.source.syslog`: receives syslog messages.
 
 mod arguments;
+mod canonical;
 mod framing;
 mod listener;
 mod message;

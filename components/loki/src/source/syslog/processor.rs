@@ -19,6 +19,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::arguments::{Format, Listener};
+use super::canonical;
 use super::message::Message;
 use crate::labels::apply_relabel_rules;
 use crate::source::remote::{Batch, Line};
@@ -146,24 +147,31 @@ impl MessageProcessor {
         let full_text = text.trim_end_matches(['\r', '\n', '\0']);
         // Loki merges equal lines with the same timestamp.
         let now = crate::now() + batch.lines.len() as i64;
-        let message = match listener.syslog_format {
+        let mut message = match listener.syslog_format {
             Format::Raw => Message::raw(full_text),
             _ => Message::parse(full_text, now),
         };
+        if let Some(cisco) = listener.rfc3164_cisco_components.as_ref().filter(|_| !listener.is_raw()) {
+            message.apply_cisco_components(cisco);
+        }
         if !message.has_priority && listener.syslog_format != Format::Raw {
             self.errors.inc();
         }
-        if message.text.trim().is_empty() {
+        if message.text.is_empty() || full_text.trim().is_empty() {
             self.empty.inc();
             if !listener.rfc5424_allow_empty_msg {
                 return;
             }
         }
         let Some(labels) = self.labels(listener, sender_labels, &message) else { return };
-        let line = if listener.use_rfc5424_message && message.is_rfc5424 { full_text } else { message.text };
+        let line = if listener.use_rfc5424_message && message.is_rfc5424 {
+            canonical::format(full_text, &message)
+        } else {
+            message.text.to_owned()
+        };
         let time = if listener.use_incoming_timestamp { message.time.unwrap_or(now) } else { now };
         let stream = batch.stream_index(labels);
-        batch.lines.push(Line { time, text: line.to_owned(), stream });
+        batch.lines.push(Line { time, text: line, stream });
     }
 
     fn labels(
@@ -187,8 +195,8 @@ impl MessageProcessor {
             ("app_name", message.app),
             ("proc_id", message.process),
             ("msg_id", message.id),
-            ("msg_counter", message.counter),
-            ("sequence", message.sequence),
+            ("msg_counter", without_leading_zeros(message.counter)),
+            ("sequence", without_leading_zeros(message.sequence)),
         ] {
             labels.set(&format!("__syslog_message_{hostname}"), value);
         }
@@ -219,5 +227,12 @@ impl MessageProcessor {
         if batch.lines.len() >= BATCH_LINES {
             self.forward(&std::mem::take(batch), throttle);
         }
+    }
+}
+
+fn without_leading_zeros(number: &str) -> &str {
+    match number.trim_start_matches('0') {
+        "" if !number.is_empty() => "0",
+        digits => digits,
     }
 }

@@ -1,0 +1,56 @@
+//! Formats a whole RFC 5424 message for `use_rfc5424_message` as Alloy does, with sorted structured data and
+//! the shortest form of the timestamp.
+
+use super::message::Message;
+
+/// Formats an RFC 5424 message. `original` is the text that it was parsed from.
+pub(super) fn format(original: &str, message: &Message<'_>) -> String {
+    let mut line = String::with_capacity(original.len());
+    // The header consists of the priority with the version, the timestamp, and four fields.
+    for (index, word) in original.split(' ').take(6).enumerate() {
+        if index == 1 {
+            write_timestamp(word, &mut line);
+        } else {
+            line.push_str(word);
+        }
+        line.push(' ');
+    }
+    write_structured_data(message, &mut line);
+    let has_byte_order_mark =
+        original.strip_suffix(message.text).is_some_and(|head| head.ends_with('\u{feff}'));
+    if has_byte_order_mark {
+        line.push_str(" \u{feff}");
+    } else if !message.text.is_empty() {
+        line.push(' ');
+    }
+    line.push_str(message.text);
+    line
+}
+
+fn write_timestamp(timestamp: &str, line: &mut String) {
+    let (time, zone) = timestamp.split_at(timestamp.rfind(['Z', 'z', '+', '-']).unwrap_or(timestamp.len()));
+    line.push_str(if time.contains('.') { time.trim_end_matches('0').trim_end_matches('.') } else { time });
+    line.push_str(if matches!(zone, "+00:00" | "-00:00") { "Z" } else { zone });
+}
+
+fn write_structured_data(message: &Message<'_>, line: &mut String) {
+    if message.structured_data.is_empty() {
+        line.push('-');
+    }
+    let mut parameters: Vec<_> = message.structured_data.iter().collect();
+    parameters.sort_by_key(|parameter| (parameter.0, parameter.1));
+    for element in parameters.chunk_by(|a, b| a.0 == b.0) {
+        line.extend(["[", element[0].0]);
+        for parameter in element.iter().filter(|parameter| !parameter.1.is_empty()) {
+            line.extend([" ", parameter.1, "=\""]);
+            for character in parameter.2.chars() {
+                if matches!(character, '"' | '\\' | ']') {
+                    line.push('\\');
+                }
+                line.push(character);
+            }
+            line.push('"');
+        }
+        line.push(']');
+    }
+}
