@@ -59,6 +59,9 @@ pub(super) async fn handle(state: Arc<PushState<Api>>, request: Request<RequestB
         );
     };
     if route == Route::Ready {
+        if !matches!(*request.method(), Method::GET | Method::HEAD) {
+            return push_source::text_response(StatusCode::METHOD_NOT_ALLOWED, "use GET");
+        }
         return Response::new(Bytes::from_static(b"ready").into());
     }
     let format = match route {
@@ -92,7 +95,7 @@ async fn ingest(
     if request.method() != Method::POST {
         return Err(Rejection::MethodNotAllowed);
     }
-    let tenant = tenant(request.headers())?;
+    let tenant = if format == Format::Raw { None } else { tenant(request.headers())? };
     state.check_capacity(())?; // before buffering the body
     let options = state.push.options.load_full();
     let (_, body) = state.read(request, options.max_bytes).await?;
@@ -101,7 +104,6 @@ async fn ingest(
         let body = request::decompress(body, format, options.max_bytes)?;
         let (streams, error) = request::streams(&body, format)?;
         state.check_capacity(())?;
-        let tenant = if format == Format::Raw { None } else { tenant };
         forward(state, &options, &streams, tenant)?;
         error.map_or(Ok(()), |error| Err(Rejection::Malformed(error)))
     });
@@ -111,19 +113,23 @@ async fn ingest(
     Ok(reply)
 }
 
-/// Returns the validated tenant ID of the request, if any.
+/// Returns the validated tenant ID of the request, if any. The header may repeat the ID after `|`, and a
+/// subtenant after `:` is ignored.
 fn tenant(headers: &HeaderMap) -> Result<Option<String>, Rejection> {
-    let Some(tenant) = headers.get(ORG_ID).filter(|value| !value.is_empty()) else { return Ok(None) };
-    let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || TENANT_CHARS.as_bytes().contains(byte);
-    match tenant.to_str() {
-        Ok(tenant) if tenant.len() <= MAX_TENANT && tenant.as_bytes().iter().all(is_allowed) => {
-            Ok(Some(tenant.into()))
-        }
-        _ => Err(Rejection::Malformed(format!(
-            "invalid tenant ID in X-Scope-OrgID: only letters, digits and {TENANT_CHARS} are allowed, up \
-             to {MAX_TENANT} characters"
-        ))),
+    let Some(header) = headers.get(ORG_ID).filter(|value| !value.is_empty()) else { return Ok(None) };
+    let header = String::from_utf8_lossy(header.as_bytes());
+    let mut tenants = header.split('|').map(|id| id.split_once(':').map_or(id, |(tenant, _)| tenant));
+    let tenant = tenants.next().unwrap_or_default();
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || TENANT_CHARS.as_bytes().contains(&byte);
+    let is_valid =
+        tenant.len() <= MAX_TENANT && tenant.bytes().all(is_allowed) && !matches!(tenant, "" | "." | "..");
+    if is_valid && tenants.all(|other| other == tenant) {
+        return Ok(Some(tenant.to_owned()));
     }
+    Err(Rejection::Malformed(format!(
+        "invalid tenant ID in X-Scope-OrgID: only letters, digits and {TENANT_CHARS} are allowed, up to \
+         {MAX_TENANT} characters, and the ID must not be . or .."
+    )))
 }
 
 /// Applies the configured labels and timestamps, and forwards the lines.
@@ -197,6 +203,9 @@ fn labels(stream: &Stream<'_>, options: &Options, tenant: Option<&str>) -> Optio
     let mut labels = pushed.clone();
     for (name, value) in options.labels.iter() {
         labels.set(name, value);
+    }
+    for name in &options.removed_labels {
+        labels.remove(name);
     }
     let mut labels = apply_relabel_rules(labels, options.rules.as_ref())?;
     labels.set(TENANT, tenant.unwrap_or_default());

@@ -39,7 +39,7 @@ pub struct Arguments {
     /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Labels to add to every line.
+    /// Labels to add to every line. An empty value removes the pushed label of that name.
     pub labels: BTreeMap<String, String>,
     /// Relabeling rules for received lines, such as the `rules` export of `loki.relabel`.
     pub relabel_rules: Option<RelabelRules>,
@@ -71,6 +71,8 @@ pub struct Api {
 /// The arguments that apply to each request.
 struct Options {
     labels: Labels,
+    /// The names in `labels` with an empty value, which remove pushed labels.
+    removed_labels: Vec<String>,
     rules: Option<RelabelRules>,
     use_incoming_timestamp: bool,
     max_bytes: usize,
@@ -80,6 +82,12 @@ impl From<&Arguments> for Options {
     fn from(arguments: &Arguments) -> Self {
         Self {
             labels: arguments.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+            removed_labels: arguments
+                .labels
+                .iter()
+                .filter(|(_, value)| value.is_empty())
+                .map(|(name, _)| name.clone())
+                .collect(),
             rules: arguments.relabel_rules.clone(),
             use_incoming_timestamp: arguments.use_incoming_timestamp,
             // 0 selects the default, and `alloy convert` writes it (`loki/source/api/routes.go`).

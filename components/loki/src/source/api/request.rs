@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::fmt;
 
 use http::{HeaderMap, header};
 use model::LabelsBuilder;
@@ -10,8 +11,8 @@ use net::server::ReadError;
 use net::{BodyEncoding, DecompressError, Encoding};
 use proto::wire::{Malformed, Reader, Value};
 use push_source::Rejection;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 /// The maximum number of lines in a request, since even short lines use memory. At this limit, the lines of a
@@ -249,7 +250,7 @@ fn text(value: Value<'_>) -> Result<Cow<'_, str>, Malformed> {
 /// The message as JSON: <https://grafana.com/docs/loki/latest/reference/loki-http-api/#ingest-logs>.
 #[derive(Deserialize)]
 struct Message<'a> {
-    #[serde(borrow, default)]
+    #[serde(borrow, default, alias = "Streams")]
     streams: Option<Vec<JsonStream<'a>>>,
 }
 
@@ -263,15 +264,36 @@ struct JsonStream<'a> {
     entries: Option<IgnoredAny>,
 }
 
-/// Encoded as an array of two or three elements.
-#[derive(Deserialize)]
+/// Encoded as an array. As in Loki, only the timestamp is required, and further elements are ignored.
 struct JsonEntry<'a> {
-    #[serde(borrow)]
     time: Text<'a>,
-    #[serde(borrow)]
     line: Text<'a>,
-    #[serde(borrow, default)]
     metadata: BTreeMap<Text<'a>, Text<'a>>,
+}
+
+impl<'de: 'a, 'a> Deserialize<'de> for JsonEntry<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let entry: JsonEntry<'de> = deserializer.deserialize_seq(EntryVisitor)?;
+        Ok(entry)
+    }
+}
+
+struct EntryVisitor;
+
+impl<'de> Visitor<'de> for EntryVisitor {
+    type Value = JsonEntry<'de>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array of a timestamp, a line and optional structured metadata")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<JsonEntry<'de>, A::Error> {
+        let time: Text<'de> = array.next_element()?.ok_or_else(|| A::Error::missing_field("timestamp"))?;
+        let line: Text<'de> = array.next_element()?.unwrap_or(Text(Cow::Borrowed("")));
+        let metadata: BTreeMap<Text<'de>, Text<'de>> = array.next_element()?.unwrap_or_default();
+        while array.next_element::<IgnoredAny>()?.is_some() {}
+        Ok(JsonEntry { time, line, metadata })
+    }
 }
 
 /// A JSON string, borrowed unless it contains escapes.
@@ -280,10 +302,14 @@ struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
 fn decode_json(body: &[u8]) -> Result<Decoded<'_>, String> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    let message: Message<'_> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    // A derived struct would also accept an array.
+    if body.trim_ascii_start().starts_with(b"[") {
+        return Err("expected an object with the field `streams`, found an array".to_owned());
+    }
+    let message: Option<Message<'_>> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let mut streams = Vec::new();
     let mut label_error = None;
-    for stream in message.streams.unwrap_or_default() {
+    for stream in message.and_then(|message| message.streams).unwrap_or_default() {
         match crate::labels::check_names(stream.stream.keys().map(|name| &*name.0)) {
             Ok(()) => streams.push(decode_json_stream(stream)?),
             Err(error) => label_error = Some(error),

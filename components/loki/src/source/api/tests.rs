@@ -73,6 +73,7 @@ async fn invalid_requests_are_rejected_with_a_reason() {
         (json(), push, "{", 400, "EOF"),
         (json().header("content-encoding", "br"), push, "{}", 400, "not supported"),
         (json().header("x-scope-orgid", "a|b"), push, "{}", 400, "invalid tenant ID"),
+        (json().header("x-scope-orgid", ".."), push, "{}", 400, "invalid tenant ID"),
         (json(), push, &*"x".repeat(2000), 413, "larger than 1024"),
         (json(), "/push", "{}", 404, "/loki/api/v1/push"),
         (Request::get("/"), push, "", 405, "POST"),
