@@ -70,6 +70,14 @@ impl Arguments {
     }
 }
 
+/// Prometheus's fingerprint of a label set: FNV-1a of the names and values, each followed by 0xff.
+fn fingerprint(labels: &Labels) -> u64 {
+    let texts = labels.iter().flat_map(|(name, value)| [name, value]);
+    let bytes = texts.flat_map(|text| text.bytes().chain([0xff]));
+    bytes
+        .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+}
+
 /// The component's state.
 pub struct Docker {
     errors: IntCounter,
@@ -112,12 +120,14 @@ impl Remote for Docker {
         _: &mut Vec<String>,
     ) -> Result<Vec<LogTarget<ContainerLog>>, String> {
         let engine = Engine::new(&arguments.host, &arguments.http_client_config)?;
-        // A container has one target per port. The first in sort order is used, as in Alloy.
+        // A container has one target per port. The one with the lowest fingerprint is used, as in Alloy.
         let mut containers: BTreeMap<&str, &Labels> = BTreeMap::new();
         for Target(labels) in &arguments.targets {
             if let Some(id) = labels.get("__meta_docker_container_id") {
                 let selected = containers.entry(id).or_insert(labels);
-                *selected = (*selected).min(labels);
+                if fingerprint(labels) < fingerprint(selected) {
+                    *selected = labels;
+                }
             }
         }
         let to_log_target = |(id, labels): (&str, &Labels)| {
