@@ -49,8 +49,8 @@ pub struct Endpoint {
     /// Maximum backoff between retries.
     #[syntax(default = Duration::from_secs(300))]
     pub max_backoff_period: Duration,
-    /// Number of retries before a request's lines are dropped. 0, the default, retries indefinitely. Alloy's
-    /// default is 10, which is about eight minutes.
+    /// Number of attempts, including the first, before a request's lines are dropped. 0, the default, retries
+    /// indefinitely. Alloy's default is 10, which is about eight minutes.
     pub max_backoff_retries: u32,
     /// Tenant ID for lines that do not specify one.
     pub tenant_id: String,

@@ -204,7 +204,8 @@ fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
             max_backoff: endpoint.max_backoff_period,
             retry_on_http_429: endpoint.retry_on_http_429,
             sample_age_limit: Duration::ZERO,
-            retry_limit: RetryLimit::from_retries(endpoint.max_backoff_retries),
+            // Alloy counts the first attempt too.
+            retry_limit: RetryLimit { retries: endpoint.max_backoff_retries.checked_sub(1), elapsed: None },
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES.max(size(queue.capacity)),
