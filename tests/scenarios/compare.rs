@@ -48,7 +48,8 @@ async fn compare(flags: &[&str]) -> (Option<i32>, Value) {
     let mut notes = BufReader::new(child.stderr.take().unwrap()).lines();
     let mut earlier = String::new();
     let mirror = loop {
-        let note = notes.next_line().await.unwrap().unwrap_or_else(|| panic!("no mirror address in {earlier}"));
+        let note =
+            notes.next_line().await.unwrap().unwrap_or_else(|| panic!("no mirror address in {earlier}"));
         match note.strip_prefix("Send test data for loki.source.syslog.in[0] to ") {
             Some(address) => break address.to_owned(),
             None => earlier += &note,

@@ -25,6 +25,9 @@ struct Document {
 pub struct KnownDifference {
     pub summary: String,
     pub reason: String,
+    /// Whether this is a fault that is not fixed yet, and not a deliberate difference.
+    #[serde(default)]
+    pub open: bool,
     /// Patterns of the names of the cases in the same file that show the difference.
     #[serde(default)]
     pub cases: Vec<String>,

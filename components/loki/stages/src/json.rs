@@ -54,7 +54,8 @@ impl Json {
         self.expressions.iter().find_map(|(name, expression)| {
             let text = expression.as_deref().filter(|text| !text.is_empty()).unwrap_or(name);
             if !is_subtraction(text) {
-                return Some(format!("stage.json: {}", Expression::compile(text).ok()?.into_warning()?));
+                let warning = Expression::compile(text).ok()?.into_warning()?;
+                return Some(format!("stage.json: {warning}"));
             }
             let quoted = format!("\"{}\"", text.replace('.', "\".\""));
             Some(format!(
