@@ -234,7 +234,7 @@ async fn handle_request(state: Arc<PushState<Faro>>, request: Request<RequestBod
     }
     let origin = request.headers().get(header::ORIGIN).cloned();
     let mut reply = match accept_request(&state, &settings, request).await {
-        Ok(()) => text_response(StatusCode::ACCEPTED, "ok"),
+        Ok(()) => text_response(StatusCode::ACCEPTED, "").map(|_| Bytes::from_static(b"ok").into()),
         Err(reply) => reply,
     };
     if let Some(origin) = origin {

@@ -7,6 +7,7 @@ use std::marker::PhantomData;
 
 use hashbrown::HashMap;
 use jiff::Timestamp;
+use jiff::fmt::temporal::Pieces;
 use otlp::{Kind, Telemetry, json_text};
 use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -125,8 +126,17 @@ impl Default for Time {
 
 impl<'de> Deserialize<'de> for Time {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let time: Timestamp = String::deserialize(deserializer)?.parse().map_err(D::Error::custom)?;
-        Ok(Self(time.to_string().replace('T', " ").replace('Z', " +0000 UTC")))
+        let text = String::deserialize(deserializer)?;
+        let time: Timestamp = text.parse().map_err(D::Error::custom)?;
+        let offset = Pieces::parse(&text).ok().and_then(|pieces| pieces.to_numeric_offset());
+        let offset = offset.unwrap_or(jiff::tz::Offset::UTC);
+        let minutes = offset.seconds().abs() / 60;
+        let sign = if offset.is_negative() { '-' } else { '+' };
+        let zone = format!("{sign}{:02}{:02}", minutes / 60, minutes % 60);
+        // Go repeats the offset for a zone without a name.
+        let name = if minutes == 0 { "UTC" } else { zone.as_str() };
+        let local = offset.to_datetime(time).to_string().replace('T', " ");
+        Ok(Self(format!("{local} {zone} {name}")))
     }
 }
 
@@ -135,6 +145,16 @@ impl<'de> Deserialize<'de> for Time {
 enum Field {
     Text(String),
     Number(f64),
+}
+
+/// Formats a number like Go's `%v`, which uses an exponent of at least two digits below 1e-4 and from 1e6.
+fn format_number(number: f64) -> String {
+    if number == 0.0 || (1e-4..1e6).contains(&number.abs()) {
+        return number.to_string();
+    }
+    let scientific = format!("{number:e}");
+    let (mantissa, exponent) = scientific.split_once('e').unwrap_or((scientific.as_str(), "0"));
+    format!("{mantissa}e{:+03}", exponent.parse::<i32>().unwrap_or_default())
 }
 
 /// The fields of a log line, in order.
@@ -195,7 +215,7 @@ impl LineFields {
     pub fn get(&self, name: &str) -> Option<String> {
         self.0.iter().find(|(field_name, _)| field_name == name).map(|(_, value)| match value {
             Field::Text(text) => text.clone(),
-            Field::Number(number) => number.to_string(),
+            Field::Number(number) => format_number(*number),
         })
     }
 
@@ -204,7 +224,7 @@ impl LineFields {
         for (name, value) in &self.0 {
             match value {
                 Field::Text(text) => crate::logfmt::pair(name, text, &mut line),
-                Field::Number(number) => crate::logfmt::pair(name, &number.to_string(), &mut line),
+                Field::Number(number) => crate::logfmt::pair(name, &format_number(*number), &mut line),
             }
         }
         line
@@ -221,7 +241,7 @@ impl LineFields {
             line.push(':');
             match value {
                 Field::Text(text) => json_text(text, &mut line),
-                Field::Number(number) => line.push_str(&number.to_string()),
+                Field::Number(number) => line.push_str(&otlp::Value::Double(*number).to_text()),
             }
         }
         line.push('}');
@@ -245,10 +265,14 @@ impl Payload {
     /// Parses a payload as leniently as Go's decoder. JavaScript encodes NaN as `null`, and may truncate
     /// strings inside a surrogate pair.
     pub fn read(json: &[u8]) -> serde_json::Result<Self> {
+        // A derived struct would also accept an array.
+        if json.trim_ascii_start().starts_with(b"[") {
+            return Err(serde_json::Error::custom("expected an object, found an array"));
+        }
         serde_json::from_slice(json).or_else(|_| {
             let mut value: Value = serde_json::from_slice(&model::repair_json(json))?;
             remove_nulls(&mut value);
-            serde_json::from_value(value)
+            serde_json::from_value::<Option<Self>>(value).map(Option::unwrap_or_default)
         })
     }
 

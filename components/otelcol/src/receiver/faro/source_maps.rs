@@ -354,10 +354,22 @@ fn origin(url: &str) -> String {
 fn resolve(map: &SourceMap, url: Option<&Url>, frame: &mut Frame) {
     let Ok(line) = u32::try_from(frame.lineno.saturating_sub(1)) else { return };
     let Ok(column) = u32::try_from(frame.colno) else { return };
+    // The lookup returns the nearest preceding token, even for a line beyond the end of the script.
+    let last = map.get_token((map.get_token_count() as usize).saturating_sub(1));
+    if last.is_none_or(|last| last.get_dst_line() < line) {
+        return;
+    }
     let token = map.lookup_token(line, column);
     let Some((token, source)) = token.and_then(|token| Some((token, token.get_source()?))) else { return };
     let is_absolute = source.starts_with('/') || source.contains("://");
-    let joined = url.filter(|_| !is_absolute).and_then(|url| url.join(source).ok());
+    let joined = url.filter(|_| !is_absolute).and_then(|url| {
+        let mut joined = url.join(source).ok()?;
+        // The source inherits the query of the map's URL, as in Alloy.
+        if joined.query().is_none() {
+            joined.set_query(url.query());
+        }
+        Some(joined)
+    });
     *frame = Frame {
         function: token.get_name().unwrap_or("?").to_owned(),
         filename: joined.map_or_else(|| source.to_owned(), String::from),
