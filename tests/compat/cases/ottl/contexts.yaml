@@ -160,7 +160,6 @@ cases:
             `set(dropped_events_count, -1) where span.name == "14"`,
             `set(dropped_links_count, 4294967297) where span.name == "14"`,
             `set(attributes, {"only": 1}) where span.name == "15"`,
-            `set(events, events) where span.name == "15"`,
             `set(links, events) where span.name == "15"`,
             `set(status, status) where span.name == "15"`,
             `set(attributes, "x") where span.name == "15"`,
@@ -336,6 +335,21 @@ cases:
                       endTimeUnixNano: "1700000001500000000"
                       status: {code: 2, message: m}
                       events: [{name: e}]
+  - name: "self-assignment"
+    with:
+      ARGUMENTS: |
+        trace_statements {
+          context    = "span"
+          statements = [
+            `set(events, events)`,
+          ]
+        }
+    send:
+      - otlp:
+          resourceSpans:
+            - resource: {attributes: [{key: host, value: {stringValue: a}}]}
+              scopeSpans:
+                - {scope: {name: lib}, spans: [{name: a, traceId: "0102030405060708090a0b0c0d0e0f10", spanId: "0102030405060708", events: [{name: e}]}]}
   - name: "span-event"
     with:
       ARGUMENTS: |
@@ -1168,3 +1182,7 @@ cases:
     send:
       - {otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: a}}]}]}]}, headers: {"x-tenant": one}}
       - {otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: b}}]}]}]}}
+differences:
+  - summary: "`set(events, events)` keeps the events of a span. Alloy deletes them."
+    reason: "No data is lost."
+    cases: ["self-assignment"]

@@ -195,19 +195,17 @@ cases:
         `set(attributes["replace_pattern#11"], body)`,
         `replace_pattern(attributes["replace_pattern#11"], "[a-z]", "$0", ToUpperCase)`,
         `set(attributes["replace_pattern#12"], body)`,
-        `replace_pattern(attributes["replace_pattern#12"], "\\d", "$0$0", ToUpperCase)`,
+        `replace_pattern(attributes["replace_pattern#12"], "\\d", "$0", FNV)`,
         `set(attributes["replace_pattern#13"], body)`,
-        `replace_pattern(attributes["replace_pattern#13"], "\\d", "$0", FNV)`,
+        `replace_pattern(attributes["replace_pattern#13"], "\\d", "x", ToUpperCase, "%d")`,
         `set(attributes["replace_pattern#14"], body)`,
-        `replace_pattern(attributes["replace_pattern#14"], "\\d", "x", ToUpperCase, "%d")`,
+        `replace_pattern(attributes["replace_pattern#14"], "\\d", "x", ToUpperCase, "%s%%")`,
         `set(attributes["replace_pattern#15"], body)`,
-        `replace_pattern(attributes["replace_pattern#15"], "\\d", "x", ToUpperCase, "%s%%")`,
+        `replace_pattern(attributes["replace_pattern#15"], "\\d", "x", replacement_format = "<%s>")`,
         `set(attributes["replace_pattern#16"], body)`,
-        `replace_pattern(attributes["replace_pattern#16"], "\\d", "x", replacement_format = "<%s>")`,
+        `replace_pattern(attributes["replace_pattern#16"], "\\d", body)`,
         `set(attributes["replace_pattern#17"], body)`,
-        `replace_pattern(attributes["replace_pattern#17"], "\\d", body)`,
-        `set(attributes["replace_pattern#18"], body)`,
-        `replace_pattern(attributes["replace_pattern#18"], body, "self")`,
+        `replace_pattern(attributes["replace_pattern#17"], body, "self")`,
         `set(attributes["replace_match"], body)`,
         `replace_match(attributes["replace_match"], "a=*", "glob")`,
         `set(attributes["replace_match#2"], body)`,
@@ -223,14 +221,24 @@ cases:
         `set(attributes["replace_match#7"], body)`,
         `replace_match(attributes["replace_match#7"], "*", "$1", SHA1, "<%s>")`,
       RECORDS:
-        - {body: {stringValue: "a=1 b=12 c=1"}}
+        - {body: {stringValue: "a=1 b=23 c=1"}}
         - {body: {stringValue: baac}}
-        - {body: {stringValue: "é=1\n"}}
+        - {body: {stringValue: "é\n"}}
         - {body: {stringValue: "*"}}
         - {body: {stringValue: ""}}
         - {body: {intValue: 12}}
         - {body: {}}
         - {body: {arrayValue: {values: [{stringValue: "a=1"}]}}}
+  - name: "overlapping-matches"
+    with:
+      STATEMENTS: |
+        `set(attributes["replace_pattern"], body)`,
+        `replace_pattern(attributes["replace_pattern"], "=(\\d+)", "$1", MD5, "=<%s>")`,
+        `set(attributes["replace_pattern#2"], body)`,
+        `replace_pattern(attributes["replace_pattern#2"], "\\d", "$0$0", ToUpperCase)`,
+        `set(attributes["replace_match"], body)`,
+        `replace_match(attributes["replace_match"], "?=[0-9]*", "glob")`,
+      RECORDS: [{body: {stringValue: "a=1 b=12 c=1"}}, {body: {stringValue: "é=1\n"}}]
   - name: lists
     with:
       STATEMENTS: |
@@ -246,12 +254,6 @@ cases:
         `append(attributes["append#5"], 0x01)`,
         `set(attributes["append#6"], body)`,
         `append(attributes["append#6"], ["x", "y"])`,
-        `set(attributes["append#7"], body)`,
-        `append(attributes["append#7"], {"k": 1})`,
-        `set(attributes["append#8"], body)`,
-        `append(attributes["append#8"], Split("x,y", ","))`,
-        `set(attributes["append#9"], body)`,
-        `append(attributes["append#9"], body)`,
         `set(attributes["delete_index"], body)`,
         `delete_index(attributes["delete_index"], 0)`,
         `set(attributes["delete_index#2"], body)`,
@@ -320,3 +322,19 @@ cases:
         `set(attributes["value#2"], {"k": time})`,
         `set(attributes["set"]["k"], time)`,
       RECORDS: [{body: {stringValue: x}}]
+differences:
+  - summary: "`flatten` separates the indexes of nested lists with a dot, as in `a.0.1`. Alloy writes `a.01`."
+    reason: "Keys without the dot can collide."
+    cases: ["flatten-nested-lists"]
+  - summary: "With a function argument, `replace_pattern` replaces each match once. Alloy replaces every occurrence of the matched text, even inside other matches and earlier replacements."
+    reason: "Alloy leaves part of a value unhashed if another match is its prefix."
+    cases: ["overlapping-matches"]
+  - summary: "In a glob, `?` matches any one character. Alloy can fail to match a non-ASCII character."
+    reason: "The result does not depend on the encoded length of the character."
+    cases: ["overlapping-matches"]
+  - summary: "`Substring` and `truncate_all` omit a character that the limit would split. Alloy keeps its first bytes."
+    reason: "OTLP strings must be valid UTF-8."
+    cases: ["partial-characters"]
+  - summary: "A `set` that fails leaves the record unchanged. Alloy leaves an attribute without a value."
+    reason: "A failed statement has no partial effect."
+    cases: ["failed-set"]

@@ -296,7 +296,7 @@ cases:
             `IsRootSpan() and instrumentation_scope.name == "old"`,
           ]
           spanevent = [
-            `event_index == 0`,
+            `name == "x"`,
             `span.name == "a" and name == "z"`,
           ]
         }
@@ -781,6 +781,21 @@ cases:
             `true`,
           ]
         }
+  - name: "event-index"
+    with:
+      ARGUMENTS: |
+        traces {
+          spanevent = [
+            `event_index == 0`,
+          ]
+        }
+    send:
+      - otlp:
+          resourceSpans:
+            - resource: {attributes: [{key: host, value: {stringValue: a}}]}
+              scopeSpans:
+                - scope: {name: lib}
+                  spans: [{name: a, traceId: "0102030405060708090a0b0c0d0e0f10", spanId: "0102030405060708", events: [{name: x}, {name: "y"}]}]
   - name: "both-styles"
     with:
       ARGUMENTS: |
@@ -819,3 +834,13 @@ cases:
                     - {body: {stringValue: '{"drop":true}'}}
                     - {body: {stringValue: text}, severityNumber: 5}
                     - {body: {stringValue: '{"drop":false}'}, severityNumber: 17}
+differences:
+  - summary: 'With `error_mode = "propagate"`, a batch with an error is dropped and acknowledged. Alloy responds with status 503.'
+    reason: "Clients retry after 503, although the same batch fails again."
+    cases: [propagate]
+  - summary: "Filter conditions can use `event_index`. In Alloy, such a condition never matches."
+    reason: "The path works as it does in `otelcol.processor.transform`."
+    cases: ["event-index"]
+  - summary: "The filter processor accepts `logs` together with `log_conditions`, and likewise for the other signals. Alloy rejects the combination."
+    reason: "Both lists apply, so the meaning is unambiguous."
+    cases: ["both-styles"]

@@ -745,18 +745,6 @@ cases:
                             explicitBounds: [1.0, 2.0]
                             bucketCounts: [1, 2]
                         aggregationTemporality: 2
-                    - name: positive
-                      exponentialHistogram:
-                        dataPoints:
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            count: 10
-                            sum: 50.0
-                            scale: 1
-                            min: 1.5
-                            max: 7.0
-                            positive: {offset: 1, bucketCounts: [1, 2, 0, 3, 4]}
-                        aggregationTemporality: 2
                     - name: zeros
                       exponentialHistogram:
                         dataPoints:
@@ -795,6 +783,36 @@ cases:
                             exemplars: [{timeUnixNano: "1700000000000000000", asInt: 3}]
                         aggregationTemporality: 2
                         isMonotonic: true
+  - name: "percentile-rounding"
+    with:
+      ARGUMENTS: |
+        metric_statements {
+          context    = "metric"
+          statements = [
+            `extract_percentile_metric(25.0) where IsMatch(name, "^[a-z]+$")`,
+            `extract_percentile_metric(50.0) where IsMatch(name, "^[a-z]+$")`,
+            `extract_percentile_metric(99.9) where IsMatch(name, "^[a-z]+$")`,
+          ]
+        }
+    send:
+      - otlp:
+          resourceMetrics:
+            - resource: {attributes: [{key: host, value: {stringValue: a}}]}
+              scopeMetrics:
+                - scope: {name: lib}
+                  metrics:
+                    - name: positive
+                      exponentialHistogram:
+                        dataPoints:
+                          - startTimeUnixNano: "1700000000000000000"
+                            timeUnixNano: "1700000001500000000"
+                            count: 10
+                            sum: 50.0
+                            scale: 1
+                            min: 1.5
+                            max: 7.0
+                            positive: {offset: 1, bucketCounts: [1, 2, 0, 3, 4]}
+                        aggregationTemporality: 2
   - name: "merge-buckets"
     with:
       ARGUMENTS: |
@@ -2020,23 +2038,6 @@ cases:
                             zeroCount: 2
                             positive: {offset: 1, bucketCounts: [1, 2, 3]}
                         aggregationTemporality: 2
-                    - name: "1-offsets"
-                      exponentialHistogram:
-                        dataPoints:
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: x}}]
-                            count: 3
-                            scale: 1
-                            positive: {offset: 3, bucketCounts: [1, 2]}
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: "y"}}]
-                            count: 6
-                            scale: 1
-                            positive: {offset: 1, bucketCounts: [4]}
-                            negative: {offset: 2, bucketCounts: [2]}
-                        aggregationTemporality: 2
                     - name: "1-starts"
                       sum:
                         dataPoints:
@@ -2093,23 +2094,6 @@ cases:
                             scale: 1
                             zeroCount: 2
                             positive: {offset: 1, bucketCounts: [1, 2, 3]}
-                        aggregationTemporality: 2
-                    - name: "2-offsets"
-                      exponentialHistogram:
-                        dataPoints:
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: x}}]
-                            count: 3
-                            scale: 1
-                            positive: {offset: 3, bucketCounts: [1, 2]}
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: "y"}}]
-                            count: 6
-                            scale: 1
-                            positive: {offset: 1, bucketCounts: [4]}
-                            negative: {offset: 2, bucketCounts: [2]}
                         aggregationTemporality: 2
                     - name: "2-starts"
                       sum:
@@ -2168,23 +2152,6 @@ cases:
                             zeroCount: 2
                             positive: {offset: 1, bucketCounts: [1, 2, 3]}
                         aggregationTemporality: 2
-                    - name: "3-offsets"
-                      exponentialHistogram:
-                        dataPoints:
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: x}}]
-                            count: 3
-                            scale: 1
-                            positive: {offset: 3, bucketCounts: [1, 2]}
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: "y"}}]
-                            count: 6
-                            scale: 1
-                            positive: {offset: 1, bucketCounts: [4]}
-                            negative: {offset: 2, bucketCounts: [2]}
-                        aggregationTemporality: 2
                     - name: "3-starts"
                       sum:
                         dataPoints:
@@ -2198,7 +2165,7 @@ cases:
                             asInt: 2
                         aggregationTemporality: 2
                         isMonotonic: true
-  - name: "aggregate-summary"
+  - name: "aggregate-losses"
     with:
       ARGUMENTS: |
         metric_statements {
@@ -2215,6 +2182,23 @@ cases:
               scopeMetrics:
                 - scope: {name: lib}
                   metrics:
+                    - name: "1-offsets"
+                      exponentialHistogram:
+                        dataPoints:
+                          - startTimeUnixNano: "1700000000000000000"
+                            timeUnixNano: "1700000001500000000"
+                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: x}}]
+                            count: 3
+                            scale: 1
+                            positive: {offset: 3, bucketCounts: [1, 2]}
+                          - startTimeUnixNano: "1700000000000000000"
+                            timeUnixNano: "1700000001500000000"
+                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: "y"}}]
+                            count: 6
+                            scale: 1
+                            positive: {offset: 1, bucketCounts: [4]}
+                            negative: {offset: 2, bucketCounts: [2]}
+                        aggregationTemporality: 2
                     - name: "1-summary"
                       summary:
                         dataPoints:
@@ -2241,6 +2225,24 @@ cases:
                             attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: "y"}}]
                             asDouble: -4.0
                             exemplars: [{timeUnixNano: "1700000000000000000", asDouble: 1.5}]
+                      metadata: [{key: m, value: {stringValue: "1"}}]
+                    - name: "2-offsets"
+                      exponentialHistogram:
+                        dataPoints:
+                          - startTimeUnixNano: "1700000000000000000"
+                            timeUnixNano: "1700000001500000000"
+                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: x}}]
+                            count: 3
+                            scale: 1
+                            positive: {offset: 3, bucketCounts: [1, 2]}
+                          - startTimeUnixNano: "1700000000000000000"
+                            timeUnixNano: "1700000001500000000"
+                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: "y"}}]
+                            count: 6
+                            scale: 1
+                            positive: {offset: 1, bucketCounts: [4]}
+                            negative: {offset: 2, bucketCounts: [2]}
+                        aggregationTemporality: 2
                     - name: "2-summary"
                       summary:
                         dataPoints:
@@ -2255,35 +2257,6 @@ cases:
                             count: 2
                             sum: 2.0
                     - name: "2-doubles"
-                      gauge:
-                        dataPoints:
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: x}}]
-                            asDouble: 1.5
-                            exemplars: [{timeUnixNano: "1700000000000000000", asDouble: 1.5}]
-                          - startTimeUnixNano: "1700000000000000000"
-                            timeUnixNano: "1700000001500000000"
-                            attributes: [{key: k, value: {stringValue: a}}, {key: z, value: {stringValue: "y"}}]
-                            asDouble: -4.0
-                            exemplars: [{timeUnixNano: "1700000000000000000", asDouble: 1.5}]
-  - name: "aggregate-metadata"
-    with:
-      ARGUMENTS: |
-        metric_statements {
-          context    = "metric"
-          statements = [
-            `aggregate_on_attributes("sum", ["k"]) where IsMatch(name, "^1-[a-z]+$")`,
-          ]
-        }
-    send:
-      - otlp:
-          resourceMetrics:
-            - resource: {attributes: [{key: host, value: {stringValue: a}}]}
-              scopeMetrics:
-                - scope: {name: lib}
-                  metrics:
-                    - name: "1-doubles"
                       gauge:
                         dataPoints:
                           - startTimeUnixNano: "1700000000000000000"
@@ -2461,3 +2434,10 @@ cases:
                       attributes: [{key: http.request.method, value: {stringValue: GET}}]
                       kind: 2
                     - {name: plain, traceId: "0102030405060708090a0b0c0d0e0f10", spanId: "0102030405060708", kind: 2}
+differences:
+  - summary: "The last digits of a percentile of an exponential histogram can differ from Alloy."
+    reason: "The collector rounds fewer intermediate results, so it returns 8 where Alloy returns 7.999999999999997."
+    cases: ["percentile-rounding"]
+  - summary: "Aggregation keeps the metadata of a metric and the positions of exponential buckets, and `aggregate_on_attribute_value` keeps summaries. Alloy drops the metadata and the summary points, and shifts buckets with different offsets."
+    reason: "No data is lost or moved to another bucket."
+    cases: ["aggregate-losses"]

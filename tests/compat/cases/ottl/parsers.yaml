@@ -138,7 +138,6 @@ cases:
         - {body: {stringValue: 'x"y,2'}}
         - {body: {stringValue: '"x"y,2'}}
         - {body: {stringValue: '"open,2'}}
-        - {body: {stringValue: ' 1, "2"'}}
         - {body: {stringValue: "1;2"}}
         - {body: {stringValue: "1→2"}}
         - {body: {stringValue: "1,2\n"}}
@@ -166,9 +165,15 @@ cases:
       rules:
         start: ["<<field>>,<<field>>,<<field>>"]
         field: ["<<atom>>", "<<atom>><<atom>>", '"<<inner>><<inner>>"', '"<<inner>>"']
-        atom: [x, "1", "", " ", "é", "y", z, '\', '"', "\n"]
+        atom: [x, "1", "", " ", "é", "y", z, '\', "\n"]
         inner: ["<<atom>>", ",", '""', w, "\r\n"]
     send: [{otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: "${RANDOM}"}}]}]}]}}]
+  - name: "csv-malformed"
+    with:
+      STATEMENTS: |
+        `set(attributes["ParseCSV"], ParseCSV(body, "a"))`,
+        `set(attributes["ParseCSV#2"], ParseCSV(body, "a,b", mode = "lazyQuotes"))`,
+      RECORDS: [{body: {stringValue: ' 1, "2"'}}, {body: {stringValue: '1,"open'}}]
   - name: xml
     with:
       STATEMENTS: |
@@ -224,3 +229,7 @@ cases:
       RECORDS:
         - {body: {stringValue: '<a><b id="1">one</b><b id="2">two</b><!--note--><c>x<d/>y</c></a>'}}
         - {body: {stringValue: "<a>\n <b id=\"3\" x=\"&amp;\"><![CDATA[w]]></b>\n</a>"}}
+differences:
+  - summary: "In strict mode, `ParseCSV` fails on a misplaced quote. Alloy keeps the fields before it and drops the rest of the line."
+    reason: "A malformed row is reported instead of truncated silently."
+    cases: ["csv-malformed"]

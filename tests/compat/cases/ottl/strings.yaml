@@ -148,11 +148,24 @@ cases:
         - {body: {bytesValue: "YWI="}}
         - {body: {bytesValue: "w6k="}}
         - {body: {bytesValue: "sKHE4w=="}}
-        - {body: {bytesValue: "gJM="}}
-        - {body: {bytesValue: "//5hAA=="}}
-        - {body: {bytesValue: "/v8AYQ=="}}
         - {body: {bytesValue: YQBi}}
         - {body: {bytesValue: "77u/YQ=="}}
+  - name: "undefined-bytes"
+    with:
+      STATEMENTS: |
+        `set(attributes["utf-8"], Decode(body, "utf-8"))`,
+        `set(attributes["utf-16"], Decode(body, "utf-16"))`,
+        `set(attributes["utf-16be"], Decode(body, "utf-16be"))`,
+        `set(attributes["ISO-8859-1"], Decode(body, "ISO-8859-1"))`,
+        `set(attributes["latin1"], Decode(body, "latin1"))`,
+        `set(attributes["ISO-8859-2"], Decode(body, "ISO-8859-2"))`,
+        `set(attributes["ISO-8859-9"], Decode(body, "ISO-8859-9"))`,
+        `set(attributes["ISO-8859-15"], Decode(body, "ISO-8859-15"))`,
+        `set(attributes["windows-1252"], Decode(body, "windows-1252"))`,
+        `set(attributes["EUC-JP"], Decode(body, "EUC-JP"))`,
+        `set(attributes["GBK"], Decode(body, "GBK"))`,
+        `set(attributes["GB18030"], Decode(body, "GB18030"))`,
+      RECORDS: [{body: {bytesValue: "gJM="}}, {body: {bytesValue: "//5hAA=="}}, {body: {bytesValue: "/v8AYQ=="}}]
   - name: network
     with:
       STATEMENTS: |

@@ -43,6 +43,57 @@ cases:
             `set(attributes["json"], ParseJSON(body))`,
           ]
         }
+        metric_statements {
+          context    = "datapoint"
+          statements = [
+            `set(count, 1)`,
+            `set(attributes["next"], true)`,
+          ]
+        }
+    send:
+      - {otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: '{"a":1}'}}, {body: {stringValue: bad}}]}]}]}}
+      - {otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: '{"b":2}'}}]}]}]}}
+      - otlp:
+          resourceMetrics:
+            - resource: {attributes: [{key: host, value: {stringValue: a}}]}
+              scopeMetrics:
+                - scope: {name: lib}
+                  metrics:
+                    - name: gauge
+                      unit: s
+                      description: help
+                      metadata: [{key: m, value: {stringValue: "1"}}]
+                      gauge:
+                        dataPoints:
+                          - startTimeUnixNano: "1700000000000000000"
+                            timeUnixNano: "1700000001500000000"
+                            attributes: [{key: k, value: {stringValue: a}}]
+                            asDouble: 2.5
+                            exemplars: [{timeUnixNano: "1700000000000000000", asDouble: 1.5}]
+                          - startTimeUnixNano: "1700000000000000000"
+                            timeUnixNano: "1700000001500000000"
+                            attributes: [{key: k, value: {stringValue: b}}]
+                            flags: 1
+                    - name: sum
+                      sum:
+                        dataPoints:
+                          - startTimeUnixNano: "1700000000000000000"
+                            timeUnixNano: "1700000001500000000"
+                            attributes: [{key: k, value: {stringValue: a}}]
+                            asInt: 7
+                            exemplars: [{timeUnixNano: "1700000000000000000", asInt: 3}]
+                        aggregationTemporality: 2
+                        isMonotonic: true
+  - name: "error-mode-case"
+    with:
+      ARGUMENTS: |
+        log_statements {
+          context    = "log"
+          error_mode = "Ignore"
+          statements = [
+            `set(attributes["json"], ParseJSON(body))`,
+          ]
+        }
     send:
       - {otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: '{"a":1}'}}, {body: {stringValue: bad}}]}]}]}}
       - {otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: '{"b":2}'}}]}]}]}}
@@ -59,16 +110,9 @@ cases:
         }
         trace_statements {
           context    = "span"
-          error_mode = "Ignore"
+          error_mode = "ignore"
           statements = [
             `set(name, 1) where name == "a"`,
-          ]
-        }
-        metric_statements {
-          context    = "datapoint"
-          statements = [
-            `set(count, 1)`,
-            `set(attributes["next"], true)`,
           ]
         }
     send:
@@ -383,3 +427,7 @@ cases:
           ]
         }
     send: [{otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: a}}]}]}]}}]
+differences:
+  - summary: 'With `error_mode = "propagate"`, a batch with an error is dropped and acknowledged. Alloy responds with status 503.'
+    reason: "Clients retry after 503, although the same batch fails again."
+    cases: [propagate]

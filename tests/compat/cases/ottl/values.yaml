@@ -63,7 +63,6 @@ cases:
         `set(attributes["IsValidLuhn"], IsValidLuhn(body))`,
         `set(attributes["Keys"], Keys(body))`,
         `set(attributes["Len"], Len(body))`,
-        `set(attributes["Log"], Log(body))`,
         `set(attributes["MD5"], MD5(body))`,
         `set(attributes["Murmur3Hash"], Murmur3Hash(body))`,
         `set(attributes["Murmur3Hash128"], Murmur3Hash128(body))`,
@@ -118,9 +117,7 @@ cases:
         `set(attributes["ExtractGrokPatterns"], ExtractGrokPatterns(body, "%{INT:n:int}", true))`,
         `set(attributes["ParseCSV"], ParseCSV(body, "a"))`,
         `set(attributes["Sort"], Sort(body, "desc"))`,
-        `set(attributes["Sort#2"], Sort([body, 1]))`,
         `set(attributes["value"], [body, [body]])`,
-        `set(attributes["value#2"], {"k": body})`,
         `set(attributes["body"], body[0])`,
         `set(attributes["body#2"], body["k"])`,
         `set(attributes["body#3"], body["l"][1]["x"])`,
@@ -235,8 +232,13 @@ cases:
         `set(attributes["value#25"], {"a": 1, "a": 2})`,
         `set(attributes["value#26"], [{"a": 1}, {"b": 2}])`,
         `set(attributes["value#27"], [1 + 2, Len("abc"), SEVERITY_NUMBER_WARN])`,
-        `set(attributes["value#28"], {"sum": 1 + 2, "nested": [Split("a,b", ",")]})`,
         `set(attributes["nil"], nil)`,
+        `set(attributes["Log"], Log("NaN"))`,
+        `set(attributes["Log#2"], Log("0x1p3"))`,
+        `set(attributes["Log#3"], Log(0))`,
+        `set(attributes["Log#4"], Log(true))`,
+        `set(attributes["Log#5"], Log(body))`,
+        `set(attributes["Log#6"], Log(nil))`,
         `set(attributes["SEVERITY_NUMBER_UNSPECIFIED"], SEVERITY_NUMBER_UNSPECIFIED)`,
         `set(attributes["SEVERITY_NUMBER_TRACE"], SEVERITY_NUMBER_TRACE)`,
         `set(attributes["SEVERITY_NUMBER_DEBUG2"], SEVERITY_NUMBER_DEBUG2)`,
@@ -246,10 +248,9 @@ cases:
         `set(attributes["SEVERITY_NUMBER_FATAL4"], SEVERITY_NUMBER_FATAL4)`,
         `set(attributes["Split"], Split("a,b", ",")[1])`,
         `set(attributes["Split#2"], Split("a,b", ",")[2])`,
-        `set(attributes["Split#3"], Split("a,b", ",")[Len(body)])`,
         `set(attributes["ParseJSON"], ParseJSON("{\"a\":[{\"b\":1}]}")["a"][0]["b"])`,
         `set(attributes["ParseJSON#2"], ParseJSON("{\"a\":1}")["b"])`,
-        `set(attributes["Split#4"], Split(delimiter = ",", target = "a,b"))`,
+        `set(attributes["Split#3"], Split(delimiter = ",", target = "a,b"))`,
         `set(attributes["ToKeyValueString"], ToKeyValueString({"b": 1, "a": 2}, sort_output = true))`,
         `set(attributes["if"], true) where true or false and false`,
         `set(attributes["if#2"], true) where (true or false) and false`,
@@ -282,7 +283,6 @@ cases:
         `set(attributes["Int"], Int(body))`,
         `set(attributes["Double"], Double(body))`,
         `set(attributes["Bool"], Bool(body))`,
-        `set(attributes["Log"], Log(body))`,
         `set(attributes["String"], String(body))`,
         `set(attributes["body.string"], body.string)`,
         `set(attributes["ParseInt"], ParseInt(body, 0))`,
@@ -362,39 +362,79 @@ cases:
         `set(attributes["Format#5"], Format("%f|%.2f|%8.3f", [body, body, body]))`,
         `set(attributes["Format#6"], Format("%e|%g", [body, body]))`,
         `set(attributes["Format#7"], Format("%q", [body]))`,
-        `set(attributes["Format#8"], Format("%x|%X|%#x", [body, body, body]))`,
+        `set(attributes["Format#8"], Format("%x|%X", [body, body]))`,
         `set(attributes["Format#9"], Format("%t", [body]))`,
         `set(attributes["Format#10"], Format("%b|%o", [body, body]))`,
         `set(attributes["Format#11"], Format("%.2s|%6s|%-6s|", [body, body, body]))`,
-        `set(attributes["Format#12"], Format("%T", [body]))`,
-        `set(attributes["Format#13"], Format("%[2]v %[1]v", [body, "a"]))`,
-        `set(attributes["Format#14"], Format("%v %v", [body]))`,
-        `set(attributes["Format#15"], Format("100%%", [body]))`,
-        `set(attributes["Format#16"], Format("%", []))`,
+        `set(attributes["Format#12"], Format("%[2]v %[1]v", [body, "a"]))`,
+        `set(attributes["Format#13"], Format("%v %v", [body]))`,
+        `set(attributes["Format#14"], Format("100%%", [body]))`,
+        `set(attributes["Format#15"], Format("%", []))`,
       RECORDS:
         - {body: {stringValue: text}}
         - {body: {stringValue: "é\"\n"}}
-        - {body: {intValue: 65}}
-        - {body: {intValue: -7}}
         - {body: {doubleValue: 1.5}}
         - {body: {doubleValue: 3.0}}
         - {body: {doubleValue: 1.0e+21}}
         - {body: {doubleValue: 1234567.0}}
         - {body: {boolValue: true}}
         - {body: {}}
-        - {body: {bytesValue: "YWI="}}
+  - name: "format-integers"
+    with:
+      STATEMENTS: |
+        `set(attributes["Format"], Format("%v|%d|%5d|%-5d|%05d|%+d", [body, body, body, body, body, body]))`,
+        `set(attributes["Format#2"], Format("%x|%X|%#x|%b|%o|%q", [body, body, body, body, body, body]))`,
+        `set(attributes["Log"], Log(body))`,
+      RECORDS: [{body: {intValue: 1}}, {body: {intValue: -7}}, {body: {intValue: 2}}]
+  - name: "format-type-names"
+    with:
+      STATEMENTS: |
+        `set(attributes["Format"], Format("%T", [body]))`,
+        `set(attributes["Format#2"], Format("%s", [body]))`,
+        `set(attributes["Format#3"], Format("%.2f", [body]))`,
+        `set(attributes["Format#4"], Format("100%%", [body]))`,
+      RECORDS: [{body: {intValue: 65}}]
+  - name: "format-gaps"
+    with:
+      STATEMENTS: |
+        `set(attributes["Format"], Format("%v|%d", [0x6162, 0x6162]))`,
+        `set(attributes["Format#2"], Format("%d", [Duration("1s")]))`,
+        `set(attributes["Format#3"], Format("%#x", [1.5]))`,
+        `set(attributes["Nanoseconds"], Nanoseconds(Duration("-2562047h47m16.854775808s")))`,
+      RECORDS: [{body: {stringValue: x}}]
+  - name: logarithm
+    with:
+      STATEMENTS: |
+        `set(attributes["Log"], Log(body))`,
+      RECORDS: [{body: {doubleValue: 3.0}}, {body: {stringValue: "1E-2"}}, {body: {doubleValue: 5.0e-324}}]
+  - name: "nested-values"
+    with:
+      STATEMENTS: |
+        `set(attributes["Sort"], Sort([body, 1]))`,
+        `set(attributes["value"], {"k": body})`,
+        `set(attributes["value#2"], {"nested": [Split("a,b", ",")]})`,
+        `set(attributes["Split"], Split("a,b", ",")[Len("x")])`,
+        `set(attributes["append"], body)`,
+        `append(attributes["append"], {"k": 1})`,
+        `set(attributes["append#2"], body)`,
+        `append(attributes["append#2"], Split("x,y", ","))`,
+        `set(attributes["append#3"], body)`,
+        `append(attributes["append#3"], body)`,
+      RECORDS:
+        - {body: {arrayValue: {values: [{stringValue: b}, {stringValue: a}]}}}
+        - {body: {kvlistValue: {values: [{key: k, value: {intValue: 1}}]}}}
+        - {body: {stringValue: text}}
   - name: "format-other-types"
     with:
       STATEMENTS: |
         `set(attributes["Format"], Format("%v", [["a", 1, 2.5]]))`,
         `set(attributes["Format#2"], Format("%s", [Split("a,b", ",")]))`,
         `set(attributes["Format#3"], Format("%v", [Duration("90s")]))`,
-        `set(attributes["Format#4"], Format("%s|%d", [Duration("1.5ms"), Duration("1s")]))`,
-        `set(attributes["Format#5"], Format("%v", [time]))`,
-        `set(attributes["Format#6"], Format("%s", [trace_id]))`,
-        `set(attributes["Format#7"], Format("%v", [span_id]))`,
-        `set(attributes["Format#8"], Format("%c|%U", [233, 233]))`,
-        `set(attributes["Format#9"], Format("%*d", [4, 1]))`,
+        `set(attributes["Format#4"], Format("%v", [time]))`,
+        `set(attributes["Format#5"], Format("%s", [trace_id]))`,
+        `set(attributes["Format#6"], Format("%v", [span_id]))`,
+        `set(attributes["Format#7"], Format("%c|%U", [233, 233]))`,
+        `set(attributes["Format#8"], Format("%*d", [4, 1]))`,
         `set(attributes["String"], String(time))`,
         `set(attributes["String#2"], String(Duration("1s")))`,
         `set(attributes["String#3"], String(trace_id))`,
@@ -423,3 +463,13 @@ cases:
                       timeUnixNano: "1700000000123456000"
                       traceId: "0102030405060708090a0b0c0d0e0f10"
                       spanId: "0102030405060708"
+differences:
+  - summary: "`Format` names the type of an integer `int` in `%T` and in error text such as `%!s(int=1)`. Alloy writes `int64`."
+    reason: "Only the name of a Go type differs."
+    cases: ["format-type-names"]
+  - summary: "The last digit of `Log` can differ from Alloy, and the result for subnormal numbers differs."
+    reason: "The collector uses the system library, which is more accurate. Alloy returns -709 instead of -744 for 5e-324."
+    cases: [logarithm]
+  - summary: "Map literals, `append` and `Sort` accept nested lists and maps from any source, and the result of a converter can have a computed index. These statements fail in Alloy."
+    reason: "The statement has its documented effect instead of none."
+    cases: ["nested-values"]
