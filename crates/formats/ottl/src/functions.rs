@@ -3,6 +3,7 @@
 //! (<https://github.com/open-telemetry/opentelemetry-collector-contrib/blob/main/pkg/ottl/ottlfuncs/README.md>).
 
 mod arguments;
+mod csv;
 mod editors;
 mod flatten;
 mod grok;

@@ -42,6 +42,7 @@ mod read;
 mod request;
 mod scratch;
 mod statement;
+mod trace_state;
 mod tree;
 mod write;
 

@@ -82,8 +82,9 @@ impl ResolvedPath {
         let Some(crate::path::Key::Name(key)) = self.keys.first() else {
             return Datum::Plain(Value::Text(state));
         };
-        let mut members = state.split(',').filter_map(|member| member.trim().split_once('='));
-        members.find(|(name, _)| *name == key.as_ref()).map_or("", |(_, value)| value).to_owned().into()
+        let Some(members) = crate::trace_state::members(&state) else { return NIL };
+        let member = members.into_iter().find(|(name, _)| *name == &**key);
+        member.map_or("", |(_, value)| value).to_owned().into()
     }
 
     fn metric<'v>(&self, field: MetricField, eval_context: EvalContext<'_, 'v>) -> Datum<'v> {

@@ -169,14 +169,11 @@ impl ResolvedPath {
             set_text(message, 3, value);
             return Ok(());
         };
-        let state = message.text(3);
-        let others = state
-            .split(',')
-            .map(str::trim)
-            .filter(|member| member.split_once('=').is_some_and(|(name, _)| name != key.as_ref()));
-        let members: Vec<String> =
-            std::iter::once(format!("{key}={value}")).chain(others.map(str::to_owned)).collect();
-        set_text(message, 3, members.join(",").into());
+        // As in the reference implementation, an invalid state or member is not an error.
+        let updated = crate::trace_state::insert(&message.text(3), key, &value);
+        if let Some(state) = updated {
+            set_text(message, 3, state.into());
+        }
         Ok(())
     }
 

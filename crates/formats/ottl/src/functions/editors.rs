@@ -143,7 +143,8 @@ fn limit(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) ->
         if pairs.len() <= limit {
             return Ok(false);
         }
-        let mut count = pairs.iter().filter(|(key, _)| is_priority(key)).count();
+        let mut count =
+            priority_keys.iter().filter(|name| pairs.iter().any(|(key, _)| key[..] == name[..])).count();
         pairs.retain(|(key, _)| {
             if is_priority(key) {
                 return true;

@@ -58,7 +58,8 @@ impl<'v> Flattener<'v> {
         match value {
             Value::Map(pairs) if depth > 0 => {
                 for (inner, value) in pairs {
-                    self.put(format!("{key}.{inner}").into(), value, depth - 1, None);
+                    let path = if key.is_empty() { inner } else { format!("{key}.{inner}").into() };
+                    self.put(path, value, depth - 1, None);
                 }
             }
             Value::List(values) if depth > 0 => {

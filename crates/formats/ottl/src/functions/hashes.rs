@@ -3,8 +3,9 @@
 use std::sync::LazyLock;
 
 use base64::Engine as _;
-use base64::engine::GeneralPurpose;
-use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE, URL_SAFE_NO_PAD};
+use base64::alphabet;
+use base64::engine::general_purpose::{NO_PAD, PAD};
+use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use encoding_rs::Encoding;
 use md5::Md5;
 use otlp::{Value, hex};
@@ -21,6 +22,14 @@ use crate::error::RunError;
 use crate::path::EvalContext;
 
 const TARGET: super::Parameter = required("target", Text);
+
+// Go's decoders ignore the unused bits of the last character.
+const PADDED: GeneralPurposeConfig = PAD.with_decode_allow_trailing_bits(true);
+const UNPADDED: GeneralPurposeConfig = NO_PAD.with_decode_allow_trailing_bits(true);
+const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, PADDED);
+const STANDARD_NO_PAD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, UNPADDED);
+const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, PADDED);
+const URL_SAFE_NO_PAD: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, UNPADDED);
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
     converter("MD5", &[TARGET], |arguments, eval_context| {
@@ -113,6 +122,7 @@ fn base64(variant: &str) -> Option<&'static GeneralPurpose> {
 }
 
 fn from_base64(engine: &GeneralPurpose, text: &[u8]) -> Result<Datum<'static>, RunError> {
+    let text: Vec<u8> = text.iter().copied().filter(|byte| !matches!(byte, b'\r' | b'\n')).collect();
     let bytes = engine.decode(text).map_err(|error| format!("invalid base64: {error}"))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned().into())
 }
@@ -142,7 +152,16 @@ fn decode<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Re
     }
     let encoding = encoding(&name)
         .ok_or_else(|| format!("unknown encoding {name:.40?}", name = model::Truncated(&name)))?;
-    Ok(encoding.decode_without_bom_handling(bytes).0.into_owned().into())
+    let text = encoding.decode_without_bom_handling(bytes).0;
+    // `encoding_rs` treats ISO 8859-1 and 8859-9 as Windows code pages, which differ from 0x80 to 0x9f.
+    let is_code_page = encoding == encoding_rs::WINDOWS_1252 || encoding == encoding_rs::WINDOWS_1254;
+    if is_code_page && !name.contains("125") {
+        let characters = bytes.iter().zip(text.chars());
+        let text: String =
+            characters.map(|(byte, mapped)| if *byte < 0xa0 { char::from(*byte) } else { mapped }).collect();
+        return Ok(text.into());
+    }
+    Ok(text.into_owned().into())
 }
 
 /// Formats like Go's `fmt.Sprintf`, using the implementation of the configuration language.
@@ -154,6 +173,17 @@ fn format_values<'v>(
     for value in arguments.values(1, eval_context) {
         values.push(match value? {
             Datum::Plain(value) => to_config_value(&value),
+            Datum::TraceId(id) => syntax::Value::String(id_text(&id).into()),
+            Datum::SpanId(id) => syntax::Value::String(id_text(&id).into()),
+            Datum::Duration(nanos) => {
+                let text = syntax::format_duration(std::time::Duration::from_nanos(nanos.unsigned_abs()));
+                let text = if nanos < 0 { format!("-{text}") } else { text };
+                syntax::Value::String(text.into())
+            }
+            Datum::Time(time, zone) => {
+                let text = time.to_zoned(zone).strftime("%Y-%m-%d %H:%M:%S%.f %z %Z").to_string();
+                syntax::Value::String(text.into())
+            }
             other => syntax::Value::String(other.to_text()?.unwrap_or_default().into()),
         });
     }
@@ -163,6 +193,11 @@ fn format_values<'v>(
         Ok(_) => Err("the format function did not return a string".into()),
         Err(error) => Err(error.to_string().into()),
     }
+}
+
+/// Formats an ID in hexadecimal. An unset ID is empty.
+fn id_text(id: &[u8]) -> String {
+    if id.iter().all(|byte| *byte == 0) { String::new() } else { hex(id) }
 }
 
 fn to_config_value(value: &Value<'_>) -> syntax::Value {

@@ -56,7 +56,36 @@ fn parse_json<'v>(
     if !json.starts_with(['[', '{']) {
         return Err("expected a JSON array or object".into());
     }
-    Ok(Datum::Plain(from_json(json, MAX_DEPTH).map_err(|error| format!("invalid JSON: {error}"))?))
+    let value = from_json(json, MAX_DEPTH).or_else(|_| from_json(&normalize_json(json), MAX_DEPTH));
+    Ok(Datum::Plain(value.map_err(|error| format!("invalid JSON: {error}"))?))
+}
+
+/// Rewrites the invalid JSON that the reference implementation accepts: unpaired surrogates, control
+/// characters in strings, and numbers such as `01` or `1.`.
+fn normalize_json(json: &str) -> String {
+    let repaired = model::repair_json(json.as_bytes());
+    let repaired = String::from_utf8_lossy(&repaired);
+    let mut rest: &str = &repaired;
+    let mut out = String::with_capacity(rest.len());
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    while let Some(character) = rest.chars().next() {
+        let mut len = character.len_utf8();
+        if !is_in_string && matches!(character, '-' | '0'..='9') {
+            len = rest.bytes().take_while(|byte| b"0123456789.eE+-".contains(byte)).count();
+            match rest[..len].parse::<f64>() {
+                Ok(number) => out.push_str(&format!("{number:?}")),
+                Err(_) => out.push_str(&rest[..len]),
+            }
+        } else if is_in_string && !is_escaped && matches!(character, '\u{1}'..='\u{1f}') {
+            out.push_str(&format!("\\u{:04x}", u32::from(character)));
+        } else {
+            out.push(character);
+        }
+        is_in_string ^= character == '"' && !is_escaped;
+        is_escaped = character == '\\' && !is_escaped;
+        rest = &rest[len..];
+    }
+    out
 }
 
 /// The maximum nesting depth of lists and maps, which matches that of `serde_json`.
@@ -165,7 +194,7 @@ fn parse_csv<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) ->
     }
     let fields = match arguments.text_literal(4) {
         Some("ignoreQuotes") => row.split(delimiter).map(str::to_owned).collect(),
-        mode => fields(&row, delimiter, mode == Some("lazyQuotes"))?,
+        mode => super::csv::fields(&row, delimiter, mode == Some("lazyQuotes"))?,
     };
     if fields.len() != names.len() {
         return Err(
@@ -175,48 +204,6 @@ fn parse_csv<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) ->
     let mut pairs = Vec::new();
     names.into_iter().zip(fields).for_each(|(name, field)| insert(&mut pairs, name, field.into()));
     Ok(Datum::Plain(Value::Map(pairs)))
-}
-
-/// Splits a CSV row, which may contain newlines, into fields. `is_lazy` allows quotes anywhere.
-fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunError> {
-    let mut fields = Vec::new();
-    let mut rest = Some(row);
-    while let Some(text) = rest {
-        let Some(mut quoted) = text.strip_prefix('"') else {
-            let (field, after) =
-                text.split_once(delimiter).map_or((text, None), |(field, after)| (field, Some(after)));
-            if field.contains('"') && !is_lazy {
-                return Err("unexpected quote in an unquoted field".into());
-            }
-            fields.push(field.to_owned());
-            rest = after;
-            continue;
-        };
-        let mut field = String::new();
-        rest = loop {
-            let Some((part, after)) = quoted.split_once('"') else {
-                if is_lazy {
-                    field.push_str(quoted);
-                    break None;
-                }
-                return Err("unterminated quote".into());
-            };
-            field.push_str(part);
-            if after.is_empty() {
-                break None;
-            }
-            if let Some(after) = after.strip_prefix(delimiter) {
-                break Some(after);
-            }
-            quoted = after.strip_prefix('"').unwrap_or(after);
-            if quoted.len() == after.len() && !is_lazy {
-                return Err("unexpected characters after a closing quote".into());
-            }
-            field.push('"');
-        };
-        fields.push(field);
-    }
-    Ok(fields)
 }
 
 /// Returns the first level whose criteria the value meets.

@@ -51,8 +51,9 @@ impl Pattern {
             }
             rest = after;
             let group = name
-                .parse()
+                .parse::<usize>()
                 .ok()
+                .filter(|_| name == "0" || !name.starts_with('0'))
                 .or_else(|| self.names.iter().position(|other| other.as_deref() == Some(name)));
             out.push_str(group.and_then(|group| captures.get(group)).map_or("", |group| group.as_str()));
         }

@@ -129,7 +129,7 @@ fn extract_patterns<'v>(
         for (at, name) in pattern.names.iter().enumerate() {
             if let Some(name) = name {
                 let part = captures.get(at).map_or("", |part| part.as_str());
-                pairs.push((name.to_string().into(), part.to_owned().into()));
+                super::parse::insert(&mut pairs, name, part.to_owned().into());
             }
         }
     }
@@ -137,19 +137,25 @@ fn extract_patterns<'v>(
 }
 
 fn to_lower_case(text: &str) -> String {
-    text.chars().map(|character| single_char_mapping(character, character.to_lowercase())).collect()
+    // Only `İ` expands to several characters, and Go maps it to the first.
+    text.chars().map(|character| character.to_lowercase().next().unwrap_or(character)).collect()
 }
 
 fn to_upper_case(text: &str) -> String {
-    text.chars().map(|character| single_char_mapping(character, character.to_uppercase())).collect()
+    text.chars().map(upper_case).collect()
 }
 
-/// Go maps case one character at a time, so a character that would expand to several is unchanged.
-fn single_char_mapping(old: char, mut new: impl Iterator<Item = char>) -> char {
-    match (new.next(), new.next()) {
-        (Some(new), None) => new,
-        _ => old,
-    }
+/// Go maps case one character at a time, so a character that would expand to several is unchanged. Greek
+/// letters with an iota subscript have a separate single-character mapping.
+fn upper_case(character: char) -> char {
+    let mut mapped = character.to_uppercase();
+    let shift = match character {
+        '\u{1f80}'..='\u{1f87}' | '\u{1f90}'..='\u{1f97}' | '\u{1fa0}'..='\u{1fa7}' => 8,
+        '\u{1fb3}' | '\u{1fc3}' | '\u{1ff3}' => 9,
+        _ if mapped.len() == 1 => return mapped.next().unwrap_or(character),
+        _ => 0,
+    };
+    char::from_u32(u32::from(character) + shift).unwrap_or(character)
 }
 
 /// `HTTPRequest id2` → `http_request_id_2`

@@ -90,13 +90,13 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
         duration_as_int(arguments, eval_context, 1_000_000)
     }),
     converter("Seconds", &[DURATION], |arguments, eval_context| {
-        duration_as_double(arguments, eval_context, 1e9)
+        duration_as_double(arguments, eval_context, 1_000_000_000)
     }),
     converter("Minutes", &[DURATION], |arguments, eval_context| {
-        duration_as_double(arguments, eval_context, 60e9)
+        duration_as_double(arguments, eval_context, 60_000_000_000)
     }),
     converter("Hours", &[DURATION], |arguments, eval_context| {
-        duration_as_double(arguments, eval_context, 3600e9)
+        duration_as_double(arguments, eval_context, 3_600_000_000_000)
     }),
 ];
 
@@ -153,9 +153,11 @@ fn duration_as_int<'v>(
 fn duration_as_double<'v>(
     arguments: &'v Arguments,
     eval_context: EvalContext<'_, 'v>,
-    unit: f64,
+    unit: i64,
 ) -> Result<Datum<'v>, RunError> {
-    Ok(Datum::double(arguments.value(0, eval_context)?.into_duration()? as f64 / unit))
+    let nanos = arguments.value(0, eval_context)?.into_duration()?;
+    // Converting the whole units separately rounds as Go does.
+    Ok(Datum::double((nanos / unit) as f64 + (nanos % unit) as f64 / unit as f64))
 }
 
 /// Parses a Go duration, which may be negative: `1h30m`, `-1.5s`.

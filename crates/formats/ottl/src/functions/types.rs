@@ -80,7 +80,7 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
     converter("ParseInt", &[required("target", Text), required("base", Int)], parse_int),
     converter("Log", &[required("target", DoubleLike)], |arguments, eval_context| {
         match arguments.value(0, eval_context)?.to_double()? {
-            Some(number) if number > 0.0 => Ok(Datum::double(number.ln())),
+            Some(number) if number > 0.0 || number.is_nan() => Ok(Datum::double(number.ln())),
             _ => Err("the logarithm requires a number greater than 0".into()),
         }
     }),
@@ -172,7 +172,7 @@ fn parse_int<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) ->
         Some(digits) => ("-", digits),
         None => ("", text.strip_prefix('+').unwrap_or(&text)),
     };
-    if digits.starts_with(['-', '+']) {
+    if digits.contains(['-', '+']) || !crate::number::has_valid_underscores(digits) {
         return Err(invalid_number());
     }
     let infers_base = base == 0;
@@ -234,8 +234,14 @@ fn is_in_network(address: std::net::IpAddr, network: &str) -> Result<bool, Strin
     };
     let (base, len) = network.split_once('/').ok_or_else(invalid_network)?;
     let base: std::net::IpAddr = base.parse().map_err(|_| invalid_network())?;
-    let len = len.parse::<u32>().ok().filter(|len| *len <= if base.is_ipv4() { 32 } else { 128 });
+    let max_len = if base.is_ipv4() { 32 } else { 128 };
+    let len = len.parse::<u32>().ok().filter(|bits| *bits <= max_len && !len.starts_with('+'));
     let len = len.ok_or_else(invalid_network)?;
+    // An IPv4-mapped network contains IPv4 addresses.
+    let (base, len) = match base.to_canonical() {
+        mapped @ V4(_) if len >= 96 => (mapped, len - 96),
+        _ => (base, len),
+    };
     Ok(match (address, base) {
         (V4(address), V4(base)) => {
             (address.to_bits() ^ base.to_bits()).checked_shr(32 - len).unwrap_or(0) == 0

@@ -51,6 +51,9 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
             && scheme.chars().all(|letter| letter.is_ascii_alphanumeric() || "+-.".contains(letter))
     };
     let (scheme, rest) = rest.split_once(':').filter(|(scheme, _)| is_scheme(scheme)).unwrap_or(("", rest));
+    if scheme.is_empty() && rest.split('/').next().is_some_and(|segment| segment.contains(':')) {
+        return Err("the URL has an invalid scheme".into());
+    }
     let (authority, path) = match rest.strip_prefix("//") {
         Some(rest) => rest.split_at(rest.find('/').unwrap_or(rest.len())),
         None if scheme.is_empty() || rest.starts_with('/') => ("", rest),
@@ -58,7 +61,7 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
     };
     let (user, host) =
         authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
-    let port_at = host.rfind(':').filter(|at| *at > host.rfind(']').unwrap_or(0)).unwrap_or(host.len());
+    let port_at = host.rfind(':').filter(|at| *at >= host.rfind(']').unwrap_or(0)).unwrap_or(host.len());
     let (name, port) = host.split_at(port_at);
     if name.contains([' ', '\\', '^', '`', '{', '|', '}']) {
         return Err("the host name contains an invalid character".into());
@@ -66,7 +69,23 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
     // The reference implementation formats the parsed URL again.
     let mut original = scheme.to_ascii_lowercase();
     original.push_str(if scheme.is_empty() { "" } else { ":" });
-    original.push_str(&rest[..rest.len() - path.len()]);
+    let user_info = user.map(|user| user.replace('@', "%40"));
+    if authority.is_empty() {
+        original.push_str(&rest[..rest.len() - path.len()]);
+    } else {
+        original.push_str("//");
+        if let Some(user_info) = &user_info {
+            original.push_str(user_info);
+            original.push('@');
+        }
+        for byte in host.bytes() {
+            if byte.is_ascii() {
+                original.push(char::from(byte));
+            } else {
+                original.push_str(&format!("%{byte:02X}"));
+            }
+        }
+    }
     original.push_str(&normalize_encoding(path, "")?);
     original.push_str(marked_query);
     if !fragment.is_empty() {
@@ -93,7 +112,7 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
     add("url.query", query.into());
     if let Some(user) = user {
         let (name, password) = user.split_once(':').unwrap_or((user, ""));
-        add("url.user_info", user.into());
+        add("url.user_info", user_info.unwrap_or_default().into());
         add("url.username", percent_decode(name)?.into());
         add("url.password", percent_decode(password)?.into());
     }

@@ -111,7 +111,13 @@ fn aggregate_number_points(mut points: Vec<Message<'static>>, function: &str) ->
     let result = if is_double {
         FieldValue::Fixed64(aggregate_doubles(points.iter().map(value).collect(), function).to_bits())
     } else {
-        let values: Vec<i64> = points.iter().map(|point| point.number(6) as i64).collect();
+        // The reference implementation truncates doubles for comparisons, and omits them from sums.
+        let is_comparison = matches!(function, "min" | "max" | "median");
+        let int_value = |point: &Message<'_>| match point.double(4) {
+            Some(double) if is_comparison => crate::number::truncate(double),
+            _ => point.number(6) as i64,
+        };
+        let values: Vec<i64> = points.iter().map(int_value).collect();
         FieldValue::Fixed64(aggregate_ints(values, function) as u64)
     };
     let mut first = points.swap_remove(0);

@@ -1,0 +1,49 @@
+//! Reads and edits a W3C trace state (<https://www.w3.org/TR/trace-context/#tracestate-header>).
+
+const MAX_MEMBERS: usize = 32;
+
+/// Returns the keys and values, or `None` if the state is invalid.
+pub(crate) fn members(state: &str) -> Option<Vec<(&str, &str)>> {
+    let mut members: Vec<(&str, &str)> = Vec::new();
+    for member in state.split(',').filter(|member| !member.is_empty()) {
+        let (key, value) = member.trim_matches([' ', '\t']).split_once('=')?;
+        let is_duplicate = members.iter().any(|(other, _)| *other == key);
+        if is_duplicate || members.len() == MAX_MEMBERS || !is_key(key) || !is_value(value) {
+            return None;
+        }
+        members.push((key, value));
+    }
+    Some(members)
+}
+
+/// Returns the state with the member at its front, or `None` if the state or the member is invalid.
+pub(crate) fn insert(state: &str, key: &str, value: &str) -> Option<String> {
+    if !is_key(key) || !is_value(value) {
+        return None;
+    }
+    let mut result = format!("{key}={value}");
+    for (name, text) in members(state)?.into_iter().filter(|(name, _)| *name != key).take(MAX_MEMBERS - 1) {
+        result.push_str(&format!(",{name}={text}"));
+    }
+    Some(result)
+}
+
+fn is_key(key: &str) -> bool {
+    let is_part = |part: &str, max_len: usize, allows_leading_digit: bool| {
+        let is_first =
+            |first: char| first.is_ascii_lowercase() || allows_leading_digit && first.is_ascii_digit();
+        part.len() <= max_len
+            && part.starts_with(is_first)
+            && part.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'*' | b'/'))
+    };
+    match key.split_once('@') {
+        Some((tenant, system)) => is_part(tenant, 241, true) && is_part(system, 14, false),
+        None => is_part(key, 256, false),
+    }
+}
+
+fn is_value(value: &str) -> bool {
+    (1..=256).contains(&value.len())
+        && !value.ends_with(' ')
+        && value.bytes().all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b',' | b'='))
+}
