@@ -315,7 +315,7 @@ impl TailSampling {
             let (sampled, outcome) = match decision {
                 Decision::Keep => ("true", "sampled"),
                 Decision::Drop => ("false", "dropped"),
-                Decision::NoMatch => ("false", "not_sampled"),
+                Decision::Failed | Decision::NoMatch => ("false", "not_sampled"),
             };
             self.metrics.policies.with_label_values(&[&**name, sampled, outcome]).inc();
             strongest = strongest.max(decision);
