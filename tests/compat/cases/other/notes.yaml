@@ -1,0 +1,179 @@
+# Differences that no case shows.
+differences:
+  # Configuration and modules
+  - summary: "The hash of a `foreach` item that is or contains a discovery target or a secret differs from Alloy's, and can differ for strings with
+      non-printable characters."
+    reason: "Alloy hashes Go's internal representation. Set `id` to get the same component IDs."
+    open: true
+  - summary: "`import.git` omits symbolic links that leave the repository, rejects local submodules of a remote repository, does not follow redirects
+      from `https` to `http`, and sends HTTP credentials only to the configured host."
+    reason: "These rules prevent the disclosure of local files and credentials."
+  - summary: "`import.git` skips a submodule that cannot be fetched, with a warning, unless the module depends on it. Alloy fails."
+    reason: "An unrelated submodule does not block the import, and earlier releases loaded such repositories."
+  - summary: "`import.git` rejects `git://` URLs."
+    reason: "The protocol is unauthenticated and unencrypted."
+  - summary: "`import.git` limits downloads to 256 MiB, and checkouts to 512 MiB, 64 directory levels and 100 submodules. `remote.http` and
+      `import.http` limit responses to 1 GiB."
+    reason: "The limits bound memory and disk usage."
+  - summary: "A writer URL without a scheme is rejected at load time. Alloy starts and fails every request."
+    reason: "The disk queue's name derives from the URL, so a reload with a mistyped URL would detach the queued data. The previous configuration
+      keeps running instead."
+  - summary: "`convert` omits arguments without effect that the source does not set. Alloy's converters write zero values."
+    reason: "The converted configuration reports only the settings that the source contains."
+  # AWS credentials
+  - summary: "The standard error of an AWS `credential_process` is discarded. Alloy forwards it to its own standard error."
+    reason: "It can contain secrets."
+  - summary: "AWS profiles are rejected if they use `login_session`, combine `role_arn` with SSO settings, or repeat `sso_region` or `sso_start_url`
+      next to `sso_session`."
+    reason: "These forms are not implemented. Each error names a remedy, such as `source_profile`."
+    open: true
+  - summary: "An AWS `credential_process` that exceeds its 60 s timeout is not killed."
+    reason: "The AWS SDK does not expose the child process."
+    open: true
+  # Databases and Kafka
+  - summary: "A MongoDB arbiter that rejects the credentials is up, and the error is reported. Alloy reports it as down."
+    reason: "Users are not replicated to arbiters, so a healthy arbiter can reject valid credentials."
+  - summary: "The MongoDB mechanism `MONGODB-CR` is an error at load time."
+    reason: "It is based on MD5, and MongoDB 4.0 removed it."
+  - summary: "In a MongoDB URI, `tls=false` disables TLS regardless of its position. In Alloy, a later certificate option enables TLS again."
+    reason: "The result does not depend on the order of options, and matches earlier releases. The health message reports the unused TLS options."
+  - summary: "The MongoDB mechanisms `GSSAPI` and `MONGODB-OIDC` are errors at load time."
+    reason: "They are not implemented. `GSSAPI` needs a C library."
+    open: true
+  - summary: "`authMechanismProperties` with `MONGODB-AWS` is an error at load time."
+    reason: "The signer has no argument for a session token. Use the AWS environment variables."
+    open: true
+  - summary: "The MongoDB URI options `loadBalanced` and `tlsCertificateKeyFilePassword` have no effect and are reported in the health message.
+      `replicaSet`, `readPreference` and tuning options are ignored."
+    reason: "The MongoDB client does not implement them."
+    open: true
+  - summary: "`enable_pbm_metrics` in `prometheus.exporter.mongodb` has no effect and is reported as a warning."
+    reason: "The collector for these metrics is not implemented."
+    open: true
+  - summary: "`prometheus.exporter.mysql` cannot log in with the deprecated `sha256_password` plugin."
+    reason: "The driver lacks the plugin. Use another one for the exporter's user."
+    open: true
+  - summary: "`prometheus.exporter.kafka` rejects the SASL mechanism `gssapi`. Alloy supports it."
+    reason: "Kerberos is not implemented. Use `scram-sha512`."
+    open: true
+  # Probes
+  - summary: "A probe of a server that offers only TLS 1.0 or 1.1 fails, as with CBC ciphers, and a `max_version` below `TLS12` is an error."
+    reason: "These versions and ciphers are obsolete, and the TLS library does not implement them."
+  - summary: "After a redirect, a probe sends credentials and `http_headers` only to the target's host and its subdomains, and never from HTTPS to
+      HTTP."
+    reason: "A redirect cannot disclose credentials."
+  - summary: "After a redirect, the `Referer` of a probe contains the host name of the previous request. In Alloy, it contains the IP address."
+    reason: "Browsers send the host name."
+  - summary: "A probe rejects cookies for a top-level domain, but does not consult the public suffix list."
+    reason: "The list is not included. Cookies last for one probe."
+    open: true
+  - summary: "A port in the `Host` header of a probe is not part of the TLS server name."
+    reason: "A server name cannot contain a port."
+  - summary: "`ip_protocol_fallback` also defaults to `true` in a `grpc` probe module without a `grpc` section."
+    reason: "The default does not depend on the presence of the section."
+  - summary: "In the `oauth2` section of a probe, a client secret or key is required, and `tls_config.max_version` cannot be below `TLS13`."
+    reason: "The OAuth 2.0 client does not implement these cases."
+    open: true
+  - summary: "The port of a `tcp` or `dns` probe target must be a number."
+    reason: "Service names are not resolved."
+    open: true
+  - summary: "An expired trusted root certificate does not fail the handshake of a probe."
+    reason: "The TLS library ignores the validity of roots. `probe_ssl_last_chain_expiry_timestamp_seconds` shows the expiry."
+    open: true
+  - summary: "In DNS probes, the text of records other than A, AAAA, CNAME, NS, PTR, MX, SRV, SOA and TXT may differ from Alloy's."
+    reason: "The format of the other types has not been compared."
+    open: true
+  - summary: "A `probe_timeout_offset` below 500ms acts as 500ms."
+    reason: "Smaller offsets are not implemented."
+    open: true
+  - summary: "The help texts of probe metrics are worded differently."
+    reason: "They have not been aligned. Names and values are not affected."
+    open: true
+  # OpenTelemetry
+  - summary: "`otelcol` components never negotiate TLS 1.0, TLS 1.1 or CBC suites. A `cipher_suites` list without a supported suite requires TLS
+      1.3."
+    reason: "These versions and ciphers are obsolete."
+  - summary: "The curves P521 and X25519MLKEM768 are never negotiated, and a `curve_preferences` list with only these is rejected."
+    reason: "ring, the TLS provider, lacks them."
+    open: true
+  - summary: "`include_system_ca_certs_pool` in `otelcol` receivers has no effect and is reported as unsupported."
+    reason: "Client certificates are verified only against `client_ca_file`, which is stricter."
+  - summary: "`queue_size` in `sending_queue` has no default, and sizes in requests and bytes are estimated from the average request. Data that
+      reaches a full queue because another exporter has capacity is kept up to the disk limit. Alloy defaults to 1000 and drops such data."
+    reason: "Outages are buffered on disk instead of losing data."
+  - summary: "With `round_robin`, a gRPC exporter sends the share of an unreachable address to another address until that connection closes. An
+      unknown `balancer_name` means `round_robin`."
+    reason: "Delivery continues, but the load can stay uneven after the address recovers, and a misspelled name is not rejected."
+    open: true
+  - summary: "A gRPC exporter without a `keepalive` block pings its connections after 60 s."
+    reason: "The pings detect dead connections."
+  - summary: "The `cookies` block of `otelcol.exporter.otlphttp` requires `enabled = true`. Alloy enables cookies whenever the block exists."
+    reason: "The argument works as documented."
+  - summary: "A receiver replaces a stale Unix socket file at startup. Alloy fails to start."
+    reason: "A restart after a crash needs no manual cleanup."
+  - summary: "`auth_type = \"tls\"` in `otelcol.processor.k8sattributes` uses the kubeconfig."
+    reason: "The upstream library has no implementation for this value."
+  - summary: "`otelcol.exporter.debug` logs a warning for `output_paths` with the internal logger. Alloy fails."
+    reason: "Configurations of earlier releases still load."
+  - summary: "`otelcol.exporter.debug` writes JSON."
+    reason: "Alloy's text format is not implemented."
+    open: true
+  - summary: "`otelcol.exporter.prometheus` checks the order of samples per resource and scope, for up to 1,000,000 series, and a future timestamp
+      blocks a series only for about `gc_frequency`. Alloy checks per label set."
+    reason: "It never drops more samples than Alloy, and its memory is bounded."
+  - summary: "`otelcol.processor.cumulativetodelta` drops a histogram point if a bucket decreases while the count does not. In Alloy, the bucket
+      wraps around."
+    reason: "A wrapped bucket count is invalid."
+  # OTTL
+  - summary: "OTTL's `Time` accepts numbers without leading zeros, two-digit years, offsets with or without colons, and `%L`, `%f` or `%s` (Unix
+      seconds) without a dot. Alloy fails on these at run time."
+    reason: "More timestamps are parsed, and several of these forms worked in earlier releases."
+  - summary: "OTTL limits XML to 256 levels and about a million nodes, and XPath to 64 operands and 20 million node visits. Encoding declarations are
+      ignored."
+    reason: "The limits bound the work per record, and strings are always UTF-8."
+  - summary: "OTTL rejects the XPath `namespace` axis and unsupported XPath functions at load time."
+    reason: "They are not implemented."
+    open: true
+  - summary: "`convert_exponential_histogram_to_histogram(\"random\")` spreads the remainder evenly."
+    reason: "Its run time does not depend on the count."
+  - summary: "In OTTL, `otelcol.client.addr` has no port, `otelcol.grpc.metadata` needs `include_metadata = true`, and header names are lowercase."
+    reason: "The receivers do not record the missing information."
+    open: true
+  - summary: "OTTL rejects `ProfileID`."
+    reason: "The OTLP profiles signal is not implemented."
+    open: true
+  # Metrics
+  - summary: "ServiceMonitors that refer to local files need `allow_arbitrary_file_access = true`."
+    reason: "Otherwise, anyone who can create a monitor can read the collector's files. Alloy 1.19 has the same requirement."
+  - summary: "`max_keepalive_time` in `prometheus.remote_write` has no default. Alloy's default is 8 hours."
+    reason: "Long outages lose fewer samples."
+  - summary: "An explicit `max_keepalive_time` is checked before each request, so it also drops samples that are already older when they arrive.
+      Alloy checks it only when it truncates the WAL."
+    reason: "The limit applies to sample timestamps, so it can drop samples that Alloy sends."
+    open: true
+  # Logs
+  - summary: "`loki.secretfilter` has 51 built-in rules. Alloy has 222, so it redacts more types of secrets."
+    reason: "The other gitleaks rules are not built in. Load the gitleaks configuration with `gitleaks_config`."
+    open: true
+  - summary: "`loki.source.syslog` skips an octet-counted message above `max_message_length`. Alloy stops parsing the connection."
+    reason: "Later messages on the connection are not lost."
+  - summary: "`loki.source.syslog` always parses Cisco extensions."
+    reason: "Such messages are parsed without additional settings."
+  - summary: "`loki.source.api` does not open its `grpc` port."
+    reason: "Alloy opens the port but registers no push service."
+  - summary: "In templates, `until`, `untilStep` and `seq` are limited to 100,000 items, and `repeat` and the `rand*` functions to 1 MiB."
+    reason: "The limits bound memory usage."
+  - summary: "In templates, `set`, `unset` and the `merge*` functions update only the variable that is passed, not its aliases, and `$_ := set $d.sub
+      ...` is rejected."
+    reason: "The template engine has no shared mutable values."
+    open: true
+  - summary: "In templates, `typeOf` and `kindOf` do not distinguish `int64`, typed slices or times. Times and versions have only the common methods,
+      and durations have none. `dateModify` keeps the UTC offset across a daylight saving change."
+    reason: "The template engine lacks these Go types."
+    open: true
+  - summary: "Templates do not enforce the types and number of arguments, and `slice` also accepts strings."
+    reason: "Templates that worked in earlier releases keep working."
+  - summary: "JMESPath limits nesting to 100 levels, the growth of `replace` and `join` to 4 MiB, and padding to 1 MiB."
+    reason: "The limits bound memory usage."
+  - summary: "JMESPath iterates object keys in sorted order. Alloy's order is random."
+    reason: "Results are reproducible."
