@@ -105,7 +105,3 @@ cases:
       - {path: /v1/health/service/web, body: {file: consul/service-web.json}}
       - {path: /v1/health/service/db, body: {file: consul/service-db.json}}
       - {path: /v1/health/service/cache, body: {file: consul/service-cache.json}}
-differences:
-  - summary: With both `allow_stale` and `require_consistent`, the Consul exporter requests stale reads. Alloy requests both modes.
-    reason: Consul rejects a request for both modes, and `allow_stale` is on by default.
-    cases: ['arguments \[.* > allow_stale = (true|omitted)\]']

@@ -350,3 +350,7 @@ differences:
   - summary: The deprecated `quantiles` key of a StatsD mapping also applies without `observer_type`. Alloy then uses the default quantiles.
     reason: The setting is not ignored silently.
     cases: [legacy-quantiles]
+  - summary: "In a StatsD glob mapping, `$1_$2` expands to the second capture alone. Alloy expands it to nothing."
+    reason: "`$1_` is read as the name of a capture, as in a regex mapping."
+    open: true
+    cases: [adjacent-references]

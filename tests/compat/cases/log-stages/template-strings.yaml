@@ -215,12 +215,17 @@ cases:
       LINES:
         - s="Hello, wörld_x-y HTTPServer2" n=42 f=2.5 e= csv=a,b,,c
 differences:
-  - summary: '`b64dec` and `b32dec` return a different error text for invalid input.'
-    reason: The text is the message of Go's library, not data.
-    cases: [decoding-errors]
   - summary: A template function that cuts inside a character yields U+FFFD. Alloy yields invalid UTF-8.
     reason: The result is valid UTF-8.
     cases: [cut-inside-character]
   - summary: Templates that encrypt, generate keys or resolve host names are rejected at load time.
     reason: These functions block the pipeline or handle private keys.
     cases: [key-functions]
+  - summary: The template function `quote` escapes a control character as `\u0001`. Alloy writes `\x01`.
+    reason: Not fixed yet.
+    open: true
+    cases: [strings]
+  - summary: A template that applies `html`, `js` and `urlquery` to text with special and control characters yields no value. Alloy yields the escaped text.
+    reason: Not fixed yet.
+    open: true
+    cases: [encodings]

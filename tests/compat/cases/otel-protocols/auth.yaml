@@ -144,3 +144,9 @@ cases:
       CLIENT: auth = otelcol.auth.bearer.a.handler
       CLIENT_YAML: ', auth: {authenticator: bearertokenauth}'
       TARGET: ${SERVER}
+
+differences:
+  - summary: "`otelcol.auth.basic` accepts valid credentials after two spaces in the `Authorization` header. The upstream extension responds with 401."
+    reason: "The header parser ignores extra spaces after the scheme."
+    open: true
+    cases: [basic-server]

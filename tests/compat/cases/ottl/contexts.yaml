@@ -1186,3 +1186,13 @@ differences:
   - summary: "`set(events, events)` keeps the events of a span. Alloy deletes them."
     reason: "No data is lost."
     cases: ["self-assignment"]
+  - summary: "Transform statements can use `event_index`. In Alloy, such statements have no effect."
+    reason: "The path works as documented."
+    cases: [span-event]
+  - summary: "In the `datapoint` context, `Len(metric.data_points)` is 0. Alloy returns the number of points."
+    reason: "The points of the metric are not visible from this context yet."
+    open: true
+    cases: [read-datapoint]
+  - summary: "Bucket counts are a list for `IsList` and can be copied to an attribute. In Alloy, `IsList` is false and the attribute has no value."
+    reason: "The attribute keeps the counts."
+    cases: [read-datapoint]

@@ -294,3 +294,9 @@ cases:
         - {body: {doubleValue: 500.0}}
         - {body: {boolValue: true}}
         - {body: {}}
+
+differences:
+  - summary: "`Decode` replaces invalid GBK, GB18030 and EUC-JP sequences differently from Alloy, and decodes the bytes 0x80 to 0x9f of ISO 8859-2 and ISO 8859-15 as control characters. Alloy writes U+FFFD for these bytes."
+    reason: "The decoders use different tables and error recovery."
+    open: true
+    cases: [undefined-bytes]

@@ -458,3 +458,31 @@ differences:
   - summary: A probe percent-encodes spaces, double quotes, angle brackets and non-ASCII characters in the query of its target. Alloy sends them unchanged.
     reason: They are invalid in an HTTP request, and strict servers reject them.
     cases: [invalid-query]
+  - summary: "`probe_http_redirects` counts a redirect with an invalid `Location` header. Alloy does not count it."
+    reason: "The count includes a redirect that cannot be followed."
+    open: true
+    cases: [redirects]
+  - summary: "In a probe's body regex, `.` does not match bytes that are invalid UTF-8 one by one, so a probe can fail. In Alloy, each such byte is one character."
+    reason: "Invalid UTF-8 is not decoded as in Go yet."
+    open: true
+    cases: [validation]
+  - summary: "A probe succeeds if the response has a header line without a colon. It fails in Alloy."
+    reason: "The HTTP client skips invalid header lines."
+    open: true
+    cases: [responses]
+  - summary: "A probe whose `ca_file` is missing exposes 17 samples. Alloy exposes 13."
+    reason: "The probe does not omit the series of a request that was never sent."
+    open: true
+    cases: [tls]
+  - summary: "A probe succeeds if the trusted root certificate has expired. It fails in Alloy."
+    reason: "Certificate verification does not check the validity period of a root. `probe_ssl_last_chain_expiry_timestamp_seconds` shows the expiry."
+    open: true
+    cases: [expired-root]
+  - summary: "Header validation in a probe sees the `Transfer-Encoding` header. In Alloy that header is absent, so the probe can have the opposite result."
+    reason: "The HTTP client does not remove the header."
+    open: true
+    cases: [validation]
+  - summary: "A probe succeeds if the response has an unknown `Transfer-Encoding`. It fails in Alloy."
+    reason: "The HTTP client reads such a body until the connection closes."
+    open: true
+    cases: [responses]
