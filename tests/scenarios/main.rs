@@ -13,7 +13,6 @@ mod clock_skew;
 mod cluster_tls;
 mod clustering;
 mod compare;
-mod compat;
 mod compose;
 mod delivery_reports;
 mod durability;

@@ -66,8 +66,9 @@ async fn run(arguments: Arguments) -> Result<ExitCode> {
     }
     let mut code = ExitCode::SUCCESS;
     if !arguments.no_replay {
-        let outcome =
-            Replay { collector: &collector, jobs, patience: 1, accept }.run(&mut files, &filter).await?;
+        let outcome = Replay { collector: &collector, jobs, timeout_factor: 1, retries: 0, accept }
+            .run(&mut files, &filter)
+            .await?;
         outcome.failures.iter().for_each(|failure| println!("FAILED {failure}"));
         outcome.skipped.iter().for_each(|name| println!("skipped {name}: its server is unavailable"));
         println!(

@@ -72,7 +72,8 @@ impl Recorder {
             (None, _, Some(program)) => (Agent::Alloy(program), program),
             _ => return Ok(Vec::new()),
         };
-        let run = Run { root: &file.root, template, variation: None, agent, expected: None, patience: 1 };
+        let run =
+            Run { root: &file.root, template, variation: None, agent, expected: None, timeout_factor: 1 };
         let base = self.output(run).await?.context("the server is unavailable")?;
         if base.has_exited() || base.records.keys().all(|record| record.kind == "response") {
             let log: Vec<_> = base.log.lines().filter(|line| !line.contains("level=info")).collect();

@@ -21,7 +21,9 @@ pub struct Replay<'a> {
     /// The number of concurrent runs.
     pub jobs: usize,
     /// Multiplies the time that a case waits for missing output before it fails.
-    pub patience: u32,
+    pub timeout_factor: u32,
+    /// How often a failed case is repeated. On a busy machine, a case can miss a timeout of the agent.
+    pub retries: u32,
     /// Stores the collector's output for the cases that a file lists under `differences`.
     pub accept: bool,
 }
@@ -106,9 +108,18 @@ impl Replay<'_> {
             variation: recording.variation.as_ref(),
             agent: Agent::Collector(self.collector),
             expected: Some(recording.expected()),
-            patience: self.patience,
+            timeout_factor: self.timeout_factor,
         };
-        run.output().await.with_context(|| format!("{}/{}", file.id, recording.name()))
+        let mut retries = 0..self.retries;
+        loop {
+            let output = run.output().await.with_context(|| format!("{}/{}", file.id, recording.name()));
+            let has_failed = output.as_ref().map_or(true, |output| {
+                output.as_ref().is_some_and(|output| output.records != *recording.expected())
+            });
+            if !has_failed || retries.next().is_none() {
+                return output;
+            }
+        }
     }
 }
 

@@ -51,7 +51,7 @@ pub struct Run<'a> {
     /// The run ends as soon as the output equals this.
     pub expected: Option<&'a Counts>,
     /// Multiplies the time to wait for more output.
-    pub patience: u32,
+    pub timeout_factor: u32,
 }
 
 /// The result of a run.
@@ -75,7 +75,7 @@ impl Output {
 impl Run<'_> {
     /// Returns `None` if the case needs a server that is unavailable.
     pub async fn output(self) -> Result<Option<Output>> {
-        // Servers that refuse to run as root need access too.
+        // Servers that run as another user need access too.
         let temporary =
             tempfile::Builder::new().permissions(std::fs::Permissions::from_mode(0o755)).tempdir()?;
         let directory = temporary.path();
@@ -183,7 +183,7 @@ impl Run<'_> {
 
     /// Waits until the output is as expected or has stopped changing.
     async fn settle(&self, case: &Case, process: &Process, snapshot: impl Fn() -> Counts) -> Counts {
-        let quiet = Duration::from_secs_f64(case.quiet.unwrap_or(2.0)) * self.patience;
+        let quiet = Duration::from_secs_f64(case.quiet.unwrap_or(2.0)) * self.timeout_factor;
         // Alloy applies scrape targets and discovery results on 5 s ticks.
         let ticks =
             ["prometheus.scrape", "discovery."].iter().filter(|name| case.config.contains(**name)).count();

@@ -220,8 +220,8 @@ impl Job {
         Ok(results.filter(has_required_dimensions).map(|dimensions| (metric, dimensions)).collect())
     }
 
-    /// Fetches the newest value of each series. As in the reference exporter, the `Average` of a static job is
-    /// the mean of all values in the window instead.
+    /// Fetches the newest value of each series. As in the reference exporter, the `Average` of a static job
+    /// is the mean of all values in the window instead.
     async fn fetch_values(
         &self,
         aws: &Aws,

@@ -46,7 +46,8 @@ impl Cors {
     }
 
     fn add_origin(&self, origin: &HeaderValue, response: &mut HeaderMap) {
-        // Browsers do not combine credentials with `*`, so a wildcard never exposes an authenticated response.
+        // Browsers do not combine credentials with `*`, so a wildcard never exposes an authenticated
+        // response.
         let allows_all = self.allowed_origins.iter().any(|allowed| allowed == "*");
         let origin = if allows_all { HeaderValue::from_static("*") } else { origin.clone() };
         response.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
