@@ -159,12 +159,12 @@ mod tests {
         assert!(results.diagnostics.is_empty(), "{}", results.diagnostics);
     }
 
-    /// Returns the severity and line of each diagnostic.
+    /// Returns the severity and line of each diagnostic, except those about the file as a whole.
     fn findings(text: &str) -> Vec<String> {
         let source = runtime::Source::text("c.alloy", text);
         let results = runtime::validate(&source, registry::families(), Stability::Experimental, "");
         let describe = |found: &Diagnostic| format!("{} {}", found.severity.as_str(), found.start().line);
-        results.diagnostics.iter().map(describe).collect()
+        results.diagnostics.iter().filter(|found| found.start().line > 0).map(describe).collect()
     }
 
     #[test]

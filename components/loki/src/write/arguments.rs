@@ -71,7 +71,7 @@ pub struct Endpoint {
 /// In-memory queue and concurrency settings of the endpoint.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct QueueConfig {
-    /// Size of the in-memory queue. Values below the built-in minimum have no effect.
+    /// Size of the in-memory queue. Values below the built-in minimum are raised to it.
     #[syntax(default = ByteSize(10 << 20))]
     pub capacity: ByteSize,
     /// Initial number of concurrent requests. It increases automatically if needed.
