@@ -409,6 +409,7 @@ mod tests {
                 "build_info",
                 "self_metrics",
                 "testkit",
+                "compat",
                 "conformance",
                 "e2e",
                 "xtask",
