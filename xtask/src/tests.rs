@@ -9,10 +9,12 @@ use crate::{debian, run};
 const DEBIAN_ROOT: &str = "COLLECTOR_TEST_DEBIAN_ROOT";
 /// Scenarios mostly wait for real processes, so more of them run in parallel than there are cores.
 const SCENARIO_THREADS: &str = "8";
-/// The parts of the suite: package tests, scenarios, and doctests, which Cargo only runs separately.
-const PARTS: [(&str, &[&str]); 3] = [
+/// The parts of the suite. They run one after the other, because scenarios and the differential suite start
+/// many processes, and Cargo only runs doctests separately.
+const PARTS: [(&str, &[&str]); 4] = [
     ("packages", &["--lib", "--bins", "--test", "it"]),
     ("scenarios", &["--test", "scenarios"]),
+    ("differential", &["--test", "differential"]),
     ("documentation", &["--doc"]),
 ];
 
@@ -42,4 +44,23 @@ pub fn run(arguments: &[String]) -> Result<()> {
         return Ok(());
     }
     bail!("tests failed: {}", failed.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::PARTS;
+
+    #[test]
+    fn every_test_binary_of_the_root_package_is_in_a_part() {
+        let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests");
+        for entry in std::fs::read_dir(tests).unwrap() {
+            let path = entry.unwrap().path();
+            if path.extension().is_some_and(|extension| extension == "rs") || path.join("main.rs").exists() {
+                let name = path.file_stem().unwrap().to_str().unwrap();
+                assert!(PARTS.iter().any(|(_, targets)| targets.contains(&name)), "{name} never runs");
+            }
+        }
+    }
 }
