@@ -122,6 +122,12 @@ impl Transform for SecretFilter {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let rules = rules::load(&arguments.gitleaks_config)
             .map_err(|error| BuildError::new(format!("gitleaks_config: {error}")))?;
+        if !arguments.processing_timeout.is_zero() {
+            // Compilation on first use would count toward the timeout of a line.
+            for rule in &rules {
+                rule.regex();
+            }
+        }
         let keywords = rules.iter().enumerate();
         let keywords =
             keywords.flat_map(|(rule, config)| config.keywords.iter().map(move |word| (rule, word)));

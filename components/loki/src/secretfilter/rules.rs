@@ -4,6 +4,7 @@
 use std::fs;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::OnceLock;
 
 use regex::Regex;
 use serde::Deserialize;
@@ -12,6 +13,8 @@ use stages::compile;
 use toml::{Table, Value};
 
 const BUILTIN: &str = include_str!("builtin.toml");
+const PREFIXED_TOKENS: &str = include_str!("prefixed_tokens.txt");
+const NAMED_VALUES: &str = include_str!("named_values.txt");
 /// The maximum depth of `extend` chains, as in gitleaks.
 const MAX_DEPTH: usize = 2;
 
@@ -47,6 +50,9 @@ struct RuleConfig {
     /// The rule only supports other rules and reports nothing itself.
     #[serde(rename = "skipreport")]
     is_silent: bool,
+    /// A test checks the patterns of built-in rules, so loading does not compile them.
+    #[serde(skip)]
+    is_builtin: bool,
     allowlist: Option<AllowlistConfig>,
     allowlists: Vec<AllowlistConfig>,
 }
@@ -70,7 +76,9 @@ pub(super) struct Rule {
     pub id: Box<str>,
     /// Lowercase keywords. The rule is skipped for lines that contain none of them.
     pub keywords: Vec<String>,
-    regex: Regex,
+    pattern: String,
+    /// Compiled on first use for built-in rules, most of which never see one of their keywords.
+    regex: OnceLock<Option<Regex>>,
     group: usize,
     entropy: f64,
     allowlists: Vec<Allowlist>,
@@ -98,7 +106,7 @@ enum Target {
 /// # Errors
 /// The file is unreadable or invalid.
 pub(super) fn load(path: &str) -> Result<Vec<Rule>, String> {
-    let file = if path.is_empty() { parse(BUILTIN)? } else { read(Path::new(path), 0)? };
+    let file = if path.is_empty() { builtin()? } else { read(Path::new(path), 0)? };
     let global_allowlists: Vec<&AllowlistConfig> = file.allowlist.iter().chain(&file.allowlists).collect();
     let mut rules = Vec::new();
     for rule in &file.rules {
@@ -113,13 +121,56 @@ pub(super) fn load(path: &str) -> Result<Vec<Rule>, String> {
     Ok(rules)
 }
 
+/// Returns the built-in rules. The first match names a secret, so specific rules precede broad ones.
+fn builtin() -> Result<GitleaksConfig, String> {
+    let mut config: GitleaksConfig = parse(BUILTIN)?;
+    let mut named_values = parse_table(NAMED_VALUES)?;
+    for rule in &mut named_values {
+        let names: Vec<String> = rule.keywords.iter().map(|name| name.replace('.', r"\.")).collect();
+        let (names, value) = (names.join("|"), &rule.regex);
+        let assignment = r#"[\w. \t-]{0,20}["'\s]{0,3}[=:>,?|]{1,4}["'`\s=]{0,5}"#;
+        let end = r#"(?:["'`\s;,&\\]|$)"#;
+        rule.regex = format!("(?i)(?:{names}){assignment}({value}){end}");
+    }
+    let broad_start = config.rules.iter().position(|rule| rule.id == "jwt").unwrap_or_default();
+    let broad = config.rules.split_off(broad_start);
+    // The text of a private key, which is the first rule, can contain anything that looks like a token.
+    let mut services = config.rules.into_iter();
+    let mut rules: Vec<RuleConfig> = services.next().into_iter().collect();
+    rules.extend(parse_table(PREFIXED_TOKENS)?);
+    rules.extend(services.chain(named_values).chain(broad));
+    for rule in &mut rules {
+        rule.is_builtin = true;
+    }
+    config.rules = rules;
+    Ok(config)
+}
+
+/// Parses rows with an ID, comma-separated keywords, the minimum entropy and a pattern.
+fn parse_table(table: &str) -> Result<Vec<RuleConfig>, String> {
+    let mut rules = Vec::new();
+    for row in table.lines().filter(|row| !row.starts_with('#')) {
+        let invalid = || format!("invalid built-in rule {row:?}");
+        let columns: Vec<&str> = row.split_whitespace().collect();
+        let &[id, keywords, entropy, pattern] = columns.as_slice() else { return Err(invalid()) };
+        rules.push(RuleConfig {
+            id: id.to_owned(),
+            regex: pattern.to_owned(),
+            entropy: entropy.parse().map_err(|_| invalid())?,
+            keywords: keywords.split(',').map(str::to_owned).collect(),
+            ..RuleConfig::default()
+        });
+    }
+    Ok(rules)
+}
+
 fn read(path: &Path, depth: usize) -> Result<GitleaksConfig, String> {
     let with_context = |error: String| format!("{}: {error}", path.display());
     let text = fs::read_to_string(path).map_err(|error| with_context(error.to_string()))?;
     let mut file: GitleaksConfig = parse(text.trim_start_matches('\u{feff}')).map_err(with_context)?;
     let base = match &file.extend {
         _ if depth >= MAX_DEPTH => None,
-        extend if extend.use_default => Some(parse(BUILTIN)?),
+        extend if extend.use_default => Some(builtin()?),
         extend if !extend.path.is_empty() => {
             Some(read(&path.parent().unwrap_or(path).join(&extend.path), depth + 1)?)
         }
@@ -181,7 +232,12 @@ impl RuleConfig {
         Ok(Rule {
             id: self.id.as_str().into(),
             keywords: self.keywords.iter().map(|keyword| keyword.to_lowercase()).collect(),
-            regex: compile(&self.regex)?,
+            pattern: self.regex.clone(),
+            regex: if self.is_builtin {
+                OnceLock::new()
+            } else {
+                OnceLock::from(Some(compile(&self.regex)?))
+            },
             group: self.group,
             entropy: self.entropy,
             allowlists: own_allowlists
@@ -219,10 +275,16 @@ impl AllowlistConfig {
 }
 
 impl Rule {
+    /// Returns the compiled pattern, and compiles it if necessary.
+    pub fn regex(&self) -> Option<&Regex> {
+        self.regex.get_or_init(|| compile(&self.pattern).ok()).as_ref()
+    }
+
     /// Returns the byte ranges of the secrets in a line.
     pub fn find(&self, line: &str) -> Vec<Range<usize>> {
         let mut ranges = Vec::new();
-        for captures in self.regex.captures_iter(line) {
+        let Some(regex) = self.regex() else { return ranges };
+        for captures in regex.captures_iter(line) {
             let Some(full_match) = captures.get(0) else { continue };
             let secret = match self.group {
                 0 => captures.iter().skip(1).flatten().find(|group| !group.is_empty()).unwrap_or(full_match),

@@ -107,3 +107,28 @@ fn timed_out_line_is_labeled_or_dropped() {
         (1, 1, 2)
     );
 }
+
+#[test]
+fn builtin_rules_compile_and_have_distinct_ids() {
+    let rules = rules::load("").unwrap();
+    let mut ids = std::collections::BTreeSet::new();
+    for rule in &rules {
+        assert!(rule.regex().is_some() && !rule.keywords.is_empty() && ids.insert(&rule.id), "{}", rule.id);
+    }
+}
+
+#[test]
+fn prefixed_tokens_and_named_values_are_redacted() {
+    let (filter, _) = filter("redact_with = \"<$SECRET_NAME>\"").unwrap();
+    let letters = "aB3dE5gH7jK9mN1pQ2sT4vW6yZ8".repeat(2);
+    for (line, expected) in [
+        (format!("a pnu_{} b", &letters[..36]), "a <prefect-api-token> b"),
+        (format!("a gldt-{} b", &letters[..20]), "a <gitlab-deploy-token> b"),
+        (format!("ZENDESK_ID={} b", &letters[..40]), "ZENDESK_ID=<zendesk-secret-key> b"),
+        (format!("{{\"datadog\": \"{}\"}}", &letters[..40]), "{\"datadog\": \"<datadog-access-token>\"}"),
+        (format!("curl -u me:{} host", &letters[..9]), "curl -u <curl-auth-user> host"),
+        ("zendesk=unavailable".to_owned(), "zendesk=unavailable"),
+    ] {
+        assert_eq!(filter.filter(&line, "").line, expected, "{line}");
+    }
+}

@@ -152,8 +152,9 @@ differences:
     reason: "The limit applies to sample timestamps, so it can drop samples that Alloy sends."
     open: true
   # Logs
-  - summary: "`loki.secretfilter` has 51 built-in rules. Alloy has 222, so it redacts more types of secrets."
-    reason: "The other gitleaks rules are not built in. Load the gitleaks configuration with `gitleaks_config`."
+  - summary: "The built-in rules of `loki.secretfilter` have Alloy's IDs but their own patterns. In particular, `generic-api-key` ignores values after
+      unspecific names such as `key` or `api`, and has no list of stop words."
+    reason: "Without the stop words, these names would redact many ordinary values. Load the gitleaks configuration with `gitleaks_config`."
     open: true
   - summary: "`loki.source.syslog` skips an octet-counted message above `max_message_length`. Alloy stops parsing the connection."
     reason: "Later messages on the connection are not lost."
