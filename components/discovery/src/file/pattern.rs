@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use globset::{GlobBuilder, GlobMatcher};
+use model::wildcard::Wildcard;
 
 /// A parsed path pattern.
 #[derive(Clone, Debug)]
@@ -19,7 +19,7 @@ pub(super) struct Pattern {
 #[derive(Clone, Debug)]
 enum Element {
     Literal(String),
-    Wildcard(GlobMatcher),
+    Wildcard(Wildcard),
 }
 
 /// The supported file extensions, matched case-insensitively.
@@ -130,15 +130,8 @@ fn has_wildcards(element: &str) -> bool {
     element.contains(['*', '?', '[', '\\'])
 }
 
-/// Compiles a path element. Braces are escaped because they have no special meaning in Go's patterns.
-fn glob(element: &str, text: &str) -> Result<GlobMatcher, String> {
-    let escaped: String = element
-        .chars()
-        .map(|c| if matches!(c, '{' | '}') { format!("[{c}]") } else { c.to_string() })
-        .collect();
-    let glob = GlobBuilder::new(&escaped).literal_separator(true).backslash_escape(true).build();
-    glob.map(|glob| glob.compile_matcher())
-        .map_err(|error| format!("files: {text:?} is not a valid pattern: {}", error.kind()))
+fn glob(element: &str, text: &str) -> Result<Wildcard, String> {
+    Wildcard::new(element).map_err(|error| format!("files: {text:?} is not a valid pattern: {error}"))
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ pub mod stale;
 mod throttle;
 pub mod transform;
 mod truncated;
+pub mod wildcard;
 
 pub use batch::{Batch, ScrapedTarget};
 pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, SeriesRef};

@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use globset::{GlobBuilder, GlobMatcher};
+use model::wildcard::Wildcard;
 
 /// The maximum number of patterns that braces may expand to.
 const MAX_PATTERNS: usize = 10_000;
@@ -24,7 +24,7 @@ struct Glob(Vec<Vec<PathSegment>>);
 #[derive(Debug)]
 enum PathSegment {
     Name(String),
-    Wildcard(GlobMatcher),
+    Wildcard(Wildcard),
     /// `**`
     Recursive,
 }
@@ -147,8 +147,7 @@ impl PathSegment {
         if !text.contains(['*', '?', '[', '\\']) {
             return Ok(Self::Name(text.to_owned()));
         }
-        let glob = GlobBuilder::new(text).literal_separator(true).backslash_escape(true).build();
-        glob.map(|glob| Self::Wildcard(glob.compile_matcher())).map_err(|error| error.kind().to_string())
+        Wildcard::new(text).map(Self::Wildcard).map_err(str::to_owned)
     }
 
     fn matches_name(&self, name: &str) -> bool {

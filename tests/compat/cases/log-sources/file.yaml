@@ -447,7 +447,3 @@ differences:
   - summary: A target with an invalid `__path_exclude__` pattern is reported and not read. Alloy ignores the pattern and reads all files.
     reason: The excluded files may contain data that must not leave the host.
     cases: [invalid-exclusion]
-  - summary: In file patterns, `?`, `[!a]` and `[^a]` do not match a non-ASCII character, so a file such as `é.log` is not read. Alloy reads it.
-    reason: Not fixed yet.
-    open: true
-    cases: [globs, local-file-match]
