@@ -94,11 +94,11 @@ impl PuppetDb {
                 ("resource", "/resource"),
                 ("type", "/type"),
                 ("title", "/title"),
-                ("exported", "/exported"),
                 ("file", "/file"),
                 ("environment", "/environment"),
             ],
         );
+        builder.set("exported", if resource["exported"] == true { "true" } else { "false" });
         builder.set_list("tags", strings_at(resource, "/tags"), ",");
         if self.arguments.include_parameters {
             add_parameters("parameter_", &resource["parameters"], &mut builder);
@@ -116,11 +116,23 @@ fn add_parameters(prefix: &str, parameters: &Value, builder: &mut TargetBuilder)
                 add_parameters(&format!("{name}_"), value, builder);
                 continue;
             }
-            Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(","),
-            value => text(value),
+            Value::Array(items) => items.iter().map(scalar).collect::<Vec<_>>().join(","),
+            value => scalar(value),
         };
         builder.set(&name, &value);
     }
+}
+
+/// Formats a parameter as Prometheus does: numbers like Go's `%g`, and nested collections as empty strings.
+fn scalar(value: &Value) -> String {
+    if value.is_array() || value.is_object() {
+        return String::new();
+    }
+    let Some(number) = value.as_f64() else { return text(value) };
+    let scientific = format!("{number:e}");
+    let (digits, exponent) = scientific.split_once('e').unwrap_or_default();
+    let exponent: i32 = exponent.parse().unwrap_or_default();
+    if (-4..6).contains(&exponent) { number.to_string() } else { format!("{digits}e{exponent:+03}") }
 }
 
 #[cfg(test)]

@@ -59,7 +59,11 @@ impl Pattern {
             }
         }
         if elements.is_empty() {
-            base = Path::new(text).parent().map(Path::to_owned).unwrap_or_default();
+            // `Path::parent` would remove a trailing `.`, but the path is reported as written.
+            base = match text.strip_suffix(name) {
+                Some(parent) if parent.ends_with("/./") || parent.ends_with("//") => PathBuf::from(parent),
+                _ => Path::new(text).parent().map(Path::to_owned).unwrap_or_default(),
+            };
             elements.push(Element::Literal(name.to_owned()));
         }
         Ok(Self { text: text.to_owned(), base, elements })

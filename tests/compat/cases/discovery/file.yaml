@@ -117,8 +117,3 @@ cases:
       expose "all" { targets = discovery.file.all.targets }
       ${EXPOSE}
     files: {sd/a.json: '[{"targets": ["a"]}]'}
-differences:
-  - summary: "`discovery.file` removes `/./` from `__meta_filepath`. Alloy keeps it if the pattern has no wildcards."
-    reason: Not fixed yet.
-    open: true
-    cases: [formats]

@@ -247,7 +247,3 @@ differences:
   - summary: '`discovery.eureka` decodes XML entities and CDATA sections in metadata. Alloy copies the markup into the label.'
     reason: The label contains the value that the application registered.
     cases: [eureka-escaped-metadata]
-  - summary: "`discovery.puppetdb` omits the label for a missing `exported` field, writes large floats without an exponent, and writes an object in a list as JSON. Alloy writes `false`, `1e+21` and an empty string."
-    reason: Not fixed yet.
-    open: true
-    cases: [puppetdb]
