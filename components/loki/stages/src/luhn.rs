@@ -14,7 +14,8 @@ pub struct Luhn {
     /// Text that replaces each matching number.
     #[syntax(default = "**REDACTED**".to_owned())]
     pub replacement: String,
-    /// Name of the extracted value to read instead of the line. The redacted result replaces the line.
+    /// Name of the extracted value to read instead of the line. The redacted result replaces the line. If the
+    /// value is a matching JSON number, the numbers in the line are redacted instead.
     pub source: Option<String>,
     /// Minimum number of digits of a number to redact.
     #[syntax(default = 13)]
@@ -56,8 +57,13 @@ impl Edit for LuhnStage {
         if let Some(input) = row.input(self.block.source.as_deref()) {
             let redacted = self.redact(&input);
             let source = self.block.source.as_deref().and_then(|name| row.value(name));
-            if matches!(source, Some(Value::Text(_))) || redacted.is_some() {
+            if self.block.source.is_none() || matches!(source, Some(Value::Text(_))) {
                 row.line = redacted.map_or(input, Into::into);
+            } else if redacted.is_some()
+                && let Some(line) = self.redact(&row.line)
+            {
+                // Alloy ignores a source that is not a string, so the rest of the line must be kept.
+                row.line = line.into();
             }
         }
         true

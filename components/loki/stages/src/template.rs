@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ::regex::Regex;
 use component::BuildError;
 use gotmpl::{MissingKey, Value as Data};
+use regex_syntax::hir::{Hir, HirKind};
 use syntax::Block;
 
 use super::functions::{MissingArgument, functions, rewrite};
@@ -142,8 +143,13 @@ impl Replace {
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<ReplaceStage, BuildError> {
         let message = "stage.replace failed and left the text unchanged; the debug log has the error";
         let (regex, names) = compile_with_groups(&self.expression).map_err(BuildError::new)?;
+        let mut nested_counts = vec![0; regex.captures_len()];
+        if let Ok(hir) = regex_syntax::parse(regex.as_str()) {
+            count_nested_groups(&hir, &mut nested_counts);
+        }
         Ok(ReplaceStage {
             regex,
+            nested_counts,
             names: names.into_iter().map(|name| name.map(Into::into)).collect(),
             source: Some(self.source.clone()).filter(|source| !source.is_empty()),
             is_literal: !self.replace.contains("{{"),
@@ -154,8 +160,22 @@ impl Replace {
     }
 }
 
+/// Stores the number of groups inside each capture group, by group number.
+fn count_nested_groups(hir: &Hir, counts: &mut [usize]) {
+    if let HirKind::Capture(capture) = hir.kind()
+        && let Some(count) = counts.get_mut(capture.index as usize)
+    {
+        *count = capture.sub.properties().explicit_captures_len();
+    }
+    for sub in hir.kind().subs() {
+        count_nested_groups(sub, counts);
+    }
+}
+
 pub(super) struct ReplaceStage {
     regex: Regex,
+    /// The number of groups inside each capture group.
+    nested_counts: Vec<usize>,
     names: Vec<Option<String>>,
     source: Option<String>,
     /// Whether the replacement is literal text, which is the common case.
@@ -192,6 +212,7 @@ impl ReplaceStage {
         let (mut text, mut copied_until) = (String::with_capacity(input.len()), 0);
         let mut named_groups = Vec::new();
         for (match_index, captures) in self.regex.captures_iter(input).enumerate() {
+            let mut last_replaced_group = 0;
             for (group, matched) in captures.iter().enumerate().skip(1) {
                 let Some(matched) = matched else { continue };
                 let replacement = if self.is_literal {
@@ -208,10 +229,8 @@ impl ReplaceStage {
                 }
                 // Skip groups that were replaced as part of an enclosing group, including an empty one at its
                 // end.
-                let match_start = captures.get(0).map_or(0, |whole| whole.start());
-                let is_at_end =
-                    matched.is_empty() && matched.start() == copied_until && copied_until > match_start;
-                if copied_until <= matched.start() && !is_at_end {
+                if copied_until <= matched.start() && group > last_replaced_group {
+                    last_replaced_group = group + self.nested_counts.get(group).copied().unwrap_or_default();
                     text.push_str(&input[copied_until..matched.start()]);
                     text.push_str(&replacement);
                     copied_until = matched.end();

@@ -531,11 +531,3 @@ differences:
   - summary: '`stage.replace` inserts one replacement for a group that ends with an empty nested group. Alloy inserts two.'
     reason: The nested group is part of text that has already been replaced.
     cases: [replace-empty-nested-group]
-  - summary: "`stage.replace` inserts no replacement for an empty group that directly follows another group, as in `([a-z])(\\d*)`. Alloy inserts one for each group."
-    reason: Not fixed yet.
-    open: true
-    cases: [replace]
-  - summary: If the `source` of `stage.luhn` is a JSON number that passes the check, the redacted value replaces the whole line, and the other fields are lost. Alloy leaves the line unchanged.
-    reason: Not fixed yet.
-    open: true
-    cases: [luhn-number-source]
