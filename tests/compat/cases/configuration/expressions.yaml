@@ -223,7 +223,3 @@ differences:
     reason: The JSON parser uses an approximate float conversion.
     open: true
     cases: [json-float-precision]
-  - summary: "`encoding.from_yaml` decodes `tRUE` as a boolean. Alloy decodes it as a string."
-    reason: Not fixed yet.
-    open: true
-    cases: [encodings]

@@ -1,17 +1,17 @@
 //! Normalizes dates in YAML. Go's decoder parses an unquoted `2020-01-01` as a time, which Alloy then formats
-//! as `2020-01-01T00:00:00Z`.
+//! as `2020-01-01T00:00:00Z`. The same pass quotes words such as `tRUE`, which Go reads as strings.
 
 use std::borrow::Cow;
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
-/// Rewrites each unquoted date in the format that Alloy produces.
-pub(super) fn normalize_dates(yaml: &str) -> Cow<'_, str> {
+/// Rewrites each unquoted date in the format that Alloy produces, and quotes keywords in mixed case.
+pub(super) fn normalize_scalars(yaml: &str) -> Cow<'_, str> {
     let mut dates = Vec::new();
     for event in Parser::new_from_str(yaml) {
         match event {
             Ok((Event::Scalar(value, ScalarStyle::Plain, _, None), span)) => {
-                dates.extend(span.byte_range().zip(to_rfc3339(&value)))
+                dates.extend(span.byte_range().zip(to_rfc3339(&value).or_else(|| quote_mixed_case(&value))))
             }
             // Later documents are ignored, and the caller's parser reports syntax errors.
             Ok((Event::DocumentEnd, _)) | Err(_) => break,
@@ -23,6 +23,13 @@ pub(super) fn normalize_dates(yaml: &str) -> Cow<'_, str> {
         text.to_mut().replace_range(range, &date);
     }
     text
+}
+
+/// YAML's keywords are lowercase, capitalized or uppercase, but the parser accepts any case.
+fn quote_mixed_case(text: &str) -> Option<String> {
+    const KEYWORDS: [&str; 9] = ["true", "True", "TRUE", "false", "False", "FALSE", "null", "Null", "NULL"];
+    let is_similar = KEYWORDS.iter().any(|keyword| keyword.eq_ignore_ascii_case(text));
+    (is_similar && !KEYWORDS.contains(&text)).then(|| format!("'{text}'"))
 }
 
 /// The formats are those of `parseTimestamp` in `gopkg.in/yaml.v3` (resolve.go).
@@ -88,7 +95,7 @@ const fn days_in_month(year: u32, month: u32) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use super::{normalize_dates, to_rfc3339};
+    use super::{normalize_scalars, to_rfc3339};
 
     #[test]
     fn normalizes_valid_dates_and_rejects_others() {
@@ -120,7 +127,7 @@ mod tests {
     fn only_unquoted_dates_are_normalized() {
         let yaml = "é: 2020-01-01 # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02]\nc: !!str 2020-01-03\n";
         let expected = "é: 2020-01-01T00:00:00Z # 2020-01-01\nb: [\"2020-01-01\", 2020-01-02T00:00:00Z]\nc: !!str 2020-01-03\n";
-        assert_eq!(normalize_dates(yaml), expected);
-        assert_eq!(normalize_dates("a: 1\n---\nb: 2020-01-01"), "a: 1\n---\nb: 2020-01-01");
+        assert_eq!(normalize_scalars(yaml), expected);
+        assert_eq!(normalize_scalars("a: 1\n---\nb: 2020-01-01"), "a: 1\n---\nb: 2020-01-01");
     }
 }

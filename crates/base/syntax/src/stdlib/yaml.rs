@@ -3,7 +3,7 @@
 use super::Arguments;
 use super::arguments::bad_argument;
 use super::json::{exact_number, value};
-use super::timestamp::normalize_dates;
+use super::timestamp::normalize_scalars;
 use crate::value::{CallError, Value};
 use crate::yaml::with_options;
 
@@ -17,7 +17,7 @@ pub(super) fn from_yaml(arguments: Arguments<'_>) -> Result<Value, CallError> {
         non_finite_float_policy: serde_saphyr::NonFiniteFloatPolicy::AsString,
         with_snippet: false,
     };
-    let parsed: Option<serde_json::Value> = with_options(&normalize_dates(&text), options)
+    let parsed: Option<serde_json::Value> = with_options(&normalize_scalars(&text), options)
         .map_err(|error| bad_argument(0, format!("is not valid YAML: {error}")))?;
     Ok(value(parsed.unwrap_or_default(), &exact_number))
 }
