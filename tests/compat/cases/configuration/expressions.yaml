@@ -219,7 +219,3 @@ differences:
   - summary: '`encoding.to_json` encodes the result of `encoding.from_base64` as a string. Alloy encodes it as a list of byte values.'
     reason: The result is used as a string everywhere else.
     cases: [decoded-base64]
-  - summary: A number decoded from JSON can differ from the nearest float by one unit in the last place. Alloy rounds correctly.
-    reason: The JSON parser uses an approximate float conversion.
-    open: true
-    cases: [json-float-precision]
