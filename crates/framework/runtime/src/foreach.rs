@@ -1,10 +1,11 @@
 //! The `foreach` block: its arguments and the items that it produces.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use component::ErasedArguments;
+use regex::Regex;
 use syntax::ast::{self, Stmt};
 use syntax::{Block, Diagnostics, Number, Scope, Value};
 
@@ -57,10 +58,7 @@ impl Foreach {
     fn name(&self, item: &Value) -> String {
         match &self.identity(item) {
             Value::String(text) if self.hash_string_id => sha256(text.as_bytes()),
-            Value::String(text) => text
-                .chars()
-                .map(|character| if character.is_ascii_alphanumeric() { character } else { '_' })
-                .collect(),
+            Value::String(text) => sanitize(text, is_letter_or_digit),
             Value::Number(Number::Float(number)) => format!("{number:.6}").replace(['.', '-'], "_"),
             Value::Number(number) => number.to_i64().to_string(),
             Value::Bool(flag) => flag.to_string(),
@@ -68,6 +66,20 @@ impl Foreach {
             other => sha256(go_syntax(other).unwrap_or_else(|| other.to_string())),
         }
     }
+}
+
+/// Replaces the characters that `keep` rejects with underscores.
+fn sanitize(text: &str, keep: fn(char) -> bool) -> String {
+    text.chars().map(|character| if keep(character) { character } else { '_' }).collect()
+}
+
+/// Go's definition. `char::is_alphanumeric` also accepts some marks and symbols.
+fn is_letter_or_digit(character: char) -> bool {
+    static CLASS: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"[\p{L}\p{Nd}]").ok());
+    if character.is_ascii() {
+        return character.is_ascii_alphanumeric();
+    }
+    CLASS.as_ref().is_some_and(|class| class.is_match(character.encode_utf8(&mut [0; 4])))
 }
 
 /// Formats a value like Go's `%#v`, which is the text that Alloy hashes. Returns `None` if the value contains
@@ -144,21 +156,31 @@ pub(crate) fn items(arguments: &dyn ErasedArguments) -> Vec<(String, Arc<str>, V
     foreach.collection.iter().map(item).collect()
 }
 
-/// Renames the items' data directories in `directory` that earlier releases named after a different hash, so
-/// that disk queues and file positions survive an upgrade.
+/// Renames the items' data directories in `directory` that earlier releases named differently, so that
+/// disk queues and file positions survive an upgrade.
 pub(crate) fn migrate_directories(arguments: &dyn ErasedArguments, directory: &Path) {
     let Some(foreach) = arguments.as_any_ref().downcast_ref::<Foreach>() else { return };
     if !directory.is_dir() {
         return;
     }
-    for (name, _, item) in items(arguments) {
-        let identity = foreach.identity(&item);
-        let Some((_, counter)) = name.rsplit_once('_') else { continue };
-        if !matches!(identity, Value::Null | Value::Array(_) | Value::Object(_)) {
+    let items = items(arguments);
+    let current_names: HashSet<&str> = items.iter().map(|(name, ..)| name.as_str()).collect();
+    let mut name_counts: HashMap<String, usize> = HashMap::new();
+    for (name, _, item) in &items {
+        let old_name = match foreach.identity(item) {
+            Value::String(text) if !foreach.hash_string_id => {
+                sanitize(&text, |character| character.is_ascii_alphanumeric())
+            }
+            identity @ (Value::Null | Value::Array(_) | Value::Object(_)) => sha256(identity.to_string()),
+            _ => foreach.name(item),
+        };
+        let count = name_counts.entry(old_name.clone()).or_default();
+        *count += 1;
+        let old_name = format!("foreach_{old_name}_{count}");
+        if current_names.contains(old_name.as_str()) {
             continue;
         }
-        let old = directory.join(format!("foreach_{}_{counter}", sha256(identity.to_string())));
-        let new = directory.join(&name);
+        let (old, new) = (directory.join(old_name), directory.join(name));
         if old.is_dir()
             && !new.exists()
             && let Err(error) = std::fs::rename(&old, &new)
@@ -210,5 +232,15 @@ mod tests {
         std::fs::create_dir_all(old.join("queue")).unwrap();
         migrate_directories(&*arguments, storage.path());
         assert!(storage.path().join(name).join("queue").is_dir() && !old.exists());
+    }
+
+    #[test]
+    fn directory_of_an_item_with_non_ascii_letters_is_renamed() {
+        let (file, _) = syntax::parse("t", "foreach \"f\" {\ncollection = [\"é²\"]\nvar = \"x\"\n}");
+        let arguments = decode(file.body.blocks().next().unwrap(), &Scope::new()).unwrap();
+        let storage = tempfile::tempdir().unwrap();
+        std::fs::create_dir(storage.path().join("foreach____1")).unwrap();
+        migrate_directories(&*arguments, storage.path());
+        assert!(storage.path().join("foreach_é__1").is_dir());
     }
 }

@@ -337,7 +337,3 @@ differences:
   - summary: The `content` of `local.file` can be the value of a target label. Alloy sets the label to `{false <content>}`.
     reason: Alloy's value is an internal representation.
     cases: [content-as-target-label]
-  - summary: In the component IDs of `foreach`, and therefore in default `job` labels, a non-ASCII letter becomes `_`. Alloy keeps the letter.
-    reason: Not fixed yet.
-    open: true
-    cases: [foreach-component-ids]
