@@ -324,7 +324,3 @@ differences:
   - summary: '`max_send_message_size` applies to all formats, and an oversized request gets 413. Alloy limits only protobuf and responds with 400.'
     reason: The limit bounds memory usage, and 413 lets a client retry with smaller requests.
     cases: [size-limit]
-  - summary: If data follows the JSON document, `loki.source.api` also rejects the lines of that document. Alloy forwards them.
-    reason: The request is rejected as a whole.
-    open: true
-    cases: [silently-dropped]

@@ -306,16 +306,19 @@ fn decode_json(body: &[u8]) -> Result<Decoded<'_>, String> {
     if body.trim_ascii_start().starts_with(b"[") {
         return Err("expected an object with the field `streams`, found an array".to_owned());
     }
-    let message: Option<Message<'_>> = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    let mut deserializer = serde_json::Deserializer::from_slice(body);
+    let message = Option::<Message<'_>>::deserialize(&mut deserializer).map_err(|error| error.to_string())?;
     let mut streams = Vec::new();
-    let mut label_error = None;
+    // As in Alloy, the first document is forwarded. The response reports the data after it.
+    let mut skipped =
+        deserializer.end().err().map(|error| format!("{error}; send one JSON document per request"));
     for stream in message.and_then(|message| message.streams).unwrap_or_default() {
         match crate::labels::check_names(stream.stream.keys().map(|name| &*name.0)) {
             Ok(()) => streams.push(decode_json_stream(stream)?),
-            Err(error) => label_error = Some(error),
+            Err(error) => skipped = Some(error),
         }
     }
-    Ok((streams, label_error))
+    Ok((streams, skipped))
 }
 
 /// Decodes a label value. As in Loki, a value that is not a string becomes its JSON text.
