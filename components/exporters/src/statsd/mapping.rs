@@ -247,7 +247,10 @@ impl Rule {
         }
         let pattern = if is_glob { glob(&config.pattern)? } else { config.pattern.clone() };
         let pattern = re2::translate(&pattern).map_err(|error| error.to_string())?;
-        let template = |text: &str| Template::new(text, &pattern.group_names);
+        let template = |text: &str| {
+            let text = if is_glob { delimit_references(text) } else { text.to_owned() };
+            Template::new(&text, &pattern.group_names)
+        };
         let ttl = if config.options.ttl.is_zero() { defaults.ttl } else { config.options.ttl };
         Ok(Self {
             pattern: pattern.compile().map_err(|error| error.to_string())?,
@@ -270,6 +273,19 @@ impl Rule {
             },
         })
     }
+}
+
+/// Rewrites `$1_$2` to `${1}_$2`. A glob has no named captures, so `1_` cannot be a name.
+fn delimit_references(template: &str) -> String {
+    let mut parts: Vec<String> = template.split('$').map(str::to_owned).collect();
+    let inner_count = parts.len().saturating_sub(2);
+    for part in parts.iter_mut().skip(1).take(inner_count) {
+        let (number, separator) = part.split_at(part.bytes().take_while(u8::is_ascii_digit).count());
+        if !number.is_empty() && separator.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
+            *part = format!("{{{number}}}{separator}");
+        }
+    }
+    parts.join("$")
 }
 
 /// Converts a glob such as `test.*.count` to a regular expression. `*` matches one dot-separated segment.

@@ -344,13 +344,9 @@ differences:
   - summary: StatsD samples without a name or with a `__name__` tag are counted as errors, and other tags that start with `__` are kept. Alloy counts all of them as accepted but does not expose them.
     reason: No sample disappears without being counted.
     cases: [reserved-names]
-  - summary: In a StatsD glob mapping, a reference that is followed directly by another one, as in `$1$2`, is expanded as in a regex mapping. Alloy expands both to nothing.
+  - summary: In a StatsD glob mapping, adjacent references such as `$1$2` and `$1_$2` are expanded. Alloy expands them to nothing.
     reason: An empty label merges series that the mapping is meant to distinguish.
     cases: [adjacent-references]
   - summary: The deprecated `quantiles` key of a StatsD mapping also applies without `observer_type`. Alloy then uses the default quantiles.
     reason: The setting is not ignored silently.
     cases: [legacy-quantiles]
-  - summary: "In a StatsD glob mapping, `$1_$2` expands to the second capture alone. Alloy expands it to nothing."
-    reason: "`$1_` is read as the name of a capture, as in a regex mapping."
-    open: true
-    cases: [adjacent-references]
