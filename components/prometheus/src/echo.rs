@@ -1,22 +1,23 @@
-//! `prometheus.echo`: writes the metrics it receives to standard output, for debugging.
+//! `prometheus.echo`: writes the metrics it receives to the log, for debugging.
 
 mod open_metrics;
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::io::Write as _;
+use std::sync::Arc;
 
 use component::{BuildError, Component, Context, Event, Inbox, MetricsReceiver, RunError, Setup};
-use model::Batch;
 use model::flow::{Consume, QueueControl, Samples};
 use model::labels::METRIC_NAME;
 use model::relabel::{NameScheme, is_valid_label_name};
+use model::{Batch, MetricType};
 use syntax::Block;
 use tokio::sync::mpsc;
 
 /// The number of batches buffered for a slow terminal or pipe. Further batches are rejected.
 const QUEUE_CAPACITY: usize = 64;
 
-/// Writes metrics to standard output.
+/// Writes metrics to the collector's log.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -51,6 +52,7 @@ pub struct Exports {
 
 /// The component's state.
 pub struct Echo {
+    id: Arc<str>,
     receiver: MetricsReceiver,
     batches: mpsc::Receiver<Batch>,
     formatter: Formatter,
@@ -66,13 +68,18 @@ impl Component for Echo {
         let (inbox, batches) = Inbox::new(QUEUE_CAPACITY, setup.metrics()).map_err(BuildError::new)?;
         receiver.fill_terminal(EchoInput(inbox), setup);
         Ok((
-            Self { receiver: receiver.clone(), batches, formatter: arguments.formatter() },
+            Self {
+                id: setup.id().into(),
+                receiver: receiver.clone(),
+                batches,
+                formatter: arguments.formatter(),
+            },
             Exports { receiver },
         ))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        context.health().healthy("writing to standard output");
+        context.health().healthy("writing to the log");
         loop {
             tokio::select! {
                 event = context.next() => match event {
@@ -80,12 +87,12 @@ impl Component for Echo {
                     Event::Debug(_) => {}
                     Event::Stop(_) => break,
                 },
-                Some(batch) = self.batches.recv() => print(batch, self.formatter).await?,
+                Some(batch) = self.batches.recv() => log(self.id.clone(), batch, self.formatter).await?,
             }
         }
         self.receiver.clear();
         while let Ok(batch) = self.batches.try_recv() {
-            print(batch, self.formatter).await?;
+            log(self.id.clone(), batch, self.formatter).await?;
         }
         Ok(())
     }
@@ -106,19 +113,38 @@ impl Consume<Samples> for EchoInput {
     }
 }
 
-/// Writes a batch on a blocking thread, because standard output may block.
-async fn print(batch: Batch, formatter: Formatter) -> Result<(), RunError> {
-    let write = move || std::io::stdout().lock().write_all(formatter(&batch).as_bytes());
-    tokio::task::spawn_blocking(write).await.map_err(RunError::new)?.map_err(RunError::new)
+/// Logs a batch on a blocking thread, because the log's output may block.
+async fn log(id: Arc<str>, batch: Batch, formatter: Formatter) -> Result<(), RunError> {
+    let write = move || {
+        // The UI excludes this target from a component's recent log lines, because they contain user data.
+        tracing::info!(
+            target: "prometheus_components::echo",
+            component_id = &*id,
+            metrics = formatter(&batch),
+            "received metrics"
+        );
+    };
+    tokio::task::spawn_blocking(write).await.map_err(RunError::new)
 }
 
+/// Formats a batch in the text format, grouped by metric name.
 fn lines(batch: &Batch) -> String {
-    let mut text = String::new();
+    let mut families: BTreeMap<String, String> = BTreeMap::new();
     for (series, timestamp, value) in batch.iter() {
-        write_series(&mut text, series.metric_name(), series.iter().filter(|(name, _)| *name != METRIC_NAME));
+        let name = series.metric_name();
+        let text = families.entry(name.to_owned()).or_insert_with(|| {
+            let kind = match series.metadata().map(|metadata| metadata.kind) {
+                Some(MetricType::Counter) => "counter",
+                Some(MetricType::Gauge) => "gauge",
+                _ => "untyped",
+            };
+            let quote = if is_legacy_name(name) { "" } else { "\"" };
+            format!("# TYPE {quote}{}{quote} {kind}\n", escape(name))
+        });
+        write_series(text, name, series.iter().filter(|(name, _)| *name != METRIC_NAME));
         let _ = writeln!(text, " {} {timestamp}", format_float(value)); // writing to a string cannot fail
     }
-    text
+    families.into_values().collect()
 }
 
 /// Writes a name with labels, or labels alone. Names that need quoting go inside the braces.
@@ -161,7 +187,6 @@ fn format_float(value: f64) -> String {
 mod tests {
     use super::*;
     use model::LayoutBuilder;
-    use std::sync::Arc;
 
     #[test]
     fn lines_use_text_format() {
@@ -169,6 +194,9 @@ mod tests {
         layout.push([("__name__", "up")].into_iter()).unwrap();
         layout.push([("__name__", "x"), ("a", "q\"\\\n"), ("b", "2")].into_iter()).unwrap();
         let batch = Batch::new(1, Arc::new(layout.finish()), 1500, vec![1.0, f64::INFINITY]);
-        assert_eq!(lines(&batch), "up 1 1500\nx{a=\"q\\\"\\\\\\n\",b=\"2\"} +Inf 1500\n");
+        assert_eq!(
+            lines(&batch),
+            "# TYPE up untyped\nup 1 1500\n# TYPE x untyped\nx{a=\"q\\\"\\\\\\n\",b=\"2\"} +Inf 1500\n"
+        );
     }
 }

@@ -325,7 +325,7 @@ impl LogOutput {
 
     /// Keeps a line in the recent history, unless it contains user data.
     fn record_latest(&self, record: &Record, line: &str) {
-        if record.metadata.target() == recent::USER_DATA_TARGET {
+        if recent::logs_user_data(record.metadata.target()) {
             return;
         }
         let mut latest = self.latest.lock();

@@ -33,8 +33,3 @@ cases:
     send:
       - samples:
           - {labels: {__name__: a, x: '1'}, value: 1.5}
-differences:
-  - summary: "`prometheus.echo` writes to standard output, so `logging.write_to` does not receive the metrics. Alloy writes a log record."
-    reason: Not fixed yet.
-    open: true
-    cases: [log-record]

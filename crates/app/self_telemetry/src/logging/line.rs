@@ -103,9 +103,9 @@ impl Record {
 
     fn add_field(&mut self, field: &Field, value: impl Into<Value>) {
         let mut value = value.into();
-        // Errors of libraries and servers can quote a URL. `loki.echo` prints user data unchanged.
+        // Errors of libraries and servers can quote a URL. Echo components log user data unchanged.
         if let Value::String(text) = &mut value
-            && self.metadata.target() != super::recent::USER_DATA_TARGET
+            && !super::recent::logs_user_data(self.metadata.target())
             && let Cow::Owned(redacted) = syntax::redact_urls(text)
         {
             *text = redacted;

@@ -27,8 +27,10 @@ pub struct LogEntry {
     pub text: String,
 }
 
-/// The target that logs user data, which only live debugging may expose.
-pub(super) const USER_DATA_TARGET: &str = "loki_components::echo";
+/// Whether a target logs user data, which only live debugging may expose.
+pub(super) fn logs_user_data(target: &str) -> bool {
+    matches!(target, "loki_components::echo" | "prometheus_components::echo")
+}
 
 /// The recent lines by component ID.
 #[derive(Default)]
@@ -38,7 +40,7 @@ impl RecentLogs {
     /// Records a line if it has a component. Debug lines are skipped, because they would displace the others.
     pub fn add(&self, record: &Record) {
         let Some(id) = record.component() else { return };
-        if *record.metadata.level() > Level::INFO || record.metadata.target() == USER_DATA_TARGET {
+        if *record.metadata.level() > Level::INFO || logs_user_data(record.metadata.target()) {
             return;
         }
         let entry = LogEntry {
