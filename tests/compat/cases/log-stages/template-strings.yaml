@@ -221,11 +221,3 @@ differences:
   - summary: Templates that encrypt, generate keys or resolve host names are rejected at load time.
     reason: These functions block the pipeline or handle private keys.
     cases: [key-functions]
-  - summary: The template function `quote` escapes a control character as `\u0001`. Alloy writes `\x01`.
-    reason: Not fixed yet.
-    open: true
-    cases: [strings]
-  - summary: A template that applies `html`, `js` and `urlquery` to text with special and control characters yields no value. Alloy yields the escaped text.
-    reason: Not fixed yet.
-    open: true
-    cases: [encodings]

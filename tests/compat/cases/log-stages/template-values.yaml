@@ -291,19 +291,13 @@ cases:
         - '{"v":null}'
         - plain
 differences:
-  - summary: In templates, a time is encoded as JSON in the form `2023-05-06 07:08:00.001 +0130 +0130`. Alloy uses RFC 3339.
-    reason: Not fixed yet.
-    open: true
-    cases: [dates]
   - summary: "`typeOf` yields `int` and `[]interface {}` where Alloy yields `int64` and `[]string`. `duration 95` yields `1m35s`, and `0s` in Alloy."
     reason: Template values do not carry Go types.
     open: true
     cases: [go-types]
   - summary: Template functions accept arguments of another type, as in `upper 1`, `trunc "2"` and `slice` of a string. In Alloy, the template fails.
-    reason: Template functions convert their arguments.
-    open: true
+    reason: The template yields the intended value, and templates that worked in earlier releases keep working.
     cases: [loose-arguments]
-  - summary: In templates, `printf` does not support `%T`, formats an integer with `%f`, omits the exponent of `1e+06`, and can omit the quotes around a string. Alloy follows Go's `fmt`.
-    reason: Not fixed yet.
-    open: true
+  - summary: In templates, `printf "%f" 2` yields `2.000000`. Alloy yields `%!f(int=2)`.
+    reason: The result is the intended number instead of an error marker.
     cases: [language]

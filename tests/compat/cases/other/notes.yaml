@@ -169,7 +169,8 @@ differences:
     reason: "The template engine has no shared mutable values."
     open: true
   - summary: "In templates, `typeOf` and `kindOf` do not distinguish `int64`, typed slices or times. Times and versions have only the common methods,
-      and durations have none. `dateModify` keeps the UTC offset across a daylight saving change."
+      and durations have none. `dateModify` keeps the UTC offset across a daylight saving change. `toJson` uses RFC 3339 only for the direct
+      result of a time function, not for a time in a variable or collection."
     reason: "The template engine lacks these Go types."
     open: true
   - summary: "Templates do not enforce the types and number of arguments, and `slice` also accepts strings."

@@ -25,6 +25,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     ("toDate", "t", |a| to_date(a).or_else(|_| text(ZERO_TIME))),
     ("mustToDate", "t", to_date),
+    ("<rfc3339>", "t", |a| text(time(a, 0)?.format("2006-01-02T15:04:05.999999999Z07:00"))),
     ("unixEpoch", "t", |a| text(seconds(time(a, 0)?.instant).to_string())),
     ("dateModify date_modify", "t", |a| add(time(a, 1)?, parse_duration(&a.text(0)).unwrap_or_default())),
     ("mustDateModify must_date_modify", "t", |a| add(time(a, 1)?, parse_duration(&a.text(0))?)),
@@ -49,6 +50,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         }
     }),
 ];
+
+/// The functions that return a time.
+pub(super) const TIME_FUNCTIONS: &str =
+    "now toDate mustToDate dateModify date_modify mustDateModify must_date_modify";
 
 /// The supported methods of Go's `time.Time`.
 pub(super) const METHODS: &str = "Format String UTC Local Unix UnixMilli UnixMicro UnixNano Year Month Day \

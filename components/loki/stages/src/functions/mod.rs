@@ -4,6 +4,7 @@ mod case;
 mod collections;
 mod dates;
 mod encodings;
+mod formatting;
 mod numbers;
 mod paths;
 mod patterns;
@@ -36,6 +37,7 @@ const TABLES: &[&[Function]] = &[
     collections::FUNCTIONS,
     dates::FUNCTIONS,
     encodings::FUNCTIONS,
+    formatting::FUNCTIONS,
     numbers::FUNCTIONS,
     paths::FUNCTIONS,
     patterns::FUNCTIONS,
@@ -70,8 +72,8 @@ pub(super) fn functions(missing: MissingArgument) -> FuncMap {
     }
 }
 
-/// Go's built-in template functions (<https://pkg.go.dev/text/template#hdr-Functions>).
-const BUILTINS: &str = "and call eq ge gt html index js le len lt ne not or print printf println urlquery";
+/// Go's built-in functions that `gotmpl` provides (<https://pkg.go.dev/text/template#hdr-Functions>).
+const BUILTINS: &str = "and call eq ge gt index le len lt ne not or";
 
 /// Checks that a function exists. Go's parser rejects undefined functions, but `gotmpl` does not.
 fn check_function(name: &str) -> Result<(), String> {

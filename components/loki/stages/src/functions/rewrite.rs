@@ -69,6 +69,7 @@ fn rewrite_pipe(pipe: &mut PipeNode) -> Result<(), String> {
                 None => args.push(argument),
             }
         }
+        encode_time_argument(&mut pipe.commands, &mut args, pos);
         let modified = modified_variable(&args, is_discarded)?;
         pipe.commands.push(CommandNode { pos, args });
         // Values are immutable, so `set $d k v` becomes `($d = set $d k v)`.
@@ -79,6 +80,36 @@ fn rewrite_pipe(pipe: &mut PipeNode) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Converts a time to RFC 3339 before a function encodes it as JSON. Times are strings at run time, so only
+/// the direct result of a time function can be recognized.
+fn encode_time_argument(previous: &mut Vec<CommandNode>, args: &mut [Expr], pos: Pos) {
+    const ENCODERS: &str = "toJson mustToJson toRawJson mustToRawJson toPrettyJson mustToPrettyJson";
+    if !args.first().is_some_and(|function| is_one_of(function, ENCODERS)) {
+        return;
+    }
+    let ends_with_time = |commands: &[CommandNode]| {
+        let function = commands.last().and_then(|command| command.args.first());
+        function.is_some_and(|function| is_one_of(function, dates::TIME_FUNCTIONS))
+    };
+    let convert = identifier(pos, "<rfc3339>");
+    if let Some(argument) = args.get_mut(1) {
+        let is_time = match &*argument {
+            Expr::Pipe(_, pipe) => ends_with_time(&pipe.commands),
+            other => is_one_of(other, dates::TIME_FUNCTIONS),
+        };
+        if is_time {
+            *argument = parenthesize(pos, vec![convert, parenthesize(pos, vec![argument.clone()])]);
+        }
+    } else if ends_with_time(previous.as_slice()) {
+        previous.push(CommandNode { pos, args: vec![convert] });
+    }
+}
+
+/// Whether an expression is one of the space-separated function names.
+fn is_one_of(expression: &Expr, names: &str) -> bool {
+    matches!(expression, Expr::Identifier(_, name) if names.split(' ').any(|known| known == name.as_str()))
 }
 
 fn modified_variable(args: &[Expr], is_discarded: bool) -> Result<Option<SmolStr>, String> {

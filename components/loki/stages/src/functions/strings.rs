@@ -4,7 +4,7 @@ use gotmpl::Value;
 
 use super::values::{display_all, to_strings};
 use super::{Arguments, Function, MAX_TEXT, Outcome, dictionary, display, exec_error, list, string, text};
-use crate::go_strings::split;
+use crate::go_strings::{quote, split};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     // Promtail's functions take the string as the first argument.
@@ -40,7 +40,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     ("indent", "t", |a| text(indent(a))),
     ("nindent", "t", |a| text(format!("\n{}", indent(a)))),
     ("quote", "a", |a| {
-        text(display_all(a.values).iter().map(|item| syntax::quoted(item)).collect::<Vec<_>>().join(" "))
+        text(display_all(a.values).iter().map(|item| quote(item)).collect::<Vec<_>>().join(" "))
     }),
     ("squote", "a", |a| {
         text(display_all(a.values).iter().map(|item| format!("'{item}'")).collect::<Vec<_>>().join(" "))

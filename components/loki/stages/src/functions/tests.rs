@@ -89,3 +89,14 @@ fn missing_function_is_rejected_in_every_position() {
         assert!(config_error(&stage(template)).contains("outside the collector"), "{template}");
     }
 }
+
+#[test]
+fn formatting_matches_go() {
+    check(&[
+        (r#"printf "%T %v %#v %5v|%.1v" 1 1e6 "a" 2 "bc""#, "int 1e+06 \"a\"     2|b"),
+        (r#"printf "%*d%%" 3 1 2"#, "  1%%!(EXTRA int=2)"),
+        (r#"urlquery "a b" 1 2"#, "a+b1+2"),
+        (r#"quote "\x01\té\u00a0""#, r#""\x01\té\u00a0""#),
+        (r#"toJson (toDate "2006Z07:00" "2023+01:00")"#, "\"2023-01-01T00:00:00+01:00\""),
+    ]);
+}

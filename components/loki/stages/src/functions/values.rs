@@ -27,7 +27,7 @@ fn variable(name: &str) -> String {
     std::env::var(name).unwrap_or_default()
 }
 
-fn type_and_kind(value: &Value) -> (&'static str, &'static str) {
+pub(super) fn type_and_kind(value: &Value) -> (&'static str, &'static str) {
     match value {
         Value::Nil => ("<nil>", "invalid"),
         Value::List(_) => ("[]interface {}", "slice"),
