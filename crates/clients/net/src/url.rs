@@ -19,6 +19,10 @@ impl SourceUrl {
         // Messages omit the text, because it may contain a password.
         let parsed = Url::parse(text).map_err(|error| format!("is not a URL: {error}; write {example}"))?;
         if !schemes.contains(&parsed.scheme()) {
+            // The parser reads `host:port/path` as a URL with the scheme `host`.
+            if parsed.cannot_be_a_base() {
+                return Err(format!("has no scheme; write {example}"));
+            }
             let (last, others) = schemes.split_last().unwrap_or((&"", &[]));
             return Err(format!(
                 "has the scheme {:?}; only {} and {last} are supported",
@@ -203,6 +207,7 @@ mod tests {
         for (text, expected) in [
             ("ftp://u:hunter2@h", "scheme \"ftp\"; only http and https"),
             ("hunter2", "is not a URL"),
+            ("loki:3100/hunter2", "has no scheme; write http://"),
             ("unix:///hunter2", "scheme \"unix\""),
         ] {
             let error = text.parse::<HttpUrl>().unwrap_err();
