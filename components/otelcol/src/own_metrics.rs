@@ -14,6 +14,11 @@ pub(crate) const ITEM_BUCKETS: &[f64] = &[
 pub(crate) const DURATION_BUCKETS: &[f64] =
     &[0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0];
 
+/// The default buckets of the OpenTelemetry SDKs
+/// (<https://opentelemetry.io/docs/specs/otel/metrics/sdk/#explicit-bucket-histogram-aggregation>).
+pub(crate) const DEFAULT_BUCKETS: &[f64] =
+    &[0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10000.0];
+
 /// Returns the label value for a component: the collector's name for its type, `/` and its ID.
 pub(crate) fn qualified_id(name: &str, setup: &Setup) -> String {
     let type_name = match name {

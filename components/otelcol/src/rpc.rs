@@ -6,12 +6,8 @@ use std::time::Duration;
 use otlp::Kind;
 use prometheus::HistogramVec;
 
-use crate::own_metrics::DURATION_BUCKETS;
+use crate::own_metrics::{DEFAULT_BUCKETS, DURATION_BUCKETS};
 
-/// The bucket bounds of the older histograms, which are the default of the OpenTelemetry SDKs
-/// (<https://opentelemetry.io/docs/specs/otel/metrics/sdk/#explicit-bucket-histogram-aggregation>).
-const BOUNDS: [f64; 15] =
-    [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10000.0];
 const LABELS: [&str; 4] = ["rpc_system", "rpc_service", "rpc_method", "rpc_grpc_status_code"];
 
 /// The names of the gRPC status codes (<https://grpc.io/docs/guides/status-codes/>).
@@ -55,7 +51,7 @@ impl RpcMetrics {
     /// Registers the metrics. `side` is `client` or `server`.
     pub fn new(metrics: &self_metrics::Metrics, side: &str) -> Result<Self, self_metrics::Error> {
         let histogram = |name: &str, help: &str, labels: &[&str]| {
-            metrics.histograms(&format!("rpc_{side}_{name}"), help, labels, &BOUNDS)
+            metrics.histograms(&format!("rpc_{side}_{name}"), help, labels, DEFAULT_BUCKETS)
         };
         Ok(Self {
             call_durations: metrics.histograms(

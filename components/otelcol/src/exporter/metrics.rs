@@ -6,7 +6,7 @@ use delivery::{Counters, Status};
 use otlp::{Kind, Telemetry};
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 
-use crate::own_metrics::{DURATION_BUCKETS, ITEM_BUCKETS};
+use crate::own_metrics::{DEFAULT_BUCKETS, DURATION_BUCKETS, ITEM_BUCKETS};
 use crate::rpc::RpcMetrics;
 
 /// Buckets of `otelcol_exporter_queue_batch_send_size_bytes`.
@@ -46,6 +46,8 @@ pub(super) struct Metrics {
     pub failed: IntCounter,
     pub calls: RpcMetrics,
     pub http_durations: HistogramVec,
+    pub http_request_sizes: HistogramVec,
+    in_flight: IntGauge,
     batch_items: HistogramVec,
     batch_bytes: HistogramVec,
     size: IntGauge,
@@ -80,6 +82,16 @@ impl Metrics {
                 &["http_request_method", "http_response_status_code"],
                 DURATION_BUCKETS,
             )?,
+            http_request_sizes: sets.server.histograms(
+                "http_client_request_body_size_bytes",
+                "Size of HTTP client request bodies.",
+                &["http_request_method", "http_response_status_code"],
+                DEFAULT_BUCKETS,
+            )?,
+            in_flight: metrics.gauge(
+                "otelcol_exporter_in_flight_requests",
+                "Number of export requests that await a response.",
+            )?,
             batch_items: metrics.histograms(
                 "otelcol_exporter_queue_batch_send_size",
                 "Number of items in each batch that is added to the sending queue.",
@@ -99,6 +111,12 @@ impl Metrics {
         })
     }
 
+    /// Counts a request as in flight until the guard is dropped.
+    pub fn start_request(&self) -> InFlight<'_> {
+        self.in_flight.inc();
+        InFlight(&self.in_flight)
+    }
+
     /// Records a batch that is added to the queue.
     pub fn observe_batch(&self, batch: &Telemetry) {
         self.batch_items.with_label_values::<&str>(&[]).observe(batch.items() as f64);
@@ -110,6 +128,15 @@ impl Metrics {
         // Data on disk may also be in memory, so the sizes are not added.
         self.size.set((status.queue_bytes as u64).max(status.disk_bytes) as i64);
         self.capacity.set(capacity as i64);
+    }
+}
+
+/// A request in flight. Dropping it also covers cancellation.
+pub(super) struct InFlight<'a>(&'a IntGauge);
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        self.0.dec();
     }
 }
 

@@ -189,6 +189,8 @@ impl Sender {
         };
         let request_timeout = self.options.timeout;
         let started = Instant::now();
+        let body_size = body.len();
+        let _in_flight = self.metrics.start_request();
         let post = self.poster.post(headers, body);
         let result =
             if request_timeout.is_zero() { Ok(post.await) } else { timeout(request_timeout, post).await };
@@ -217,8 +219,9 @@ impl Sender {
                 Ok(Ok(raw_response)) => raw_response.status.to_string(),
                 _ => String::new(),
             };
-            let durations = self.metrics.http_durations.with_label_values(&["POST", status.as_str()]);
-            durations.observe(started.elapsed().as_secs_f64());
+            let labels = ["POST", status.as_str()];
+            self.metrics.http_durations.with_label_values(&labels).observe(started.elapsed().as_secs_f64());
+            self.metrics.http_request_sizes.with_label_values(&labels).observe(body_size as f64);
         }
         match result {
             Ok(Ok(raw_response)) if self.options.wire_format == WireFormat::Grpc => {

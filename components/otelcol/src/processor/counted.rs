@@ -1,22 +1,23 @@
-//! `otelcol_processor_incoming_items_total` and `otelcol_processor_outgoing_items_total`, for the processors
-//! that have them in Alloy.
+//! `otelcol_processor_incoming_items_total`, `otelcol_processor_outgoing_items_total` and
+//! `otelcol_processor_internal_duration_seconds`, for the processors that have them in Alloy.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Permission, Setup, Stability, Transform};
 use model::flow::Capacity;
 use otlp::{Kind, Otlp, Telemetry};
-use prometheus::IntCounterVec;
+use prometheus::{HistogramVec, IntCounterVec};
 
 use crate::Consumer;
-use crate::own_metrics::Identified;
+use crate::own_metrics::{DEFAULT_BUCKETS, Identified};
 
 /// A processor whose input and output are counted.
 pub(crate) struct Counted<T> {
     processor: T,
     incoming: IntCounterVec,
     outgoing: IntCounterVec,
+    durations: HistogramVec,
     count_outgoing: Arc<dyn Fn(Kind, u64) + Send + Sync>,
 }
 
@@ -42,10 +43,18 @@ impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
         };
         let incoming = counters("incoming", "Number of items passed to the processor.")?;
         let outgoing = counters("outgoing", "Number of items emitted from the processor.")?;
+        let durations = metrics
+            .histograms(
+                "otelcol_processor_internal_duration_seconds",
+                "Time that the processor takes for a batch, excluding downstream components.",
+                &["otel_signal"],
+                DEFAULT_BUCKETS,
+            )
+            .map_err(BuildError::new)?;
         let forwarded = outgoing.clone();
         let count_outgoing: Arc<dyn Fn(Kind, u64) + Send + Sync> =
             Arc::new(move |kind: Kind, items: u64| forwarded.with_label_values(&[kind.name()]).inc_by(items));
-        Ok(Self { processor: T::new(arguments, setup)?, incoming, outgoing, count_outgoing })
+        Ok(Self { processor: T::new(arguments, setup)?, incoming, outgoing, durations, count_outgoing })
     }
 
     fn outputs(arguments: &T::Arguments) -> Vec<Consumer> {
@@ -61,7 +70,17 @@ impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
         self.incoming.with_label_values(&labels).inc_by(telemetry.items() as u64);
         // The series must exist even if the processor drops everything.
         self.outgoing.with_label_values(&labels).inc_by(0);
-        self.processor.apply(telemetry, &next.observed(self.count_outgoing.clone()));
+        // Forwarding is synchronous, so the processor's own time ends at its first output.
+        let first_output: Arc<OnceLock<Instant>> = Arc::default();
+        let (output_time, count_outgoing) = (first_output.clone(), self.count_outgoing.clone());
+        let next = next.observed(Arc::new(move |kind: Kind, items: u64| {
+            output_time.get_or_init(Instant::now);
+            count_outgoing(kind, items);
+        }));
+        let started = Instant::now();
+        self.processor.apply(telemetry, &next);
+        let elapsed = first_output.get_or_init(Instant::now).duration_since(started);
+        self.durations.with_label_values(&labels).observe(elapsed.as_secs_f64());
     }
 
     fn tick(&self) -> Option<Duration> {

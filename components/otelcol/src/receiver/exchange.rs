@@ -1,4 +1,4 @@
-//! The steps around each HTTP request of a receiver: CORS and the duration metric.
+//! The steps around each HTTP request of a receiver: CORS and the request metrics.
 
 use std::time::Instant;
 
@@ -18,6 +18,8 @@ pub(super) struct Exchange<'a> {
     origin: Option<HeaderValue>,
     method: &'static str,
     started: Instant,
+    /// The `Content-Length` of the request.
+    request_size: Option<u64>,
 }
 
 impl<'a> Exchange<'a> {
@@ -31,6 +33,10 @@ impl<'a> Exchange<'a> {
             origin: request.headers().get(header::ORIGIN).cloned(),
             method: METHODS.into_iter().find(|name| *name == request.method().as_str()).unwrap_or("_OTHER"),
             started: Instant::now(),
+            request_size: request
+                .headers()
+                .get(header::CONTENT_LENGTH)
+                .and_then(|length| length.to_str().ok()?.parse().ok()),
         };
         (exchange, cors.filter(|_| is_preflight).map(|cors| cors.preflight(request.headers())))
     }
@@ -44,8 +50,12 @@ impl<'a> Exchange<'a> {
             }
         }
         let status = response.status();
-        let durations = state.http_durations.with_label_values(&[self.method, status.as_str(), route]);
-        durations.observe(self.started.elapsed().as_secs_f64());
+        let labels = [self.method, status.as_str(), route];
+        state.http_durations.with_label_values(&labels).observe(self.started.elapsed().as_secs_f64());
+        state.http_response_sizes.with_label_values(&labels).observe(response.body().data_size() as f64);
+        if let Some(size) = self.request_size {
+            state.http_request_sizes.with_label_values(&labels).observe(size as f64);
+        }
         response
     }
 }

@@ -20,7 +20,7 @@ use super::grpc::Code;
 use super::pending::PendingRequests;
 use crate::auth::Handler;
 use crate::expansion;
-use crate::own_metrics::{DURATION_BUCKETS, Identified};
+use crate::own_metrics::{DEFAULT_BUCKETS, DURATION_BUCKETS, Identified};
 use crate::server::{COMPRESSION_ALGORITHMS, GrpcServer, HttpServer};
 
 /// How long a request without a timeout of its own waits for a durable acknowledgement. SDKs time out after
@@ -49,7 +49,11 @@ pub(super) struct ReceiverState {
     /// Counters of accepted items, indexed by signal.
     accepted: [IntCounterVec; 3],
     rejected: [IntCounterVec; 3],
+    /// Always zero, because Alloy counts every error as a rejection by default. Dashboards add both series.
+    failed: [IntCounterVec; 3],
     pub http_durations: HistogramVec,
+    pub http_request_sizes: HistogramVec,
+    pub http_response_sizes: HistogramVec,
     pending: PendingRequests,
     ports: ArcSwap<Vec<Port>>,
 }
@@ -78,14 +82,27 @@ impl ReceiverState {
             };
             Ok([counter_for(Kind::Traces)?, counter_for(Kind::Metrics)?, counter_for(Kind::Logs)?])
         };
-        let http_durations = setup.metrics().histograms(
-            "http_server_request_duration_seconds",
-            "Duration of HTTP server requests.",
-            &["http_request_method", "http_response_status_code", "http_route"],
-            DURATION_BUCKETS,
-        );
+        let histograms = |name: &str, help: &str, buckets: &[f64]| {
+            let labels = ["http_request_method", "http_response_status_code", "http_route"];
+            setup.metrics().histograms(name, help, &labels, buckets).map_err(BuildError::new)
+        };
         Ok(Self {
-            http_durations: http_durations.map_err(BuildError::new)?,
+            http_durations: histograms(
+                "http_server_request_duration_seconds",
+                "Duration of HTTP server requests.",
+                DURATION_BUCKETS,
+            )?,
+            http_request_sizes: histograms(
+                "http_server_request_body_size_bytes",
+                "Size of HTTP server request bodies.",
+                DEFAULT_BUCKETS,
+            )?,
+            http_response_sizes: histograms(
+                "http_server_response_body_size_bytes",
+                "Size of HTTP server response bodies.",
+                DEFAULT_BUCKETS,
+            )?,
+            failed: counters("failed", "that failed because of an internal error.")?,
             accepted: counters("accepted", "successfully pushed into the pipeline.")?,
             rejected: counters("refused", "that could not be pushed into the pipeline.")?,
             pending: PendingRequests::default(),
@@ -115,10 +132,12 @@ impl ReceiverState {
         }
     }
 
-    /// Counts items as accepted or rejected. Both series exist afterwards, so an alert sees the first
+    /// Counts items as accepted or rejected. All series exist afterwards, so an alert sees the first
     /// rejection.
     fn count(&self, kind: Kind, transport: &str, items: usize, is_accepted: bool) {
-        for (counters, applies) in [(&self.accepted, is_accepted), (&self.rejected, !is_accepted)] {
+        for (counters, applies) in
+            [(&self.accepted, is_accepted), (&self.rejected, !is_accepted), (&self.failed, false)]
+        {
             let counter = counters[kind as usize].with_label_values(&[transport]);
             counter.inc_by(if applies { items as u64 } else { 0 });
         }

@@ -216,6 +216,7 @@ async fn waiting_client_gets_503_without_acknowledgment() {
     let (receiver, setup) = listen::<Receiver>(&format!("{HTTP}\n{OUTPUT}"), &scope(&queue.input()));
     assert_eq!(post(receiver.address(), "/v1/traces", &[PROTOBUF], request(Kind::Traces, 2)).await, 503);
     assert_eq!(metric(&setup, "otelcol_receiver_refused_spans_total"), Some(2));
+    assert_eq!(metric(&setup, "otelcol_receiver_failed_spans_total"), Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]

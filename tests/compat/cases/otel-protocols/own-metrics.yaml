@@ -35,7 +35,7 @@ cases:
       prometheus.relabel "shared" {
         rule {
           source_labels = ["__name__"]
-          regex         = "otelcol_(receiver_(accepted|refused)_spans|exporter_sent_spans|processor_(incoming_items|outgoing_items|filter_spans_filtered|batch_timeout_trigger_send))_total|otelcol_(exporter_queue|processor_batch)_batch_send_size_(sum|count)|(rpc_(client|server)_call|http_(client|server)_request)_duration_seconds_count"
+          regex         = "otelcol_(receiver_(accepted|refused|failed)_spans|exporter_sent_spans|processor_(incoming_items|outgoing_items|filter_spans_filtered|batch_timeout_trigger_send))_total|otelcol_(exporter_queue|processor_batch)_batch_send_size_(sum|count)|(rpc_(client|server)_call|http_(client|server)_request)_duration_seconds_count|(http_(client_request|server_request|server_response)_body_size_bytes|otelcol_processor_internal_duration_seconds)_count"
           action        = "keep"
         }
         rule {

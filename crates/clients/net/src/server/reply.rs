@@ -16,6 +16,12 @@ pub struct ReplyBody {
 }
 
 impl ReplyBody {
+    /// Returns the number of bytes that have not been sent yet.
+    #[must_use]
+    pub fn data_size(&self) -> usize {
+        self.data.len()
+    }
+
     /// Adds trailers, such as the status of a gRPC call.
     #[must_use]
     pub fn with_trailers(self, trailers: HeaderMap) -> Self {
