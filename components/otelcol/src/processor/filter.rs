@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use component::{BuildError, Fanout, Setup, Transform};
-use model::flow::{Consume as _, Signal as _};
+use model::flow::Consume as _;
 use otlp::{Entry, Kind, Otlp, Telemetry};
 use ottl::{Condition, Context, Scratch};
 use prometheus::IntCounter;
@@ -19,7 +19,7 @@ use crate::{Consumer, Exports, Output};
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// How errors in evaluating a condition are handled: `ignore` logs the error and continues, `silent`
-    /// continues without logging, and `propagate` drops the whole batch.
+    /// continues without logging, and `propagate` drops the whole batch and fails the request.
     #[syntax(default = ErrorMode::Ignore)]
     pub error_mode: ErrorMode,
     /// Conditions for dropping spans and span events.
@@ -219,7 +219,7 @@ impl Transform for Filter {
             });
         }
         if !is_ok {
-            return Otlp::acknowledge(telemetry); // A retry would fail again.
+            return super::statements::reject_batch(telemetry);
         }
         self.filtered[kind as usize].inc_by((before - telemetry.items()) as u64);
         if !telemetry.is_empty() {

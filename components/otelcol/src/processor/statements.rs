@@ -4,6 +4,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use component::{BuildError, Setup};
 use hashbrown::HashMap;
+use model::Rejection;
+use otlp::Telemetry;
 use ottl::RunError;
 use parking_lot::Mutex;
 use prometheus::IntCounter;
@@ -22,6 +24,17 @@ syntax::text_enum! {
         Silent = "silent",
         /// Drop the whole batch that contains the record.
         Propagate = "propagate",
+    }
+}
+
+/// Drops a batch after an error in `propagate` mode. As in Alloy, the client receives status 503.
+pub fn reject_batch(telemetry: Telemetry) {
+    let message = "an OTTL statement or condition failed with error_mode = \"propagate\"; see the \
+                   collector's log";
+    let rejection = Rejection { status: 503, message: message.into() };
+    for part in telemetry.into_parts() {
+        part.receipt.reject_synchronously(&rejection);
+        part.receipt.acknowledge();
     }
 }
 

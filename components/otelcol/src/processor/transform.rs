@@ -2,7 +2,7 @@
 //! language.
 
 use component::{BuildError, Fanout, Setup, Transform};
-use model::flow::{Consume as _, Signal as _};
+use model::flow::Consume as _;
 use otlp::{Entry, Kind, Otlp, Telemetry};
 use ottl::{Condition, Context, Scratch, Statement};
 use syntax::Block;
@@ -20,7 +20,7 @@ const MAX_ADDED_GROWTH: usize = 32;
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// How errors in a statement are handled: `ignore` logs the error and continues, `silent` continues
-    /// without logging, and `propagate` drops the whole batch.
+    /// without logging, and `propagate` drops the whole batch and fails the request.
     #[syntax(default = ErrorMode::Ignore)]
     pub error_mode: ErrorMode,
     /// Statements whose context is inferred from their path prefixes, as in `span.attributes`. They run after
@@ -245,7 +245,7 @@ impl Transform for TransformProcessor {
                 telemetry.append(group.apply_to_added(added, &self.failures, &mut is_ok));
             }
             if !is_ok {
-                return Otlp::acknowledge(telemetry); // A retry would fail again.
+                return super::statements::reject_batch(telemetry);
             }
         }
         next.consume(telemetry);

@@ -177,7 +177,7 @@ pub(super) enum RequestError {
     Reloading,
     AckTimeout,
     Lost,
-    /// An exporter dropped the data.
+    /// A processor or an exporter dropped the data.
     ExportFailed(model::Rejection),
 }
 
@@ -358,7 +358,11 @@ impl TransportOptions {
                 None => return Err(RequestError::AckTimeout),
             }
         } else {
-            next.consume(telemetry.with_origin_and_receipt(Some(origin), &model::Receipt::default()));
+            let receipt = model::Receipt::synchronous();
+            next.consume(telemetry.with_origin_and_receipt(Some(origin), &receipt));
+            if let Some(rejection) = receipt.rejection() {
+                return Err(RequestError::ExportFailed(rejection.clone()));
+            }
         }
         Ok(())
     }

@@ -45,12 +45,23 @@ impl Receipt {
         Self::with_callback(true, Box::new(|is_safe, _| done(is_safe)))
     }
 
+    /// Creates an untracked receipt for a source that does not wait for delivery. After forwarding the data,
+    /// the source reads [`Receipt::rejection`] to find out whether a transform rejected it.
+    #[must_use]
+    pub fn synchronous() -> Self {
+        Self::with_state(false, None)
+    }
+
     fn with_callback(is_replayable: bool, done: CompletionCallback) -> Self {
+        Self::with_state(is_replayable, Some(done))
+    }
+
+    fn with_state(is_replayable: bool, done: Option<CompletionCallback>) -> Self {
         Self(Some(Arc::new(ReceiptState {
             acknowledged: AtomicBool::new(true),
             rejection: OnceLock::new(),
             is_replayable,
-            done: Some(done),
+            done,
             streams: Vec::new(),
             throttles: Vec::new(),
         })))
@@ -131,15 +142,29 @@ impl Receipt {
 
     /// Records why a part of the data was dropped. The clone must still be acknowledged.
     pub fn reject(&self, rejection: &Rejection) {
+        if self.is_tracked() {
+            self.reject_synchronously(rejection);
+        }
+    }
+
+    /// Like [`Receipt::reject`], for a transform that runs in the source's task. The rejection also reaches
+    /// a source that uses [`Receipt::synchronous`].
+    pub fn reject_synchronously(&self, rejection: &Rejection) {
         if let Some(state) = &self.0 {
             state.rejection.get_or_init(|| rejection.clone());
         }
     }
 
+    /// Returns the first rejection that has been recorded so far.
+    #[must_use]
+    pub fn rejection(&self) -> Option<&Rejection> {
+        self.0.as_ref()?.rejection.get()
+    }
+
     /// Returns whether a source is waiting for the result.
     #[must_use]
     pub fn is_tracked(&self) -> bool {
-        self.0.is_some()
+        self.0.as_ref().is_some_and(|state| state.done.is_some())
     }
 
     /// Returns whether this receipt is from [`Receipt::replayable`]. A crash does not lose its data, and no
@@ -169,6 +194,7 @@ struct ReceiptState {
     acknowledged: AtomicBool,
     rejection: OnceLock<Rejection>,
     is_replayable: bool,
+    /// `None` for [`Receipt::synchronous`].
     done: Option<CompletionCallback>,
     /// See [`Receipt::by_stream`].
     streams: Vec<Receipt>,
@@ -230,6 +256,16 @@ mod tests {
         both.acknowledge();
         assert_eq!(reported.recv().unwrap(), (true, Some(rejection)));
         assert_eq!(*plain_results.lock().unwrap(), [true]);
+    }
+
+    #[test]
+    fn synchronous_receipt_records_only_rejections_of_transforms() {
+        let (receipt, rejection) = (Receipt::synchronous(), Rejection { status: 503, message: "a".into() });
+        assert!(!receipt.is_tracked());
+        receipt.reject(&rejection);
+        assert_eq!(receipt.rejection(), None);
+        receipt.reject_synchronously(&rejection);
+        assert_eq!(receipt.rejection(), Some(&rejection));
     }
 
     #[test]

@@ -835,9 +835,6 @@ cases:
                     - {body: {stringValue: text}, severityNumber: 5}
                     - {body: {stringValue: '{"drop":false}'}, severityNumber: 17}
 differences:
-  - summary: 'With `error_mode = "propagate"`, a batch with an error is dropped and acknowledged. Alloy responds with status 503.'
-    reason: "Clients retry after 503, although the same batch fails again."
-    cases: [propagate]
   - summary: "Filter conditions can use `event_index`. In Alloy, such a condition never matches."
     reason: "The path works as it does in `otelcol.processor.transform`."
     cases: ["event-index"]

@@ -428,9 +428,6 @@ cases:
         }
     send: [{otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: a}}]}]}]}}]
 differences:
-  - summary: 'With `error_mode = "propagate"`, a batch with an error is dropped and acknowledged. Alloy responds with status 503.'
-    reason: "Clients retry after 503, although the same batch fails again."
-    cases: [propagate]
   - summary: "`error_mode` must be in lower case, so `\"Ignore\"` is an error at load time. Alloy accepts any case."
     reason: "The value is matched case-sensitively."
     open: true
