@@ -1,5 +1,7 @@
 //! Error handling for OTTL statements and conditions (the `error_mode` argument).
 
+use std::fmt;
+use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use component::{BuildError, Setup};
@@ -15,17 +17,50 @@ use xxhash_rust::xxh3::xxh3_64;
 /// record.
 const LOG_INTERVAL_SECS: u64 = 60;
 
-syntax::text_enum! {
-    /// How a failed statement is handled.
-    pub enum ErrorMode {
-        /// Log the error and continue with the next statement.
-        Ignore = "ignore",
-        /// Continue with the next statement without logging.
-        Silent = "silent",
-        /// Drop the whole batch that contains the record.
-        Propagate = "propagate",
+/// How a failed statement is handled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ErrorMode {
+    /// Log the error and continue with the next statement.
+    Ignore,
+    /// Continue with the next statement without logging.
+    Silent,
+    /// Drop the whole batch that contains the record.
+    Propagate,
+}
+
+impl FromStr for ErrorMode {
+    type Err = String;
+
+    /// Ignores case, as Alloy does.
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.to_ascii_lowercase().as_str() {
+            "ignore" => Ok(Self::Ignore),
+            "silent" => Ok(Self::Silent),
+            "propagate" => Ok(Self::Propagate),
+            _ => Err(format!("{text:?} is not one of ignore, silent, propagate")),
+        }
     }
 }
+
+impl fmt::Display for ErrorMode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Ignore => "ignore",
+            Self::Silent => "silent",
+            Self::Propagate => "propagate",
+        })
+    }
+}
+
+syntax::impl_text_value!(
+    ErrorMode,
+    "string",
+    vec![
+        syntax::Choice::new("ignore", &["Log the error and continue with the next statement."]),
+        syntax::Choice::new("silent", &["Continue with the next statement without logging."]),
+        syntax::Choice::new("propagate", &["Drop the whole batch that contains the record."]),
+    ]
+);
 
 /// Drops a batch after an error in `propagate` mode. As in Alloy, the client receives status 503.
 pub fn reject_batch(telemetry: Telemetry) {

@@ -427,8 +427,3 @@ cases:
           ]
         }
     send: [{otlp: {resourceLogs: [{scopeLogs: [{logRecords: [{body: {stringValue: a}}]}]}]}}]
-differences:
-  - summary: "`error_mode` must be in lower case, so `\"Ignore\"` is an error at load time. Alloy accepts any case."
-    reason: "The value is matched case-sensitively."
-    open: true
-    cases: [error-mode-case]
