@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use regex::Regex;
 use syntax::Block;
 
-use super::point_value::PointValue;
+use super::point_value::{PointValue, has_number};
 use super::select::pattern;
 use super::streams::{CUMULATIVE, DELTA, START, Streams, TIME, has_no_value, has_temporality, is_monotonic};
 use crate::output::DebugMetrics;
@@ -118,6 +118,8 @@ struct Baseline {
     start: u64,
     time: u64,
     value: PointValue,
+    /// Whether the point is a sum with neither an integer nor a double.
+    is_empty: bool,
     /// The count and a hash of the bounds of a histogram with explicit bounds.
     histogram: Option<(u64, u64)>,
 }
@@ -201,11 +203,14 @@ impl CumulativeToDelta {
             let bounds: Vec<u8> = entry.item.fixed64s(7).into_iter().flat_map(u64::to_le_bytes).collect();
             (entry.item.number(4), xxhash_rust::xxh3::xxh3_64(&bounds))
         });
+        let is_empty = entry.shape == MetricKind::Sum && !has_number(entry);
         let baselines = streams.get_or_insert(entry, usize::MAX, || Vec::with_capacity(1));
         let Some(baselines) = baselines else { return false };
-        // As in Alloy, a new start time or a change between integer and double begins a new series.
+        // As in Alloy, a new start time or a change between integer, double and no value begins a new series.
         let is_same_series = |baseline: &Baseline| {
-            baseline.start == start && discriminant(&baseline.value) == discriminant(&current)
+            baseline.start == start
+                && baseline.is_empty == is_empty
+                && discriminant(&baseline.value) == discriminant(&current)
         };
         let previous = baselines.iter().position(is_same_series).map(|at| baselines.remove(at));
         let delta = previous.as_ref().and_then(|previous| current.delta_since(&previous.value));
@@ -215,7 +220,7 @@ impl CumulativeToDelta {
         if baselines.len() == MAX_START_TIMES {
             baselines.remove(0);
         }
-        baselines.push(Baseline { start, time, value: current, histogram });
+        baselines.push(Baseline { start, time, value: current, is_empty, histogram });
         // The minimum and maximum cover the whole cumulative period.
         let extremes: &[u32] = match entry.shape {
             MetricKind::Histogram => &[11, 12],

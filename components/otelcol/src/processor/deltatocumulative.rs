@@ -108,7 +108,13 @@ impl Transform for DeltaToCumulative {
                 return Ok(());
             }
             entry.data.set(2, Some(FieldValue::Number(CUMULATIVE)));
-            let Some(delta) = PointValue::from_entry(entry) else { return Ok(()) };
+            let Some(delta) = PointValue::from_entry(entry) else {
+                // A NaN is not added. With its own start time, it would signal a reset of the series.
+                if let Some(sum) = streams.get(entry) {
+                    entry.item.set(START, Some(FieldValue::Fixed64(sum.start)));
+                }
+                return Ok(());
+            };
             let (start, time) = (entry.item.number(START), entry.item.number(TIME));
             let mut is_new = false;
             let sum = streams.get_or_insert(entry, max, || {

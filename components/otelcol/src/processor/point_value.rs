@@ -56,6 +56,11 @@ type Side = BTreeMap<i64, u64>;
 /// Checked addition or subtraction.
 type Operation = fn(u64, u64) -> Option<u64>;
 
+/// Returns whether a sum or gauge point has an integer or a double.
+pub(super) fn has_number(entry: &Entry<'_>) -> bool {
+    entry.item.get(INT).is_some() || entry.item.get(DOUBLE).is_some()
+}
+
 impl PointValue {
     /// Reads the value of a data point. A point without a value counts as 0. Returns `None` for summaries
     /// and NaN.

@@ -41,6 +41,11 @@ impl<T> Streams<T> {
         Some(value)
     }
 
+    /// Returns the state of a known series without marking it as used.
+    pub fn get(&self, entry: &Entry<'_>) -> Option<&T> {
+        self.0.get(&id(entry)).map(|(value, _)| value)
+    }
+
     /// Removes the series that have not been seen for the duration `max_idle`.
     pub fn remove_stale(&mut self, max_idle: std::time::Duration) {
         self.0.retain(|_, (_, last_used)| last_used.elapsed() < max_idle);

@@ -208,7 +208,3 @@ differences:
   - summary: "After an exponential histogram resets, `otelcol.processor.cumulativetodelta` continues from the new value. Alloy drops points until the count reaches its value before the reset."
     reason: "Observations after the reset are not lost."
     cases: [exponential-reset]
-  - summary: "When an integer point follows points without a value, `otelcol.processor.cumulativetodelta` emits its whole value as a delta. Alloy drops the point."
-    reason: "A point without a value counts as 0."
-    open: true
-    cases: [sums]

@@ -154,7 +154,3 @@ differences:
   - summary: "`otelcol.processor.deltatocumulative` does not add NaN to a total, and sets a new start time after an overflow or a change between integer and double. In Alloy the total stays NaN, wraps around or restarts with the old start time."
     reason: "One invalid point does not corrupt the rest of the series."
     cases: [invalid-values]
-  - summary: "After a NaN point, `otelcol.processor.deltatocumulative` can report a later start time than Alloy."
-    reason: "The start time of such a series is not aligned with Alloy yet."
-    open: true
-    cases: [invalid-values]
