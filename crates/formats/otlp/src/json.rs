@@ -251,6 +251,9 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
         }
         FieldType::Bool => write::number(number, as_bool(scalar)?.into(), out),
         FieldType::Int32 => write::number(number, u64::from(u32::try_from(as_int(scalar)?).ok()?), out),
+        FieldType::Int64 if field.name == "intValue" => {
+            write::number(number, i64::try_from(as_int(scalar)?).ok()? as u64, out);
+        }
         FieldType::Int64 => write::number(number, as_bits(as_int(scalar)?)?, out),
         FieldType::SInt32 => {
             write::number(number, write::zigzag(i32::try_from(as_int(scalar)?).ok()?.into()), out)
@@ -259,8 +262,7 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
         FieldType::Fixed32 => write::fixed32(number, u32::try_from(as_int(scalar)?).ok()?, out),
         FieldType::Fixed64 => write::fixed64(number, u64::try_from(as_int(scalar)?).ok()?, out),
         FieldType::SignedFixed64 => write::fixed64(number, i64::try_from(as_int(scalar)?).ok()? as u64, out),
-        // This also accepts NaN and Infinity.
-        FieldType::Double => write::fixed64(number, as_text(scalar)?.parse::<f64>().ok()?.to_bits(), out),
+        FieldType::Double => write::fixed64(number, parse_double(as_text(scalar)?)?.to_bits(), out),
         FieldType::Message(_) => return None,
     }
     Some(())
@@ -273,6 +275,13 @@ fn beyond_int64(scalar: &Scalar) -> Option<f64> {
         Scalar::Double(number) if number.abs() >= i64::MAX as f64 => Some(*number),
         _ => None,
     }
+}
+
+/// Parses a double, including `NaN` and `Infinity`. Returns `None` for a number that overflows.
+fn parse_double(text: &str) -> Option<f64> {
+    let number: f64 = text.parse().ok()?;
+    let overflows = number.is_infinite() && text.bytes().any(|byte| byte.is_ascii_digit());
+    (!overflows).then_some(number)
 }
 
 fn as_text(scalar: &Scalar) -> Option<&str> {

@@ -147,6 +147,5 @@ cases:
 
 differences:
   - summary: "`otelcol.auth.basic` accepts valid credentials after two spaces in the `Authorization` header. The upstream extension responds with 401."
-    reason: "The header parser ignores extra spaces after the scheme."
-    open: true
+    reason: "RFC 9110, section 11.4, allows several spaces after the scheme."
     cases: [basic-server]

@@ -440,7 +440,3 @@ differences:
     reason: >-
       Browsers cannot send OTLP without `Content-Type`.
     cases: [cors-implicit-headers]
-  - summary: "`otelcol.receiver.otlp` converts the JSON `intValue` `\"9223372036854775808\"` to a negative integer, and the `doubleValue` `1e999` to infinity. Alloy rejects the request."
-    reason: "Out-of-range numbers are altered instead of rejected."
-    open: true
-    cases: [json-lenient]
