@@ -5,6 +5,7 @@
 
 mod discovery;
 mod points;
+mod target_info;
 
 use std::net::IpAddr;
 
@@ -18,6 +19,7 @@ use syntax::Block;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Output, names};
 use points::{Points, attribute};
+use target_info::{TargetInfo, TargetInfoCache};
 
 /// The scope of series without scope labels, as in Alloy.
 const SCOPE: [&str; 2] = ["otelcol/prometheusreceiver", env!("CARGO_PKG_VERSION")];
@@ -45,7 +47,10 @@ pub struct Exports {
 }
 
 /// The `otelcol.receiver.prometheus` component.
-pub struct Prometheus;
+#[derive(Default)]
+pub struct Prometheus {
+    target_info: TargetInfoCache,
+}
 
 impl Bridge for Prometheus {
     const NAME: &'static str = "otelcol.receiver.prometheus";
@@ -55,7 +60,7 @@ impl Bridge for Prometheus {
     type Exports = Exports;
 
     fn new(_: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        Ok(Self)
+        Ok(Self::default())
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -74,6 +79,9 @@ impl Bridge for Prometheus {
         if batch.is_exemplars_only() {
             return; // OTLP cannot represent an exemplar without a data point
         }
+        let is_report =
+            batch.iter().next().is_some_and(|(series, _, _)| report_metadata(series.metric_name()).is_some());
+        let scraped_info = if is_report { self.target_info.take(batch.source) } else { Vec::new() };
         let mut targets: Vec<Target<'_>> = Vec::new();
         for (row, (series, time, value)) in batch.iter().enumerate() {
             let key = [series.get("job").unwrap_or_default(), series.get("instance").unwrap_or_default()];
@@ -83,6 +91,15 @@ impl Bridge for Prometheus {
             });
             let details = batch.details.as_deref();
             targets[at].add(series, &Sample { row: row as u32, time, value, details });
+        }
+        if is_report {
+            for target in targets.iter_mut().filter(|target| target.info.is_empty()) {
+                target.info = TargetInfo::find(&scraped_info, target.key);
+            }
+        } else if batch.live_layouts.is_none() {
+            let with_info = targets.iter().filter(|target| !target.info.is_empty());
+            let info = with_info.map(|target| TargetInfo::new(target.key, &target.info));
+            self.target_info.insert(batch.source, info.collect());
         }
         let mut out = Vec::with_capacity(batch.len() * 128);
         let discovered = discovery::attributes(batch.target.as_deref());
@@ -362,7 +379,7 @@ mod tests {
         consumer.fill(collected.clone());
         let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
         let next = Fanout::new(vec![consumer.only(Kind::Metrics)], &setup).unwrap();
-        Prometheus.convert(Batch::new(1, layout.finish().into(), 5, values), &next);
+        Prometheus::default().convert(Batch::new(1, layout.finish().into(), 5, values), &next);
         let telemetry = collected.take().remove(0);
         let bytes = telemetry.parts()[0].bytes.clone();
         assert_eq!(Telemetry::validate(Kind::Metrics, bytes.clone()).unwrap().items(), telemetry.items());
@@ -430,7 +447,7 @@ mod tests {
         let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
         let next = Fanout::new(vec![consumer.only(Kind::Metrics)], &setup).unwrap();
         let batch = Batch::new(1, layout.finish().into(), 5, vec![1.0]);
-        Prometheus.convert(Batch { target: target.map(std::sync::Arc::new), ..batch }, &next);
+        Prometheus::default().convert(Batch { target: target.map(std::sync::Arc::new), ..batch }, &next);
         let telemetry = collected.take().remove(0);
         to_json(Kind::Metrics, &telemetry.parts()[0].bytes)
     }

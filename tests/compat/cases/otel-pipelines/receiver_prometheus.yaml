@@ -179,7 +179,3 @@ differences:
     cases: [counter-created]
   - summary: "A scraped exemplar reaches `otelcol.receiver.prometheus` once. Alloy repeats it with every scrape until the target replaces it."
     reason: "Backends do not receive duplicates."
-  - summary: "`otelcol.receiver.prometheus` does not add the labels of `target_info` to the resource of `up` and the `scrape_*` series. Alloy adds them."
-    reason: "These series do not share the resource of the scraped series yet."
-    open: true
-    cases: [text, without-metadata]
