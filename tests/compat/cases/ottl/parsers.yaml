@@ -233,14 +233,6 @@ differences:
   - summary: "In strict mode, `ParseCSV` fails on a misplaced quote. Alloy keeps the fields before it and drops the rest of the line."
     reason: "A malformed row is reported instead of truncated silently."
     cases: ["csv-malformed"]
-  - summary: "`ParseXML` omits namespace declarations from the attributes. Alloy includes them."
-    reason: "Namespace declarations are not converted yet."
-    open: true
-    cases: [xml]
-  - summary: "`ParseXML` returns no tag or content for a document with a `DOCTYPE` declaration and a processing instruction. Alloy parses it."
-    reason: "Such documents are not supported yet."
-    open: true
-    cases: [xml]
   - summary: "In `GetXML`, `contains(text(), ...)` also matches CDATA sections. In Alloy it does not."
     reason: "XPath defines CDATA sections as text."
     cases: [xpath]

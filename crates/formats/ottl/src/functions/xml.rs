@@ -8,7 +8,6 @@ mod xpath;
 use std::collections::HashMap;
 
 use otlp::Value;
-use roxmltree::{Document, Node};
 
 use self::tree::{NodeType, ROOT, Tree};
 pub(super) use self::xpath::XPath;
@@ -22,11 +21,13 @@ use crate::path::EvalContext;
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
     converter("ParseXML", &[required("target", Text)], |arguments, eval_context| {
         let text = arguments.text(0, eval_context)?;
-        let document = document(&text)?;
-        if document.root_element().range().end != text.len() {
-            return Err("unexpected content after the XML document".into());
+        let tree = Tree::parse(&text)?;
+        let mut from_root =
+            tree.nodes[ROOT].children.iter().skip_while(|id| tree.nodes[**id].kind != NodeType::Element);
+        match (from_root.next(), from_root.next()) {
+            (Some(root), None) => Ok(Datum::Plain(element(&tree, *root, 0)?)),
+            _ => Err("unexpected content after the XML document".into()),
         }
-        Ok(Datum::Plain(element(document.root_element(), 0)?))
     }),
     converter("ParseSimplifiedXML", &[required("target", Text)], parse_simplified),
     converter("GetXML", &[required("target", Text), required("x_path", ParameterType::XPath)], edit::get),
@@ -60,31 +61,29 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
 /// is lower.
 const MAX_DEPTH: usize = 64;
 
-fn document(text: &str) -> Result<Document<'_>, RunError> {
-    Document::parse(text).map_err(|error| format!("invalid XML: {error}").into())
-}
-
 fn check_depth(depth: usize) -> Result<(), RunError> {
     if depth < MAX_DEPTH { Ok(()) } else { Err("the XML is nested too deeply".into()) }
 }
 
 /// Converts an element to a map of its tag, content, attributes and children.
-fn element(node: Node<'_, '_>, depth: usize) -> Result<Value<'static>, RunError> {
+fn element(tree: &Tree, id: usize, depth: usize) -> Result<Value<'static>, RunError> {
     check_depth(depth)?;
-    let mut pairs: Pairs<'static> = vec![("tag".into(), node.tag_name().name().to_owned().into())];
-    let content: String =
-        node.children().filter_map(|child| child.text().filter(|_| child.is_text())).map(str::trim).collect();
+    let node = &tree.nodes[id];
+    let mut pairs: Pairs<'static> = vec![("tag".into(), node.local_name().to_owned().into())];
+    let texts = node.children.iter().map(|child| &tree.nodes[*child]).filter(|child| child.is_text());
+    let content: String = texts.map(|text| text.value.trim()).collect();
     if !content.is_empty() {
         insert(&mut pairs, "content", content.into());
     }
     let mut attributes = Vec::new();
-    node.attributes()
-        .for_each(|attribute| insert(&mut attributes, attribute.name(), attribute.value().to_owned().into()));
+    for attribute in node.attributes.iter().map(|attribute| &tree.nodes[*attribute]) {
+        insert(&mut attributes, attribute.local_name(), attribute.value.clone().into());
+    }
     if !attributes.is_empty() {
         insert(&mut pairs, "attributes", Value::Map(attributes));
     }
-    let children = node.children().filter(Node::is_element).map(|child| element(child, depth + 1));
-    let children = children.collect::<Result<Vec<_>, _>>()?;
+    let children = node.children.iter().filter(|child| tree.nodes[**child].kind == NodeType::Element);
+    let children = children.map(|child| element(tree, *child, depth + 1)).collect::<Result<Vec<_>, _>>()?;
     if !children.is_empty() {
         insert(&mut pairs, "children", Value::List(children));
     }
