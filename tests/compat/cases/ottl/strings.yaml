@@ -297,6 +297,5 @@ cases:
 
 differences:
   - summary: "`Decode` replaces invalid GBK, GB18030 and EUC-JP sequences differently from Alloy, and decodes the bytes 0x80 to 0x9f of ISO 8859-2 and ISO 8859-15 as control characters. Alloy writes U+FFFD for these bytes."
-    reason: "The decoders use different tables and error recovery."
-    open: true
+    reason: "The decoders follow the WHATWG Encoding Standard, and keep characters that Alloy replaces."
     cases: [undefined-bytes]

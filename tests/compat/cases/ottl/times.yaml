@@ -203,14 +203,8 @@ differences:
     reason: "The output follows the documented directives."
     cases: ["format-layout-elements"]
   - summary: "`Time` accepts some inputs that Alloy rejects, such as an offset in another style than the directive specifies, or fractional seconds and `%r` in some formats."
-    reason: "The parser is more lenient than the Go parser."
-    open: true
+    reason: "These inputs are unambiguous, so the record gets its timestamp instead of an error."
     cases: [parse]
-  - summary: "`Time` reads `14:00:05 GMT+3` as 14:00:05 at +03:00, and Alloy reads it as 17:00:05 at +03:00. The seconds of an offset such as `+02:30:15` also appear in the formatted result, and Alloy omits them."
-    reason: "The handling of these zones is not aligned with Alloy yet."
-    open: true
+  - summary: "`Time` reads `14:00:05 GMT+3` as 14:00:05 at +03:00. Alloy reads it as 17:00:05 at +03:00."
+    reason: "The text is a local time. Go's parser treats it as UTC, so its result is off by the offset."
     cases: [parse]
-  - summary: "`FormatTime` writes `,0` for `,%f` at a whole second, and `-03:30` for both `%Z` and `%i` at that offset. Alloy writes nothing, `-0330` and `-03`."
-    reason: "These directives are not aligned with Alloy yet."
-    open: true
-    cases: [format]

@@ -2,24 +2,30 @@
 
 use jiff::fmt::strtime;
 use jiff::tz::{Offset, TimeZone};
-use jiff::{Timestamp, Unit, Zoned};
+use jiff::{Timestamp, Zoned};
 
 use crate::error::RunError;
 
 /// A compiled format.
 #[derive(Debug)]
-pub(super) struct TimeFormat {
-    /// The output format for UTC, whose offset is written as `Z`. `zoned_format` is for all other zones.
-    utc_format: String,
-    zoned_format: String,
-    /// The precision of fractional seconds.
-    fraction: Unit,
+pub(super) struct TimeFormat(Vec<Piece>);
+
+/// A part of a format. `jiff` writes fractions and offsets differently from Go.
+#[derive(Debug)]
+enum Piece {
+    /// Literal text and `jiff` directives.
+    Strftime(String),
+    /// Up to `digits` fractional digits after the separator, or nothing at a whole second.
+    Fraction { separator: char, digits: usize },
+    /// The first `fields` of the hours, minutes and seconds of the offset.
+    Offset { fields: usize, separator: &'static str },
+    /// `Z` for UTC, and otherwise an offset such as `-0700`.
+    OffsetOrZ,
+    /// The abbreviation of the zone, or its offset if it has none.
+    Abbreviation,
 }
 
-/// A placeholder for `%w`, an offset such as `-070000`, which `jiff` has no directive for.
-const COMPACT_OFFSET: &str = "\u{1}";
-
-/// The directives and their `jiff` equivalents.
+/// The directives that have a `jiff` equivalent.
 const DIRECTIVES: &[(char, &str)] = &[
     ('Y', "%Y"),
     ('y', "%y"),
@@ -41,15 +47,6 @@ const DIRECTIVES: &[(char, &str)] = &[
     ('P', "%P"),
     ('M', "%M"),
     ('S', "%S"),
-    ('L', "%f"),
-    ('f', "%f"),
-    ('s', "%f"),
-    ('Z', "%Z"),
-    ('z', "%z"),
-    ('w', COMPACT_OFFSET),
-    ('i', "%:::z"),
-    ('j', "%:z"),
-    ('k', "%::z"),
     ('D', "%m/%d/%Y"),
     ('x', "%m/%d/%Y"),
     ('F', "%Y-%m-%d"),
@@ -68,53 +65,76 @@ impl TimeFormat {
         if format.is_empty() {
             return Err("expected a format, such as \"%Y-%m-%dT%H:%M:%SZ\"".to_owned());
         }
-        let (mut zoned_format, mut fraction) = (String::new(), Unit::Nanosecond);
+        let (mut pieces, mut text) = (Vec::new(), String::new());
         let mut characters = format.chars();
         while let Some(character) = characters.next() {
             if character != '%' {
-                zoned_format.push(character);
+                text.push(character);
                 continue;
             }
             let letter = characters.next().unwrap_or_default();
-            let Some((_, directive)) = DIRECTIVES.iter().find(|(candidate, _)| *candidate == letter) else {
-                return Err(format!("unknown time format directive `%{letter}`"));
-            };
-            if let 'L' | 'f' | 's' = letter {
-                match zoned_format.pop() {
-                    Some('.') => zoned_format.push_str("%.f"),
-                    Some(',') => zoned_format.push_str(",%f"),
-                    _ => return Err(format!("`%{letter}` must follow a dot or a comma")),
-                }
-                fraction = match letter {
-                    'L' => Unit::Millisecond,
-                    'f' => Unit::Microsecond,
-                    _ => Unit::Nanosecond,
-                };
+            if let Some((_, directive)) = DIRECTIVES.iter().find(|(candidate, _)| *candidate == letter) {
+                text.push_str(directive);
                 continue;
             }
-            zoned_format.push_str(directive);
+            let piece = match letter {
+                'L' | 'f' | 's' => {
+                    let Some(separator @ ('.' | ',')) = text.pop() else {
+                        return Err(format!("`%{letter}` must follow a dot or a comma"));
+                    };
+                    let digits = match letter {
+                        'L' => 3,
+                        'f' => 6,
+                        _ => 9,
+                    };
+                    Piece::Fraction { separator, digits }
+                }
+                'Z' => Piece::Abbreviation,
+                'z' => Piece::OffsetOrZ,
+                'w' => Piece::Offset { fields: 3, separator: "" },
+                'i' => Piece::Offset { fields: 1, separator: "" },
+                'j' => Piece::Offset { fields: 2, separator: ":" },
+                'k' => Piece::Offset { fields: 3, separator: ":" },
+                _ => return Err(format!("unknown time format directive `%{letter}`")),
+            };
+            pieces.extend([Piece::Strftime(std::mem::take(&mut text)), piece]);
         }
-        let utc_format = zoned_format.replace("%:::z", "+00").replace("%z", "Z");
-        Ok(Self { utc_format, zoned_format, fraction })
+        pieces.push(Piece::Strftime(text));
+        Ok(Self(pieces))
     }
 
     /// Formats a time.
     pub(super) fn write(&self, time: Timestamp, zone: &TimeZone) -> Result<String, RunError> {
-        let nanos = match self.fraction {
-            Unit::Millisecond => 1_000_000,
-            Unit::Microsecond => 1000,
-            _ => 1,
-        };
-        let excess_nanos = time.as_nanosecond().rem_euclid(nanos);
-        let time = Timestamp::from_nanosecond(time.as_nanosecond() - excess_nanos).unwrap_or(time);
         let zoned = Zoned::new(time, zone.clone());
-        let format = if zoned.offset() == Offset::UTC { &self.utc_format } else { &self.zoned_format };
         let render =
             |format: &str| strtime::format(format, &zoned).map_err(|error| RunError::from(error.to_string()));
-        let text = render(format)?;
-        if !format.contains(COMPACT_OFFSET) {
-            return Ok(text);
+        let (offset, mut out) = (zoned.offset(), String::new());
+        for piece in &self.0 {
+            match piece {
+                Piece::Strftime(format) => out.push_str(&render(format)?),
+                Piece::Fraction { separator, digits } => {
+                    let nanos = format!("{:09}", zoned.subsec_nanosecond());
+                    let fraction = nanos[..*digits].trim_end_matches('0');
+                    if !fraction.is_empty() {
+                        out.push(*separator);
+                        out.push_str(fraction);
+                    }
+                }
+                Piece::Offset { fields, separator } => write_offset(offset, *fields, separator, &mut out),
+                Piece::OffsetOrZ if offset == Offset::UTC => out.push('Z'),
+                Piece::Abbreviation if offset == Offset::UTC || zone.to_fixed_offset().is_err() => {
+                    out.push_str(&render("%Z")?);
+                }
+                Piece::OffsetOrZ | Piece::Abbreviation => write_offset(offset, 2, "", &mut out),
+            }
         }
-        Ok(text.replace(COMPACT_OFFSET, &render("%::z")?.replace(':', "")))
+        Ok(out)
     }
+}
+
+fn write_offset(offset: Offset, fields: usize, separator: &str, out: &mut String) {
+    let seconds = offset.seconds().unsigned_abs();
+    let parts = [seconds / 3600, seconds / 60 % 60, seconds % 60].map(|part| format!("{part:02}"));
+    out.push(if offset.seconds() < 0 { '-' } else { '+' });
+    out.push_str(&parts[..fields].join(separator));
 }
