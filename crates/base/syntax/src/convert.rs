@@ -11,7 +11,7 @@ mod text;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-pub use duration::{format_duration, go_duration, parse_duration};
+pub use duration::{format_duration, go_duration, parse_duration, parse_signed_duration};
 pub use error::{PathSegment, ValueError};
 pub use size::ByteSize;
 pub use text::text_from_value;

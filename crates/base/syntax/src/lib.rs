@@ -122,7 +122,7 @@ pub use block::{
 };
 pub use convert::{
     ByteSize, Choice, FromValue, PathSegment, Shape, ToValue, TypeInfo, ValueError, capsule_from_value,
-    format_duration, go_duration, parse_duration, text_from_value,
+    format_duration, go_duration, parse_duration, parse_signed_duration, text_from_value,
 };
 pub use diagnostics::{Diagnostic, Diagnostics, Severity, Sources};
 pub use encoding::{EncodingError, decode_text};

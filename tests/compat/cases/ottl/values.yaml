@@ -473,11 +473,3 @@ differences:
   - summary: "Map literals, `append` and `Sort` accept nested lists and maps from any source, and the result of a converter can have a computed index. These statements fail in Alloy."
     reason: "The statement has its documented effect instead of none."
     cases: ["nested-values"]
-  - summary: "`Format` treats bytes and durations as strings, and does not pad a float for `%#x`. Alloy formats bytes as a list of numbers and a duration with `%d` as nanoseconds."
-    reason: "These conversions are not implemented yet."
-    open: true
-    cases: [format-gaps]
-  - summary: "`Duration` fails for the smallest 64-bit number of nanoseconds. Alloy accepts it."
-    reason: "The accepted range ends one nanosecond earlier."
-    open: true
-    cases: [format-gaps]

@@ -17,8 +17,8 @@ const UNITS: [(&str, u64); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Go's durations are nanoseconds in an `i64`: about 292 years.
-const MAX_NANOS: u128 = i64::MAX as u128;
+/// Go's durations are nanoseconds in an `i64`: about 292 years. This is the magnitude of the smallest one.
+const MAX_NANOS: u128 = 1 << 63;
 
 /// Parses a duration as Go does: `0`, or a sequence of numbers that each have a unit of `ns us ms s m h`.
 ///
@@ -26,9 +26,18 @@ const MAX_NANOS: u128 = i64::MAX as u128;
 /// Returns Go's error messages, such as `time: missing unit in duration "5"`. Days, weeks and negative
 /// durations are rejected.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    let nanos = u64::try_from(parse_signed_duration(text)?);
+    nanos.map(Duration::from_nanos).map_err(|_| format!("duration {text:?} must not be negative"))
+}
+
+/// Parses a duration that may be negative, and returns its nanoseconds.
+///
+/// # Errors
+/// Returns Go's error messages, like [`parse_duration`].
+pub fn parse_signed_duration(text: &str) -> Result<i64, String> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     if unsigned == "0" {
-        return Ok(Duration::ZERO);
+        return Ok(0);
     }
     if unsigned.is_empty() {
         return Err(invalid_duration(text));
@@ -43,10 +52,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         }
         rest = remaining;
     }
-    if text.starts_with('-') && total > 0 {
-        return Err(format!("duration {text:?} must not be negative"));
-    }
-    Ok(from_nanos(total))
+    let nanos = if text.starts_with('-') { -(total as i128) } else { total as i128 };
+    i64::try_from(nanos).map_err(|_| invalid_duration(text))
 }
 
 /// Parses a duration in a flag or query parameter, such as `10s`, `1m30s` or `0`.
@@ -98,11 +105,6 @@ fn fraction_nanos(fraction: &str, unit: u128) -> u128 {
 
 fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()))
-}
-
-/// `total` is at most [`MAX_NANOS`].
-fn from_nanos(total: u128) -> Duration {
-    Duration::from_nanos(u64::try_from(total).unwrap_or(u64::MAX))
 }
 
 /// Writes a duration as Go does: `1m30s`, `1h0m0s`, `1.5s`, `500ms`, `0s`.

@@ -169,9 +169,18 @@ fn format_values<'v>(
     arguments: &'v Arguments,
     eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
-    let mut values = vec![syntax::Value::String(arguments.text_literal(0).unwrap_or_default().into())];
-    for value in arguments.values(1, eval_context) {
+    let format = arguments.text_literal(0).unwrap_or_default();
+    let verbs = operand_verbs(format);
+    let mut values = vec![syntax::Value::String(format.into())];
+    for (index, value) in arguments.values(1, eval_context).enumerate() {
+        let verb = verbs.get(index).copied().unwrap_or('s');
+        let int = |number: i64| syntax::Value::Number(Number::Int(number));
         values.push(match value? {
+            // In Go, the verb decides whether bytes and durations are text or numbers.
+            Datum::Plain(Value::Bytes(bytes)) if "vdbo".contains(verb) => {
+                syntax::Value::array(bytes.iter().map(|byte| int(i64::from(*byte))).collect())
+            }
+            Datum::Duration(nanos) if "dbo".contains(verb) => int(nanos),
             Datum::Plain(value) => to_config_value(&value),
             Datum::TraceId(id) => syntax::Value::String(id_text(&id).into()),
             Datum::SpanId(id) => syntax::Value::String(id_text(&id).into()),
@@ -193,6 +202,32 @@ fn format_values<'v>(
         Ok(_) => Err("the format function did not return a string".into()),
         Err(error) => Err(error.to_string().into()),
     }
+}
+
+/// Returns the verb that applies to each operand of a format, or `*` for a width or precision.
+fn operand_verbs(format: &str) -> Vec<char> {
+    let mut verbs = Vec::new();
+    let (mut rest, mut index) = (format, 0_usize);
+    while let Some((_, directive)) = rest.split_once('%') {
+        let mut characters = directive.chars();
+        while let Some(character) = characters.next() {
+            if character == '[' {
+                let number: String = characters.by_ref().take_while(|digit| *digit != ']').collect();
+                index = number.parse::<u8>().map_or(index, |number| usize::from(number).saturating_sub(1));
+            } else if character == '%' {
+                break;
+            } else if !character.is_ascii_digit() && !"+-# .".contains(character) {
+                verbs.resize(verbs.len().max(index + 1), 's');
+                verbs[index] = character;
+                index += 1;
+                if character != '*' {
+                    break;
+                }
+            }
+        }
+        rest = characters.as_str();
+    }
+    verbs
 }
 
 /// Formats an ID in hexadecimal. An unset ID is empty.

@@ -75,7 +75,7 @@ pub(super) const FUNCTIONS: &[FunctionDef] = &[
     }),
     converter("Duration", &[required("duration", Text)], |arguments, eval_context| {
         let text = arguments.text(0, eval_context)?;
-        let duration = duration(&text).ok_or_else(|| {
+        let duration = syntax::parse_signed_duration(&text).map_err(|_| {
             format!("{text:.40?} is not a duration such as \"1m30s\"", text = model::Truncated(&text))
         })?;
         Ok(Datum::Duration(duration))
@@ -158,15 +158,4 @@ fn duration_as_double<'v>(
     let nanos = arguments.value(0, eval_context)?.into_duration()?;
     // Converting the whole units separately rounds as Go does.
     Ok(Datum::double((nanos / unit) as f64 + (nanos % unit) as f64 / unit as f64))
-}
-
-/// Parses a Go duration, which may be negative: `1h30m`, `-1.5s`.
-fn duration(text: &str) -> Option<i64> {
-    let (is_negative, rest) = match text.strip_prefix('-') {
-        Some(rest) => (true, rest),
-        None => (false, text.strip_prefix('+').unwrap_or(text)),
-    };
-    let duration = syntax::parse_duration(rest).ok().filter(|_| !rest.starts_with(['-', '+']))?;
-    let nanos = i64::try_from(duration.as_nanos()).ok()?;
-    Some(if is_negative { -nanos } else { nanos })
 }

@@ -13,8 +13,9 @@ pub(super) fn digits(number: f64, verb: char, precision: Option<usize>, sharp: b
             Some(precision) => format!("{number:.precision$}"),
             None => format!("{number}"),
         },
-        'x' => return format_hex(number, precision, sharp),
-        'X' => return format_hex(number, precision, sharp).to_uppercase(),
+        // Go pads `%#x`, but not `%#X`, to four fractional digits.
+        'x' => return format_hex(number, precision, sharp, if sharp { 4 } else { 0 }),
+        'X' => return format_hex(number, precision, sharp, 0).to_uppercase(),
         'b' => return format_binary(number),
         _ => format_general(number, precision, if verb == 'G' { 'E' } else { 'e' }),
     };
@@ -113,10 +114,11 @@ fn format_binary(number: f64) -> String {
 }
 
 /// `0x1.8p+01`
-fn format_hex(number: f64, precision: Option<usize>, sharp: bool) -> String {
+fn format_hex(number: f64, precision: Option<usize>, sharp: bool, min_digits: usize) -> String {
     let (mut mantissa, mut power) = decompose(number);
     if mantissa == 0 {
         let zeros = precision
+            .or(Some(min_digits))
             .filter(|precision| *precision > 0)
             .map_or(String::new(), |n| format!(".{}", "0".repeat(n)));
         return format!("0x0{zeros}p+00");
@@ -139,7 +141,7 @@ fn format_hex(number: f64, precision: Option<usize>, sharp: bool) -> String {
     let digits = format!("{:015x}", mantissa & ((1 << 60) - 1));
     let digits = match precision {
         Some(precision) => format!("{digits:0<precision$}").chars().take(precision).collect(),
-        None => digits.trim_end_matches('0').to_owned(),
+        None => format!("{:0<min_digits$}", digits.trim_end_matches('0')),
     };
     let point = if digits.is_empty() && !sharp { "" } else { "." };
     let (sign, power) = if power < 0 { ('-', -power) } else { ('+', power) };
