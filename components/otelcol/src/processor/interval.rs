@@ -118,6 +118,7 @@ impl Transform for Interval {
                 scope,
                 metric,
                 data,
+                point_count: 0,
                 shape: *shape,
                 item,
                 event,

@@ -38,6 +38,8 @@ pub struct Entry<'a> {
     pub metric: Message<'a>,
     /// The metric's data message, such as a `Sum`, without its points.
     pub data: Message<'a>,
+    /// The number of points that the metric of a data point had before this pass; 0 elsewhere.
+    pub point_count: usize,
     /// The metric type.
     pub shape: MetricKind,
     /// The span, log record or data point; at [`Level::Metric`], the metric with its points.
@@ -141,7 +143,7 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
     fn new(kind: Kind, level: Level, part: &'a Part, edit: &'e mut Edit<'f>) -> Self {
         let [resource, scope, metric, data, item, event] = [(); 6].map(|()| Message::default());
         let (shape, origin) = (MetricKind::default(), part.origin.as_deref());
-        let entry = Entry { kind, resource, scope, metric, data, shape, item, event, origin };
+        let entry = Entry { kind, resource, scope, metric, data, point_count: 0, shape, item, event, origin };
         // Reserve space for one new attribute per item, because growing would copy the whole buffer.
         let out = Vec::with_capacity(part.bytes.len() + part.items * 32 + 1024);
         Self { level, edit, entry, out, is_changed: false, removed_items: 0, field_buffer: Vec::new() }
@@ -229,6 +231,8 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
             return true;
         };
         self.entry.shape = shape;
+        self.entry.point_count =
+            length_delimited_fields(Reader::new(data)).filter(|(number, _)| *number == 1).count();
         self.entry.metric =
             Message::without(content, |number| MetricKind::from_field_number(number).is_some());
         self.entry.data = Message::without(data, |number| number == 1);

@@ -1189,10 +1189,6 @@ differences:
   - summary: "Transform statements can use `event_index`. In Alloy, such statements have no effect."
     reason: "The path works as documented."
     cases: [span-event]
-  - summary: "In the `datapoint` context, `Len(metric.data_points)` is 0. Alloy returns the number of points."
-    reason: "The points of the metric are not visible from this context yet."
-    open: true
-    cases: [read-datapoint]
   - summary: "Bucket counts are a list for `IsList` and can be copied to an attribute. In Alloy, `IsList` is false and the attribute has no value."
     reason: "The attribute keeps the counts."
     cases: [read-datapoint]

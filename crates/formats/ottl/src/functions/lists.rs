@@ -71,6 +71,13 @@ fn len<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Resul
         Datum::Plain(Value::Bytes(bytes)) => bytes.len(),
         Datum::Plain(Value::List(values)) => values.len(),
         Datum::Plain(Value::Map(pairs)) => pairs.len(),
+        // In the `datapoint` context, the metric is stored without its points.
+        Datum::Messages(messages)
+            if messages.encoded.is_empty()
+                && messages.type_name == crate::points::point_type_name(eval_context.entry.shape) =>
+        {
+            eval_context.entry.point_count
+        }
         Datum::Messages(messages) if !matches!(messages.type_name, "status" | "buckets") => {
             messages.encoded.len()
         }
