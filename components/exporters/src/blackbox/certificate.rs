@@ -20,6 +20,19 @@ pub fn write_metrics(tls_info: &TlsInfo, dialer: &Dialer, out: &mut Families) {
     write_presented(tls_info, out);
 }
 
+/// Fails if no verified chain has a root that is currently valid. The handshake does not check this.
+pub fn check_root(tls_info: &TlsInfo, dialer: &Dialer) -> Result<(), String> {
+    let chains = dialer.verified_chains(tls_info);
+    let has_valid_root = chains
+        .iter()
+        .filter_map(|chain| chain.last())
+        .any(|root| X509Certificate::from_der(root).ok().is_none_or(|(_, root)| root.validity().is_valid()));
+    if chains.is_empty() || has_valid_root {
+        return Ok(());
+    }
+    Err("the trusted root certificate has expired or is not valid yet".to_owned())
+}
+
 fn earliest_expiry(chain: &[impl AsRef<[u8]>]) -> i64 {
     let parsed = chain.iter().filter_map(|der| X509Certificate::from_der(der.as_ref()).ok());
     parsed.map(|(_, certificate)| certificate.validity().not_after.timestamp()).min().unwrap_or(NO_EXPIRY)

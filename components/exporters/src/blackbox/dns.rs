@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UdpSocket;
 
 use super::config::{Dns, RecordRules};
-use super::{Probe, gauge, resolver};
+use super::{Probe, certificate, gauge, resolver};
 
 /// The response codes by name (<https://www.iana.org/assignments/dns-parameters>, RCODEs).
 const RESPONSE_CODES: &[(&str, u16)] = &[
@@ -299,7 +299,9 @@ async fn query_tcp(
         .map_err(|error| error.to_string())?;
     if module.dns_over_tls {
         let handshake = dialer.start_tls(stream, host, &[], probe.deadline).await;
-        stream = handshake.map_err(|error| error.to_string())?.0;
+        let (encrypted, tls_info) = handshake.map_err(|error| error.to_string())?;
+        certificate::check_root(&tls_info, &dialer)?;
+        stream = encrypted;
     }
     measurements.phase_seconds[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();

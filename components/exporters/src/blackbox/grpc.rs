@@ -105,6 +105,9 @@ async fn run_probe(
     let mut timings = Timings::default();
     let (response, tls_info) =
         client.send(request, options, &mut timings).await.map_err(|error| error.to_string())?;
+    if let Some(tls_info) = &tls_info {
+        certificate::check_root(tls_info, client.dialer())?;
+    }
     let (head, body) = response.into_parts();
     let body = Limited::new(body, MAX_RESPONSE).collect().await.map_err(|error| error.to_string())?;
     measurements.status_code = grpc::status_code(&head.headers)

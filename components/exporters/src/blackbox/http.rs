@@ -20,7 +20,7 @@ use net::{Http2Use, ResponseBody, TlsInfo};
 use url::Url;
 
 use super::config::{HeaderMatch, Http};
-use super::{Probe, certificate, gauge, resolver};
+use super::{Probe, certificate, decode_text, gauge, resolver};
 
 /// The maximum number of redirects that are followed.
 const MAX_REDIRECTS: usize = 10;
@@ -96,6 +96,14 @@ async fn run_probe(
         measurements.lookup_seconds = Some(start.elapsed().as_secs_f64());
         address = Some(result?.0);
     }
+    if uri.scheme_str() == Some("https") {
+        // The client reads these files during the handshake. Without them, no request starts.
+        let tls = &module.tls_config;
+        for path in [&tls.ca_file, &tls.cert_file, &tls.key_file].into_iter().filter(|path| !path.is_empty())
+        {
+            std::fs::metadata(path).map_err(|error| format!("tls_config: {path}: {error}"))?;
+        }
+    }
     let config = module.client_config(net::secret_from_file)?;
     let http2 = if module.enable_http2 { Http2Use::Offered } else { Http2Use::Never };
     let client = ProbeClient::new(&config, http2, module.tls_config.is_tls12_only())
@@ -147,13 +155,20 @@ async fn follow_redirects(
         *request.headers_mut() = headers.clone();
         jar.apply(request.headers_mut(), &uri);
         let timings = measurements.timings.get_or_insert_default();
-        let (response, tls_info) =
+        let (mut response, tls_info) =
             client.send(request, options, timings).await.map_err(|error| error.to_string())?;
+        if let Some(tls_info) = &tls_info {
+            certificate::check_root(tls_info, client.dialer())?;
+        }
+        remove_transfer_encoding(response.headers_mut())?;
         let redirect = net::probe::redirect(&response, &uri, &method).transpose();
         let is_head = method == Method::HEAD;
         let Some(next) = redirect else {
             return Ok(FinalResponse { response, tls_info, is_head, is_redirect: false });
         };
+        if next.is_err() && !has_valid_location(response.headers(), &uri) {
+            return Err("the redirect location is not a URL".to_owned());
+        }
         // As in blackbox_exporter, a redirect counts even if it is not followed.
         measurements.redirects += 1;
         if !follows_redirects || measurements.redirects > MAX_REDIRECTS {
@@ -219,6 +234,26 @@ fn without_port(host: &str) -> &str {
         Some(rest) => rest.split(']').next().unwrap_or(rest),
         None => host.split(':').next().unwrap_or(host),
     }
+}
+
+/// Removes the headers that Go's client hides for a chunked response. Any other transfer coding is an error.
+fn remove_transfer_encoding(headers: &mut HeaderMap) -> Result<(), String> {
+    let codings: Vec<&HeaderValue> = headers.get_all(header::TRANSFER_ENCODING).iter().collect();
+    match codings[..] {
+        [] => return Ok(()),
+        [coding] if coding.as_bytes().eq_ignore_ascii_case(b"chunked") => {}
+        _ => return Err("the response has a Transfer-Encoding other than chunked".to_owned()),
+    }
+    headers.remove(header::TRANSFER_ENCODING);
+    headers.remove(header::CONTENT_LENGTH);
+    Ok(())
+}
+
+/// Whether `Location` is a URL of any scheme.
+fn has_valid_location(headers: &HeaderMap, base: &Uri) -> bool {
+    let Some(location) = headers.get(header::LOCATION) else { return false };
+    let location = String::from_utf8_lossy(location.as_bytes());
+    Url::parse(&base.to_string()).is_ok_and(|base| base.join(&location).is_ok())
 }
 
 /// Whether `Location` has neither a scheme nor a host.
@@ -295,7 +330,7 @@ async fn validate_response(
         return Err(failure);
     }
     read?;
-    if let Some(mismatch) = body_mismatch(&String::from_utf8_lossy(&measurements.content.data), module) {
+    if let Some(mismatch) = body_mismatch(&decode_text(&measurements.content.data), module) {
         return Err(mismatch);
     }
     measurements.failed_by_pattern = false;
@@ -309,7 +344,7 @@ async fn validate_response(
 fn header_mismatch(headers: &HeaderMap, module: &Http) -> Option<String> {
     let values = |rule: &HeaderMatch| {
         let values = headers.get_all(&*rule.header).iter();
-        values.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect::<Vec<_>>()
+        values.map(|value| decode_text(value.as_bytes()).into_owned()).collect::<Vec<_>>()
     };
     let rules = module.fail_if_header_matches.iter().map(|rule| (rule, true));
     let rules = rules.chain(module.fail_if_header_not_matches.iter().map(|rule| (rule, false)));

@@ -13,6 +13,7 @@ mod icmp;
 mod resolver;
 mod tcp;
 
+use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
@@ -131,6 +132,19 @@ impl Probe<'_> {
         let result = tokio::time::timeout_at(self.deadline, work).await;
         result.unwrap_or_else(|_| Err("probe timed out".to_owned()))
     }
+}
+
+/// Decodes text for pattern matching. As in Go, each invalid byte is one replacement character.
+fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
+    if let Ok(text) = std::str::from_utf8(bytes) {
+        return Cow::Borrowed(text);
+    }
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().iter().map(|_| char::REPLACEMENT_CHARACTER));
+    }
+    Cow::Owned(text)
 }
 
 /// Adds a gauge sample, creating its family if needed.

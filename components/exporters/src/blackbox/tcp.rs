@@ -9,7 +9,7 @@ use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::config::Tcp;
-use super::{Probe, certificate, gauge, resolver};
+use super::{Probe, certificate, decode_text, gauge, resolver};
 
 /// The maximum line length, as in Go's `bufio.Scanner`.
 const MAX_LINE: u64 = 64 << 10;
@@ -88,7 +88,7 @@ async fn read_line(io: &mut BufReader<BoxedStream>) -> Result<Option<String>, St
     }
     let text = line.strip_suffix(b"\n").unwrap_or(&line);
     let text = text.strip_suffix(b"\r").unwrap_or(text);
-    Ok((!line.is_empty()).then(|| String::from_utf8_lossy(text).into_owned()))
+    Ok((!line.is_empty()).then(|| decode_text(text).into_owned()))
 }
 
 async fn start_tls(
@@ -100,6 +100,7 @@ async fn start_tls(
 ) -> Result<BoxedStream, String> {
     let tls_info = dialer.start_tls(stream, name, &[], probe.deadline).await;
     let (stream, tls_info) = tls_info.map_err(|error| error.to_string())?;
+    certificate::check_root(&tls_info, dialer)?;
     certificate::write_metrics(&tls_info, dialer, out);
     Ok(stream)
 }

@@ -77,9 +77,6 @@ differences:
   - summary: "The port of a `tcp` or `dns` probe target must be a number."
     reason: "Service names are not resolved."
     open: true
-  - summary: "An expired trusted root certificate does not fail the handshake of a probe."
-    reason: "The TLS library ignores the validity of roots. `probe_ssl_last_chain_expiry_timestamp_seconds` shows the expiry."
-    open: true
   - summary: "In DNS probes, the text of records other than A, AAAA, CNAME, NS, PTR, MX, SRV, SOA and TXT may differ from Alloy's."
     reason: "The format of the other types has not been compared."
     open: true

@@ -24,6 +24,8 @@ pub(crate) struct HeadNormalizer {
     stream: Stream,
     /// The maximum size of a head that is normalized.
     max_head_size: usize,
+    /// Whether a header line without a colon fails the response instead of being dropped.
+    requires_colons: bool,
     /// Whether a head is expected, as opposed to a body.
     expects_head: bool,
     /// The incomplete head read so far.
@@ -38,11 +40,18 @@ impl HeadNormalizer {
         Self {
             stream,
             max_head_size,
+            requires_colons: false,
             expects_head: true,
             partial_head: Vec::new(),
             ready: Vec::new(),
             delivered: 0,
         }
+    }
+
+    /// Fails a response that has a header line without a colon, as Go does.
+    pub(crate) fn requiring_colons(mut self) -> Self {
+        self.requires_colons = true;
+        self
     }
 
     /// Returns the connection, unless buffered data remains.
@@ -59,6 +68,7 @@ impl HeadNormalizer {
             let is_http = self.partial_head.starts_with(MAGIC) || MAGIC.starts_with(&self.partial_head);
             let head = match end(&self.partial_head, scanned) {
                 None if is_http && self.partial_head.len() <= self.max_head_size => return,
+                Some(end) if self.requires_colons && lacks_colon(&self.partial_head[..end]) => None,
                 Some(end) if is_http => rewrite_head(&self.partial_head[..end]).map(|head| (head, end)),
                 _ => None,
             };
@@ -90,6 +100,12 @@ fn end(text: &[u8], from: usize) -> Option<usize> {
             _ => {}
         }
     }
+}
+
+/// Returns whether a head has a header line without a colon, other than the continuation of a folded one.
+fn lacks_colon(head: &[u8]) -> bool {
+    let mut lines = head.split(|byte| *byte == b'\n').skip(1);
+    lines.any(|line| line.first().is_some_and(|first| !first.is_ascii_whitespace()) && !line.contains(&b':'))
 }
 
 struct Head {

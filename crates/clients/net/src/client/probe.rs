@@ -276,7 +276,7 @@ async fn send_http1(stream: Stream, mut request: Request<Full<Bytes>>) -> hyper:
         .title_case_headers(true)
         .max_buf_size(MAX_HEAD_SIZE)
         .max_headers(MAX_HEADERS)
-        .handshake::<_, Full<Bytes>>(HeadNormalizer::new(stream, MAX_HEAD_SIZE))
+        .handshake::<_, Full<Bytes>>(HeadNormalizer::new(stream, MAX_HEAD_SIZE).requiring_colons())
         .await?;
     // The task ends when the response is complete or dropped.
     tokio::spawn(driver);
