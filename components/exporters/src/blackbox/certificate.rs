@@ -38,7 +38,8 @@ fn earliest_expiry(chain: &[impl AsRef<[u8]>]) -> i64 {
     parsed.map(|(_, certificate)| certificate.validity().not_after.timestamp()).min().unwrap_or(NO_EXPIRY)
 }
 
-fn hex(bytes: &[u8]) -> String {
+/// Encodes bytes in lowercase hexadecimal.
+pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
         let _ = write!(text, "{byte:02x}");
         text

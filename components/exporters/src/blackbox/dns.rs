@@ -3,9 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use component::exporter::Families;
 use hickory_proto::op::{Message, MessageType, OpCode, Query};
+use hickory_proto::rr::rdata::SVCB;
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
+use hickory_proto::serialize::binary::BinEncodable as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UdpSocket;
 
@@ -176,13 +180,47 @@ fn format_record(record: &Record) -> String {
             let parts = text.txt_data.iter().map(|part| quote(part));
             parts.collect::<Vec<_>>().join(" ")
         }
+        RData::HINFO(info) => format!("{} {}", quote(&info.cpu), quote(&info.os)),
+        RData::SVCB(binding) => format_service_binding(binding),
+        RData::HTTPS(binding) => format_service_binding(&binding.0),
         // `Display` decodes Punycode, but blackbox_exporter matches names as they are transmitted.
-        other => domain_names(other)
-            .into_iter()
-            .fold(other.to_string(), |text, name| text.replacen(&name.to_string(), &name.to_ascii(), 1)),
+        other => format_key_data(other).unwrap_or_else(|| {
+            domain_names(other)
+                .into_iter()
+                .fold(other.to_string(), |text, name| text.replacen(&name.to_string(), &name.to_ascii(), 1))
+        }),
     };
     let name = record.name.to_ascii();
     format!("{name}\t{}\t{}\t{}\t{data}", record.ttl, record.dns_class, record.record_type())
+}
+
+/// Formats the data of an SVCB or HTTPS record (RFC 9460, 2.1). Every value is quoted.
+fn format_service_binding(binding: &SVCB) -> String {
+    let mut parts = vec![binding.svc_priority.to_string(), binding.target_name.to_ascii()];
+    for (key, value) in &binding.svc_params {
+        let (key, value) = (key.to_string().replace("unknown", "key"), value.to_string());
+        parts.push(format!("{key}=\"{}\"", value.trim_end_matches(',').trim_matches('"')));
+    }
+    parts.join(" ")
+}
+
+/// Formats the record types that contain a key or its digest (RFC 4034 and RFC 4255).
+fn format_key_data(data: &RData) -> Option<String> {
+    let hex = |bytes: &[u8]| certificate::hex(bytes).to_ascii_uppercase();
+    let bytes = data.to_bytes().ok()?;
+    match (data.record_type(), bytes.as_slice()) {
+        (RecordType::SSHFP, [algorithm, kind, digest @ ..]) => {
+            Some(format!("{algorithm} {kind} {}", hex(digest)))
+        }
+        (RecordType::DS | RecordType::CDS, [high, low, algorithm, kind, digest @ ..]) => {
+            Some(format!("{} {algorithm} {kind} {}", u16::from_be_bytes([*high, *low]), hex(digest)))
+        }
+        (RecordType::DNSKEY | RecordType::CDNSKEY, [high, low, protocol, algorithm, key @ ..]) => {
+            let flags = u16::from_be_bytes([*high, *low]);
+            Some(format!("{flags} {protocol} {algorithm} {}", STANDARD.encode(key)))
+        }
+        _ => None,
+    }
 }
 
 /// Quotes a character string as in a zone file (RFC 1035, 5.1).
@@ -205,8 +243,6 @@ fn domain_names(data: &RData) -> Vec<&Name> {
         RData::SRV(data) => vec![&data.target],
         RData::SOA(data) => vec![&data.mname, &data.rname],
         RData::NAPTR(data) => vec![&data.replacement],
-        RData::SVCB(data) => vec![&data.target_name],
-        RData::HTTPS(data) => vec![&data.0.target_name],
         _ => Vec::new(),
     }
 }

@@ -77,7 +77,8 @@ differences:
   - summary: "The port of a `tcp` or `dns` probe target must be a number."
     reason: "Service names are not resolved."
     open: true
-  - summary: "In DNS probes, the text of records other than A, AAAA, CNAME, NS, PTR, MX, SRV, SOA and TXT may differ from Alloy's."
+  - summary: "In DNS probes, the text of records other than A, AAAA, CAA, CNAME, DNSKEY, DS, HINFO, HTTPS, MX, NAPTR, NS, PTR, SOA, SRV, SSHFP,
+      TLSA and TXT may differ from Alloy's."
     reason: "The format of the other types has not been compared."
     open: true
   - summary: "A `probe_timeout_offset` below 500ms acts as 500ms."

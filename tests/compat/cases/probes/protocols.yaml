@@ -210,7 +210,3 @@ differences:
   - summary: An invalid probe module, such as `dns_over_tls` over UDP, is an error at load time. In Alloy, each probe fails instead.
     reason: A configuration error is not reported as an outage of the target.
     cases: [dns-tls-over-udp]
-  - summary: "The text of DNSKEY, DS, HINFO, HTTPS and SSHFP records differs from Alloy, so a validation regex that matches in Alloy can fail the probe."
-    reason: "The presentation format of these types is not implemented yet."
-    open: true
-    cases: [dns-record-text]
