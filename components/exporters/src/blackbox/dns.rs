@@ -254,7 +254,9 @@ async fn run_probe(
     out: &mut Families,
 ) -> Result<(), String> {
     let default_port = if module.dns_over_tls { 853 } else { 53 };
-    let (host, port) = crate::host_and_port(probe.target, default_port)?;
+    let protocol = if module.transport_protocol == "tcp" { "tcp" } else { "udp" };
+    let target = resolver::with_numeric_port(probe.target, protocol);
+    let (host, port) = crate::host_and_port(&target, default_port)?;
     let (address, seconds) =
         resolver::resolve(&host, &module.preferred_ip_protocol, module.ip_protocol_fallback, out).await?;
     measurements.phase_seconds[0] = seconds;

@@ -27,7 +27,8 @@ async fn run_probe(
     failed_by_pattern: &mut bool,
     out: &mut Families,
 ) -> Result<(), String> {
-    let (host, port) = probe.target.rsplit_once(':').ok_or("the target has no port; expected host:port")?;
+    let target = resolver::with_numeric_port(probe.target, "tcp");
+    let (host, port) = target.rsplit_once(':').ok_or("the target has no port; expected host:port")?;
     let port = port.parse().map_err(|_| format!("invalid port {port:?}"))?;
     let host = host.trim_matches(['[', ']']);
     let (address, _) =

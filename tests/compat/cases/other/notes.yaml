@@ -74,9 +74,6 @@ differences:
   - summary: "In the `oauth2` section of a probe, a client secret or key is required, and `tls_config.max_version` cannot be below `TLS13`."
     reason: "The OAuth 2.0 client does not implement these cases."
     open: true
-  - summary: "The port of a `tcp` or `dns` probe target must be a number."
-    reason: "Service names are not resolved."
-    open: true
   - summary: "In DNS probes, the text of records other than A, AAAA, CAA, CNAME, DNSKEY, DS, HINFO, HTTPS, MX, NAPTR, NS, PTR, SOA, SRV, SSHFP,
       TLSA and TXT may differ from Alloy's."
     reason: "The format of the other types has not been compared."
