@@ -2,7 +2,8 @@
 //! that reaches the queues at the end of the pipeline.
 //!
 //! Transforms run in the caller's task. A source that can wait checks for capacity first. Forwarded data
-//! cannot be rejected, so a retry never delivers it twice to one of several receivers.
+//! cannot be rejected for lack of capacity, so backpressure never delivers it twice to one of several
+//! receivers. Other failures reach the source through its [`Receipt`](crate::Receipt).
 
 use crate::{Batch, Content, ItemRef};
 
