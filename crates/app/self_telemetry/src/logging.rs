@@ -51,6 +51,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "loadtest",
     "local_components",
     "loki_components",
+    "memory",
     "mimir_components",
     "model",
     "net",

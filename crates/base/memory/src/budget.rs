@@ -1,0 +1,239 @@
+//! The limit, the measured usage and reservations.
+
+use std::fmt;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize};
+
+use crate::Pressure;
+
+/// The limit until [`Budget::set_limit`] is called. It is fixed so that tests do not depend on the machine.
+const INITIAL_LIMIT: usize = 8_usize.saturating_mul(1 << 30);
+
+/// A reservation of at most the limit divided by this is small.
+const SMALL_DIVISOR: usize = 256;
+
+static PROCESS: Budget = Budget::new(INITIAL_LIMIT);
+
+/// Returns the budget of the process.
+pub fn budget() -> &'static Budget {
+    &PROCESS
+}
+
+/// A memory limit and the usage that counts against it.
+#[derive(Debug)]
+pub struct Budget {
+    limit: AtomicUsize,
+    used: AtomicUsize,
+    reserved: AtomicUsize,
+    /// The part of `reserved` that `used` is assumed to include.
+    measured_reserved: AtomicUsize,
+    pressure: AtomicU8,
+    rejections: AtomicU64,
+}
+
+impl Budget {
+    /// Creates a budget of `limit` bytes with no usage.
+    pub const fn new(limit: usize) -> Self {
+        Self {
+            limit: AtomicUsize::new(limit),
+            used: AtomicUsize::new(0),
+            reserved: AtomicUsize::new(0),
+            measured_reserved: AtomicUsize::new(0),
+            pressure: AtomicU8::new(Pressure::Normal as u8),
+            rejections: AtomicU64::new(0),
+        }
+    }
+
+    /// Sets the limit. Call it before components are built, because they derive their bounds once.
+    pub fn set_limit(&self, limit: usize) {
+        self.limit.store(limit, Relaxed);
+    }
+
+    /// Returns the limit in bytes.
+    pub fn limit(&self) -> usize {
+        self.limit.load(Relaxed)
+    }
+
+    /// Returns the limit divided by `divisor`.
+    pub fn share(&self, divisor: usize) -> usize {
+        self.limit() / divisor.max(1)
+    }
+
+    /// Returns the last measured usage in bytes.
+    pub fn used(&self) -> usize {
+        self.used.load(Relaxed)
+    }
+
+    /// Returns the total size of all reservations.
+    pub fn reserved(&self) -> usize {
+        self.reserved.load(Relaxed)
+    }
+
+    /// Returns the number of rejected reservations.
+    pub fn rejections(&self) -> u64 {
+        self.rejections.load(Relaxed)
+    }
+
+    /// Returns the current pressure level.
+    pub fn pressure(&self) -> Pressure {
+        let index = usize::from(self.pressure.load(Relaxed));
+        Pressure::ALL.get(index).copied().unwrap_or(Pressure::ShedScrapes)
+    }
+
+    /// Records a measurement of the memory in use and updates the pressure level.
+    pub fn observe(&self, used: usize) {
+        self.used.store(used, Relaxed);
+        self.measured_reserved.store(self.reserved(), Relaxed);
+        self.pressure.store(self.pressure().next(used, self.limit()) as u8, Relaxed);
+    }
+
+    /// Returns whether new long-lived state, such as a series or a cache entry, may be created.
+    pub fn admits_state(&self) -> bool {
+        self.pressure() < Pressure::RejectState
+    }
+
+    /// Returns whether sources may accept more data.
+    pub fn admits_input(&self) -> bool {
+        self.pressure() < Pressure::Backpressure
+    }
+
+    /// Returns the size of the largest reservation that an idle process grants.
+    pub fn max_reservation(&self) -> usize {
+        self.share(2)
+    }
+
+    /// Returns the size up to which a reservation may use the headroom that larger ones must leave.
+    pub fn small_reservation(&self) -> usize {
+        self.share(SMALL_DIVISOR)
+    }
+
+    /// Reserves `bytes` for a buffer of work in flight.
+    ///
+    /// # Errors
+    ///
+    /// Fails if all reservations would exceed half of the limit, or if usage would exceed 90% of the limit.
+    /// For a small reservation the bounds are 5/8 and 100%, so large work cannot starve small work.
+    pub fn reserve(&'static self, bytes: usize) -> Result<Reservation, Exhausted> {
+        let mut reservation = self.empty_reservation();
+        reservation.resize(bytes)?;
+        Ok(reservation)
+    }
+
+    /// Returns a reservation of zero bytes.
+    pub fn empty_reservation(&'static self) -> Reservation {
+        Reservation { budget: self, bytes: 0 }
+    }
+
+    /// Adds `growth` to a reservation whose new size is `size`.
+    fn grow(&self, growth: usize, size: usize) -> Result<(), Exhausted> {
+        let limit = self.limit();
+        let (max_reserved, max_used) = if size <= self.small_reservation() {
+            (limit / 8 * 5, limit)
+        } else {
+            (self.max_reservation(), limit - limit / 10)
+        };
+        let unreserved = self.used().saturating_sub(self.measured_reserved.load(Relaxed));
+        let ceiling = max_reserved.min(max_used.saturating_sub(unreserved));
+        let mut reserved = self.reserved();
+        while let Some(total) = reserved.checked_add(growth).filter(|&total| total <= ceiling) {
+            match self.reserved.compare_exchange_weak(reserved, total, Relaxed, Relaxed) {
+                Ok(_) => return Ok(()),
+                Err(current) => reserved = current,
+            }
+        }
+        self.rejections.fetch_add(1, Relaxed);
+        Err(Exhausted { bytes: size, limit })
+    }
+}
+
+/// Reserved memory, which is released on drop.
+#[derive(Debug)]
+pub struct Reservation {
+    budget: &'static Budget,
+    bytes: usize,
+}
+
+impl Reservation {
+    /// Changes the reserved size. Shrinking always succeeds.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Budget::reserve`], and then leaves the size unchanged.
+    pub fn resize(&mut self, bytes: usize) -> Result<(), Exhausted> {
+        if bytes > self.bytes {
+            self.budget.grow(bytes - self.bytes, bytes)?;
+        } else if bytes < self.bytes {
+            self.budget.reserved.fetch_sub(self.bytes - bytes, Relaxed);
+        }
+        self.bytes = bytes;
+        Ok(())
+    }
+
+    /// Returns the reserved size.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        let _ = self.resize(0);
+    }
+}
+
+/// The error for a reservation that does not fit the budget.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exhausted {
+    bytes: usize,
+    limit: usize,
+}
+
+impl fmt::Display for Exhausted {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mib = |bytes: usize| bytes as f64 / f64::from(1 << 20);
+        write!(
+            f,
+            "not enough memory: {:.1} MiB is not available within the limit of {:.0} MiB; reduce the load, or \
+             raise the container's memory limit or --memory.limit",
+            mib(self.bytes),
+            mib(self.limit)
+        )
+    }
+}
+
+impl std::error::Error for Exhausted {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    #[test]
+    fn large_reservations_leave_room_for_small_ones() {
+        static BUDGET: Budget = Budget::new(256 * MIB);
+        let mut large = BUDGET.reserve(128 * MIB).unwrap();
+        assert!(large.resize(129 * MIB).is_err());
+        assert_eq!(large.bytes(), 128 * MIB);
+        let error = BUDGET.reserve(2 * MIB).unwrap_err().to_string();
+        assert!(error.contains("2.0 MiB") && error.contains("256 MiB") && error.contains("--memory.limit"));
+        assert!(BUDGET.reserve(MIB).is_ok());
+        assert!(BUDGET.reserve(usize::MAX).is_err());
+        drop(large);
+        assert_eq!((BUDGET.reserved(), BUDGET.rejections()), (0, 3));
+    }
+
+    #[test]
+    fn measured_usage_counts_once() {
+        static BUDGET: Budget = Budget::new(100 * MIB);
+        BUDGET.observe(60 * MIB);
+        let mut held = BUDGET.reserve(20 * MIB).unwrap();
+        assert!(BUDGET.reserve(11 * MIB).is_err());
+        BUDGET.observe(80 * MIB);
+        assert!(BUDGET.reserve(10 * MIB).is_ok());
+        assert!(BUDGET.reserve(11 * MIB).is_err());
+        BUDGET.observe(200 * MIB);
+        assert!(!BUDGET.admits_state() && BUDGET.reserve(1).is_err());
+        assert!(held.resize(MIB).is_ok() && BUDGET.reserve(0).is_ok());
+    }
+}
