@@ -112,7 +112,7 @@ impl Budget {
     /// # Errors
     ///
     /// Fails if all reservations would exceed half of the limit, or if usage would exceed 90% of the limit.
-    /// For a small reservation the bounds are 5/8 and 100%, so large work cannot starve small work.
+    /// For a small reservation the bounds are 5/8 and 95%, so large work cannot starve small work.
     pub fn reserve(&'static self, bytes: usize) -> Result<Reservation, Exhausted> {
         let mut reservation = self.empty_reservation();
         reservation.resize(bytes)?;
@@ -128,7 +128,7 @@ impl Budget {
     fn grow(&self, growth: usize, size: usize) -> Result<(), Exhausted> {
         let limit = self.limit();
         let (max_reserved, max_used) = if size <= self.small_reservation() {
-            (limit / 8 * 5, limit)
+            (limit / 8 * 5, limit - limit / 20)
         } else {
             (self.max_reservation(), limit - limit / 10)
         };
@@ -167,6 +167,33 @@ impl Reservation {
         }
         self.bytes = bytes;
         Ok(())
+    }
+
+    /// Makes room for `additional` bytes in a buffer whose capacity this reservation covers. The capacity
+    /// doubles, but exceeds `max_capacity` only as far as necessary.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the budget or the allocator cannot provide the memory.
+    pub fn grow_buffer(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        additional: usize,
+        max_capacity: usize,
+    ) -> Result<(), Exhausted> {
+        let (needed, old_capacity) = (buffer.len().saturating_add(additional), buffer.capacity());
+        if needed <= old_capacity {
+            return Ok(());
+        }
+        let capacity = old_capacity.saturating_mul(2).min(max_capacity).max(needed);
+        let before = self.bytes;
+        // Both allocations exist while the data is copied.
+        self.resize(before.saturating_add(capacity))?;
+        if buffer.try_reserve_exact(capacity - buffer.len()).is_err() {
+            self.resize(before)?;
+            return Err(Exhausted { bytes: capacity, limit: self.budget.limit() });
+        }
+        self.resize(self.bytes - old_capacity)
     }
 
     /// Returns the reserved size.
@@ -221,6 +248,19 @@ mod tests {
         assert!(BUDGET.reserve(usize::MAX).is_err());
         drop(large);
         assert_eq!((BUDGET.reserved(), BUDGET.rejections()), (0, 3));
+    }
+
+    #[test]
+    fn buffers_grow_within_the_budget() {
+        static BUDGET: Budget = Budget::new(1000);
+        let (mut reservation, mut buffer) = (BUDGET.empty_reservation(), Vec::new());
+        for (additional, reserved) in [(100, 100), (1, 200), (100, 250)] {
+            reservation.grow_buffer(&mut buffer, additional, 250).unwrap();
+            buffer.resize(buffer.len() + additional, 0);
+            assert_eq!(reservation.bytes(), reserved);
+        }
+        assert!(reservation.grow_buffer(&mut buffer, 100, 1000).is_err());
+        assert_eq!(reservation.bytes(), 250);
     }
 
     #[test]
