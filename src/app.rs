@@ -33,6 +33,7 @@ use crate::registry;
 use crate::release::{COMMIT, DATE, VERSION};
 use crate::shutdown::{SignalAction, Signals};
 use admin::{AccessControl, Api, ConnectionLimiter, Flows, Listener, Metrics, Phase, Rates, Reloader};
+use self_telemetry::budget::Monitor;
 use self_telemetry::logging::Logging;
 use self_telemetry::scale::{LoadMetric, Node};
 use self_telemetry::spans::Spans;
@@ -113,6 +114,9 @@ impl App {
         let mut signals = Signals::listen()?;
         let address = socket.local_addr()?;
         let metrics = Arc::new(Metrics::new(VERSION, COMMIT, DATE)?);
+        Monitor::register(self.options.flags.memory_limit, metrics.registry())?
+            .start(allocator::release_freed_memory)
+            .context("failed to start the memory monitor")?;
         tokio::spawn(cluster::ClockMonitor::register(cluster::Clock::system(), metrics.registry())?.run());
         let clustering = clustering::start(&self.options, address, metrics.registry())?;
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::{ArgAction, Args};
+use self_telemetry::budget::MIN_LIMIT;
 
 pub use conversion::ConversionFlags;
 pub use syntax::go_duration;
@@ -73,6 +74,10 @@ pub struct RunFlags {
     /// Maximum decompressed size of a scrape response; a component's body_size_limit can lower it
     #[arg(long = "scrape.max-body-size", env = "COLLECTOR_SCRAPE_MAX_BODY_SIZE", default_value = "256MiB", value_parser = byte_size, value_name = "SIZE")]
     pub scrape_max_body_size: u64,
+    /// Memory limit near which the collector sheds load [default: the lowest of GOMEMLIMIT, the cgroup's
+    /// limit, half of RLIMIT_AS and the machine's memory]
+    #[arg(long = "memory.limit", env = "COLLECTOR_MEMORY_LIMIT", value_parser = byte_size, value_name = "SIZE")]
+    pub memory_limit: Option<u64>,
     /// Series capacity of this node, for autoscalers [default: derived from the memory limit]
     #[arg(long = "scale.series", env = "COLLECTOR_SCALE_SERIES", value_name = "N")]
     pub scale_series: Option<u64>,
@@ -209,6 +214,12 @@ impl RunFlags {
         self.foreign.check()?;
         self.conversion.source_format()?;
         self.cluster.check()?;
+        if self.memory_limit.is_some_and(|bytes| bytes < MIN_LIMIT) {
+            bail!(
+                "--memory.limit must be at least {}MiB; raise it, or remove it to detect the limit",
+                MIN_LIMIT >> 20
+            );
+        }
         let cluster = &self.cluster;
         let is_secured = cluster.key_file.is_some() || cluster.tls() || cluster.insecure;
         if cluster.enabled && !is_secured && !binds_loopback(&self.listen_addr) {

@@ -1,6 +1,10 @@
 //! The global allocator. Every allocation runs code from the crate that declares it, so this is a separate
 //! crate that is optimized in every profile.
 
+mod release;
+
+pub use release::release_freed_memory;
+
 /// Most memory is in columns and templates that live either for one scrape or for hours. mimalloc returns
 /// freed memory to the system and uses less CPU than the system allocator (docs/performance.md).
 #[global_allocator]

@@ -1,5 +1,7 @@
-//! The collector's own telemetry: its log, its traces, and the load that autoscaling is based on.
+//! The collector's own telemetry: its log, its traces, its memory usage, and the load that autoscaling is
+//! based on.
 
+pub mod budget;
 pub mod logging;
 pub mod scale;
 pub mod spans;

@@ -1,0 +1,155 @@
+//! The memory monitor: measures the process, updates [`memory::budget`], and reports its state.
+
+mod limit;
+
+use std::time::{Duration, Instant};
+
+use memory::{Budget, Pressure};
+use prometheus::{IntCounter, IntGauge, Registry};
+
+use limit::Limit;
+pub use limit::MIN_LIMIT;
+
+/// The measurement interval while less than half of the limit is in use.
+const RELAXED_INTERVAL: Duration = Duration::from_millis(100);
+/// The measurement interval otherwise.
+const BUSY_INTERVAL: Duration = Duration::from_millis(20);
+/// Freed memory is returned to the system once per this many measurements.
+const MEASUREMENTS_PER_RELEASE: u32 = 10;
+/// Recovery is logged after this long without pressure, so that fluctuating usage does not flood the log.
+const RECOVERY_DELAY: Duration = Duration::from_secs(10);
+
+/// The memory monitor of the process.
+pub struct Monitor {
+    budget: &'static Budget,
+    used: IntGauge,
+    reserved: IntGauge,
+    level: IntGauge,
+    rejections: IntCounter,
+    /// The highest level logged since the last recovery.
+    logged_level: Pressure,
+    last_pressure: Instant,
+}
+
+impl Monitor {
+    /// Sets the limit of the process budget and registers its metrics. `flag` is `--memory.limit`.
+    ///
+    /// # Errors
+    /// Fails if the metrics are already registered.
+    pub fn register(flag: Option<u64>, registry: &Registry) -> Result<Self, prometheus::Error> {
+        let Limit { bytes, source } = Limit::detect(flag);
+        memory::budget().set_limit(usize::try_from(bytes).unwrap_or(usize::MAX));
+        tracing::info!(limit_bytes = bytes, source, "set the memory limit");
+        Self::new(memory::budget(), registry)
+    }
+
+    fn new(budget: &'static Budget, registry: &Registry) -> Result<Self, prometheus::Error> {
+        let gauge = |name: &str, help: &str| -> Result<IntGauge, prometheus::Error> {
+            let gauge = IntGauge::new(name, help)?;
+            registry.register(Box::new(gauge.clone()))?;
+            Ok(gauge)
+        };
+        gauge("collector_memory_limit_bytes", "Memory limit of the process.")?.set(to_i64(budget.limit()));
+        let rejections = IntCounter::new(
+            "collector_memory_rejected_reservations_total",
+            "Number of memory reservations that did not fit the budget.",
+        )?;
+        registry.register(Box::new(rejections.clone()))?;
+        Ok(Self {
+            budget,
+            used: gauge("collector_memory_used_bytes", "Anonymous resident memory of the process.")?,
+            reserved: gauge("collector_memory_reserved_bytes", "Memory reserved for work in flight.")?,
+            level: gauge(
+                "collector_memory_pressure_level",
+                "Load shedding in effect: 0 none, 1 spill, 2 backpressure, 3 reject state, 4 shed scrapes.",
+            )?,
+            rejections,
+            logged_level: Pressure::Normal,
+            last_pressure: Instant::now(),
+        })
+    }
+
+    /// Runs the monitor until the process exits. It has its own thread, because the runtimes are busiest when
+    /// measurements matter most. `release` returns freed memory to the system.
+    ///
+    /// # Errors
+    /// Fails if the thread cannot be started.
+    pub fn start(mut self, release: fn()) -> std::io::Result<()> {
+        let run = move || {
+            for round in (0..MEASUREMENTS_PER_RELEASE).cycle() {
+                let used = anonymous_memory_bytes();
+                self.record(used, Instant::now());
+                if round == 0 {
+                    release();
+                }
+                let is_busy = used > self.budget.share(2);
+                std::thread::sleep(if is_busy { BUSY_INTERVAL } else { RELAXED_INTERVAL });
+            }
+        };
+        std::thread::Builder::new().name("memory".to_owned()).spawn(run).map(drop)
+    }
+
+    fn record(&mut self, used: usize, now: Instant) {
+        self.budget.observe(used);
+        let (level, limit) = (self.budget.pressure(), self.budget.limit());
+        self.used.set(to_i64(used));
+        self.reserved.set(to_i64(self.budget.reserved()));
+        self.level.set(level as i64);
+        self.rejections.inc_by(self.budget.rejections().saturating_sub(self.rejections.get()));
+        if level > Pressure::Normal {
+            self.last_pressure = now;
+        }
+        if level > self.logged_level {
+            self.logged_level = level;
+            tracing::warn!(
+                pressure = level.name(),
+                used_bytes = used,
+                limit_bytes = limit,
+                "memory usage is near the limit; shedding load. Reduce the load, or raise the container's \
+                 memory limit or --memory.limit"
+            );
+        } else if self.logged_level > Pressure::Normal && now - self.last_pressure >= RECOVERY_DELAY {
+            self.logged_level = Pressure::Normal;
+            tracing::info!(used_bytes = used, limit_bytes = limit, "memory usage is back to normal");
+        }
+    }
+}
+
+fn to_i64(bytes: usize) -> i64 {
+    i64::try_from(bytes).unwrap_or(i64::MAX)
+}
+
+/// Returns the resident memory that the kernel cannot reclaim, or 0 on a system without `/proc`.
+fn anonymous_memory_bytes() -> usize {
+    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let mut pages = statm.split(' ').skip(1).map(|field| field.parse::<usize>().unwrap_or(0));
+    let (resident, file_backed) = (pages.next().unwrap_or(0), pages.next().unwrap_or(0));
+    resident.saturating_sub(file_backed) * rustix::param::page_size()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn metrics_follow_measurements_and_recovery_is_delayed() {
+        static BUDGET: Budget = Budget::new(1000);
+        let mut monitor = Monitor::new(&BUDGET, &Registry::new()).unwrap();
+        let start = Instant::now();
+        monitor.record(860, start);
+        assert_eq!((monitor.used.get(), monitor.level.get()), (860, 3));
+        assert!(BUDGET.reserve(100).is_err());
+        monitor.record(100, start + Duration::from_secs(1));
+        assert_eq!((monitor.level.get(), monitor.rejections.get()), (0, 1));
+        assert_eq!(monitor.logged_level, Pressure::RejectState);
+        monitor.record(100, start + RECOVERY_DELAY);
+        assert_eq!((monitor.logged_level, monitor.rejections.get()), (Pressure::Normal, 1));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn measures_anonymous_memory() {
+        let buffer = std::hint::black_box(vec![1_u8; 4 << 20]);
+        assert!(anonymous_memory_bytes() >= buffer.len());
+    }
+}
