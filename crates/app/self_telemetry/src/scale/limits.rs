@@ -12,19 +12,19 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Reads the limits of this process. Unreadable limits default to the machine's.
+    /// Returns the limit of the memory budget and the CPU limit, which defaults to the machine's cores.
     pub fn for_current_process() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as f64;
-        let machine = std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| total_memory(&text));
-        Self::from_cgroup(Path::new("/sys/fs/cgroup"), Self { memory: machine.unwrap_or(1 << 30), cores })
+        Self::from_cgroup(
+            Path::new("/sys/fs/cgroup"),
+            Self { memory: memory::budget().limit() as u64, cores },
+        )
     }
 
-    /// Reads cgroup v2 or v1 limits (the kernel's `cgroup-v2.rst` and `cgroup-v1/memory.rst`). A container
-    /// sees its own group as the root.
+    /// Applies the CPU quota of cgroup v2 or v1. A container sees its own group as the root.
     fn from_cgroup(dir: &Path, machine: Self) -> Self {
         let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
         let number = |name: &str| read(name)?.trim().parse::<f64>().ok();
-        let memory = number("memory.max").or_else(|| number("memory/memory.limit_in_bytes"));
         let quota = match read("cpu.max") {
             Some(text) => {
                 let (quota, period) = text.trim().split_once(' ').unwrap_or_default();
@@ -35,17 +35,8 @@ impl Limits {
         let cores = quota
             .filter(|(quota, period)| *quota > 0.0 && *period > 0.0)
             .map(|(quota, period)| quota / period);
-        Self {
-            // cgroup v1 reports a huge number if there is no limit.
-            memory: memory.map_or(machine.memory, |limit| machine.memory.min(limit as u64)),
-            cores: cores.map_or(machine.cores, |cores| cores.min(machine.cores)),
-        }
+        Self { cores: cores.map_or(machine.cores, |cores| cores.min(machine.cores)), ..machine }
     }
-}
-
-fn total_memory(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find(|line| line.starts_with("MemTotal:"))?;
-    line.split_whitespace().nth(1)?.parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
 /// Resident memory of this process in bytes.
@@ -73,21 +64,16 @@ mod tests {
 
     #[test]
     fn cgroup_limits_override_the_machine() {
-        let half = Limits { memory: 512 << 20, cores: 0.5 };
-        assert_eq!(limits(&[("memory.max", "536870912\n"), ("cpu.max", "50000 100000\n")]), half);
-        let cgroup_v1 = [
-            ("memory/memory.limit_in_bytes", "536870912\n"),
-            ("cpu/cpu.cfs_quota_us", "50000\n"),
-            ("cpu/cpu.cfs_period_us", "100000\n"),
-        ];
+        let half = Limits { cores: 0.5, ..MACHINE };
+        assert_eq!(limits(&[("cpu.max", "50000 100000\n")]), half);
+        let cgroup_v1 = [("cpu/cpu.cfs_quota_us", "50000\n"), ("cpu/cpu.cfs_period_us", "100000\n")];
         assert_eq!(limits(&cgroup_v1), half);
     }
 
     #[test]
     fn machine_limits_apply_without_cgroup_limits() {
-        assert_eq!(limits(&[("memory.max", "max\n"), ("cpu.max", "max 100000\n")]), MACHINE);
-        let cgroup_v1 =
-            [("memory/memory.limit_in_bytes", "9223372036854771712\n"), ("cpu/cpu.cfs_quota_us", "-1\n")];
+        assert_eq!(limits(&[("cpu.max", "max 100000\n")]), MACHINE);
+        let cgroup_v1 = [("cpu/cpu.cfs_quota_us", "-1\n")];
         assert_eq!(limits(&cgroup_v1), MACHINE);
         assert_eq!(limits(&[]), MACHINE);
     }

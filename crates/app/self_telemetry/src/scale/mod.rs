@@ -21,8 +21,6 @@ const SERIES_BYTES: f64 = 250.0;
 const SAMPLE_SECONDS: f64 = 1e-6;
 /// The target utilization, which leaves headroom for a crash or rollout.
 const TARGET_UTILIZATION: f64 = 0.7;
-/// A node that uses more than this fraction of its memory prevents scaling down.
-const HIGH_MEMORY_FRACTION: f64 = 0.85;
 /// A node with a longer delivery lag prevents scaling down.
 const MAX_LAG_SECONDS: u64 = 60;
 
@@ -55,6 +53,9 @@ pub struct Load {
     pub load: f64,
     /// Whether it prevents scaling down, because its memory is nearly full or its delivery lags.
     pub strained: bool,
+    /// Whether it applies backpressure for lack of memory. Earlier releases do not report it.
+    #[serde(default)]
+    pub memory_pressure: bool,
     /// The targets behind the load. Earlier releases do not report them.
     #[serde(default)]
     pub targets: Option<TargetCounts>,
@@ -84,7 +85,6 @@ pub struct Node {
     target_registry: TargetRegistry,
     is_clustered: bool,
     capacity: NodeCapacity,
-    limits: Limits,
 }
 
 impl Node {
@@ -96,15 +96,20 @@ impl Node {
         samples: Option<u64>,
     ) -> Self {
         let limits = Limits::for_current_process();
-        Self { target_registry, is_clustered, capacity: NodeCapacity::new(series, samples, limits), limits }
+        Self { target_registry, is_clustered, capacity: NodeCapacity::new(series, samples, limits) }
     }
 
     /// Returns the current load, given the delivery lag.
     pub fn load(&self, lag_seconds: u64) -> Load {
-        let is_low_on_memory =
-            resident_memory_bytes() as f64 > HIGH_MEMORY_FRACTION * self.limits.memory as f64;
+        let memory_pressure = !memory::budget().admits_input();
         let (load, targets) = self.measure();
-        Load { load, strained: is_low_on_memory || lag_seconds > MAX_LAG_SECONDS, targets: Some(targets) }
+        Load {
+            // A node that sheds load is at its capacity, however few series it has.
+            load: if memory_pressure { load.max(1.0) } else { load },
+            strained: memory_pressure || lag_seconds > MAX_LAG_SECONDS,
+            memory_pressure,
+            targets: Some(targets),
+        }
     }
 
     fn measure(&self) -> (f64, TargetCounts) {
@@ -149,13 +154,18 @@ impl Recommendation {
         };
         let strained = responses.iter().filter(|node| node.strained).count();
         let unresponsive = nodes.len() - responses.len();
-        // The lowest load that keeps the current number of nodes.
-        let min_load = if strained + unresponsive > 0 { TARGET_UTILIZATION * node_count } else { 0.0 };
+        let pressured = responses.iter().filter(|node| node.memory_pressure).count();
+        // The lowest load that keeps the current nodes, and adds one for each node under memory pressure.
+        let min_nodes = if strained + unresponsive > 0 { node_count + pressured as f64 } else { 0.0 };
+        let min_load = TARGET_UTILIZATION * min_nodes;
         let reason = match (strained, unresponsive) {
             _ if sum >= min_load => {
                 format!(
                     "total load is {sum:.2} times the capacity of one node; target utilization is {TARGET_UTILIZATION}"
                 )
+            }
+            _ if pressured > 0 => {
+                format!("{pressured} nodes are under memory pressure, so the cluster is scaled up")
             }
             (0, _) => format!("{unresponsive} nodes did not respond, so the cluster is not scaled down"),
             _ => format!(
@@ -179,7 +189,7 @@ impl LoadMetric {
     /// Creates the metric for this node.
     pub fn new(node: Node) -> Result<Self, prometheus::Error> {
         let help = "Load of this node relative to its capacity: the higher of the ratios for series and samples \
-             per second.";
+             per second, and at least 1 under memory pressure.";
         Ok(Self { gauge: Gauge::with_opts(Opts::new("collector_scale_load_ratio", help))?, node })
     }
 }
@@ -190,7 +200,7 @@ impl Collector for LoadMetric {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        self.gauge.set(self.node.measure().0);
+        self.gauge.set(self.node.load(0).load);
         self.gauge.collect()
     }
 }
@@ -213,7 +223,7 @@ mod tests {
 
     #[test]
     fn no_scale_down_while_a_node_is_strained_or_unresponsive() {
-        let strained = Some(Load { load: 0.1, strained: true, targets: None });
+        let strained = Some(Load { load: 0.1, strained: true, ..Load::default() });
         let recommendation = Recommendation::from_loads(&[node(0.1), node(0.1), strained]);
         assert_eq!(recommendation.desired_replicas, 3);
         assert!(recommendation.reason.contains("1 nodes are low on memory"), "{}", recommendation.reason);
@@ -231,9 +241,17 @@ mod tests {
     }
 
     #[test]
+    fn memory_pressure_adds_a_node() {
+        let pressured = Some(Load { load: 1.0, strained: true, memory_pressure: true, targets: None });
+        let recommendation = Recommendation::from_loads(&[node(0.1), node(0.1), pressured]);
+        assert_eq!(recommendation.desired_replicas, 4);
+        assert!(recommendation.reason.contains("memory pressure"), "{}", recommendation.reason);
+    }
+
+    #[test]
     fn detects_responses_sampled_during_a_move() {
         let with = |load, counted| {
-            Some(Load { load, strained: false, targets: Some(TargetCounts { counted, known: 10 }) })
+            Some(Load { load, targets: Some(TargetCounts { counted, known: 10 }), ..Load::default() })
         };
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(1.0, 5)]), Some(true));
         assert_eq!(counts_each_target_once(&[with(1.0, 5), with(0.0, 0)]), Some(false));

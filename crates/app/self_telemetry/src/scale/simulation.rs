@@ -82,7 +82,7 @@ fn run(minutes: u64, series: impl Fn(f64) -> f64) -> SimulationResult {
             result.minutes_overloaded += STEP_SECONDS as f64 / 60.0;
         }
         let nodes: Vec<Option<Load>> =
-            (0..ready_pods).map(|_| Some(Load { load, strained: false, targets: None })).collect();
+            (0..ready_pods).map(|_| Some(Load { load, ..Load::default() })).collect();
         let next = scaler.next(now, pods, &Recommendation::from_loads(&nodes));
         if next != pods {
             let direction = if next > pods { 1 } else { -1 };
