@@ -77,7 +77,7 @@ impl RetryLimit {
 #[derive(Clone, Debug, PartialEq)]
 pub struct BufferConfig {
     /// The memory limit for batches in bytes. The default holds one minute of 250,000 samples per second, at
-    /// 8 bytes each.
+    /// 8 bytes each. It is capped at a quarter of the memory limit of the process.
     pub memory_bytes: usize,
     /// The disk settings. `None` keeps all data in memory.
     pub disk: Option<DiskConfig>,

@@ -25,6 +25,8 @@ const SPILL_AFTER: Duration = Duration::from_millis(500);
 /// With a disk, the memory limit divided by this is for outgoing batches. The rest buffers data while the
 /// disk is slow or failing.
 const FRONT_DIVISOR: usize = 8;
+/// An endpoint keeps at most the memory limit of the process divided by this in memory.
+const BUDGET_DIVISOR: usize = 4;
 /// The limit for outgoing batches while requests fail. It holds a few requests for each shard that is likely
 /// to run.
 const FRONT_BYTES_WHILE_FAILING: usize = 2 << 20;
@@ -86,6 +88,8 @@ impl<P: Payload> OpenedDelivery<P> {
         let mut config = config.clone();
         config.queue.max_shards = config.queue.max_shards.min(MAX_SHARDS);
         config.queue.min_shards = config.queue.min_shards.min(MAX_SHARDS);
+        let max_memory = memory::budget().share(BUDGET_DIVISOR);
+        config.buffer.memory_bytes = config.buffer.memory_bytes.min(max_memory);
         let log = config.buffer.disk.as_ref().map(open_log).transpose()?;
         let url: Box<str> = without_credentials(&config.url).into();
         let counters = counters(&url);
@@ -93,7 +97,11 @@ impl<P: Payload> OpenedDelivery<P> {
         counters.disk_max_bytes.set(i64::try_from(max_bytes).unwrap_or(i64::MAX));
         counters.shards_desired.set(config.queue.min_shards as i64);
         counters.shards.set(config.queue.min_shards as i64);
-        let queue = Queue::new(limits(&config), config.queue.min_shards, config.queue.max_samples_per_send);
+        let queue = Queue::new(
+            limits(&config, max_memory),
+            config.queue.min_shards,
+            config.queue.max_samples_per_send,
+        );
         let endpoint = Arc::new(Endpoint::new(&config, url, counters, queue));
         let quota = log.as_ref().map(|log| log.quota().clone());
         let main = UnstartedQueue { endpoint: endpoint.clone(), config: config.queue.clone(), log };
@@ -183,10 +191,11 @@ fn open_log<P: Payload>(disk: &DiskConfig) -> Result<Log<P>, StartError> {
     open().map_err(|source| StartError::Disk { directory: disk.directory.clone(), source })
 }
 
-fn limits(config: &Config) -> Limits {
+fn limits(config: &Config, max_memory: usize) -> Limits {
     let disk = config.buffer.disk.is_some();
     let min_bytes =
         config.queue.capacity.saturating_mul(config.queue.max_shards).saturating_mul(size_of::<f64>());
+    let min_bytes = min_bytes.min(max_memory);
     let total = config.buffer.memory_bytes.max(min_bytes);
     let front = if disk { (config.buffer.memory_bytes / FRONT_DIVISOR).max(min_bytes) } else { total };
     let front_while_failing = front.min(FRONT_BYTES_WHILE_FAILING);
@@ -215,6 +224,18 @@ fn without_credentials(url: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shard_capacity_cannot_exceed_the_memory_budget() {
+        let config = Config {
+            name: "test".into(),
+            url: "http://localhost".into(),
+            queue: crate::config::QueueConfig { capacity: 1 << 30, ..Default::default() },
+            buffer: crate::config::BufferConfig { memory_bytes: 1 << 20, disk: None },
+            when_full: crate::config::WhenFull::DropOldest,
+        };
+        assert_eq!(limits(&config, 64 << 20).total, 64 << 20);
+    }
 
     #[test]
     fn url_credentials_are_removed() {

@@ -24,6 +24,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use memory::{Budget, Pressure};
 use tokio::time::Instant;
 
 pub(crate) use disk_index::DiskIndex;
@@ -132,6 +133,7 @@ pub(crate) struct Usage<T> {
 /// The queue state machine.
 pub(crate) struct Queue<P: Payload> {
     limits: Limits,
+    memory: &'static Budget,
     lanes: Vec<Lane<P>>,
     back: VecDeque<Item<P>>,
     holds: Holds<P>,
@@ -189,6 +191,7 @@ impl<P: Payload> Queue<P> {
     pub fn new(limits: Limits, lanes: usize, max_samples: usize) -> Self {
         Self {
             limits,
+            memory: memory::budget(),
             lanes: (0..lanes).map(|_| Lane::default()).collect(),
             back: VecDeque::new(),
             holds: Holds::default(),
@@ -298,10 +301,12 @@ impl<P: Payload> Queue<P> {
 
     /// Returns the current byte limit of the front. The lower limit for failures applies only if no lane is
     /// empty: the shard of an empty lane may be able to deliver, so failing lanes must not block its data.
+    /// Under memory pressure it always applies, so that a backlog moves to disk.
     pub(super) fn front_limit(&self) -> usize {
         let is_failing =
             self.failing && self.limits.disk && self.lanes.iter().all(|lane| !lane.items.is_empty());
-        if is_failing { self.limits.front_while_failing } else { self.limits.front }
+        let must_spill = self.limits.disk && self.memory.pressure() >= Pressure::Spill;
+        if is_failing || must_spill { self.limits.front_while_failing } else { self.limits.front }
     }
 
     /// Marks requests as failing or slow, until some rows are resolved.

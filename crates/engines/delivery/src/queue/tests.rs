@@ -331,6 +331,26 @@ fn front_overflow_spills_to_disk_and_replays_in_order() {
 }
 
 #[test]
+fn backlog_moves_to_disk_under_memory_pressure() {
+    static MEMORY: Budget = Budget::new(100);
+    let (now, source) = (Instant::now(), BatchFactory::new(10));
+    let small = limits(2, 100, true).front;
+    let mut queue: Queue<Rows> =
+        Queue::new(Limits { front_while_failing: small, ..limits(10, 100, true) }, 1, 100);
+    queue.memory = &MEMORY;
+    queue.finish_write(false, now);
+    MEMORY.observe(70);
+    for at in 1..=4 {
+        queue.enqueue(source.batch(1, at), now).unwrap();
+    }
+    assert_eq!(lane(&mut queue, 0), [1, 2]);
+    assert_eq!(timestamps(&write(&mut queue, now, &mut 0)), [1, 2, 3, 4]);
+    assert_eq!(queue.usage().bytes, small);
+    MEMORY.observe(0);
+    assert_eq!(queue.front_limit(), 5 * small);
+}
+
+#[test]
 fn front_limit_shrinks_while_requests_fail() {
     let now = Instant::now();
     let source = BatchFactory::new(10);
