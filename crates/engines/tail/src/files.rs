@@ -210,6 +210,7 @@ impl TailedFiles {
                 continue;
             }
             if downstream.capacity(()) != Capacity::Available
+                || !memory::budget().admits_input()
                 || follower.readers.iter().any(|reader| reader.is_paused())
             {
                 retry_delay.get_or_insert(BACKPRESSURE_RETRY.min(options.min_poll_interval));

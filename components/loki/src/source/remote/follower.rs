@@ -114,7 +114,10 @@ impl<L: RemoteLog> Follower<L> {
         let mut duplicates = DuplicateFilter::new(cursor);
         let mut was_removed = false;
         loop {
-            while self.shared.outputs().capacity(()) != Capacity::Available || self.ledger.is_paused() {
+            while self.shared.outputs().capacity(()) != Capacity::Available
+                || !memory::budget().admits_input()
+                || self.ledger.is_paused()
+            {
                 sleep(BACKPRESSURE_RETRY).await;
             }
             let has_error = !watchdog.is_failing() && !self.error.lock().is_empty();

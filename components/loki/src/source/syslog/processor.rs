@@ -64,7 +64,7 @@ impl MessageProcessor {
 
     /// Waits until the pipeline has capacity and no stage pauses the connection.
     pub async fn wait_for_capacity(&self, throttle: &Throttle) {
-        while !self.has_capacity() || throttle.is_paused() {
+        while !self.has_capacity() || !memory::budget().admits_input() || throttle.is_paused() {
             sleep(BACKPRESSURE_RETRY).await;
         }
     }
