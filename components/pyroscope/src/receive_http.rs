@@ -13,12 +13,12 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use model::profiles::{Profile, Profiles, Upload};
 use model::{Labels, LabelsBuilder};
-use net::server::{HttpServerConfig, ReadError, Reply, ReplyBody, RequestBody, ServerConfig};
-use net::{BodyEncoding, DecompressError};
+use net::BodyEncoding;
+use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody, ServerConfig};
 use prometheus::IntCounterVec;
 use prost::Message as _;
 use proto::wire::{Malformed, Reader};
-use push_source::{Push, PushState, Rejection};
+use push_source::{Push, PushState, Rejection, WorkingMemory};
 use syntax::Block;
 
 use crate::messages::PushRequest;
@@ -184,7 +184,11 @@ async fn accept_request(
         .map_err(|other| Rejection::Malformed(format!("Content-Encoding {other:?} not supported")))?;
     let (parts, body) = push_state.read(request, MAX_BYTES).await?;
     let processing = push_state.process(body, usize::MAX, move |push_state, body| {
-        let body = Bytes::from(encoding.decompress(body, MAX_BYTES).map_err(malformed)?.into_owned());
+        let mut working = WorkingMemory::default();
+        let body = working.decompress(encoding, body, MAX_BYTES)?;
+        // One owned copy of the body, and one of the decoded profiles.
+        working.reserve(2 * body.len())?;
+        let body = Bytes::from(body.into_owned());
         let profiles = match route {
             Route::Push => decode_push(&parts.headers, body)?,
             Route::Ingest => {
@@ -197,13 +201,6 @@ async fn accept_request(
         Ok(())
     });
     processing.await
-}
-
-fn malformed(error: DecompressError) -> Rejection {
-    match error {
-        DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
-        other => Rejection::Malformed(other.to_string()),
-    }
 }
 
 fn content_type(headers: &HeaderMap) -> &str {

@@ -10,10 +10,10 @@ use component::{BuildError, Setup};
 use http::{HeaderMap, Method, Request, StatusCode, header};
 use model::flow::{Consume as _, Downstream as _};
 use net::server::{Peer, ReadError, RequestBody};
-use net::{BodyEncoding, DecompressError, Encoding};
+use net::{BodyEncoding, Encoding};
 use otlp::{Kind, NameValuePairs, Origin, Otlp, Telemetry};
 use prometheus::{HistogramVec, IntCounterVec};
-use push_source::{Listener, Push, PushState, Rejection};
+use push_source::{Listener, Push, PushState, Rejection, WorkingMemory};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::grpc::Code;
@@ -319,9 +319,13 @@ impl TransportOptions {
         });
         let size =
             if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
-        let telemetry = push_state
+        let (telemetry, _working) = push_state
             .process(body, size, move |_, body| {
-                read(&parts.headers, decompress(&parts.headers, &body.bytes(), max, algorithms)?)
+                let mut working = WorkingMemory::default();
+                let message = decompress(&parts.headers, &body.bytes(), max, algorithms, &mut working)?;
+                // One copy each for decoding, for processors and for the exporter's queue.
+                working.reserve(message.len().saturating_mul(3))?;
+                Ok((read(&parts.headers, message)?, working))
             })
             .await?;
         let items = telemetry.items();
@@ -381,6 +385,7 @@ fn decompress(
     body: &Bytes,
     max: usize,
     algorithms: AcceptedAlgorithms,
+    working: &mut WorkingMemory,
 ) -> Result<Bytes, Rejection> {
     let (body, encoding) = if net::grpc::is_call(headers) {
         net::grpc::message(headers, body).map_err(Rejection::Malformed)?
@@ -393,10 +398,7 @@ fn decompress(
         )
     };
     algorithms.check(encoding, headers)?;
-    let decompressed = encoding.decompress(&body, max).map_err(|error| match error {
-        DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
-        other => Rejection::Malformed(other.to_string()),
-    })?;
+    let decompressed = working.decompress(encoding, &body, max)?;
     Ok(match decompressed {
         std::borrow::Cow::Borrowed(_) => body,
         std::borrow::Cow::Owned(decompressed) => decompressed.into(),

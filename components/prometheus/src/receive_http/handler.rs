@@ -10,7 +10,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use net::server::{Reply, RequestBody};
-use push_source::{PushState, Rejection};
+use push_source::{PushState, Rejection, WorkingMemory};
 
 use super::ReceiveHttp;
 use super::arguments::{MESSAGE_V1, MESSAGE_V2};
@@ -88,6 +88,8 @@ fn decode_and_forward(
     version: Version,
 ) -> Result<Reply, Rejection> {
     let component = &server.push;
+    let mut working = WorkingMemory::default();
+    working.reserve(decoding_bytes(body, compression))?;
     let mut rejections = Rejections::default();
     let decoded = component.decoder.load().decode(body, compression, version, now_ms(), &mut rejections);
     let DecodedRequest { batches, samples, histograms, exemplars, dropped_exemplars } =
@@ -109,6 +111,19 @@ fn decode_and_forward(
         log_dropped_data(server, &rejections, dropped_exemplars);
     }
     Ok(write_response(version, written, &rejections.text()))
+}
+
+/// Estimates the memory for the decompressed message, its index and the resulting batches.
+fn decoding_bytes(body: &[u8], compression: Compression) -> usize {
+    let decompressed = match compression {
+        // The decoder rejects an invalid or excessive length without allocating.
+        Compression::Snappy => {
+            snap::raw::decompress_len(body).ok().filter(|length| *length <= MAX_REQUEST_BYTES).unwrap_or(0)
+        }
+        // A zstd frame need not declare its size, so this assumes a high compression ratio.
+        Compression::Zstd => body.len().saturating_mul(32).min(MAX_REQUEST_BYTES),
+    };
+    3 * decompressed
 }
 
 fn log_dropped_data(server: &PushState<ReceiveHttp>, rejections: &Rejections, dropped_exemplars: u64) {

@@ -41,6 +41,7 @@ impl Rejection {
             Self::Malformed(_) => "malformed",
             Self::BodyRead(ReadError::TooLarge { .. }) | Self::ExpansionLimit(_) => "too_large",
             Self::BodyRead(ReadError::Busy) => "busy",
+            Self::BodyRead(ReadError::Memory(_) | ReadError::MemoryPressure) => "memory",
             Self::BodyRead(ReadError::Timeout) => "late",
             Self::BodyRead(_) => "broken",
             Self::Downstream(_) => "downstream",
@@ -62,7 +63,11 @@ impl Rejection {
     }
 
     fn is_retryable(&self) -> bool {
-        matches!(self, Self::BodyRead(ReadError::Busy) | Self::Downstream(_))
+        matches!(
+            self,
+            Self::BodyRead(ReadError::Busy | ReadError::Memory(_) | ReadError::MemoryPressure)
+                | Self::Downstream(_)
+        )
     }
 
     /// Builds the HTTP response.
@@ -102,6 +107,7 @@ mod tests {
             (Rejection::BodyRead(ReadError::Timeout), 408, false),
             (Rejection::BodyRead(ReadError::Interrupted("x".into())), 400, false),
             (Rejection::BodyRead(ReadError::Busy), 503, true),
+            (Rejection::BodyRead(ReadError::MemoryPressure), 503, true),
             (Rejection::Downstream(Capacity::Full), 503, true),
             (Rejection::Downstream(Capacity::Blocked), 503, true),
         ] {

@@ -7,10 +7,9 @@ use std::fmt;
 
 use http::{HeaderMap, header};
 use model::LabelsBuilder;
-use net::server::ReadError;
-use net::{BodyEncoding, DecompressError, Encoding};
+use net::{BodyEncoding, Encoding};
 use proto::wire::{Malformed, Reader, Value};
-use push_source::Rejection;
+use push_source::{Rejection, WorkingMemory};
 use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -20,6 +19,11 @@ use serde_json::value::RawValue;
 const MAX_LINES: usize = 2_000_000;
 /// The same limit for lines, streams, labels and structured metadata pairs together.
 const MAX_ITEMS: usize = 4_000_000;
+
+/// The memory for one decoded item, including spare capacity.
+const ITEM_BYTES: usize = 128;
+/// The items of a smaller body are not counted, because they cannot take much memory.
+const MIN_COUNTED_BYTES: usize = 256 << 10;
 
 /// Why a body cannot be decoded.
 enum Error {
@@ -101,29 +105,61 @@ impl Format {
     }
 }
 
-/// Decompresses the body to at most `max` bytes.
+/// Decompresses the body to at most `max` bytes, and reserves the memory for decoding and forwarding it.
 ///
 /// # Errors
-/// The result is too large, or the body does not match its declared encoding.
-pub(super) fn decompress(body: &[u8], format: Format, max: usize) -> Result<Cow<'_, [u8]>, Rejection> {
-    let malformed = |error: DecompressError| match error {
-        DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
-        other => Rejection::Malformed(other.to_string()),
-    };
+/// The result exceeds `max` or the memory budget, or the body does not match its declared encoding.
+pub(super) fn decompress<'a>(
+    body: &'a [u8],
+    format: Format,
+    max: usize,
+    working: &mut WorkingMemory,
+) -> Result<Cow<'a, [u8]>, Rejection> {
     Ok(match format {
-        Format::Raw => body.into(),
+        Format::Raw => {
+            working.reserve(decoding_bytes(body, format))?;
+            body.into()
+        }
         Format::Json(encoding) => {
-            let text = encoding.decompress(body, max).map_err(malformed)?;
+            let text = working.decompress(encoding, body, max)?;
+            working.reserve(decoding_bytes(&text, format))?;
             let may_have_surrogate = memchr::memmem::find_iter(&text, b"\\u")
                 .any(|at| matches!(text.get(at + 2), Some(b'd' | b'D')));
             let is_text = std::str::from_utf8(&text).is_ok() && !may_have_surrogate;
             if is_text { text } else { model::repair_json(&text).into() }
         }
         Format::Protobuf(encoding) => {
-            let compressed = encoding.decompress(body, max).map_err(malformed)?;
-            BodyEncoding::Snappy.decompress(&compressed, max).map_err(malformed)?.into_owned().into()
+            let compressed = working.decompress(encoding, body, max)?;
+            let message = working.decompress(BodyEncoding::Snappy, &compressed, max)?.into_owned();
+            working.reserve(decoding_bytes(&message, format))?;
+            message.into()
         }
     })
+}
+
+/// Estimates the memory for a decompressed body: its items, one decoded copy and one queued copy.
+fn decoding_bytes(body: &[u8], format: Format) -> usize {
+    let items = match format {
+        _ if body.len() < MIN_COUNTED_BYTES => 0,
+        Format::Raw => memchr::memchr_iter(b'\n', body).count(),
+        Format::Json(_) => push_source::count_json_items(body),
+        Format::Protobuf(_) => count_protobuf_items(Reader::new(body), 1),
+    };
+    2 * body.len() + ITEM_BYTES * items.min(MAX_ITEMS)
+}
+
+/// Counts streams (field 1), their entries (field 2) and their metadata pairs (field 3), starting at `field`.
+/// The count ends at malformed data, as decoding does.
+fn count_protobuf_items(mut message: Reader<'_>, field: u8) -> usize {
+    let mut items = 0;
+    while let Ok(Some((number, value))) = message.field() {
+        if u64::from(number) == u64::from(field)
+            && let Ok(nested) = value.bytes()
+        {
+            items += 1 + if field < 3 { count_protobuf_items(nested, field + 1) } else { 0 };
+        }
+    }
+    items
 }
 
 /// The valid streams, and an error if others were skipped.
@@ -408,15 +444,15 @@ mod tests {
     #[test]
     fn oversized_body_is_rejected_before_decompression() {
         let compressed = snap::raw::Encoder::new().compress_vec(&[0; 1000]).unwrap();
-        assert!(decompress(&compressed, PROTOBUF, 1000).is_ok());
-        let error = decompress(&compressed, PROTOBUF, 999).unwrap_err();
+        assert!(decompress(&compressed, PROTOBUF, 1000, &mut WorkingMemory::default()).is_ok());
+        let error = decompress(&compressed, PROTOBUF, 999, &mut WorkingMemory::default()).unwrap_err();
         assert!(error.to_string().contains("larger than 999 bytes"), "{error}");
     }
 
     #[test]
     fn lone_surrogates_are_replaced_in_either_case() {
         for body in [r#""\ud83d""#, r#""\uD83D""#] {
-            let repaired = decompress(body.as_bytes(), JSON, 1000).unwrap();
+            let repaired = decompress(body.as_bytes(), JSON, 1000, &mut WorkingMemory::default()).unwrap();
             assert_eq!(String::from_utf8_lossy(&repaired), r#""\ufffd""#);
         }
     }
@@ -426,7 +462,7 @@ mod tests {
         fn arbitrary_bytes_do_not_panic(body in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = decode_protobuf(&body);
             let _ = decode_json(&body);
-            let _ = decompress(&body, Format::Protobuf(BodyEncoding::Http(Encoding::Gzip)), 1000);
+            let _ = decompress(&body, Format::Protobuf(BodyEncoding::Http(Encoding::Gzip)), 1000, &mut WorkingMemory::default());
         }
     }
 }

@@ -18,11 +18,11 @@ use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header}
 use model::flow::{Capacity, Consume as _, QueueControl};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
-use net::server::{HttpServerConfig, Peer, ReadError, Reply, RequestBody};
-use net::{BodyEncoding, DecompressError};
+use net::BodyEncoding;
+use net::server::{HttpServerConfig, Peer, Reply, RequestBody};
 use otlp::{Kind, Origin, Otlp};
 use prometheus::IntCounter;
-use push_source::{Push, PushState, Rejection, text_response};
+use push_source::{Push, PushState, Rejection, WorkingMemory, text_response};
 use ring::digest::{SHA256, digest};
 use syntax::{Block, ByteSize, Secret};
 
@@ -332,10 +332,10 @@ fn copy_headers(headers: &HeaderMap) -> otlp::NameValuePairs {
 fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Rejection> {
     let encoding = BodyEncoding::from_headers(headers)
         .map_err(|other| Rejection::Unsupported(format!("unsupported Content-Encoding {other:?}")))?;
-    let body = encoding.decompress(body, max).map_err(|error| match error {
-        DecompressError::TooLarge(limit) => Rejection::BodyRead(ReadError::TooLarge { limit }),
-        other => Rejection::Malformed(other.to_string()),
-    })?;
+    let mut working = WorkingMemory::default();
+    let body = working.decompress(encoding, body, max)?;
+    // Decoded JSON takes several times the size of its text.
+    working.reserve(body.len().saturating_mul(4))?;
     let payload = Payload::read(&body).map_err(|error| Rejection::Malformed(error.to_string()))?;
     if payload.counts().into_iter().any(|count| count > MAX_ENTRIES) {
         let text =

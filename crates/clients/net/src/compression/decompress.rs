@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::io::{self, Read};
 
 use http::{HeaderMap, header};
+use memory::{Exhausted, Reservation};
 
 use super::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
 
@@ -35,6 +36,9 @@ pub enum DecompressError {
     /// The decompressed body exceeds the limit.
     #[error("the decompressed request is larger than {0} bytes")]
     TooLarge(usize),
+    /// The decompressed body does not fit the memory budget.
+    #[error(transparent)]
+    Memory(#[from] Exhausted),
     /// A body in a standard HTTP encoding is corrupt.
     #[error(transparent)]
     Http(#[from] DecodeError),
@@ -61,63 +65,90 @@ impl BodyEncoding {
     /// Decompresses a body to at most `max_size` bytes.
     ///
     /// # Errors
-    /// Fails if the result is larger or the body is corrupt.
+    /// Fails if the result is larger, the body is corrupt, or the memory budget is exhausted.
     pub fn decompress(self, body: &[u8], max_size: usize) -> Result<Cow<'_, [u8]>, DecompressError> {
-        Ok(match self {
+        self.decompress_reserving(body, max_size, &mut memory::budget().empty_reservation())
+    }
+
+    /// Like [`BodyEncoding::decompress`], and adds the memory of the result to `reservation`.
+    ///
+    /// # Errors
+    /// See [`BodyEncoding::decompress`].
+    pub fn decompress_reserving<'a>(
+        self,
+        body: &'a [u8],
+        max_size: usize,
+        reservation: &mut Reservation,
+    ) -> Result<Cow<'a, [u8]>, DecompressError> {
+        let mut output = Output { bytes: Vec::new(), max_size, reservation };
+        match self {
             Self::Http(Encoding::Identity) if body.len() > max_size => {
                 return Err(DecompressError::TooLarge(max_size));
             }
-            Self::Http(Encoding::Identity) => body.into(),
-            Self::Http(encoding) => inflate(body, encoding, max_size)?.into(),
+            Self::Http(Encoding::Identity) => return Ok(body.into()),
+            Self::Http(encoding) => inflate(body, encoding, &mut output)?,
             Self::Snappy if body.starts_with(SNAPPY_FRAME_MAGIC) => {
-                let mut decompressed = Vec::new();
-                read_limited("snappy", snap::read::FrameDecoder::new(body), max_size, &mut decompressed)?;
-                decompressed.into()
+                output.read_from("snappy", snap::read::FrameDecoder::new(body))?;
             }
-            Self::Snappy | Self::SnappyBlock => decompress_snappy_block(body, max_size)?.into(),
-            Self::Lz4 => decompress_lz4(body, max_size)?.into(),
-        })
+            Self::Snappy | Self::SnappyBlock => decompress_snappy_block(body, &mut output)?,
+            Self::Lz4 => decompress_lz4(body, &mut output)?,
+        }
+        Ok(output.bytes.into())
     }
 }
 
-fn inflate(body: &[u8], encoding: Encoding, max_size: usize) -> Result<Vec<u8>, DecompressError> {
-    let mut decompressed = Vec::new();
-    let mut output = vec![0; OUTPUT_BUFFER];
-    let mut decoder = Decoder::new(encoding);
-    decoder.feed(body, &mut output, |chunk| {
-        if decompressed.len() + chunk.len() > max_size {
-            return Err(DecompressError::TooLarge(max_size));
-        }
-        decompressed.extend_from_slice(chunk);
-        Ok(())
-    })?;
-    decoder.finish()?;
-    Ok(decompressed)
+/// Decompressed data, bounded by a size limit and by the memory budget.
+struct Output<'a> {
+    bytes: Vec<u8>,
+    max_size: usize,
+    reservation: &'a mut Reservation,
 }
 
-/// Appends decompressed data to the buffer, and fails if that would exceed the size limit.
-fn read_limited(
-    name: &'static str,
-    compressed: impl Read,
-    max_size: usize,
-    decompressed: &mut Vec<u8>,
-) -> Result<(), DecompressError> {
-    let bound = u64::try_from(max_size - decompressed.len()).unwrap_or(u64::MAX).saturating_add(1);
-    compressed.take(bound).read_to_end(decompressed).map_err(|error| DecompressError::Other(name, error))?;
-    if decompressed.len() > max_size { Err(DecompressError::TooLarge(max_size)) } else { Ok(()) }
+impl Output<'_> {
+    fn reserve(&mut self, additional: usize) -> Result<(), DecompressError> {
+        if additional > self.max_size - self.bytes.len() {
+            return Err(DecompressError::TooLarge(self.max_size));
+        }
+        Ok(self.reservation.grow_buffer(&mut self.bytes, additional, self.max_size)?)
+    }
+
+    fn append(&mut self, chunk: &[u8]) -> Result<(), DecompressError> {
+        self.reserve(chunk.len())?;
+        self.bytes.extend_from_slice(chunk);
+        Ok(())
+    }
+
+    /// Appends the output of a decoder until it reports the end.
+    fn read_from(&mut self, name: &'static str, mut decoder: impl Read) -> Result<(), DecompressError> {
+        let mut chunk = vec![0; OUTPUT_BUFFER];
+        loop {
+            match decoder.read(&mut chunk).map_err(|error| DecompressError::Other(name, error))? {
+                0 => return Ok(()),
+                length => self.append(&chunk[..length])?,
+            }
+        }
+    }
+}
+
+fn inflate(body: &[u8], encoding: Encoding, output: &mut Output<'_>) -> Result<(), DecompressError> {
+    let mut buffer = vec![0; OUTPUT_BUFFER];
+    let mut decoder = Decoder::new(encoding);
+    decoder.feed(body, &mut buffer, |chunk| output.append(chunk))?;
+    decoder.finish()?;
+    Ok(())
 }
 
 /// Decompresses concatenated LZ4 frames (`doc/lz4_Frame_format.md` in the LZ4 source). The library's reader
 /// stops after each frame and at an empty block.
-fn decompress_lz4(body: &[u8], max_size: usize) -> Result<Vec<u8>, DecompressError> {
-    let (mut frames, mut decompressed) = (lz4_flex::frame::FrameDecoder::new(body), Vec::new());
+fn decompress_lz4(body: &[u8], output: &mut Output<'_>) -> Result<(), DecompressError> {
+    let mut frames = lz4_flex::frame::FrameDecoder::new(body);
     for _ in 0..MAX_FRAMES {
         match after_skippable_frame(frames.get_ref()) {
             Some(rest) => *frames.get_mut() = rest,
-            None => read_limited("lz4", &mut frames, max_size, &mut decompressed)?,
+            None => output.read_from("lz4", &mut frames)?,
         }
         if frames.get_ref().is_empty() {
-            return Ok(decompressed);
+            return Ok(());
         }
     }
     Err(DecompressError::Other("lz4", io::Error::other(format!("more than {MAX_FRAMES} frames; send fewer"))))
@@ -130,12 +161,17 @@ fn after_skippable_frame(body: &[u8]) -> Option<&[u8]> {
     rest.get(u32::from_le_bytes(*length) as usize..)
 }
 
-fn decompress_snappy_block(body: &[u8], max_size: usize) -> Result<Vec<u8>, DecompressError> {
+fn decompress_snappy_block(body: &[u8], output: &mut Output<'_>) -> Result<(), DecompressError> {
     let corrupt = |error: snap::Error| DecompressError::Other("snappy", error.into());
-    if snap::raw::decompress_len(body).map_err(corrupt)? > max_size {
-        return Err(DecompressError::TooLarge(max_size));
+    let length = snap::raw::decompress_len(body).map_err(corrupt)?;
+    // A 3-byte copy yields at most 64 bytes. The check keeps a false header from committing memory.
+    if length <= output.max_size && length / 22 > body.len() {
+        return Err(DecompressError::Other("snappy", io::Error::other("corrupt input (invalid length)")));
     }
-    snap::raw::Decoder::new().decompress_vec(body).map_err(corrupt)
+    output.reserve(length)?;
+    output.bytes.resize(length, 0);
+    snap::raw::Decoder::new().decompress(body, &mut output.bytes).map_err(corrupt)?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -169,6 +205,25 @@ mod tests {
                 encoding.decompress(b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff", 100).is_err(),
                 "{encoding:?}"
             );
+        }
+    }
+
+    #[test]
+    fn decompression_stops_at_the_memory_budget() {
+        static BUDGET: memory::Budget = memory::Budget::new(100_000);
+        let text = vec![b'x'; 100_000];
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        gzip.write_all(&text).unwrap();
+        let mut lz4 = lz4_flex::frame::FrameEncoder::new(Vec::new());
+        lz4.write_all(&text).unwrap();
+        for (encoding, body) in [
+            (BodyEncoding::Http(Encoding::Gzip), gzip.finish().unwrap()),
+            (BodyEncoding::Lz4, lz4.finish().unwrap()),
+            (BodyEncoding::Snappy, snap::raw::Encoder::new().compress_vec(&text).unwrap()),
+        ] {
+            let result = encoding.decompress_reserving(&body, 1 << 20, &mut BUDGET.empty_reservation());
+            assert!(matches!(result, Err(DecompressError::Memory(_))), "{encoding:?}");
+            assert_eq!(encoding.decompress(&body, 1 << 20).unwrap().len(), text.len());
         }
     }
 

@@ -1,4 +1,5 @@
-//! Request bodies, which are counted, have a deadline and share a server-wide memory budget.
+//! Request bodies, which are counted, have a deadline and share a server-wide memory budget. They also count
+//! against the memory budget of the process.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use http::{HeaderMap, Request};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use memory::{Exhausted, Reservation};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
@@ -78,6 +80,7 @@ impl MemoryBudget {
 pub struct BufferedBody {
     bytes: Bytes,
     _memory: Vec<OwnedSemaphorePermit>,
+    _reservation: Reservation,
 }
 
 impl BufferedBody {
@@ -109,6 +112,12 @@ pub enum ReadError {
     /// Other requests have exhausted the memory budget.
     #[error("too many concurrent large requests; retry later")]
     Busy,
+    /// The request does not fit the memory budget of the process.
+    #[error(transparent)]
+    Memory(#[from] Exhausted),
+    /// The process is applying backpressure.
+    #[error("memory usage is near the limit (--memory.limit); retry later")]
+    MemoryPressure,
     /// The body did not arrive before the deadline.
     #[error("timed out reading the request body")]
     Timeout,
@@ -128,13 +137,21 @@ impl RequestBody {
         memory: &MemoryBudget,
     ) -> Result<(http::request::Parts, BufferedBody), ReadError> {
         let (parts, mut body) = request.into_parts();
-        let too_large =
-            content_length(&parts.headers).is_some_and(|content_length| content_length > limit as u64);
+        let declared =
+            content_length(&parts.headers).map(|length| usize::try_from(length).unwrap_or(usize::MAX));
         let deadline = body.deadline;
-        let read = collect(&mut body, if too_large { 0 } else { limit }, memory);
-        let read = timeout_at(deadline, read).await.unwrap_or(Err(ReadError::Timeout));
-        if matches!(read, Err(ReadError::TooLarge { .. })) {
+        let too_large = declared.is_some_and(|length| length > limit);
+        let read = if too_large || memory::budget().admits_input() {
+            let read = collect(&mut body, if too_large { 0 } else { limit }, declared, memory);
+            timeout_at(deadline, read).await.unwrap_or(Err(ReadError::Timeout))
+        } else {
+            Err(ReadError::MemoryPressure)
+        };
+        if matches!(read, Err(ReadError::TooLarge { .. } | ReadError::Memory(_) | ReadError::MemoryPressure))
+        {
             let _ = timeout_at(deadline, discard(body, limit)).await; // the deadline ends a slow upload
+        }
+        if matches!(read, Err(ReadError::TooLarge { .. })) {
             return Err(ReadError::TooLarge { limit });
         }
         Ok((parts, read?))
@@ -160,9 +177,11 @@ fn content_length(headers: &HeaderMap) -> Option<u64> {
 async fn collect(
     body: &mut RequestBody,
     limit: usize,
+    declared_length: Option<usize>,
     memory: &MemoryBudget,
 ) -> Result<BufferedBody, ReadError> {
     let mut permits = Vec::new();
+    let mut reservation = memory::budget().empty_reservation();
     let mut first_frame = Bytes::new();
     let mut buffer: Vec<u8> = Vec::new();
     let mut len = 0;
@@ -175,17 +194,22 @@ async fn collect(
         }
         // The buffer doubles as it grows, but only the received bytes are charged.
         permits.push(memory.try_reserve(data.len()).ok_or(ReadError::Busy)?);
-        match (first_frame.is_empty(), buffer.is_empty()) {
-            (true, true) => first_frame = data, // most bodies are one frame and need no copy
-            (_, true) => {
-                buffer.extend_from_slice(&first_frame);
-                buffer.extend_from_slice(&data);
-            }
-            _ => buffer.extend_from_slice(&data),
+        if first_frame.is_empty() && buffer.is_empty() {
+            reservation.resize(data.len())?;
+            first_frame = data; // most bodies are one frame and need no copy
+        } else {
+            let additional = len - buffer.len();
+            reservation.grow_buffer(&mut buffer, additional, declared_length.unwrap_or(limit))?;
+            buffer.extend_from_slice(&std::mem::take(&mut first_frame));
+            buffer.extend_from_slice(&data);
         }
         merge_permits(&mut permits);
     }
-    Ok(BufferedBody { bytes: if buffer.is_empty() { first_frame } else { buffer.into() }, _memory: permits })
+    Ok(BufferedBody {
+        bytes: if buffer.is_empty() { first_frame } else { buffer.into() },
+        _memory: permits,
+        _reservation: reservation,
+    })
 }
 
 /// Merges permits, so that a body with many frames does not hold one permit per frame.
