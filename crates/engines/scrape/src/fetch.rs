@@ -39,6 +39,9 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(20);
 /// The number of decoded bytes after which the task yields.
 const YIELD_AFTER_BYTES: u64 = 1 << 20;
 
+/// The buffers of a failed scrape still hold its new series. After a larger body they are freed, not pooled.
+const MAX_POOLED_FAILURE_BYTES: u64 = 1 << 20;
+
 /// Why a scrape failed.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ScrapeError {
@@ -204,8 +207,11 @@ pub(crate) async fn scrape(
         Ok(read) => read,
         Err(_) => Err(timed_out(true)),
     };
+    let is_small = reader.decoded <= MAX_POOLED_FAILURE_BYTES;
     let outcome = reader.outcome(read);
-    pool.release(buffers);
+    if is_small || outcome.result.is_ok() {
+        pool.release(buffers);
+    }
     outcome
 }
 

@@ -5,6 +5,7 @@
 //! They identify a line at its expected position without lexing it. More memory is needed only while series
 //! change, lines are reordered, or the target exposes timestamps.
 
+mod admission;
 mod appender;
 mod columns;
 mod comments;

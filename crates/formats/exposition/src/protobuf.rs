@@ -83,6 +83,12 @@ impl Default for ProtobufParser {
 }
 
 impl ProtobufParser {
+    /// Returns the number of buffered bytes of an incomplete message.
+    #[must_use]
+    pub fn buffered_bytes(&self) -> usize {
+        self.carry.len()
+    }
+
     /// Creates a parser that rejects messages larger than `max_message_bytes`. It buffers at most one
     /// incomplete message.
     #[must_use]

@@ -94,6 +94,9 @@ impl ScrapeTask {
         };
         if let Some(error) = &error {
             count_error(metrics, error);
+            if matches!(error, ScrapeError::Series(SeriesError::Shed)) {
+                self.scrape_state.series.release();
+            }
             if let Some(failures) = &self.scrape_state.job.failure_log {
                 failures.write(&self.scrape_state.target.url, error);
             }

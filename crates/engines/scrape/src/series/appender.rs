@@ -8,6 +8,7 @@ use model::stale::NORMAL_NAN_BITS;
 use model::{BucketLimitError, Exemplar, Histogram, InvalidHistogram};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::admission::Admission;
 use super::columns::{Columns, UNSEEN, UNSEEN_BITS};
 use super::comments::CommentRun;
 use super::error::{SeriesError, truncate};
@@ -51,6 +52,7 @@ pub(super) struct Appender<'a> {
     pub(super) dropped: DroppedCounts,
     /// The memory limit for new series, histograms and exemplars, in bytes.
     pub(super) max_memory: usize,
+    pub(super) admission: Admission,
     /// The first breach of the bucket limit.
     pub(super) bucket_limit_error: Option<SeriesError>,
     /// The row of the first dropped sample, and the reason.
@@ -74,6 +76,7 @@ impl<'a> Appender<'a> {
             counts: SampleCounts::default(),
             dropped: DroppedCounts::default(),
             max_memory: usize::MAX,
+            admission: Admission::new(memory::budget()),
             bucket_limit_error: None,
             first_dropped: None,
         }
@@ -317,14 +320,17 @@ impl Appender<'_> {
 
     /// Returns whether details may be added to a row, which requires it to be within the sample and memory
     /// limits. A breach is reported at the end of the body at the latest.
-    fn accepts_details(&self, row: u32) -> bool {
+    fn accepts_details(&mut self, row: u32) -> bool {
         (row as usize) < self.columns.values.len() && self.check_memory().is_ok()
     }
 
-    /// Checks that the scrape is within its memory limit.
-    pub(super) fn check_memory(&self) -> Result<(), SeriesError> {
-        let bytes = self.columns.new_series.bytes() + self.columns.details.bytes;
-        if bytes > self.max_memory { Err(SeriesError::Memory { limit: self.max_memory }) } else { Ok(()) }
+    /// Checks that the scrape is within its own memory limit and within the budget of the process.
+    pub(super) fn check_memory(&mut self) -> Result<(), SeriesError> {
+        let Columns { new_series, details, .. } = &*self.columns;
+        if new_series.bytes() + details.bytes > self.max_memory {
+            return Err(SeriesError::Memory { limit: self.max_memory });
+        }
+        self.admission.reserve(new_series.len(), new_series.label_bytes(), details.bytes)
     }
 
     fn add_series(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {

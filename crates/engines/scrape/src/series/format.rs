@@ -40,6 +40,11 @@ pub(super) struct Parsers {
 }
 
 impl Parsers {
+    /// Returns the size of an incomplete protobuf message. The line length limit bounds incomplete text.
+    pub(super) fn buffered_bytes(&self) -> usize {
+        if self.format == Format::Protobuf { self.protobuf.buffered_bytes() } else { 0 }
+    }
+
     /// Prepares the parser of `format` for a new body under `rules`.
     pub(super) fn reset(&mut self, format: Format, rules: &Rules) {
         self.format = format;

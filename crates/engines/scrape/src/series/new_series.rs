@@ -24,6 +24,8 @@ pub(super) struct NewSeries {
     by_text: HashTable<u32>,
     /// Heap of the finished chunks.
     chunk_bytes: usize,
+    /// The text length of the series in the open chunk, which approximates its heap.
+    open_bytes: usize,
     pub(super) texts: Vec<u64>,
     pub(super) lens: Vec<u16>,
     pub(super) ids: Vec<u32>,
@@ -61,6 +63,7 @@ impl NewSeries {
                 .push_with_metadata(labels.iter(), family)
                 .map_err(|_| SeriesError::TooManySeries)?;
         }
+        self.open_bytes += text.len();
         let hash = xxh3_64(text);
         self.texts.push(hash);
         let texts = &self.texts;
@@ -104,8 +107,14 @@ impl NewSeries {
             self.starts.push((self.len() - self.open_chunk.len()) as u32);
             let chunk = self.open_chunk.finish();
             self.chunk_bytes += chunk.heap_bytes();
+            self.open_bytes = 0;
             self.chunks.push(Arc::new(chunk));
         }
+    }
+
+    /// Returns the approximate memory of all labels.
+    pub(super) fn label_bytes(&self) -> usize {
+        self.chunk_bytes + self.open_bytes
     }
 
     /// Returns the approximate memory use, excluding the labels of the open chunk. Reused buffers count only

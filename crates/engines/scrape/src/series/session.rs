@@ -4,7 +4,7 @@
 use model::Batch;
 
 use super::appender::Appender;
-use super::columns::Columns;
+use super::columns::{Columns, ExtraSample};
 use super::commit;
 use super::dropped_samples::DroppedSamples;
 use super::error::SeriesError;
@@ -98,7 +98,13 @@ impl<'a> Session<'a> {
     /// # Errors
     /// Returns [`SeriesError`] if the scrape has failed.
     pub fn feed(&mut self, bytes: &[u8]) -> Result<(), SeriesError> {
-        self.parsers.feed(bytes, &mut self.appender)
+        let appender = &mut self.appender;
+        appender.admission.check_shedding(appender.target, appender.counts.scraped)?;
+        self.parsers.feed(bytes, appender)?;
+        // Both buffers double when they grow.
+        let extra_bytes = appender.columns.extra_samples.len() * size_of::<ExtraSample>();
+        appender.admission.buffered_bytes = 2 * (self.parsers.buffered_bytes() + extra_bytes);
+        appender.check_memory()
     }
 
     /// Commits the scrape. An empty body is valid, and means that all series have vanished.

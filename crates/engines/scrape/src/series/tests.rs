@@ -1,5 +1,6 @@
 //! Shared helpers for tests that follow a target's series through many scrapes, without I/O.
 
+mod budget;
 mod changes;
 mod conversion;
 mod details;
