@@ -114,9 +114,7 @@ impl App {
         let mut signals = Signals::listen()?;
         let address = socket.local_addr()?;
         let metrics = Arc::new(Metrics::new(VERSION, COMMIT, DATE)?);
-        Monitor::register(self.options.flags.memory_limit, metrics.registry())?
-            .start(allocator::release_freed_memory)
-            .context("failed to start the memory monitor")?;
+        let monitor = Monitor::register(self.options.flags.memory_limit, metrics.registry())?;
         tokio::spawn(cluster::ClockMonitor::register(cluster::Clock::system(), metrics.registry())?.run());
         let clustering = clustering::start(&self.options, address, metrics.registry())?;
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());
@@ -167,6 +165,7 @@ impl App {
         );
         let server = tokio::spawn(listener.serve(socket, stopped));
         tracing::info!(address = %address, version = VERSION, "listening");
+        monitor.start(allocator::release_freed_memory).context("failed to start the memory monitor")?;
 
         let code = match self.load(&controller, &source).await {
             Err(code) => code,

@@ -150,10 +150,10 @@ fn decoding_bytes(body: &[u8], format: Format) -> usize {
 
 /// Counts streams (field 1), their entries (field 2) and their metadata pairs (field 3), starting at `field`.
 /// The count ends at malformed data, as decoding does.
-fn count_protobuf_items(mut message: Reader<'_>, field: u8) -> usize {
+fn count_protobuf_items(mut message: Reader<'_>, field: u32) -> usize {
     let mut items = 0;
     while let Ok(Some((number, value))) = message.field() {
-        if u64::from(number) == u64::from(field)
+        if number == field
             && let Ok(nested) = value.bytes()
         {
             items += 1 + if field < 3 { count_protobuf_items(nested, field + 1) } else { 0 };
@@ -409,6 +409,14 @@ mod tests {
     }
 
     #[test]
+    fn memory_estimate_counts_the_items_of_large_bodies() {
+        // A stream with one entry that has one metadata pair.
+        let body = [0x0a_u8, 4, 0x12, 2, 0x1a, 0].repeat(50_000);
+        assert_eq!(decoding_bytes(&body, PROTOBUF), 2 * body.len() + 150_000 * ITEM_BYTES);
+        assert_eq!(decoding_bytes(&b"a\n".repeat(200_000), Format::Raw), 800_000 + 200_000 * ITEM_BYTES);
+    }
+
+    #[test]
     fn json_is_decoded_with_and_without_metadata() {
         let body = br#"{"streams":[{"stream":{"b":"2","a":"\"1\""},"values":[["7","x\ny"],null,["8","z",{"t":"1"}]]},{"values":null}]}"#;
         let labels = r#"{a="\"1\"", b="2"}"#;
@@ -462,7 +470,8 @@ mod tests {
         fn arbitrary_bytes_do_not_panic(body in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = decode_protobuf(&body);
             let _ = decode_json(&body);
-            let _ = decompress(&body, Format::Protobuf(BodyEncoding::Http(Encoding::Gzip)), 1000, &mut WorkingMemory::default());
+            let format = Format::Protobuf(BodyEncoding::Http(Encoding::Gzip));
+            let _ = decompress(&body, format, 1000, &mut WorkingMemory::default());
         }
     }
 }

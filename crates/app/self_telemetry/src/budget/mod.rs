@@ -22,6 +22,8 @@ const RECOVERY_DELAY: Duration = Duration::from_secs(10);
 /// The memory monitor of the process.
 pub struct Monitor {
     budget: &'static Budget,
+    /// The origin of the limit.
+    source: &'static str,
     used: IntGauge,
     reserved: IntGauge,
     level: IntGauge,
@@ -39,11 +41,14 @@ impl Monitor {
     pub fn register(flag: Option<u64>, registry: &Registry) -> Result<Self, prometheus::Error> {
         let Limit { bytes, source } = Limit::detect(flag);
         memory::budget().set_limit(usize::try_from(bytes).unwrap_or(usize::MAX));
-        tracing::info!(limit_bytes = bytes, source, "set the memory limit");
-        Self::new(memory::budget(), registry)
+        Self::new(memory::budget(), source, registry)
     }
 
-    fn new(budget: &'static Budget, registry: &Registry) -> Result<Self, prometheus::Error> {
+    fn new(
+        budget: &'static Budget,
+        source: &'static str,
+        registry: &Registry,
+    ) -> Result<Self, prometheus::Error> {
         let gauge = |name: &str, help: &str| -> Result<IntGauge, prometheus::Error> {
             let gauge = IntGauge::new(name, help)?;
             registry.register(Box::new(gauge.clone()))?;
@@ -57,6 +62,7 @@ impl Monitor {
         registry.register(Box::new(rejections.clone()))?;
         Ok(Self {
             budget,
+            source,
             used: gauge("collector_memory_used_bytes", "Anonymous resident memory of the process.")?,
             reserved: gauge("collector_memory_reserved_bytes", "Memory reserved for work in flight.")?,
             level: gauge(
@@ -75,6 +81,7 @@ impl Monitor {
     /// # Errors
     /// Fails if the thread cannot be started.
     pub fn start(mut self, release: fn()) -> std::io::Result<()> {
+        tracing::info!(limit_bytes = self.budget.limit(), source = self.source, "monitoring memory usage");
         let run = move || {
             for round in (0..MEASUREMENTS_PER_RELEASE).cycle() {
                 let used = anonymous_memory_bytes();
@@ -134,7 +141,7 @@ mod tests {
     #[test]
     fn metrics_follow_measurements_and_recovery_is_delayed() {
         static BUDGET: Budget = Budget::new(1000);
-        let mut monitor = Monitor::new(&BUDGET, &Registry::new()).unwrap();
+        let mut monitor = Monitor::new(&BUDGET, "test", &Registry::new()).unwrap();
         let start = Instant::now();
         monitor.record(860, start);
         assert_eq!((monitor.used.get(), monitor.level.get()), (860, 3));

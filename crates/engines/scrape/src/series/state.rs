@@ -250,7 +250,7 @@ impl TargetSeries {
     /// Frees the series after [`TargetSeries::end`]. The next scrape treats all series as new.
     pub fn release(&mut self) {
         let empty = Self::new(self.source, self.labels.clone(), self.rules.clone());
-        *self = Self { generated: std::mem::take(&mut self.generated), last_time: self.last_time, ..empty };
+        *self = Self { generated: self.generated, last_time: self.last_time, ..empty };
     }
 
     /// Returns the series that have samples and no staleness marker. A new owner needs them to mark them as
