@@ -1,0 +1,235 @@
+//! Overloads a collector that has 256 MiB. It must keep running and keep scraping a small target.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use loadtest::local_cluster::metric_sum;
+use loadtest::process::{Process, Signal};
+use loadtest::stats::ProcessStats;
+use prost::Message as _;
+use proto::prometheus::WriteRequest;
+use testkit::server::{Server, build_response};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
+use tokio::process::Command;
+
+use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
+
+const LIMIT: u64 = 256 << 20;
+/// The duration of the load on the listeners.
+const LOAD_DURATION: Duration = Duration::from_secs(6);
+/// The scrape interval of the small target.
+const INTERVAL_MS: i64 = 2000;
+
+/// A child of the test's own memory cgroup, which is removed on drop.
+struct Cgroup(PathBuf);
+
+impl Cgroup {
+    /// Returns `None` if the test may not create a cgroup with a memory limit.
+    fn create() -> Option<Self> {
+        let membership = std::fs::read_to_string("/proc/self/cgroup").ok()?;
+        membership.lines().find_map(|line| {
+            let (controller, path) = line.split_once(':')?.1.split_once(':')?;
+            let file = match controller {
+                "" => "memory.max",
+                "memory" => "memory.limit_in_bytes",
+                _ => return None,
+            };
+            let parent = Path::new("/sys/fs/cgroup").join(controller).join(path.trim_start_matches('/'));
+            if !parent.join(file).exists() {
+                return None;
+            }
+            let dir = parent.join(format!("collector-test-{}", std::process::id()));
+            std::fs::create_dir(&dir).ok()?;
+            let group = Self(dir);
+            std::fs::write(group.0.join(file), LIMIT.to_string()).ok()?;
+            Some(group)
+        })
+    }
+}
+
+impl Drop for Cgroup {
+    fn drop(&mut self) {
+        drop(std::fs::remove_dir(&self.0));
+    }
+}
+
+/// Returns a command that runs the collector in `cgroup`, or with the flag if there is none.
+fn limited_collector(cgroup: Option<&Cgroup>) -> Command {
+    let mut command = Command::new(if cgroup.is_some() { PathBuf::from("sh") } else { collector() });
+    match cgroup {
+        Some(Cgroup(dir)) => {
+            command.args(["-c", r#"echo $$ > "$0" && exec "$@""#]);
+            command.arg(dir.join("cgroup.procs")).arg(collector()).arg("run")
+        }
+        None => command.arg("run").arg(format!("--memory.limit={LIMIT}")),
+    };
+    command.env_remove("GOMEMLIMIT");
+    command
+}
+
+/// Returns the response status, or `None` if the connection failed.
+async fn post(port: u16, path: &str, content_type: &str, body: impl Into<Bytes>) -> Option<u16> {
+    let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+    let body: Bytes = body.into();
+    let request =
+        http::Request::post(format!("http://127.0.0.1:{port}{path}")).header("content-type", content_type);
+    let response = client.send(request.body(body.into()).unwrap()).await.ok()?;
+    Some(response.status().as_u16())
+}
+
+/// Encodes a length-delimited protobuf field.
+fn field(number: u32, content: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    prost::encoding::encode_varint(u64::from((number << 3) | 2), &mut bytes);
+    prost::encoding::encode_varint(content.len() as u64, &mut bytes);
+    bytes.extend_from_slice(content);
+    bytes
+}
+
+/// Sends spans that all belong to one trace and have distinct long names.
+async fn send_spans(port: u16) {
+    let padding = "x".repeat(20_000);
+    let service = [field(1, b"service.name"), field(2, &field(1, b"test"))].concat();
+    for round in 0..u64::MAX {
+        let span = |number: u64| {
+            let name = format!("{number}{padding}");
+            let fields = [field(1, &[1; 16]), field(2, &number.to_be_bytes()), field(5, name.as_bytes())];
+            field(2, &fields.concat())
+        };
+        let spans: Vec<Vec<u8>> = (1..=200).map(|number| span(round * 200 + number)).collect();
+        let resource_spans = [field(1, &field(1, &service)), field(2, &spans.concat())].concat();
+        post(port, "/v1/traces", "application/x-protobuf", field(1, &resource_spans)).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn send_tenants(port: u16) {
+    for round in 0..u64::MAX {
+        let stream =
+            |number| format!(r#"{{"stream":{{"tenant":"t{round}-{number}"}},"values":[["1","a"]]}}"#);
+        let streams: Vec<String> = (0..500).map(stream).collect();
+        let body = format!(r#"{{"streams":[{}]}}"#, streams.join(","));
+        post(port, "/loki/api/v1/push", "application/json", body).await;
+        tokio::time::sleep(Duration::from_millis(150)).await;
+    }
+}
+
+async fn send_statsd_names(port: u16) {
+    let padding = "x".repeat(1000);
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+    for number in 0..u64::MAX {
+        if stream.write_all(format!("m{number}{padding}:1|c\n").as_bytes()).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Opens connections that each send most of a 1 MB message, and keeps them open.
+async fn send_unfinished_syslog(port: u16) {
+    let message = format!("1000000 <13>1 - - - - - - {}", "x".repeat(900_000));
+    let mut connections = Vec::new();
+    for _ in 0..400 {
+        let Ok(mut stream) = TcpStream::connect(("127.0.0.1", port)).await else { break };
+        // The collector may stop reading or close the connection.
+        drop(tokio::time::timeout(Duration::from_millis(10), stream.write_all(message.as_bytes())).await);
+        connections.push(stream);
+    }
+    std::future::pending::<()>().await;
+    drop(connections);
+}
+
+/// Returns the timestamps and values of `up` for the small target.
+fn small_target_up(receiver: &Server) -> Vec<(i64, f64)> {
+    let mut up = Vec::new();
+    for request in receiver.take() {
+        let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
+        for series in WriteRequest::decode(&body[..]).unwrap().timeseries {
+            let has = |value: &str| series.labels.iter().any(|label| label.value == value);
+            if has("up") && has("small") {
+                up.extend(series.samples.iter().map(|sample| (sample.timestamp, sample.value)));
+            }
+        }
+    }
+    up
+}
+
+async fn text_target(body: Bytes) -> Server {
+    Server::start(move |_| {
+        let mut response = build_response(200, body.clone());
+        response.headers_mut().insert("content-type", http::HeaderValue::from_static("text/plain"));
+        response
+    })
+    .await
+}
+
+async fn overload() {
+    let padding = "x".repeat(4000);
+    let lines: Vec<String> = (0..37_000).map(|number| format!("m{{a=\"{number}{padding}\"}} 1\n")).collect();
+    let large = text_target(Bytes::from(lines.concat())).await;
+    drop(lines);
+    let small = text_target(Bytes::from_static(b"a 1\n")).await;
+    let receiver = Server::start(|_| build_response(204, "")).await;
+    let discard = Server::start(|_| build_response(200, "")).await;
+    let [admin, loki, syslog, statsd, otlp] = [(); 5].map(|()| free_port());
+
+    let (dir, cgroup) = (tempfile::tempdir().unwrap(), Cgroup::create());
+    std::fs::write(dir.path().join("config.alloy"), include_str!("memory_limit.alloy")).unwrap();
+    let mut command = limited_collector(cgroup.as_ref());
+    command.arg(format!("--server.http.listen-addr=127.0.0.1:{admin}")).arg("config.alloy");
+    command.current_dir(dir.path()).envs([
+        ("SMALL_TARGET", small.address().to_string()),
+        ("LARGE_TARGET", large.address().to_string()),
+        ("METRICS_URL", receiver.url("/write")),
+        ("DISCARD_URL", discard.url("/")),
+        ("LOKI_PORT", loki.to_string()),
+        ("SYSLOG_PORT", syslog.to_string()),
+        ("STATSD_PORT", statsd.to_string()),
+        ("OTLP_PORT", otlp.to_string()),
+    ]);
+    let process = Process::spawn("collector", command, &dir.path().join("log")).unwrap();
+    let url = |path: &str| format!("http://127.0.0.1:{admin}{path}");
+    process.wait_until_ready(&url("/-/ready"), TIMEOUT).await.unwrap();
+    let (_, metrics) = get(&url("/metrics")).await;
+    assert_eq!(metric_sum(&metrics, "collector_memory_limit_bytes"), Some(LIMIT as f64));
+
+    let large_push = post(loki, "/loki/api/v1/raw", "text/plain", vec![b'x'; 90_000_000]).await;
+    assert_eq!(large_push, Some(503), "{}", process.log_tail());
+    let load = async {
+        tokio::join!(
+            send_spans(otlp),
+            send_tenants(loki),
+            send_statsd_names(statsd),
+            send_unfinished_syslog(syslog)
+        )
+    };
+    let _ = tokio::time::timeout(LOAD_DURATION, load).await;
+    assert!(process.exit_status().is_none(), "the collector was killed: {}", process.log_tail());
+
+    wait_until("a large target is down for lack of memory", TIMEOUT, || async {
+        get(&url("/api/v1/targets")).await.1.contains("not enough memory")
+    })
+    .await;
+    wait_until("pushes are accepted again", TIMEOUT, || async {
+        post(loki, "/loki/api/v1/push", "application/json", r#"{"streams":[]}"#).await == Some(204)
+    })
+    .await;
+    let up = small_target_up(&receiver);
+    assert!(up.len() >= 2 && up.iter().all(|(_, value)| *value > 0.0), "{up:?}");
+    assert!(up.windows(2).all(|pair| pair[1].0 - pair[0].0 < INTERVAL_MS * 3 / 2), "{up:?}");
+    if cgroup.is_none() {
+        // The limit excludes file-backed pages, which are numerous in an unoptimized build.
+        let stats = ProcessStats::read(process.pid()).unwrap();
+        let peak = stats.peak_rss_bytes.saturating_sub(stats.rss_bytes.saturating_sub(stats.anonymous_bytes));
+        assert!(peak <= LIMIT, "the peak was {} MiB", peak >> 20);
+    }
+    process.signal(Signal::Kill);
+    process.exited().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overload_is_shed_and_small_targets_miss_no_scrape() {
+    retry_if_starved(overload).await;
+}
