@@ -607,3 +607,19 @@ tests:
               summary: 'The disk queue for logs is nearly full.'
               description: 'The disk queue of loki.write.out on a is at 90% of its capacity. When it is full, sources are blocked or the oldest lines are dropped.'
               runbook_url: 'docs/operate/alerts.md#collectorlogsdiskfilling'
+  - name: CollectorMemoryPressure
+    interval: 1m
+    input_series:
+      - series: 'collector_memory_pressure_level{job="cluster",instance="a"}'
+        values: '2x60'
+      - series: 'collector_memory_pressure_level{job="cluster",instance="b"}'
+        values: '1x60'
+    alert_rule_test:
+      - alertname: CollectorMemoryPressure
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: cluster, instance: a, severity: warning}
+            exp_annotations:
+              summary: 'The collector has been shedding load for 10 minutes.'
+              description: 'a rejects pushed data or fails large scrapes to stay within its memory limit.'
+              runbook_url: 'docs/operate/alerts.md#collectormemorypressure'

@@ -76,6 +76,7 @@ alloy:
 
   # Without the preset, the container runs as root, like Alloy's, unless you set a user. The image's default user is 473.
   securityContext: {} # runAsUser 0; no capabilities, read-only file system
+  # The collector detects limits.memory and sheds load near it (docs/operate/memory.md).
   resources: {} # none; 250m of CPU, 512Mi of memory
   lifecycle: {} # none; 5 s preStop sleep if extraPorts is set
 
