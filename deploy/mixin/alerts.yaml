@@ -229,6 +229,18 @@ groups:
           description: '{{ $labels.instance }} of {{ $labels.job }} has been closing connections for 5 minutes because more than 4,096 were open.'
           runbook_url: docs/operate/alerts.md#collectorconnectionscrowdedout
 
+      - alert: CollectorMemoryPressure
+        expr: |
+          max_over_time(collector_memory_pressure_level[5m]) >= 2
+          or increase(collector_memory_rejected_reservations_total[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The collector has been shedding load for 10 minutes.
+          description: '{{ $labels.instance }} rejects pushed data or fails large scrapes to stay within its memory limit.'
+          runbook_url: docs/operate/alerts.md#collectormemorypressure
+
   - name: collector_scrape
     rules:
       - alert: CollectorScrapesSkipped
@@ -371,15 +383,3 @@ groups:
           summary: The disk queue for logs is nearly full.
           description: 'The disk queue of {{ $labels.component_id }} on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its capacity. When it is full, sources are blocked or the oldest lines are dropped.'
           runbook_url: docs/operate/alerts.md#collectorlogsdiskfilling
-
-      - alert: CollectorMemoryPressure
-        expr: |
-          max_over_time(collector_memory_pressure_level[5m]) >= 2
-          or increase(collector_memory_rejected_reservations_total[5m]) > 0
-        for: 10m
-        labels:
-          severity: warning
-        annotations:
-          summary: The collector has been shedding load for 10 minutes.
-          description: '{{ $labels.instance }} rejects pushed data or fails large scrapes to stay within its memory limit.'
-          runbook_url: docs/operate/alerts.md#collectormemorypressure

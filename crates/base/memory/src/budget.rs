@@ -169,7 +169,7 @@ impl Reservation {
         Ok(())
     }
 
-    /// Makes room for `additional` bytes in a buffer whose capacity this reservation covers. The capacity
+    /// Grows a buffer whose capacity this reservation covers to fit `additional` more bytes. The capacity
     /// doubles, but exceeds `max_capacity` only as far as necessary.
     ///
     /// # Errors
@@ -220,8 +220,8 @@ impl fmt::Display for Exhausted {
         let mib = |bytes: usize| bytes as f64 / f64::from(1 << 20);
         write!(
             f,
-            "not enough memory: {:.1} MiB is not available within the limit of {:.0} MiB; reduce the load, or \
-             raise the container's memory limit or --memory.limit",
+            "not enough memory: {:.1} MiB is not available within the limit of {:.0} MiB; reduce the load, \
+             or raise the container's memory limit or --memory.limit",
             mib(self.bytes),
             mib(self.limit)
         )
@@ -237,7 +237,7 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[test]
-    fn large_reservations_leave_room_for_small_ones() {
+    fn large_reservations_do_not_starve_small_ones() {
         static BUDGET: Budget = Budget::new(256 * MIB);
         let mut large = BUDGET.reserve(128 * MIB).unwrap();
         assert!(large.resize(129 * MIB).is_err());

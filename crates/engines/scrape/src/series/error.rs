@@ -119,8 +119,8 @@ pub enum SeriesError {
     MemoryExhausted(#[from] memory::Exhausted),
     /// The scrape has many new series while the process rejects new state.
     #[error(
-        "not enough memory: new series are rejected near the limit; reduce the load, or raise the container's \
-         memory limit or --memory.limit"
+        "not enough memory: new series are rejected near the limit; reduce the load, or raise the \
+         container's memory limit or --memory.limit"
     )]
     NewSeriesRejected,
     /// The target is large and the process is shedding scrapes.
