@@ -1,0 +1,183 @@
+//! Bounds the state that a component accumulates from its input, such as series or buffered records.
+
+use std::time::{Duration, Instant};
+
+use memory::Budget;
+use parking_lot::Mutex;
+use prometheus::{IntCounter, IntGauge, IntGaugeVec};
+
+use crate::{BuildError, Metrics, Setup};
+
+/// The minimum time between two warnings of one limit.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Limits one kind of state of a component to a share of the memory budget.
+///
+/// The usage is stored in the gauge `collector_state_bytes`, so all limits of a component with the same state
+/// name share one total, also across reloads. Concurrent callers can each exceed the limit by one entry.
+pub struct StateLimit {
+    budget: &'static Budget,
+    max_bytes: usize,
+    used: IntGauge,
+    rejected_at_limit: IntCounter,
+    rejected_under_pressure: IntCounter,
+    component_id: Box<str>,
+    state: &'static str,
+    last_warning: Mutex<Option<Instant>>,
+}
+
+/// The estimated memory of one entry. Dropping the charge returns the memory to its [`StateLimit`].
+#[derive(Debug)]
+pub struct StateCharge {
+    used: IntGauge,
+    bytes: i64,
+}
+
+impl StateLimit {
+    /// Limits `state` to the memory limit of the process divided by `divisor`.
+    ///
+    /// # Errors
+    /// Fails if the metrics cannot be registered.
+    pub fn new(setup: &Setup, state: &'static str, divisor: usize) -> Result<Self, BuildError> {
+        Self::with_budget(memory::budget(), setup.metrics(), setup.id(), state, divisor)
+    }
+
+    /// Like [`StateLimit::new`], for callers that have their own budget or no [`Setup`].
+    ///
+    /// # Errors
+    /// Fails if the metrics cannot be registered.
+    pub fn with_budget(
+        budget: &'static Budget,
+        metrics: &Metrics,
+        component_id: &str,
+        state: &'static str,
+        divisor: usize,
+    ) -> Result<Self, BuildError> {
+        let help = "Estimated memory of the state that the component keeps.";
+        let used = metrics.custom("collector_state_bytes", help, |opts| IntGaugeVec::new(opts, &["state"]));
+        let help = "Number of times that the component rejected new state to stay within the memory limit.";
+        let rejected = metrics.counters("collector_state_rejected_total", help, &["state", "reason"]);
+        let rejected = rejected.map_err(BuildError::new)?;
+        Ok(Self {
+            budget,
+            max_bytes: budget.share(divisor),
+            used: used.map_err(BuildError::new)?.with_label_values(&[state]),
+            rejected_at_limit: rejected.with_label_values(&[state, "limit"]),
+            rejected_under_pressure: rejected.with_label_values(&[state, "memory_pressure"]),
+            component_id: component_id.into(),
+            state,
+            last_warning: Mutex::default(),
+        })
+    }
+
+    /// Returns the limit in bytes.
+    #[must_use]
+    pub fn max_bytes(&self) -> usize {
+        self.max_bytes
+    }
+
+    /// Charges a new entry, or returns `None` if [`StateLimit::allows`] rejects it.
+    #[must_use]
+    pub fn admit(&self, bytes: usize) -> Option<StateCharge> {
+        self.allows(bytes).then(|| self.charge(bytes))
+    }
+
+    /// Returns whether `bytes` more fit within the limit and the process accepts new state. Counts and logs a
+    /// rejection.
+    #[must_use]
+    pub fn allows(&self, bytes: usize) -> bool {
+        if !self.budget.admits_state() {
+            self.reject(&self.rejected_under_pressure, "the process is close to its memory limit");
+            return false;
+        }
+        self.fits(bytes)
+    }
+
+    /// Like [`StateLimit::allows`], but ignores memory pressure.
+    #[must_use]
+    pub fn fits(&self, bytes: usize) -> bool {
+        let used = usize::try_from(self.used.get()).unwrap_or(0);
+        let fits = used.saturating_add(bytes) <= self.max_bytes;
+        if !fits {
+            self.record_limit_reached();
+        }
+        fits
+    }
+
+    /// Charges an entry regardless of the limit.
+    #[must_use]
+    pub fn charge(&self, bytes: usize) -> StateCharge {
+        let mut charge = StateCharge { used: self.used.clone(), bytes: 0 };
+        charge.resize(bytes);
+        charge
+    }
+
+    /// Counts and logs a rejection that the caller decided, for example because of a limit on entries.
+    pub fn record_limit_reached(&self) {
+        self.reject(&self.rejected_at_limit, "the component reached its limit");
+    }
+
+    fn reject(&self, counter: &IntCounter, reason: &str) {
+        counter.inc();
+        let mut last_warning = self.last_warning.lock();
+        if last_warning.is_none_or(|logged_at| logged_at.elapsed() >= WARNING_INTERVAL) {
+            *last_warning = Some(Instant::now());
+            tracing::warn!(
+                component_id = &*self.component_id,
+                state = self.state,
+                used_bytes = self.used.get(),
+                max_bytes = self.max_bytes,
+                "rejecting new state because {reason}; reduce the cardinality or volume of the input, or \
+                 raise the memory limit (--memory.limit)"
+            );
+        }
+    }
+}
+
+impl StateCharge {
+    /// Changes the size of the entry, regardless of the limit.
+    pub fn resize(&mut self, bytes: usize) {
+        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
+        if bytes != self.bytes {
+            self.used.add(bytes - self.bytes);
+            self.bytes = bytes;
+        }
+    }
+}
+
+impl Drop for StateCharge {
+    fn drop(&mut self) {
+        self.used.sub(self.bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limits_with_one_name_share_a_total_that_drops_release() {
+        static BUDGET: Budget = Budget::new(400);
+        let metrics = Metrics::detached();
+        let new = || StateLimit::with_budget(&BUDGET, &metrics, "a.b", "series", 4).unwrap();
+        let (first, second) = (new(), new());
+        let mut charge = first.admit(60).unwrap();
+        assert!(second.admit(41).is_none());
+        charge.resize(59);
+        assert!(second.allows(41));
+        drop(charge);
+        assert!(second.allows(100));
+        assert_eq!((first.used.get(), first.rejected_at_limit.get()), (0, 1));
+    }
+
+    #[test]
+    fn new_state_is_rejected_until_memory_pressure_ends() {
+        static BUDGET: Budget = Budget::new(1 << 30);
+        let limit = StateLimit::with_budget(&BUDGET, &Metrics::detached(), "a.b", "series", 4).unwrap();
+        BUDGET.observe(1 << 30);
+        assert!(limit.admit(1).is_none() && limit.fits(1));
+        BUDGET.observe(0);
+        assert!(limit.admit(1).is_some());
+        assert_eq!(limit.rejected_under_pressure.get(), 1);
+    }
+}
