@@ -143,7 +143,7 @@ impl Exporter for Statsd {
     const NAME: &'static str = "prometheus.exporter.statsd";
     type Arguments = Arguments;
 
-    fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let path = &arguments.mapping_config_path;
         let text = if path.is_empty() { Ok(String::new()) } else { std::fs::read_to_string(path) };
         let text = text.map_err(|error| BuildError::new(format!("mapping_config_path: {path}: {error}")))?;
@@ -152,7 +152,7 @@ impl Exporter for Statsd {
         let state = State {
             dialects: arguments.dialects(),
             mappings,
-            store: Store::default(),
+            store: Store::new(component::StateLimit::new(setup, "series", 4)?),
             stats: ExporterStats::default(),
         };
         let relay = (!arguments.relay_addr.is_empty())

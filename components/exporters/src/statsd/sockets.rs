@@ -21,6 +21,8 @@ const MAX_DATAGRAM_BYTES: usize = 64 << 10;
 const MAX_LINE: u64 = 64 << 10;
 /// The maximum number of concurrent TCP connections.
 const MAX_CONNECTIONS: usize = 16_384;
+/// The most that a connection buffers: one line and the 8 KiB of its reader.
+const CONNECTION_BYTES: usize = MAX_LINE as usize + (8 << 10);
 
 /// An input from a socket.
 pub enum SocketInput<'a> {
@@ -96,9 +98,10 @@ impl Sockets {
         let Some(socket) = socket else { return std::future::pending().await };
         let mut acceptor = Acceptor::new(socket, Traffic::Stream);
         let mut connections = FuturesUnordered::new();
+        let max_connections = (memory::budget().share(2) / CONNECTION_BYTES).clamp(1, MAX_CONNECTIONS);
         loop {
             tokio::select! {
-                (connection, _) = acceptor.accept(MAX_CONNECTIONS) => {
+                (connection, _) = acceptor.accept(max_connections) => {
                     handler(SocketInput::Event("tcp_connections_total"));
                     connections.push(read_lines(connection, handler));
                 }

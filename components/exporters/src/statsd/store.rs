@@ -5,22 +5,25 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use component::exporter::{Families, Family, Kind, Metric, Points};
+use component::{StateCharge, StateLimit};
 
 use super::line::{Event, EventKind};
 use super::mapping::{MappingResult, Mappings, MetricSettings, Observer};
 use super::stats::ExporterStats;
 use super::summary::SlidingQuantiles;
 
-/// The maximum number of series. Further series are rejected and counted; they usually indicate IDs in metric
-/// names.
-const MAX_SERIES: usize = 1_000_000;
+/// The estimated overhead of a series, including its family and its copy during a scrape.
+const SERIES_BYTES: usize = 768;
+/// The estimated overhead of a label.
+const LABEL_BYTES: usize = 256;
+/// The estimated memory of a bucket or quantile during a scrape, without its name and labels.
+const PART_BYTES: usize = 48;
 
 type Labels = BTreeMap<String, String>;
 
-#[derive(Default)]
 pub struct Store {
     families: BTreeMap<String, StoredFamily>,
-    len: usize,
+    limit: StateLimit,
 }
 
 /// A metric family: all series with one name.
@@ -36,6 +39,9 @@ struct Series {
     value: Value,
     updated_at: Instant,
     ttl: Duration,
+    /// The estimated memory without the observations of a summary.
+    base_bytes: usize,
+    charge: StateCharge,
 }
 
 enum Value {
@@ -45,6 +51,10 @@ enum Value {
 }
 
 impl Store {
+    pub fn new(limit: StateLimit) -> Self {
+        Self { families: BTreeMap::new(), limit }
+    }
+
     pub fn record(&mut self, mut event: Event, mappings: &mut Mappings, counts: &mut ExporterStats) {
         let mapped = mappings.find(&event);
         let (name, settings) = match &*mapped {
@@ -90,17 +100,18 @@ impl Store {
         {
             return stats.increment_labeled_by("events_error_total", "reserved_label", event.weight);
         }
+        let is_new =
+            !self.families.get(&name).is_some_and(|family| family.series.contains_key(&event.labels));
+        let base_bytes = if is_new { base_bytes(&name, &event.labels, kind, &settings.observer) } else { 0 };
+        if is_new && !self.limit.allows(base_bytes) {
+            return stats.increment_labeled("events_error_total", "too_many_metrics");
+        }
         let family = self.families.entry(name).or_insert_with(|| StoredFamily {
             kind,
             help: settings.help.clone(),
             series: HashMap::new(),
             label_names: HashSet::new(),
         });
-        let is_new = !family.series.contains_key(&event.labels);
-        if is_new && self.len >= MAX_SERIES {
-            return stats.increment_labeled("events_error_total", "too_many_metrics");
-        }
-        self.len += usize::from(is_new);
         if is_new && family.label_names.insert(event.labels.keys().cloned().collect()) {
             stats.increment_labeled("metrics_total", label);
         }
@@ -108,9 +119,14 @@ impl Store {
             value: Value::new(kind, &settings.observer),
             updated_at: Instant::now(),
             ttl: settings.ttl,
+            base_bytes,
+            charge: self.limit.charge(base_bytes),
         });
         series.updated_at = Instant::now();
         series.value.record(event.kind, event.value, event.weight);
+        if let Value::Summary { window, .. } = &series.value {
+            series.charge.resize(series.base_bytes + window.bytes());
+        }
         stats.increment_labeled_by("events_total", event_type, event.weight);
     }
 
@@ -137,7 +153,6 @@ impl Store {
             family
                 .series
                 .retain(|_, series| series.ttl.is_zero() || series.updated_at.elapsed() <= series.ttl);
-            self.len -= before - family.series.len();
             if family.series.len() < before {
                 family.label_names =
                     family.series.keys().map(|labels| labels.keys().cloned().collect()).collect();
@@ -158,6 +173,17 @@ impl Store {
             });
         }
     }
+}
+
+/// Estimates the memory of a series. A scrape repeats the name and labels for each bucket or quantile.
+fn base_bytes(name: &str, labels: &Labels, kind: Kind, observer: &Observer) -> usize {
+    let parts = match observer {
+        Observer::Summary { quantiles, .. } if kind == Kind::Summary => quantiles.len() + 2,
+        Observer::Histogram { buckets } if kind == Kind::Histogram => buckets.len() + 3,
+        _ => 1,
+    };
+    let text = name.len() + labels.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
+    SERIES_BYTES + labels.len() * LABEL_BYTES + 2 * text + parts * (PART_BYTES + text)
 }
 
 impl Value {

@@ -81,6 +81,12 @@ impl SlidingQuantiles {
         quantiles.iter().map(value).collect()
     }
 
+    /// Returns the estimated heap memory of the window.
+    pub fn bytes(&self) -> usize {
+        let values = |bucket: &AgeBucket| bucket.exact.capacity() + bucket.earlier.length();
+        self.buckets.iter().map(|bucket| size_of::<AgeBucket>() + values(bucket) * size_of::<f64>()).sum()
+    }
+
     fn rotate(&mut self) {
         let steps = (self.bucket_start.elapsed().as_nanos() / self.bucket_duration.as_nanos()) as usize;
         for _ in 0..steps.min(self.buckets.len()) {

@@ -8,9 +8,15 @@ const ALL: Dialects = Dialects { dogstatsd: true, influxdb: true, librato: true,
 
 /// Processes the lines and returns the sorted samples, without the exporter's own metrics.
 fn exposed_samples(mappings: &str, lines: &str) -> Vec<String> {
+    exposed_samples_within(memory::budget(), mappings, lines)
+}
+
+fn exposed_samples_within(budget: &'static memory::Budget, mappings: &str, lines: &str) -> Vec<String> {
     let mappings = Mappings::parse(mappings, 10).unwrap();
+    let metrics = component::Metrics::detached();
+    let limit = component::StateLimit::with_budget(budget, &metrics, "statsd", "series", 4).unwrap();
     let mut state =
-        State { dialects: ALL, mappings, store: Store::default(), stats: ExporterStats::default() };
+        State { dialects: ALL, mappings, store: Store::new(limit), stats: ExporterStats::default() };
     state.process(lines.as_bytes(), None);
     let mut out = Families::default();
     state.store.write_metrics(&mut out);
@@ -19,6 +25,12 @@ fn exposed_samples(mappings: &str, lines: &str) -> Vec<String> {
         page.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect();
     samples.sort();
     samples
+}
+
+#[test]
+fn series_beyond_the_memory_limit_are_rejected_and_existing_ones_are_updated() {
+    static BUDGET: memory::Budget = memory::Budget::new(8000);
+    assert_eq!(exposed_samples_within(&BUDGET, "", "a:1|c\nb:1|c\nc:1|c\na:1|c"), ["a 2", "b 1"]);
 }
 
 #[test]
