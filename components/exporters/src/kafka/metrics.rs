@@ -1,6 +1,6 @@
 //! Converts the brokers' responses to metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
 
 use component::exporter::{Families, Kind};
@@ -84,11 +84,10 @@ fn write_groups(
         .add(&[group_label], group.members as f64);
         let mut sums: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
         // Skip the topics for which the group has no committed offset.
-        let has_committed_offset = |topic: &str| {
-            group.offsets.iter().any(|((other_topic, _), offset)| other_topic == topic && *offset >= 0)
-        };
+        let committed = group.offsets.iter().filter(|(_, offset)| **offset >= 0);
+        let consumed_topics: HashSet<&str> = committed.map(|((topic, _), _)| topic.as_str()).collect();
         for (topic_partition, offset) in
-            group.offsets.iter().filter(|((topic, _), _)| has_committed_offset(topic))
+            group.offsets.iter().filter(|((topic, _), _)| consumed_topics.contains(topic.as_str()))
         {
             let (topic, index) = (&*topic_partition.0, topic_partition.1.to_string());
             let labels = [group_label, ("topic", topic), ("partition", &index)];

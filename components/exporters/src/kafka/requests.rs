@@ -247,10 +247,11 @@ async fn describe_groups(broker: &mut Broker, ids: Vec<GroupId>) -> Result<Vec<M
     }
     let described = broker.send(0, &ConsumerGroupDescribeRequest::default().with_group_ids(dead_ids)).await?;
     // A group with an error, such as a deleted one, has no members.
+    let indexes: BTreeMap<String, usize> =
+        memberships.iter().enumerate().map(|(index, entry)| (entry.id.as_str().to_owned(), index)).collect();
     for group in described.groups {
-        let Some(membership) = memberships.iter_mut().find(|entry| entry.id == group.group_id) else {
-            continue;
-        };
+        let Some(index) = indexes.get(group.group_id.as_str()) else { continue };
+        let membership = &mut memberships[*index];
         membership.members = group.members.len();
         for topic in group.members.iter().flat_map(|member| &member.assignment.topic_partitions) {
             let name = topic.topic_name.as_str();
