@@ -10,6 +10,7 @@ mod target_info;
 use std::net::IpAddr;
 
 use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
+use hashbrown::HashMap;
 use model::flow::{Consume as _, Samples};
 use model::{Batch, CUSTOM_BUCKETS_SCHEMA, MetricType, SeriesRef};
 use otlp::{Kind, MetricKind, Otlp, Part, Telemetry};
@@ -83,9 +84,10 @@ impl Bridge for Prometheus {
             batch.iter().next().is_some_and(|(series, _, _)| report_metadata(series.metric_name()).is_some());
         let scraped_info = if is_report { self.target_info.take(batch.source) } else { Vec::new() };
         let mut targets: Vec<Target<'_>> = Vec::new();
+        let mut indexes: HashMap<[&str; 2], usize> = HashMap::new();
         for (row, (series, time, value)) in batch.iter().enumerate() {
             let key = [series.get("job").unwrap_or_default(), series.get("instance").unwrap_or_default()];
-            let at = targets.iter().rposition(|target| target.key == key).unwrap_or_else(|| {
+            let at = *indexes.entry(key).or_insert_with(|| {
                 targets.push(Target::new(key));
                 targets.len() - 1
             });
@@ -129,8 +131,10 @@ struct Target<'a> {
     /// The labels of `target_info`.
     info: Vec<(&'a str, &'a str)>,
     /// The `otel_scope_info` series, whose labels are the attributes of their scopes.
-    scope_info: Vec<SeriesRef<'a>>,
+    scope_info: HashMap<[&'a str; 3], SeriesRef<'a>>,
     families: Vec<Family<'a>>,
+    /// The index of each family, by its name, scope and shape.
+    family_indexes: HashMap<(&'a str, [&'a str; 3], u8), usize>,
 }
 
 /// A metric.
@@ -200,7 +204,13 @@ fn is_extra_report(name: &str) -> bool {
 
 impl<'a> Target<'a> {
     fn new(key: [&'a str; 2]) -> Self {
-        Self { key, info: Vec::new(), scope_info: Vec::new(), families: Vec::new() }
+        Self {
+            key,
+            info: Vec::new(),
+            scope_info: HashMap::new(),
+            family_indexes: HashMap::new(),
+            families: Vec::new(),
+        }
     }
 
     fn add(&mut self, series: SeriesRef<'a>, sample: &Sample<'_>) {
@@ -210,7 +220,7 @@ impl<'a> Target<'a> {
             return;
         }
         if name == "otel_scope_info" {
-            self.scope_info.push(series);
+            self.scope_info.insert(scope_of(&series), series);
             return;
         }
         let (scope, report) = (scope_of(&series), report_metadata(name));
@@ -255,11 +265,7 @@ impl<'a> Target<'a> {
             MetricType::GaugeHistogram => name.strip_suffix("_bucket").unwrap_or(name),
             _ => metadata.filter(|_| is_merged).map_or(name, |metadata| &metadata.family),
         };
-        // The series of a family are adjacent, so search from the end.
-        let is_same_family = |existing: &Family<'_>| {
-            existing.name == family && existing.scope == scope && existing.shape == shape
-        };
-        let at = self.families.iter().rposition(is_same_family).unwrap_or_else(|| {
+        let at = *self.family_indexes.entry((family, scope, shape as u8)).or_insert_with(|| {
             let (help, unit) = metadata.map_or(("", ""), |metadata| (&*metadata.help, &*metadata.unit));
             let (help, unit) = report.unwrap_or((help, unit));
             let kind = if native.is_some() { MetricType::Histogram } else { kind };
@@ -288,7 +294,7 @@ impl<'a> Target<'a> {
                         if !version.is_empty() {
                             write::bytes(2, version.as_bytes(), out);
                         }
-                        if let Some(info) = self.scope_info.iter().rfind(|info| scope_of(info) == scope) {
+                        if let Some(info) = self.scope_info.get(&scope) {
                             for (name, value) in info.iter().filter(|(name, _)| !is_reserved_label(name)) {
                                 attribute(3, name, value, out);
                             }

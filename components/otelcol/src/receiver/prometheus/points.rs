@@ -1,5 +1,6 @@
 //! Assembles the data points of a metric from its series, and encodes them as OTLP.
 
+use hashbrown::HashMap;
 use model::stale::is_stale;
 use model::{Counts, Exemplar, Histogram, SeriesRef, Span};
 use otlp::MetricKind;
@@ -11,6 +12,8 @@ use super::{Sample, is_reserved_label};
 pub(super) struct Points<'a> {
     shape: MetricKind,
     points: Vec<Point<'a>>,
+    /// The index of each histogram or summary point, by its labels.
+    indexes: HashMap<Vec<(&'a str, &'a str)>, usize>,
 }
 
 /// A data point.
@@ -32,7 +35,7 @@ struct Point<'a> {
 
 impl<'a> Points<'a> {
     pub fn new(shape: MetricKind) -> Self {
-        Self { shape, points: Vec::new() }
+        Self { shape, points: Vec::new(), indexes: HashMap::new() }
     }
 
     /// Adds a sample. `suffix` is the part of its name after the family name.
@@ -45,9 +48,11 @@ impl<'a> Points<'a> {
         let labels: Vec<_> =
             series.iter().filter(|(name, _)| !is_reserved_label(name) && *name != bound_label).collect();
         let is_single = bound_label.is_empty();
-        // The series of one point are adjacent, so search from the end.
-        let existing = self.points.iter().rposition(|point| !is_single && point.labels == labels);
+        let existing = if is_single { None } else { self.indexes.get(&labels).copied() };
         let at = existing.unwrap_or_else(|| {
+            if !is_single {
+                self.indexes.insert(labels.clone(), self.points.len());
+            }
             self.points.push(Point::new(labels, sample.time));
             self.points.len() - 1
         });
