@@ -24,6 +24,10 @@ pub(super) fn too_many_fields() -> Rejection {
 /// OTLP.
 const MAX_ENCODED_BYTES: usize = 64 << 20;
 
+/// The maximum number of blank spans in one request. They take one byte each and produce no output, so the
+/// size limits do not bound the time that decoding them takes.
+const MAX_BLANK_SPANS: usize = 100_000;
+
 /// Checks that the top-level fields of a protobuf message are well-formed.
 pub(super) fn check(content: &[u8]) -> Result<(), Rejection> {
     let mut rest = Reader::new(content);
@@ -65,6 +69,7 @@ pub(super) fn nanos(micros: i64) -> u64 {
 pub(super) struct SpanCollector {
     resources: BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>>,
     items: usize,
+    blank_spans: usize,
     bytes: usize,
     /// The size of the resources, which are encoded once per span, and its limit.
     repeated_bytes: usize,
@@ -75,7 +80,25 @@ impl SpanCollector {
     /// Creates a collection for the spans of a request of `size` bytes.
     pub fn new(size: usize) -> Self {
         let max_repeated_bytes = expansion::limit(size);
-        Self { resources: BTreeMap::new(), items: 0, bytes: 0, repeated_bytes: 0, max_repeated_bytes }
+        Self {
+            resources: BTreeMap::new(),
+            items: 0,
+            blank_spans: 0,
+            bytes: 0,
+            repeated_bytes: 0,
+            max_repeated_bytes,
+        }
+    }
+
+    /// Counts a span that is skipped because it has neither IDs nor a name.
+    pub fn skip_blank(&mut self) -> Result<(), Rejection> {
+        self.blank_spans += 1;
+        if self.blank_spans > MAX_BLANK_SPANS {
+            return Err(Rejection::Malformed(format!(
+                "the request has more than {MAX_BLANK_SPANS} spans without IDs or a name"
+            )));
+        }
+        Ok(())
     }
 
     /// Adds a span. `scope` holds the scope's name and version.

@@ -26,6 +26,7 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> 
             }
             let mut span = read(&message);
             if span::is_blank(&span) {
+                spans.skip_blank()?;
                 continue;
             }
             let span_process = message.bytes(10);

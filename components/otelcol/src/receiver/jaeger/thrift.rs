@@ -56,8 +56,10 @@ fn read_batch<'a>(reader: &mut Reader<'a>, size: usize) -> std::result::Result<T
     let (mut spans, mut outcome) = (SpanCollector::new(size), Ok(()));
     let mut read_spans = |reader: &mut Reader<'_>, resource: &Attributes<'_>| {
         reader.list(&mut |reader, kind| {
-            let Some(span) = read_span(reader, kind)? else { return Ok(()) };
-            outcome = spans.add(resource, ["", ""], &span);
+            outcome = match read_span(reader, kind)? {
+                Some(span) => spans.add(resource, ["", ""], &span),
+                None => spans.skip_blank(),
+            };
             if outcome.is_ok() { Ok(()) } else { Err(Malformed) }
         })
     };
@@ -198,4 +200,22 @@ fn read_tags<'a>(reader: &mut Reader<'a>) -> Result<Attributes<'a>> {
         Ok(())
     })?;
     Ok(tags)
+}
+
+#[cfg(test)]
+mod blank_span_tests {
+    use super::batch;
+
+    #[test]
+    fn batch_with_too_many_blank_spans_is_rejected() {
+        let blank_spans = |count: u32| {
+            // Field 2 is a list (15) of structs (12). Each zero ends a span, and the last ends the batch.
+            let mut body = vec![15, 0, 2, 12];
+            body.extend(count.to_be_bytes());
+            body.resize(body.len() + count as usize + 1, 0);
+            body
+        };
+        assert!(batch(&blank_spans(10)).is_ok());
+        assert!(batch(&blank_spans(100_001)).is_err());
+    }
 }
