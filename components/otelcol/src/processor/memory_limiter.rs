@@ -30,7 +30,8 @@ pub struct Arguments {
     pub limit: ByteSize,
     /// Headroom below `limit` for data in flight. Must be less than `limit`. Defaults to 20% of the limit.
     pub spike_limit: ByteSize,
-    /// Hard limit as a percentage (1 to 100) of the container's memory limit or the machine's memory.
+    /// Hard limit as a percentage (1 to 100) of the memory limit of the process, which comes from
+    /// `--memory.limit`, `GOMEMLIMIT`, the container's limit or the machine's memory.
     pub limit_percentage: u64,
     /// Headroom below `limit_percentage`, as a percentage of the same total. Defaults to 20% of the hard
     /// limit.
@@ -105,7 +106,11 @@ impl Transform for MemoryLimiter {
             metrics.map_err(BuildError::new)?,
             logs.map_err(BuildError::new)?,
         ];
-        Ok(Self { limits: arguments.limits(total_memory()), state: AtomicU8::new(0), rejected })
+        Ok(Self {
+            limits: arguments.limits(memory::budget().limit() as u64),
+            state: AtomicU8::new(0),
+            rejected,
+        })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -152,17 +157,6 @@ fn used() -> u64 {
     resident.and_then(|kibibytes| kibibytes.parse::<u64>().ok()).unwrap_or(0) << 10
 }
 
-/// Returns the available memory: the cgroup limit or the machine's memory, whichever is lower.
-fn total_memory() -> u64 {
-    let limit = |path: &str| std::fs::read_to_string(path).ok()?.trim().parse::<u64>().ok();
-    let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let machine =
-        machine.split_whitespace().nth(1).and_then(|kibibytes| kibibytes.parse::<u64>().ok()).unwrap_or(0)
-            << 10;
-    let cgroup_files = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
-    cgroup_files.into_iter().filter_map(limit).fold(machine, u64::min)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -180,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_resident_and_total_memory() {
-        assert!(used() > 1 << 20 && total_memory() > used());
+    fn reads_resident_memory() {
+        assert!(used() > 1 << 20);
     }
 }
