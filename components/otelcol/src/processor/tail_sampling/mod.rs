@@ -8,11 +8,11 @@ use std::collections::VecDeque;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::{HashMap, HashSet};
 use model::flow::{Capacity, Consume as _, Downstream as _, Signal as _};
 use otlp::{Kind, Message, Otlp, Part, Telemetry};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
 use proto::write;
 
@@ -24,8 +24,8 @@ use policy::{CompiledPolicy, Decision, Trace};
 /// Fields of `Span`.
 const TRACE: u32 = 1;
 const PARENT: u32 = 4;
-/// The memory limit for all buffered traces. Above it, the oldest traces are decided early.
-const MAX_BYTES: usize = 2 << 30;
+/// The estimated memory of a buffered trace, without its spans.
+const TRACE_BYTES: usize = 256;
 
 type TraceId = Box<[u8]>;
 
@@ -35,6 +35,8 @@ pub struct TailSampling {
     policies: Vec<(String, CompiledPolicy)>,
     failures: StatementFailures,
     state: Mutex<State>,
+    /// The limit for all buffered traces. Above it, the oldest traces are decided early.
+    limit: StateLimit,
     metrics: Metrics,
     component_id: Box<str>,
     /// Warns once that an exporter's durability guarantee does not cover the spans buffered here.
@@ -59,6 +61,7 @@ struct BufferedTrace {
     request: Vec<u8>,
     spans: usize,
     arrived_at: Instant,
+    charge: StateCharge,
 }
 
 /// A bounded set of trace IDs that evicts the oldest first.
@@ -133,6 +136,7 @@ impl Transform for TailSampling {
             arguments: arguments.clone(),
             failures: StatementFailures::new(setup)?,
             state: Mutex::default(),
+            limit: StateLimit::new(setup, "traces", 4)?,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
             component_id: setup.id().into(),
             durability_warning: Once::new(),
@@ -161,7 +165,7 @@ impl Transform for TailSampling {
                 );
             });
         }
-        let late = self.buffer_spans(&telemetry);
+        let late = self.buffer_spans(&telemetry, next);
         // Clients time out long before the decision, so they cannot wait for it.
         Otlp::acknowledge(telemetry);
         if !late.is_empty() {
@@ -206,7 +210,7 @@ impl Transform for TailSampling {
 
 impl TailSampling {
     /// Adds spans to their buffered traces. Returns the late spans of traces that were already sampled.
-    fn buffer_spans(&self, telemetry: &Telemetry) -> Telemetry {
+    fn buffer_spans(&self, telemetry: &Telemetry, next: &Fanout<Otlp>) -> Telemetry {
         let (mut late, mut late_spans) = (Vec::new(), 0);
         let mut state = self.state.lock();
         for resource in telemetry.resources() {
@@ -230,6 +234,10 @@ impl TailSampling {
                         late_spans += count;
                     } else if !state.decided[0].ids.contains(&id) {
                         self.add(&mut state, id, count, has_root, &encode_spans);
+                    }
+                    // The input can exceed the limit many times over between two ticks.
+                    if state.used_bytes() > self.limit.max_bytes() {
+                        MutexGuard::unlocked(&mut state, || self.release(false, next));
                     }
                 }
             }
@@ -255,10 +263,12 @@ impl TailSampling {
             request: Vec::new(),
             spans: 0,
             arrived_at: now,
+            charge: self.limit.charge(0),
         });
         let previous = buffered_trace.request.len();
         encode_spans(&mut buffered_trace.request);
         buffered_trace.spans += spans;
+        buffered_trace.charge.resize(TRACE_BYTES + buffered_trace.request.len());
         state.bytes += buffered_trace.request.len() - previous;
         let max_bytes = self.arguments.maximum_trace_size_bytes;
         if max_bytes > 0 && buffered_trace.request.len() > max_bytes {
@@ -283,9 +293,15 @@ impl TailSampling {
             &self.arguments;
         let mut state = self.state.lock();
         let mut due = Vec::new();
+        // Free a quarter of the buffer at once, so that early decisions are forwarded in batches.
+        let max_bytes = if state.buffered.is_empty() || self.limit.allows(0) {
+            self.limit.max_bytes()
+        } else {
+            state.used_bytes().min(self.limit.max_bytes()) / 4 * 3
+        };
         while let Some((_, arrived_at)) = state.order.front() {
             let is_due = flush_all || arrived_at.elapsed() >= *decision_wait;
-            let is_early = !is_due && (state.buffered.len() > *num_traces || state.bytes > MAX_BYTES);
+            let is_early = !is_due && (state.buffered.len() > *num_traces || state.used_bytes() > max_bytes);
             if !is_due && !is_early {
                 break;
             }
@@ -330,6 +346,11 @@ impl TailSampling {
 }
 
 impl State {
+    /// Returns the estimated memory of the buffered traces.
+    fn used_bytes(&self) -> usize {
+        self.bytes + self.buffered.len() * TRACE_BYTES
+    }
+
     /// Returns the cached decision for a trace.
     fn decision(&self, id: &TraceId) -> Option<bool> {
         [true, false].into_iter().find(|kept| self.decided[usize::from(*kept)].ids.contains(id))

@@ -70,6 +70,19 @@ fn attribute(key: &str, value: Json) -> Json {
 }
 
 #[test]
+fn traces_beyond_the_memory_limit_are_decided_without_waiting_for_a_tick() {
+    static BUDGET: memory::Budget = memory::Budget::new(16_000);
+    let mut harness = Harness::new("policy {\nname = \"all\"\ntype = \"always_sample\"\n}");
+    let metrics = component::Metrics::detached();
+    harness.sampling.limit = StateLimit::with_budget(&BUDGET, &metrics, "x", "traces", 4).unwrap();
+    let spans: Vec<Json> = (1..=100).map(|trace| span(trace, 10, json!({}))).collect();
+    harness.send(&spans);
+    assert!(harness.sampling.state.lock().used_bytes() <= 4000);
+    harness.sampling.release(true, &harness.next);
+    assert_eq!(harness.kept(), (1..=100).collect::<Vec<u8>>());
+}
+
+#[test]
 fn policies_decide_for_whole_traces() {
     let spans = [
         span(1, 10, attribute("n", json!({"intValue": "5"}))),
