@@ -1,9 +1,9 @@
 //! `otelcol.connector.host_info`: a metric that lists the hosts that send traces.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, TimeRange};
 use otlp::{Kind, MetricKind, Otlp, Telemetry};
@@ -16,6 +16,8 @@ use crate::{Consumer, Exports, Output, flush};
 
 /// The maximum number of hosts tracked per flush interval, far more than one collector normally serves.
 const MAX_HOSTS: usize = 100_000;
+/// The estimated overhead of a host, including its data point during a flush.
+const HOST_BYTES: usize = 160;
 
 /// Emits the gauge `traces_host_info` with one data point for each host that sent traces since the last
 /// flush. The attribute `grafana.host.id` identifies the host.
@@ -50,7 +52,8 @@ impl Arguments {
 pub struct HostInfo {
     identifiers: Vec<String>,
     flush_interval: Duration,
-    state: Mutex<(BTreeSet<Box<str>>, Instant)>,
+    state: Mutex<(BTreeMap<Box<str>, StateCharge>, Instant)>,
+    limit: StateLimit,
 }
 
 impl Transform for HostInfo {
@@ -62,12 +65,13 @@ impl Transform for HostInfo {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        let state = Mutex::new((BTreeSet::new(), Instant::now()));
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        let state = Mutex::new((BTreeMap::new(), Instant::now()));
         Ok(Self {
             identifiers: arguments.host_identifiers.clone(),
             flush_interval: arguments.metrics_flush_interval,
             state,
+            limit: StateLimit::new(setup, "hosts", 16)?,
         })
     }
 
@@ -85,8 +89,13 @@ impl Transform for HostInfo {
             let resource_message = resource.header();
             for host in self.identifiers.iter().filter_map(|name| resource_message.attribute(1, name)) {
                 let host = host.to_text();
-                if state.0.len() < MAX_HOSTS && !state.0.contains(&*host) {
-                    state.0.insert(host.into());
+                if state.0.contains_key(&*host) {
+                    continue;
+                }
+                if state.0.len() >= MAX_HOSTS {
+                    self.limit.record_limit_reached();
+                } else if let Some(charge) = self.limit.admit(HOST_BYTES + 2 * host.len()) {
+                    state.0.insert(host.into(), charge);
                 }
             }
         }
@@ -106,7 +115,7 @@ impl Transform for HostInfo {
         let (timestamp, mut out) = (now(), Vec::new());
         encode::resource(&[], "hostinfoconnector", &mut out, |out| {
             encode::metric("traces_host_info", ["", ""], (MetricKind::Gauge, false), out, |out| {
-                for host in &hosts {
+                for host in hosts.keys() {
                     let mut pairs = EncodedAttributes::default();
                     pairs.push("grafana.host.id", &(&**host).into());
                     encode::count(&pairs, TimeRange { start: timestamp, end: timestamp }, 1, &[], out);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, Histogram, TimeRange};
@@ -20,8 +20,8 @@ use crate::{Consumer, Exports, Output, flush};
 
 /// Series expire after this long without requests (`cleanCache` in `servicegraphconnector/connector.go`).
 const SERIES_TTL: Duration = Duration::from_secs(15 * 60);
-/// The maximum number of series. Edges that would create more are dropped.
-const MAX_SERIES: usize = 100_000;
+/// The estimated overhead of a series, including its four data points during a flush.
+const SERIES_BYTES: usize = 1024;
 
 /// Pairs client and server spans to generate the `traces_service_graph_request_*` metrics: request counts,
 /// failures and latency for each pair of services. Both spans must reach the same collector.
@@ -122,6 +122,7 @@ struct Series {
     client: Histogram,
     server: Histogram,
     last_used: Instant,
+    _charge: StateCharge,
 }
 
 struct State {
@@ -136,6 +137,7 @@ pub struct ServiceGraph {
     arguments: Arguments,
     bounds: Arc<[f64]>,
     state: Mutex<State>,
+    limit: StateLimit,
     start: u64,
     dropped: IntCounter,
     total: IntCounter,
@@ -166,6 +168,7 @@ impl Transform for ServiceGraph {
         Ok(Self {
             bounds: arguments.latency_histogram_buckets.iter().map(Duration::as_secs_f64).collect(),
             state: Mutex::new(state),
+            limit: StateLimit::new(setup, "series", 4)?,
             start: now(),
             dropped: counter("dropped_spans", "Number of spans dropped when trying to add edges")?,
             total: counter("total_edges", "Total number of unique edges")?,
@@ -312,7 +315,10 @@ impl ServiceGraph {
         let mut dimensions = edge.dimensions;
         dimensions.sort_by(|(item, _), (other, _)| item.cmp(other));
         dimensions.iter().for_each(|(name, value)| pairs.push(name, value));
-        if series.len() >= MAX_SERIES && !series.contains_key(&pairs) {
+        let buckets = self.bounds.len().max(self.arguments.exponential_histogram_max_size).min(1 << 16);
+        // A flush copies the attributes four times, and writes the counts and bounds of two histograms.
+        let bytes = SERIES_BYTES + 5 * pairs.size() + 48 * buckets;
+        if !series.contains_key(&pairs) && !self.limit.allows(bytes) {
             return self.dropped.inc();
         }
         let histogram = || match self.arguments.exponential_histogram_max_size {
@@ -324,6 +330,7 @@ impl ServiceGraph {
             failed: 0,
             client: histogram(),
             server: histogram(),
+            _charge: self.limit.charge(bytes),
             last_used: Instant::now(),
         };
         let series = series.entry(pairs).or_insert_with(new_series);

@@ -5,7 +5,7 @@ mod arguments;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, Exemplar, Histogram, TimeRange};
@@ -23,9 +23,15 @@ use arguments::Temporality;
 /// The default cardinality limit per resource and metric. Further series are merged into one overflow series,
 /// so that high-cardinality span names, such as URL paths, cannot exhaust memory.
 const MAX_SERIES: usize = 100_000;
-/// How many resources may exceed `resource_metrics_cache_size` until the next flush. Evicting them earlier
-/// would lose their counts.
+/// How many resources may exceed `resource_metrics_cache_size` until the next flush. Further resources are
+/// merged into an overflow resource, because an earlier eviction would lose counts.
 const MAX_EXTRA_RESOURCES: usize = 10_000;
+/// The estimated overhead of a resource, including its tables and overflow series.
+const RESOURCE_BYTES: usize = 4096;
+/// The estimated overhead of a series, including its data point during a flush.
+const SERIES_BYTES: usize = 512;
+/// The estimated memory of an exemplar.
+const EXEMPLAR_BYTES: usize = 256;
 /// The attribute of the overflow series (OpenTelemetry metrics specification, "Cardinality limits").
 const OVERFLOW: &str = "otel.metric.overflow";
 const KINDS: [&str; 6] = ["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
@@ -42,6 +48,7 @@ pub struct SpanMetrics {
     instance: String,
     state: Mutex<State>,
     series: IntGauge,
+    limit: StateLimit,
 }
 
 struct State {
@@ -59,6 +66,8 @@ struct ResourceSeries {
     calls: Table<u64>,
     durations: Table<Histogram>,
     events: Table<u64>,
+    /// `None` for the overflow resource.
+    _charge: Option<StateCharge>,
 }
 
 /// Series, keyed by their attributes with all values as strings. `200` and `"200"` become the same
@@ -83,6 +92,9 @@ struct Series<T> {
     start: u64,
     last_used: Instant,
     exemplars: Vec<Exemplar>,
+    exemplar_charges: Vec<StateCharge>,
+    /// `None` for the overflow series.
+    _charge: Option<StateCharge>,
     /// Whether the series has not been emitted yet.
     is_new: bool,
     /// Whether the series collects the spans beyond the cardinality limit.
@@ -116,6 +128,7 @@ impl Transform for SpanMetrics {
                 flushed_at: now(),
             }),
             series: series.map_err(BuildError::new)?,
+            limit: StateLimit::new(setup, "series", 4)?,
             arguments: arguments.clone(),
         })
     }
@@ -191,25 +204,31 @@ impl SpanMetrics {
         let mut bytes = Vec::new();
         key.write(1, &mut bytes);
         let resources = &mut state.resources;
-        if resources.len() >= self.arguments.resource_metrics_cache_size.saturating_add(MAX_EXTRA_RESOURCES)
-            && !resources.contains_key(&bytes)
-        {
-            let oldest =
-                resources.iter().min_by_key(|(_, resource)| resource.last_used).map(|(key, _)| key.clone());
-            if let Some(oldest) = oldest {
-                resources.remove(&oldest);
+        let (mut content, mut charge) = (Vec::new(), None);
+        if !resources.contains_key(&bytes) {
+            resource_message.write(&mut content);
+            if resources.len()
+                < self.arguments.resource_metrics_cache_size.saturating_add(MAX_EXTRA_RESOURCES)
+            {
+                charge = self.limit.admit(RESOURCE_BYTES + bytes.len() + 2 * content.len());
+            } else {
+                self.limit.record_limit_reached();
+            }
+            if charge.is_none() {
+                key.clear();
+                key.push(OVERFLOW, &otlp::Value::Bool(true));
+                bytes.clear();
+                key.write(1, &mut bytes);
+                content.clone_from(&bytes);
             }
         }
-        let resource_series = resources.entry(bytes).or_insert_with(|| {
-            let mut content = Vec::new();
-            resource_message.write(&mut content);
-            ResourceSeries {
-                resource_message: content,
-                last_used: Instant::now(),
-                calls: HashMap::new(),
-                durations: HashMap::new(),
-                events: HashMap::new(),
-            }
+        let resource_series = resources.entry(bytes).or_insert_with(|| ResourceSeries {
+            resource_message: content,
+            _charge: charge,
+            last_used: Instant::now(),
+            calls: HashMap::new(),
+            durations: HashMap::new(),
+            events: HashMap::new(),
         });
         resource_series.last_used = Instant::now();
         resource_series
@@ -268,13 +287,19 @@ impl SpanMetrics {
         };
         let elapsed = self.arguments.histogram.in_unit(duration(span));
         let count = adjusted_count(&span.text(field::TRACE_STATE));
-        let calls = self.series(&mut resource_series.calls, with_dimensions(&self.calls_dimensions), || 0);
+        let calls = self.series(&mut resource_series.calls, with_dimensions(&self.calls_dimensions), 0, || 0);
         calls.value = calls.value.saturating_add(count);
         self.add_exemplar(calls, span, elapsed);
         if !self.arguments.histogram.disable {
             let new = || self.arguments.histogram.new_histogram(&self.bounds);
-            let durations =
-                self.series(&mut resource_series.durations, with_dimensions(&self.duration_dimensions), new);
+            let exponential = self.arguments.histogram.exponential.as_ref();
+            let buckets = exponential.map_or(self.bounds.len(), |exponential| exponential.max_size);
+            let durations = self.series(
+                &mut resource_series.durations,
+                with_dimensions(&self.duration_dimensions),
+                buckets,
+                new,
+            );
             durations.value.observe_many(elapsed, count, &self.bounds);
             self.add_exemplar(durations, span, elapsed);
         }
@@ -295,7 +320,7 @@ impl SpanMetrics {
                         *budget = budget.saturating_sub(size);
                         0
                     };
-                    let events = self.series(&mut resource_series.events, pairs, new);
+                    let events = self.series(&mut resource_series.events, pairs, 0, new);
                     events.value = events.value.saturating_add(count);
                     self.add_exemplar(events, span, elapsed);
                 }
@@ -314,7 +339,10 @@ impl SpanMetrics {
             return;
         }
         let trace = span.bytes(field::TRACE).into_owned();
-        if trace.iter().any(|byte| *byte != 0) {
+        if trace.iter().any(|byte| *byte != 0)
+            && let Some(charge) = self.limit.admit(EXEMPLAR_BYTES)
+        {
+            series.exemplar_charges.push(charge);
             series.exemplars.push(Exemplar {
                 time: now(),
                 value,
@@ -324,21 +352,30 @@ impl SpanMetrics {
         }
     }
 
+    /// Returns the series for `pairs`, or the overflow series if a new one would exceed a limit. `buckets` is
+    /// the number of histogram buckets of a new series.
     fn series<'t, T>(
         &self,
         table: &'t mut Table<T>,
         mut pairs: EncodedAttributes,
+        buckets: usize,
         new: impl FnOnce() -> T,
     ) -> &'t mut Series<T> {
         let limit = match self.arguments.aggregation_cardinality_limit {
             0 => MAX_SERIES,
             limit => limit,
         };
-        let (mut typed, mut is_overflow) = (None, false);
+        let (mut typed, mut charge, mut is_overflow) = (None, None, false);
         if !table.contains_key(&pairs) {
             let mut key = with_string_values(&pairs);
-            if table.len() >= limit && !table.contains_key(&key) {
-                is_overflow = true;
+            if !table.contains_key(&key) {
+                if table.len() < limit {
+                    // A flush copies the attributes, and writes a count and a bound for each bucket.
+                    charge = self.limit.admit(SERIES_BYTES + 3 * key.size() + 24 * buckets.min(1 << 16));
+                }
+                is_overflow = charge.is_none();
+            }
+            if is_overflow {
                 pairs.clear();
                 pairs.push(OVERFLOW, &otlp::Value::Bool(true));
                 key = with_string_values(&pairs);
@@ -353,6 +390,8 @@ impl SpanMetrics {
             start: now(),
             last_used: Instant::now(),
             exemplars: vec![],
+            exemplar_charges: vec![],
+            _charge: charge,
             is_new: true,
             is_overflow,
         });
@@ -418,13 +457,55 @@ impl SpanMetrics {
     }
 }
 
+impl<T> Series<T> {
+    fn clear_exemplars(&mut self) {
+        self.exemplars = Vec::new();
+        self.exemplar_charges = Vec::new();
+    }
+}
+
 impl ResourceSeries {
     /// Marks all series as emitted and clears their exemplars, so that each exemplar is emitted once.
     fn mark_emitted(&mut self) {
-        self.durations.values_mut().for_each(|series| series.exemplars.clear());
+        self.durations.values_mut().for_each(Series::clear_exemplars);
         for series in self.calls.values_mut().chain(self.events.values_mut()) {
-            series.exemplars.clear();
+            series.clear_exemplars();
             series.is_new = false;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use component::{Metrics, Services};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn spans_beyond_the_memory_limit_are_counted_in_overflow_series() {
+        static BUDGET: memory::Budget = memory::Budget::new(80_000);
+        let source = "histogram {\nexplicit {}\n}\noutput {}";
+        let arguments: Arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
+        let setup =
+            Setup::detached("otelcol.connector.spanmetrics.x", Path::new("/nowhere"), Services::default());
+        let mut connector = SpanMetrics::new(&arguments, &setup).unwrap();
+        connector.limit = StateLimit::with_budget(&BUDGET, &Metrics::detached(), "x", "series", 4).unwrap();
+        let next: Fanout<Otlp> = Fanout::new(Vec::new(), &setup).unwrap();
+        for service in 0..20 {
+            let attribute = json!({"key": "service.name", "value": {"stringValue": service.to_string()}});
+            let spans: Vec<_> = (0..20).map(|name| json!({"name": name.to_string()})).collect();
+            let resource = json!({"resource": {"attributes": [attribute]}, "scopeSpans": [{"spans": spans}]});
+            let request = json!({"resourceSpans": [resource]}).to_string();
+            let bytes = otlp::from_json(Kind::Traces, request.as_bytes()).unwrap();
+            connector.apply(Telemetry::validate(Kind::Traces, bytes.into()).unwrap(), &next);
+        }
+        let state = connector.state.lock();
+        let calls = state.resources.values().flat_map(|resource| resource.calls.values());
+        let calls: Vec<u64> = calls.map(|series| series.value).collect();
+        assert!(state.resources.len() == 2 && calls.len() < 20);
+        assert_eq!(calls.iter().sum::<u64>(), 400);
     }
 }
