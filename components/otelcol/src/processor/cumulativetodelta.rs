@@ -142,7 +142,7 @@ impl Transform for CumulativeToDelta {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let stale = arguments.max_staleness;
         Ok(Self {
             include: MetricSelector::new(&arguments.include).map_err(BuildError::new)?,
@@ -150,7 +150,7 @@ impl Transform for CumulativeToDelta {
             initial_value: arguments.initial_value,
             max_staleness: if stale.is_zero() { Duration::from_secs(3600) } else { stale },
             started_at: otlp::now(),
-            streams: Mutex::default(),
+            streams: Mutex::new(Streams::new(setup)?),
         })
     }
 
@@ -204,7 +204,9 @@ impl CumulativeToDelta {
             (entry.item.number(4), xxhash_rust::xxh3::xxh3_64(&bounds))
         });
         let is_empty = entry.shape == MetricKind::Sum && !has_number(entry);
-        let baselines = streams.get_or_insert(entry, usize::MAX, || Vec::with_capacity(1));
+        let baselines = streams.get_or_insert(entry, usize::MAX, || {
+            (Vec::with_capacity(1), size_of::<Baseline>() + current.heap_bytes())
+        });
         let Some(baselines) = baselines else { return false };
         // As in Alloy, a new start time or a change between integer, double and no value begins a new series.
         let is_same_series = |baseline: &Baseline| {

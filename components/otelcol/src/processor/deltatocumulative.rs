@@ -10,7 +10,7 @@ use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
 
 use super::point_value::PointValue;
-use super::streams::{CUMULATIVE, DELTA, MAX_STREAMS, START, Streams, TIME, has_temporality};
+use super::streams::{CUMULATIVE, DELTA, START, Streams, TIME, has_temporality};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -22,8 +22,7 @@ pub struct Arguments {
     /// How long a series may go without points before its state is removed. Must be greater than 0.
     #[syntax(default = Duration::from_secs(300))]
     pub max_stale: Duration,
-    /// Maximum number of tracked series, capped at 5 million. Points of further series are dropped. Must be
-    /// greater than 0.
+    /// Maximum number of tracked series. Points of further series are dropped. Must be greater than 0.
     #[syntax(default = i64::MAX)]
     pub max_streams: i64,
     /// The components that receive this component's output.
@@ -73,7 +72,7 @@ impl Transform for DeltaToCumulative {
         let tracked = metrics.gauge("otelcol_deltatocumulative_streams_tracked", "number of streams tracked");
         let stale = i64::try_from(arguments.max_stale.as_secs()).unwrap_or(i64::MAX);
         for (name, help, value) in [
-            ("limit", "Maximum number of tracked series.", arguments.max_streams.min(MAX_STREAMS as i64)),
+            ("limit", "Maximum number of tracked series.", arguments.max_streams),
             ("max_stale_seconds", "Time without points after which a series is removed, in seconds.", stale),
         ] {
             let gauge = metrics.gauge(&format!("otelcol_deltatocumulative_streams_{name}"), help);
@@ -83,7 +82,7 @@ impl Transform for DeltaToCumulative {
         let points = metrics.counters("otelcol_deltatocumulative_datapoints_total", help, &["error"]);
         Ok(Self {
             arguments: arguments.clone(),
-            streams: Mutex::default(),
+            streams: Mutex::new(Streams::new(setup)?),
             tracked: tracked.map_err(BuildError::new)?,
             points: points.map_err(BuildError::new)?,
         })
@@ -119,7 +118,7 @@ impl Transform for DeltaToCumulative {
             let mut is_new = false;
             let sum = streams.get_or_insert(entry, max, || {
                 is_new = true;
-                AccumulatedSeries { value: delta.clone(), start, last_time: time }
+                (AccumulatedSeries { value: delta.clone(), start, last_time: time }, delta.heap_bytes())
             });
             let sum = sum.ok_or("limit")?;
             if is_new {

@@ -69,8 +69,8 @@ impl Transform for Interval {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        Ok(Self { arguments: arguments.clone(), state: Mutex::new((Streams::default(), Instant::now())) })
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        Ok(Self { arguments: arguments.clone(), state: Mutex::new((Streams::new(setup)?, Instant::now())) })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -157,7 +157,13 @@ fn store_latest(streams: &mut Streams<LatestPoint>, entry: &Entry<'_>) -> bool {
         let schema_urls = [&entry.resource, &entry.scope].map(|message| message.schema_url().into_owned());
         LatestPoint { messages, schema_urls, shape: entry.shape, time }
     };
-    let Some(stored) = streams.get_or_insert(entry, usize::MAX, to_latest_point) else { return false };
+    let new = || {
+        let point = to_latest_point();
+        // A flush copies the messages.
+        let heap_bytes = 2 * point.messages.iter().map(Vec::capacity).sum::<usize>();
+        (point, heap_bytes)
+    };
+    let Some(stored) = streams.get_or_insert(entry, usize::MAX, new) else { return false };
     if time > stored.time {
         *stored = to_latest_point();
     }

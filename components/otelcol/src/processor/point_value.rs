@@ -62,6 +62,16 @@ pub(super) fn has_number(entry: &Entry<'_>) -> bool {
 }
 
 impl PointValue {
+    /// Returns the estimated heap memory of the value.
+    pub fn heap_bytes(&self) -> usize {
+        let Self::Histogram(histogram) = self else { return 0 };
+        let bucket_bytes = match &histogram.buckets {
+            Buckets::Explicit { counts, bounds } => 8 * (counts.len() + bounds.len()),
+            Buckets::Exponential { sides, .. } => sides.iter().map(|side| 256 + 32 * side.len()).sum(),
+        };
+        size_of::<Histogram>() + bucket_bytes
+    }
+
     /// Reads the value of a data point. A point without a value counts as 0. Returns `None` for summaries
     /// and NaN.
     pub fn from_entry(entry: &Entry<'_>) -> Option<Self> {

@@ -2,41 +2,47 @@
 
 use std::time::Instant;
 
-use hashbrown::HashMap;
+use component::{BuildError, Setup, StateCharge, StateLimit};
+use hashbrown::{HashMap, hash_map};
 use otlp::{Entry, MetricKind};
 
 use crate::identity::attributes_hash;
 
-/// The upper limit on tracked series, more than one collector normally handles.
-pub(super) const MAX_STREAMS: usize = 5_000_000;
-
-/// A map from series to their state and last use.
-pub(super) struct Streams<T>(HashMap<u128, (T, Instant)>);
-
-impl<T> Default for Streams<T> {
-    fn default() -> Self {
-        Self(HashMap::new())
-    }
+/// A map from series to their state and last use, bounded by a share of the memory budget.
+pub(super) struct Streams<T> {
+    series: HashMap<u128, (T, Instant, StateCharge)>,
+    limit: StateLimit,
 }
 
 impl<T> Streams<T> {
-    pub fn len(&self) -> usize {
-        self.0.len()
+    pub fn new(setup: &Setup) -> Result<Self, BuildError> {
+        Ok(Self { series: HashMap::new(), limit: StateLimit::new(setup, "series", 4)? })
     }
 
-    /// Returns the state of a series, creating it if needed. Returns `None` if a new series would exceed the
-    /// limit.
+    pub fn len(&self) -> usize {
+        self.series.len()
+    }
+
+    /// Returns the state of a series, creating it if needed. `new` returns the state and its heap memory.
+    /// Returns `None` if a new series would exceed `max` series or the memory limit.
     pub fn get_or_insert(
         &mut self,
         entry: &Entry<'_>,
         max: usize,
-        new: impl FnOnce() -> T,
+        new: impl FnOnce() -> (T, usize),
     ) -> Option<&mut T> {
-        let id = id(entry);
-        if self.0.len() >= max.min(MAX_STREAMS) && !self.0.contains_key(&id) {
-            return None;
-        }
-        let (value, last_used) = self.0.entry(id).or_insert_with(|| (new(), Instant::now()));
+        let is_full = self.series.len() >= max;
+        let (value, last_used, _) = match self.series.entry(id(entry)) {
+            hash_map::Entry::Occupied(occupied) => occupied.into_mut(),
+            hash_map::Entry::Vacant(_) if is_full => return None,
+            hash_map::Entry::Vacant(vacant) => {
+                let (value, heap_bytes) = new();
+                // A hash table that has just grown is half empty.
+                let slot_bytes = 2 * size_of::<(u128, T, Instant, StateCharge)>();
+                let charge = self.limit.admit(slot_bytes + heap_bytes)?;
+                vacant.insert((value, Instant::now(), charge))
+            }
+        };
         *last_used = Instant::now();
         Some(value)
     }
@@ -48,11 +54,11 @@ impl<T> Streams<T> {
 
     /// Removes the series that have not been seen for the duration `max_idle`.
     pub fn remove_stale(&mut self, max_idle: std::time::Duration) {
-        self.0.retain(|_, (_, last_used)| last_used.elapsed() < max_idle);
+        self.series.retain(|_, (_, last_used, _)| last_used.elapsed() < max_idle);
     }
 
     pub fn take(&mut self) -> impl Iterator<Item = T> {
-        std::mem::take(&mut self.0).into_values().map(|(value, _)| value)
+        std::mem::take(&mut self.series).into_values().map(|(value, _, _)| value)
     }
 }
 

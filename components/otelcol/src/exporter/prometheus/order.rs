@@ -9,6 +9,8 @@ use super::rows::Row;
 
 /// The maximum number of tracked series. Samples of further series are forwarded unchecked.
 const MAX_SERIES: usize = 1_000_000;
+/// The memory of a tracked series in a half-empty hash table.
+const SERIES_BYTES: usize = 64;
 
 /// The latest timestamp of each series and when it was forwarded, keyed by series identity.
 #[derive(Default)]
@@ -18,6 +20,9 @@ impl LatestTimestamps {
     /// Removes the out-of-order rows and returns their number.
     pub fn drop_out_of_order(&self, rows: &mut Vec<Row<'_>>) -> usize {
         let (before, now) = (rows.len(), Instant::now());
+        let budget = memory::budget();
+        let max_series =
+            if budget.admits_state() { MAX_SERIES.min(budget.share(16) / SERIES_BYTES) } else { 0 };
         let mut series = self.0.lock();
         rows.retain(|row| {
             if let Some(latest) = series.get_mut(&row.identity) {
@@ -26,7 +31,7 @@ impl LatestTimestamps {
                     return false;
                 }
                 *latest = (row.time, now);
-            } else if series.len() < MAX_SERIES {
+            } else if series.len() < max_series {
                 series.insert(row.identity, (row.time, now));
             }
             true

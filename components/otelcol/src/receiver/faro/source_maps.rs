@@ -203,8 +203,9 @@ impl SourceMaps {
             None => None,
         };
         let mut cache = self.cache.lock();
+        let max_bytes = MAX_CACHED_BYTES.min(memory::budget().share(8));
         while cache.len() >= MAX_CACHED
-            || cache.values().map(|entry| entry.bytes).sum::<usize>() + bytes > MAX_CACHED_BYTES
+            || cache.values().map(|entry| entry.bytes).sum::<usize>() + bytes > max_bytes
         {
             let oldest = cache.iter().min_by_key(|(_, entry)| entry.last_used).map(|(key, _)| key.clone());
             let Some(oldest) = oldest else { break };
