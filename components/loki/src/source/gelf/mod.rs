@@ -27,8 +27,6 @@ const MAX_CHUNKS: usize = 128;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of incomplete messages.
 const MAX_PARTIAL_MESSAGES: usize = 1000;
-/// The maximum total size of their chunks.
-const MAX_PARTIAL_BYTES: usize = 64 << 20;
 /// How often incomplete messages expire and health is updated.
 const TICK: Duration = Duration::from_secs(1);
 /// Bytes at which a batch is forwarded: each datagram can expand a thousandfold.
@@ -285,7 +283,7 @@ impl ChunkAssembler {
             self.discard(id);
         }
         let is_full = self.messages.len() >= MAX_PARTIAL_MESSAGES && !self.messages.contains_key(&id);
-        if is_full || self.bytes + text.len() > MAX_PARTIAL_BYTES {
+        if is_full || self.bytes + text.len() > max_partial_bytes() {
             return None;
         }
         let new_message = || PartialMessage { started_at: Instant::now(), chunks: vec![None; count] };
@@ -313,6 +311,11 @@ impl ChunkAssembler {
         let expired: Vec<[u8; 8]> = expired.map(|(id, _)| *id).collect();
         expired.into_iter().for_each(|id| self.discard(id));
     }
+}
+
+/// Returns the maximum total size of the chunks of incomplete messages.
+fn max_partial_bytes() -> usize {
+    memory::budget().share(16).min(64 << 20)
 }
 
 #[cfg(test)]
@@ -372,8 +375,9 @@ mod tests {
     #[test]
     fn incomplete_messages_are_bounded_in_bytes() {
         let ((mut partial, dropped), text) = (partial(), vec![0; 1 << 20]);
-        (0..70).for_each(|id| assert_eq!(partial.add(chunk(id, 0, 2, &text)), None));
-        assert_eq!((partial.bytes, dropped.get()), (MAX_PARTIAL_BYTES, 6));
+        let count = max_partial_bytes() >> 20;
+        (0..count as u8 + 6).for_each(|id| assert_eq!(partial.add(chunk(id, 0, 2, &text)), None));
+        assert_eq!((partial.bytes, dropped.get()), (count << 20, 6));
     }
 
     #[tokio::test]

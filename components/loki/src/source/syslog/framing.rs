@@ -41,6 +41,16 @@ impl LengthLimit {
         Self { max, remaining: 0 }
     }
 
+    /// Removes the incomplete message that fills the buffer and returns its received part. The rest of an
+    /// octet-counted message is dropped on arrival, so that the following messages stay intact.
+    pub fn take_incomplete(&mut self, buffer: &mut BytesMut, is_raw: bool) -> Bytes {
+        if let Some((header, length)) = length_prefix(buffer, is_raw) {
+            buffer.advance(header);
+            self.remaining = length.saturating_sub(buffer.len());
+        }
+        std::mem::take(buffer).freeze()
+    }
+
     /// Removes oversized messages from the start of the buffer. Returns the number of newly found ones.
     pub fn drop_oversized(&mut self, buffer: &mut BytesMut) -> u64 {
         let mut dropped = 0;
@@ -146,6 +156,15 @@ mod tests {
             assert_eq!(messages, ["<1>ab", "<5>delimited", "<6>h"].map(Bytes::from));
             assert_eq!(dropped, 2);
         }
+    }
+
+    #[test]
+    fn taking_an_incomplete_message_keeps_the_following_ones_intact() {
+        let (mut limit, mut buffer) = (LengthLimit::new(100), BytesMut::from("9 <1>ab"));
+        assert_eq!(limit.take_incomplete(&mut buffer, false), Bytes::from("<1>ab"));
+        buffer.extend_from_slice(b"cdef4 <2>g");
+        assert_eq!(limit.drop_oversized(&mut buffer), 0);
+        assert_eq!(next(&mut buffer, b'\n', false), Some(Bytes::from("<2>g")));
     }
 
     #[test]

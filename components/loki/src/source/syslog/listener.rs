@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::FutureExt as _;
 use model::Throttle;
 use net::server::{Acceptor, AdmittedStream, TlsSource, Traffic, canonical, listen};
 use push_source::DatagramSocket;
@@ -23,6 +24,9 @@ use crate::source::remote::Batch;
 const MAX_CONNECTIONS: usize = 16_384;
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 64 << 10;
+/// The free buffer space of a waiting connection, and the size up to which an incomplete message does not
+/// count against the shared limit.
+const SMALL_BYTES: usize = 8 << 10;
 /// The TLS handshake timeout.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -76,8 +80,9 @@ type ListenerContext = (Arc<Listener>, Arc<MessageProcessor>);
 async fn accept(socket: TcpListener, tls: Option<Arc<TlsSource>>, shared: ListenerContext) {
     let mut connections = JoinSet::new();
     let mut acceptor = Acceptor::new(socket, Traffic::Stream);
+    let max_connections = (memory::budget().share(4) / (2 * SMALL_BYTES)).clamp(1, MAX_CONNECTIONS);
     loop {
-        let (stream, peer) = acceptor.accept(MAX_CONNECTIONS).await;
+        let (stream, peer) = acceptor.accept(max_connections).await;
         while connections.try_join_next().is_some() {}
         connections.spawn(component::supervised(serve(stream, peer, tls.clone(), shared.clone())));
     }
@@ -104,15 +109,22 @@ async fn serve(
 
 async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, (listener, processor): ListenerContext) {
     let mut buffer = BytesMut::new();
+    let mut charge = processor.incomplete_messages.charge(0);
     let throttle = Throttle::default();
     // Alloy does not apply the limit to raw streams.
     let mut limit =
         framing::LengthLimit::new(if listener.is_raw() { usize::MAX } else { listener.max_length() });
     loop {
         processor.wait_for_capacity(&throttle).await;
-        buffer.reserve(READ_BYTES);
+        buffer.reserve(SMALL_BYTES);
         let read = timeout(listener.effective_idle_timeout(), stream.read_buf(&mut buffer)).await;
-        let is_closed = !matches!(read, Ok(Ok(length)) if length > 0);
+        let mut is_closed = !matches!(read, Ok(Ok(length)) if length > 0);
+        // Allocate a large buffer only when more data is likely to be ready.
+        if !is_closed && buffer.len() == buffer.capacity() {
+            buffer.reserve(READ_BYTES);
+            is_closed = matches!(stream.read_buf(&mut buffer).now_or_never(), Some(Ok(0) | Err(_)));
+        }
+        let received = buffer.len();
         let mut batch = Batch::default();
         let sender = processor.sender_labels(peer).await;
         loop {
@@ -126,6 +138,19 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, (listener, proce
         }
         if is_closed && !buffer.is_empty() {
             processor.add(&listener, &sender, &buffer, &mut batch); // may lack a delimiter
+        }
+        if buffer.len() < received {
+            buffer = BytesMut::from(&buffer[..]); // frees the space of the processed messages
+        }
+        charge.resize(0);
+        if !is_closed && buffer.len() > SMALL_BYTES {
+            // Memory pressure is ignored because backpressure handles it without splitting messages.
+            if processor.incomplete_messages.fits(buffer.capacity()) {
+                charge.resize(buffer.capacity());
+            } else {
+                let message = limit.take_incomplete(&mut buffer, listener.is_raw());
+                processor.add(&listener, &sender, &message, &mut batch);
+            }
         }
         processor.forward(&batch, Some(&throttle));
         if is_closed {

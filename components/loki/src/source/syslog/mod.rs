@@ -106,6 +106,7 @@ impl Component for Syslog {
                 "structured_data",
                 "ignored structured data that is too large for labels",
             ),
+            incomplete_messages: component::StateLimit::new(setup, "incomplete_messages", 8)?,
             resolver: Default::default(),
             hostnames: Default::default(),
         });

@@ -52,6 +52,8 @@ pub(super) struct MessageProcessor {
     pub too_long: Warning,
     pub over_max_length: Warning,
     pub structured_data_too_large: Warning,
+    /// The limit for the incomplete messages of all TCP connections.
+    pub incomplete_messages: component::StateLimit,
     pub resolver: OnceCell<Option<TokioResolver>>,
     pub hostnames: Mutex<HashMap<IpAddr, (Instant, String)>>,
 }
