@@ -121,7 +121,8 @@ impl Writer for Write {
         setup: &Setup,
     ) -> Result<StartedEndpoint<Self>, BuildError> {
         let (endpoint, metrics) = (&target.endpoint, setup.metrics().with_labels([("endpoint", name)]));
-        let request_metrics = Metrics::new(&metrics, &endpoint.url).map_err(BuildError::new)?;
+        let limit = component::StateLimit::new(setup, "tenant_metrics", 8)?;
+        let request_metrics = Metrics::new(&metrics, &endpoint.url, limit).map_err(BuildError::new)?;
         let counters = sink::queue_counters(&metrics, Block::ROW_NAME).map_err(BuildError::new)?;
         let mut headers = sink::headers(&endpoint.headers).map_err(BuildError::new)?;
         let options = options(target, headers.remove(ORG_ID));
@@ -140,6 +141,8 @@ impl Writer for Write {
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
         let transfer = Transfer::register(setup, name, options.tenant.as_ref(), &queue);
+        let default_tenant = options.tenant.as_ref().and_then(|tenant| tenant.to_str().ok());
+        let request_metrics = request_metrics.with_default_tenant(default_tenant.unwrap_or_default());
         let loki = Arc::new(Loki { poster, metrics: request_metrics.clone(), options });
         request_metrics.tenant(loki.default_tenant()).initialize();
         let delivery = QueuedEndpoint::new(opened.start(loki, &Handle::current()), transfer, metrics);
