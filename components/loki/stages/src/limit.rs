@@ -16,8 +16,6 @@ use super::warning::Warning;
 
 /// The lower bound of `max_distinct_labels`, as in Alloy.
 const MIN_VALUES: usize = 10_000;
-/// The memory of delayed lines at which all sources of the component are blocked.
-const MAX_DELAYED_BYTES: usize = 64 << 20;
 /// Seconds of lines, at the configured rate, that may wait before their sources are paused. It covers the
 /// time that the timer and a resumed source need to react, so that the full rate is reached.
 const LEAD_SECONDS: f64 = 1.0;
@@ -32,7 +30,7 @@ pub struct Limit {
     /// Maximum number of lines in a burst. Must be greater than 0.
     #[syntax(required)]
     pub burst: u32,
-    /// Whether lines above the rate are dropped. If not, they are delayed in a buffer of 64 MiB, and the
+    /// Whether lines above the rate are dropped. If not, they are delayed in a buffer of up to 64 MiB, and the
     /// file, container or connection that they came from is paused.
     pub drop: bool,
     /// Applies a separate limit to each value of this label. Lines without the label are not limited.
@@ -153,6 +151,11 @@ impl Stage for DroppingLimiter {
     }
 }
 
+/// Returns the memory of delayed lines at which all sources of the component are blocked.
+fn max_delayed_bytes() -> usize {
+    memory::budget().share(8).min(64 << 20)
+}
+
 /// Delays the lines above the rate.
 struct DelayingLimiter {
     block: Limit,
@@ -208,7 +211,7 @@ impl Stage for DelayingLimiter {
             queue.pauses.extend(pauses.map(|pause| (resume_at, pause)));
         }
         let bytes = row.memory_size();
-        let becomes_full = queue.bytes < MAX_DELAYED_BYTES && queue.bytes + bytes >= MAX_DELAYED_BYTES;
+        let becomes_full = queue.bytes < max_delayed_bytes() && queue.bytes + bytes >= max_delayed_bytes();
         queue.bytes += bytes;
         queue.rows.push_back((row.into_owned(), bytes));
         drop(queue);
@@ -252,7 +255,7 @@ impl Stage for DelayingLimiter {
     }
 
     fn is_buffer_full(&self) -> bool {
-        self.queue.lock().bytes >= MAX_DELAYED_BYTES
+        self.queue.lock().bytes >= max_delayed_bytes()
     }
 }
 

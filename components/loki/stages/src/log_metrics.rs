@@ -8,7 +8,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::BuildError;
+use component::{BuildError, StateCharge, StateLimit};
 use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType};
@@ -22,6 +22,8 @@ use crate::names::is_name;
 /// The maximum number of series per metric. A label that differs on every line would otherwise exhaust the
 /// memory of the scrapers.
 const MAX_SERIES: usize = 50_000;
+/// The estimated overhead of a series, including its copy while `/metrics` is served.
+const SERIES_BYTES: usize = 512;
 
 /// Derives metrics from log lines. The series carry the labels of the lines. Each metric has at most 50,000
 /// series.
@@ -202,6 +204,7 @@ impl MetricsBlock {
                        remove high-cardinality labels before the stage";
         Ok(MetricsStage {
             metrics: self.metric.iter().map(metric).collect::<Result<_, BuildError>>()?,
+            limit: context.state_limit("series")?,
             too_many_series: context.limit_warning("metrics_series", message)?,
         })
     }
@@ -209,6 +212,7 @@ impl MetricsBlock {
 
 pub(super) struct MetricsStage {
     metrics: Vec<(MetricBlock, MetricHandle)>,
+    limit: StateLimit,
     too_many_series: Warning,
 }
 
@@ -229,7 +233,7 @@ impl Edit for MetricsStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         for (block, custom_metric) in &self.metrics {
             if let Some(change) = change(block, row)
-                && !custom_metric.0.apply(row, change)
+                && !custom_metric.0.apply(row, change, &self.limit)
             {
                 self.too_many_series.add_with_detail(&custom_metric.0.desc.fq_name);
             }
@@ -334,6 +338,7 @@ struct Series {
     buckets: Vec<u64>,
     count: u64,
     updated_at: Instant,
+    _charge: StateCharge,
 }
 
 impl CustomMetric {
@@ -369,8 +374,9 @@ impl CustomMetric {
         labels
     }
 
-    /// Returns false if the row needs a new series and the metric is at its limit.
-    fn apply(&self, row: &Row<'_>, update: MetricUpdate) -> bool {
+    /// Returns false if the row needs a new series and the metric has [`MAX_SERIES`]. `limit` reports its own
+    /// rejections.
+    fn apply(&self, row: &Row<'_>, update: MetricUpdate, limit: &StateLimit) -> bool {
         let labels = self.series_labels(row, matches!(update, MetricUpdate::Observe(_)));
         let mut hasher = DefaultHasher::new();
         labels.hash(&mut hasher);
@@ -384,10 +390,23 @@ impl CustomMetric {
             Some(MetricBlock::Histogram(block)) => block.bounds(),
             _ => &[],
         };
+        let text_bytes: usize = labels.iter().map(|(name, value)| name.len() + value.len()).sum();
+        // The exposition repeats the labels for each bucket.
+        let bytes = SERIES_BYTES + 128 * labels.len() + (bounds.len() + 3) * (text_bytes + 64);
+        if !series_by_key.contains_key(&key) && !limit.allows(bytes) {
+            return true;
+        }
         let series = series_by_key.entry(key).or_insert_with(|| {
             let labels: Vec<(String, String)> =
                 labels.into_iter().map(|(name, value)| (name.into_owned(), value.into_owned())).collect();
-            Series { labels, value: 0.0, buckets: Vec::new(), count: 0, updated_at: Instant::now() }
+            Series {
+                labels,
+                value: 0.0,
+                buckets: Vec::new(),
+                count: 0,
+                updated_at: Instant::now(),
+                _charge: limit.charge(bytes),
+            }
         });
         series.updated_at = Instant::now();
         match update {

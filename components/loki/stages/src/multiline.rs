@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 use std::time::{Duration, Instant};
 
 use ::regex::Regex;
-use component::BuildError;
+use component::{BuildError, StateCharge, StateLimit};
 use parking_lot::Mutex;
 use syntax::Block;
 
@@ -18,6 +18,8 @@ use super::warning::Warning;
 
 /// The size at which a record is forwarded, regardless of `max_lines`.
 const MAX_BYTES: usize = 1 << 20;
+/// The estimated memory of an incomplete record, without its text.
+const RECORD_BYTES: usize = 1024;
 
 /// Merges consecutive lines, such as those of a stack trace, into one record. A record is split at 1 MiB.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -53,6 +55,7 @@ impl Multiline {
             block: self.clone(),
             first_line: compile(&self.firstline).map_err(BuildError::new)?,
             pending: Mutex::default(),
+            limit: context.state_limit("multiline_records")?,
             too_many_lines: context
                 .limit_warning("multiline_lines", "stage.multiline ended a record at max_lines")?,
             too_long: context.limit_warning("multiline_size", "stage.multiline ended a record at 1 MiB")?,
@@ -65,6 +68,7 @@ pub(super) struct MultilineStage {
     first_line: Regex,
     /// Incomplete records, keyed by the hash of their labels.
     pending: Mutex<HashMap<u64, PendingRecord>>,
+    limit: StateLimit,
     too_many_lines: Warning,
     too_long: Warning,
 }
@@ -77,6 +81,7 @@ struct PendingRecord {
     lines: u64,
     held: HeldReceipts,
     last_line_at: Instant,
+    charge: StateCharge,
 }
 
 impl PendingRecord {
@@ -124,6 +129,11 @@ impl Stage for MultilineStage {
                     Some(if pending.text.len() >= MAX_BYTES { &self.too_long } else { &self.too_many_lines });
                 completed.extend(pending.take());
             }
+            pending.charge.resize(RECORD_BYTES + pending.text.capacity());
+            if !self.limit.allows(0) {
+                completed.extend(pending.take());
+                records.remove(&key);
+            }
         }
         if let Some(limit) = reached_limit {
             limit.add(1);
@@ -158,7 +168,14 @@ impl MultilineStage {
         let mut start = row.into_owned();
         let origin = std::mem::replace(&mut start.origin, Origin::Held(HeldReceipts::default()));
         let text = self.trimmed(&std::mem::take(&mut start.line)).to_owned();
-        PendingRecord { start, text, lines: 1, held: origin.into_held(), last_line_at: Instant::now() }
+        PendingRecord {
+            start,
+            text,
+            lines: 1,
+            held: origin.into_held(),
+            last_line_at: Instant::now(),
+            charge: self.limit.charge(0),
+        }
     }
 
     fn append_line(&self, pending: &mut PendingRecord, row: Row<'_>) {

@@ -162,6 +162,11 @@ impl BuildContext<'_> {
         Ok(self.warning(counters.map_err(BuildError::new)?.with_label_values(&[limit_warning]), message))
     }
 
+    /// Returns the limit that all stages of the component share for `state`: an eighth of the memory limit.
+    pub fn state_limit(&self, state: &'static str) -> Result<component::StateLimit, BuildError> {
+        component::StateLimit::with_budget(memory::budget(), self.metrics, self.component_id, state, 8)
+    }
+
     /// Counts and logs the lines for which the template of `stage` fails.
     pub fn template_errors(&self, stage: &str, message: &'static str) -> Result<Warning, BuildError> {
         let help = "Lines that a stage left unchanged because its template failed.";
