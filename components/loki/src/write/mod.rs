@@ -141,8 +141,8 @@ impl Writer for Write {
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
         let transfer = Transfer::register(setup, name, options.tenant.as_ref(), &queue);
-        let default_tenant = options.tenant.as_ref().and_then(|tenant| tenant.to_str().ok());
-        let request_metrics = request_metrics.with_default_tenant(default_tenant.unwrap_or_default());
+        let default_tenant = options.default_tenant();
+        let request_metrics = request_metrics.with_default_tenant(default_tenant);
         let loki = Arc::new(Loki { poster, metrics: request_metrics.clone(), options });
         request_metrics.tenant(loki.default_tenant()).initialize();
         let delivery = QueuedEndpoint::new(opened.start(loki, &Handle::current()), transfer, metrics);

@@ -168,14 +168,21 @@ impl Loki {
         http_response.unwrap_or_else(|_| Err(format!("no response within {} s", limit.as_secs_f64())))
     }
 
-    /// Returns the `tenant` label for lines without a tenant. A tenant from `headers` may be secret.
+    /// Returns the `tenant` label for lines without a tenant.
     pub fn default_tenant(&self) -> &str {
-        let configured = self.options.tenant.as_ref().filter(|tenant| !tenant.is_sensitive());
-        configured.and_then(|tenant| tenant.to_str().ok()).unwrap_or_default()
+        self.options.default_tenant()
     }
 
     fn tenant_metrics<'a>(&'a self, request: &'a Request) -> TenantMetrics<'a> {
         self.metrics.tenant(if request.tenant.is_empty() { self.default_tenant() } else { &request.tenant })
+    }
+}
+
+impl Options {
+    /// Returns the `tenant` label for lines without a tenant. A tenant from `headers` may be secret.
+    pub fn default_tenant(&self) -> &str {
+        let configured = self.tenant.as_ref().filter(|tenant| !tenant.is_sensitive());
+        configured.and_then(|tenant| tenant.to_str().ok()).unwrap_or_default()
     }
 }
 
