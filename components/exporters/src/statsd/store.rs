@@ -123,8 +123,15 @@ impl Store {
             charge: self.limit.charge(base_bytes),
         });
         series.updated_at = Instant::now();
+        let window_bytes = if let Value::Summary { window, .. } = &series.value { window.bytes() } else { 0 };
         series.value.record(event.kind, event.value, event.weight);
-        if let Value::Summary { window, .. } = &series.value {
+        if let Value::Summary { window, .. } = &mut series.value {
+            // A window grows to many times its initial size, so admission alone does not bound the total.
+            let growth = window.bytes().saturating_sub(window_bytes);
+            if growth > 0 && !self.limit.fits(growth) {
+                window.clear();
+                window.observe(event.value, 1);
+            }
             series.charge.resize(series.base_bytes + window.bytes());
         }
         stats.increment_labeled_by("events_total", event_type, event.weight);

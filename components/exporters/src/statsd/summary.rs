@@ -81,6 +81,11 @@ impl SlidingQuantiles {
         quantiles.iter().map(value).collect()
     }
 
+    /// Discards all observations and frees their memory.
+    pub fn clear(&mut self) {
+        self.buckets.iter_mut().for_each(|bucket| *bucket = part());
+    }
+
     /// Returns the estimated heap memory of the window.
     pub fn bytes(&self) -> usize {
         let values = |bucket: &AgeBucket| bucket.exact.capacity() + bucket.earlier.length();

@@ -34,6 +34,14 @@ fn series_beyond_the_memory_limit_are_rejected_and_existing_ones_are_updated() {
 }
 
 #[test]
+fn summary_at_the_memory_limit_keeps_its_count_and_recent_observations() {
+    static BUDGET: memory::Budget = memory::Budget::new(16_000);
+    let lines = "t:1000|ms\n".repeat(1000) + &"t:2000|ms\n".repeat(600);
+    let samples = exposed_samples_within(&BUDGET, "", &lines);
+    assert_eq!(samples[..3], ["t_count 1600", "t_sum 2200", "t{quantile=\"0.5\"} 2"]);
+}
+
+#[test]
 fn all_sample_types_are_recorded() {
     assert_eq!(exposed_samples("", "a:3|c\na:2|c|@0.5\nb:10|g\nb:+5|g\nb:-2|g"), ["a 7", "b 13"]);
     assert_eq!(exposed_samples("", "a:1|c:2|c\r\n"), ["a 3"]);
