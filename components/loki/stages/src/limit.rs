@@ -30,8 +30,8 @@ pub struct Limit {
     /// Maximum number of lines in a burst. Must be greater than 0.
     #[syntax(required)]
     pub burst: u32,
-    /// Whether lines above the rate are dropped. If not, they are delayed in a buffer of up to 64 MiB, and the
-    /// file, container or connection that they came from is paused.
+    /// Whether lines above the rate are dropped. If not, they are delayed in a buffer of up to 64 MiB, and
+    /// the file, container or connection that they came from is paused.
     pub drop: bool,
     /// Applies a separate limit to each value of this label. Lines without the label are not limited.
     /// Requires `drop = true`.

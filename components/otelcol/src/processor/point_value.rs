@@ -65,7 +65,7 @@ impl PointValue {
     /// Returns the estimated heap memory of the value.
     pub fn heap_bytes(&self) -> usize {
         let Self::Histogram(histogram) = self else { return 0 };
-        let bucket_bytes = match &histogram.buckets {
+        let bucket_bytes: usize = match &histogram.buckets {
             Buckets::Explicit { counts, bounds } => 8 * (counts.len() + bounds.len()),
             Buckets::Exponential { sides, .. } => sides.iter().map(|side| 256 + 32 * side.len()).sum(),
         };

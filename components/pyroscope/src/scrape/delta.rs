@@ -68,7 +68,8 @@ impl DeltaState {
         cumulative_types: &[CumulativeType],
     ) -> Result<Option<Bytes>, String> {
         let decompressed = if body.starts_with(GZIP_MAGIC) {
-            let result = BodyEncoding::Http(Encoding::Gzip).decompress(body, MAX_BYTES);
+            let max_bytes = MAX_BYTES.min(memory::budget().share(4));
+            let result = BodyEncoding::Http(Encoding::Gzip).decompress(body, max_bytes);
             Bytes::from(result.map_err(|error| error.to_string())?.into_owned())
         } else {
             body.clone()

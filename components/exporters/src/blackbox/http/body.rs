@@ -46,7 +46,7 @@ pub async fn read(
     let algorithm = module.compression.to_ascii_lowercase();
     let is_compressed = !matches!(&*algorithm, "" | "identity");
     let limit = match module.body_size_limit {
-        0 if is_buffered || is_compressed => MAX_BUFFERED,
+        0 if is_buffered || is_compressed => MAX_BUFFERED.min(memory::budget().share(4) as u64),
         0 => u64::MAX,
         limit => limit,
     };

@@ -203,7 +203,7 @@ fn read_tags<'a>(reader: &mut Reader<'a>) -> Result<Attributes<'a>> {
 }
 
 #[cfg(test)]
-mod blank_span_tests {
+mod tests {
     use super::batch;
 
     #[test]
