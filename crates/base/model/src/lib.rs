@@ -36,7 +36,7 @@ pub use histogram::{
 };
 pub use item::{Content, Item, ItemRef};
 pub use json::repair_json;
-pub use labels::{Labels, LabelsBuilder};
+pub use labels::{Labels, LabelsBuilder, LabelsList, ListCache};
 pub use layout::{DuplicateRows, Layout, LayoutBuilder};
 pub use metadata::{Metadata, MetricType};
 pub use receipt::{Receipt, Rejection};

@@ -5,6 +5,7 @@
 //! ports, or those of a target before relabeling. It then stores only the difference.
 
 mod builder;
+mod list;
 mod merged;
 mod pairs;
 mod storage;
@@ -18,6 +19,7 @@ use std::sync::{Arc, LazyLock};
 use xxhash_rust::xxh3::Xxh3Default;
 
 pub use builder::LabelsBuilder;
+pub use list::{LabelsList, ListCache};
 pub use merged::MergedLabels;
 pub use pairs::Pairs;
 use storage::LabelStorage;
