@@ -6,6 +6,7 @@ mod api;
 mod listener;
 mod membership;
 mod reload;
+mod response_memory;
 mod ui;
 
 use std::sync::Arc;
@@ -316,7 +317,10 @@ async fn respond_on_data_runtime(
     data: &tokio::runtime::Handle,
     work: impl Future<Output = Response> + Send + 'static,
 ) -> Response {
-    run_on_data_runtime(data, work).await.unwrap_or_else(|| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+    match run_on_data_runtime(data, work).await {
+        Some(response) => response_memory::charge(memory::budget(), response).await,
+        None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
 }
 
 /// Runs `work` on a blocking thread of the data runtime, so that a response of 100 MB delays neither the

@@ -1,6 +1,9 @@
 //! Bodies and values in the shape of Alloy's HTTP API (`spec/language.md` §6).
 
-use serde_json::{Value as Json, json};
+use std::io;
+
+use serde::ser::{Serialize, SerializeMap as _, Serializer};
+use serde_json::Value as Json;
 
 use crate::block::Statement;
 use crate::value::{Number, Value};
@@ -8,51 +11,110 @@ use crate::value::{Number, Value};
 /// A body: an array of `{name, type: "attr", value}` and `{name, type: "block", label?, body}`.
 #[must_use]
 pub fn statements(body: &[Statement]) -> Json {
-    body.iter().map(statement).collect()
+    serde_json::to_value(BodyJson(body)).unwrap_or_default()
 }
 
-fn statement(statement: &Statement) -> Json {
-    match statement {
-        Statement::Attribute { name, value: input } => {
-            json!({ "name": name, "type": "attr", "value": value(input) })
-        }
-        Statement::Block { name, label: None, body } => {
-            json!({ "name": name, "type": "block", "body": statements(body) })
-        }
-        Statement::Block { name, label: Some(label), body } => {
-            json!({ "name": name, "type": "block", "label": label, "body": statements(body) })
-        }
-    }
+/// Writes the JSON of [`statements`] without building it in memory, which would take many times its size.
+///
+/// # Errors
+/// Fails if `writer` fails.
+pub fn write_statements(writer: &mut impl io::Write, body: &[Statement]) -> io::Result<()> {
+    serde_json::to_writer(writer, &BodyJson(body)).map_err(io::Error::from)
 }
 
 /// Converts a value to `{type, value}`. Secrets become redacted strings. Capsules also become strings, unless
 /// they can be read as objects, as targets can.
 #[must_use]
 pub fn value(input: &Value) -> Json {
-    if let Value::Capsule(capsule) = input
-        && let Some(object) = capsule.to_object()
-    {
-        return value(&Value::object(object));
+    serde_json::to_value(ValueJson(input)).unwrap_or_default()
+}
+
+struct BodyJson<'a>(&'a [Statement]);
+
+impl Serialize for BodyJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(StatementJson))
     }
-    let content = match input {
-        Value::Null => Json::Null,
-        Value::Number(Number::Int(number)) => json!(number),
-        Value::Number(Number::Uint(number)) => json!(number),
-        Value::Number(Number::Float(number)) => json!(number),
-        Value::String(text) => json!(&**text),
-        Value::Bytes(bytes) => json!(String::from_utf8_lossy(bytes)),
-        Value::Bool(flag) => json!(flag),
-        Value::Array(items) => items.iter().map(value).collect(),
-        Value::Object(object) => {
-            object.iter().map(|(key, field)| json!({ "key": &**key, "value": value(field) })).collect()
+}
+
+struct StatementJson<'a>(&'a Statement);
+
+impl Serialize for StatementJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(None)?;
+        match self.0 {
+            Statement::Attribute { name, value } => {
+                map.serialize_entry("name", name)?;
+                map.serialize_entry("type", "attr")?;
+                map.serialize_entry("value", &ValueJson(value))?;
+            }
+            Statement::Block { name, label, body } => {
+                map.serialize_entry("body", &BodyJson(body))?;
+                if let Some(label) = label {
+                    map.serialize_entry("label", label)?;
+                }
+                map.serialize_entry("name", name)?;
+                map.serialize_entry("type", "block")?;
+            }
         }
-        Value::Function(_) => json!("function"),
-        Value::Capsule(capsule) => json!(capsule.display()),
-        Value::Secret(secret) => json!(secret.to_string()),
-        Value::OptionalSecret(optional) => match optional.as_plain() {
-            Some(text) => return json!({ "type": "string", "value": text }),
-            None => json!(optional.to_string()),
-        },
-    };
-    json!({ "type": input.kind(), "value": content })
+        map.end()
+    }
+}
+
+struct ValueJson<'a>(&'a Value);
+
+impl Serialize for ValueJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let kind = match self.0 {
+            Value::Capsule(capsule) => match capsule.to_object() {
+                Some(object) => return ValueJson(&Value::object(object)).serialize(serializer),
+                None => self.0.kind(),
+            },
+            Value::OptionalSecret(optional) if optional.as_plain().is_some() => "string",
+            other => other.kind(),
+        };
+        let mut map = serializer.serialize_map(Some(2))?;
+        map.serialize_entry("type", kind)?;
+        map.serialize_entry("value", &ContentJson(self.0))?;
+        map.end()
+    }
+}
+
+/// The field `value` of a [`ValueJson`].
+struct ContentJson<'a>(&'a Value);
+
+impl Serialize for ContentJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Value::Null => serializer.serialize_unit(),
+            Value::Number(Number::Int(number)) => number.serialize(serializer),
+            Value::Number(Number::Uint(number)) => number.serialize(serializer),
+            Value::Number(Number::Float(number)) => number.serialize(serializer),
+            Value::String(text) => serializer.serialize_str(text),
+            Value::Bytes(bytes) => serializer.serialize_str(&String::from_utf8_lossy(bytes)),
+            Value::Bool(flag) => serializer.serialize_bool(*flag),
+            Value::Array(items) => serializer.collect_seq(items.iter().map(ValueJson)),
+            Value::Object(object) => {
+                serializer.collect_seq(object.iter().map(|(key, field)| FieldJson(key, field)))
+            }
+            Value::Function(_) => serializer.serialize_str("function"),
+            Value::Capsule(capsule) => serializer.serialize_str(&capsule.display()),
+            Value::Secret(secret) => serializer.collect_str(secret),
+            Value::OptionalSecret(optional) => match optional.as_plain() {
+                Some(text) => serializer.serialize_str(text),
+                None => serializer.collect_str(optional),
+            },
+        }
+    }
+}
+
+struct FieldJson<'a>(&'a str, &'a Value);
+
+impl Serialize for FieldJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(Some(2))?;
+        map.serialize_entry("key", self.0)?;
+        map.serialize_entry("value", &ValueJson(self.1))?;
+        map.end()
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
+use std::io;
 use std::sync::Arc;
 
 use component::{Health, HealthCause, HealthState};
@@ -96,10 +97,10 @@ impl ComponentInfo {
     /// Returns the JSON for Alloy's list API, which omits arguments, exports and debug info.
     #[must_use]
     pub fn to_json(&self) -> Json {
-        self.to_json_with_bodies("", json!([]), json!([]), json!([]))
+        self.to_json_with_original("")
     }
 
-    fn to_json_with_bodies(&self, original: &str, arguments: Json, exports: Json, debug_info: Json) -> Json {
+    fn to_json_with_original(&self, original: &str) -> Json {
         let mut object = json!({
             "name": self.name,
             "type": "block",
@@ -110,9 +111,9 @@ impl ComponentInfo {
             "dataFlowEdgesTo": self.local_ids(&self.data_flow_edges_to),
             "health": health(&self.health),
             "original": original,
-            "arguments": arguments,
-            "exports": exports,
-            "debugInfo": debug_info,
+            "arguments": [],
+            "exports": [],
+            "debugInfo": [],
             "liveDebuggingEnabled": self.live_debugging,
         });
         let Some(fields) = object.as_object_mut() else { return object };
@@ -159,13 +160,39 @@ impl ComponentDetail {
     /// Returns the JSON for Alloy's component detail API.
     #[must_use]
     pub fn to_json(&self) -> Json {
-        let to_json_body = syntax::json::statements;
-        let mut object = self.info.to_json_with_bodies(
-            &self.original,
-            to_json_body(&self.arguments),
-            to_json_body(&self.exports),
-            to_json_body(&self.debug_info),
-        );
+        let mut object = self.to_json_without_bodies();
+        for (name, body) in self.bodies() {
+            object[name] = syntax::json::statements(body);
+        }
+        object
+    }
+
+    /// Writes the JSON of [`Self::to_json`] without building the bodies in memory.
+    ///
+    /// # Errors
+    /// Fails if `writer` fails.
+    pub fn write_json(&self, writer: &mut impl io::Write) -> io::Result<()> {
+        let object = self.to_json_without_bodies();
+        for (index, (name, field)) in object.as_object().into_iter().flatten().enumerate() {
+            write!(writer, "{}\"{name}\":", if index == 0 { '{' } else { ',' })?;
+            match self.bodies().into_iter().find(|(body_name, _)| *body_name == name.as_str()) {
+                Some((_, body)) => syntax::json::write_statements(writer, body)?,
+                None => serde_json::to_writer(&mut *writer, field)?,
+            }
+        }
+        writer.write_all(b"}")
+    }
+
+    fn bodies(&self) -> [(&'static str, &[Statement]); 3] {
+        [
+            ("arguments", self.arguments.as_slice()),
+            ("exports", self.exports.as_slice()),
+            ("debugInfo", self.debug_info.as_slice()),
+        ]
+    }
+
+    fn to_json_without_bodies(&self) -> Json {
+        let mut object = self.info.to_json_with_original(&self.original);
         if let Some(Definition { location, import, version }) = &self.definition {
             object["definition"] = json!({ "place": location, "import": import, "version": version });
         }
@@ -288,7 +315,7 @@ fn redact(value: &Value) -> Option<Value> {
             for (index, item) in changed {
                 items[index] = item;
             }
-            Some(Value::Array(Arc::new(items)))
+            Some(Value::array(items))
         }
         Value::Object(fields) => redact_fields(fields, redact_named),
         // Capsules such as targets are redacted like objects.

@@ -10,12 +10,13 @@ use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use jiff::Timestamp;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::json;
 use tower::ServiceExt as _;
 use zip::ZipWriter;
 use zip::result::ZipResult;
 use zip::write::SimpleFileOptions;
 
+use crate::response_memory::ResponseBuffer;
 use crate::{Api, bad_request, respond_on_data_runtime};
 
 /// The top-level directory of the archive.
@@ -80,14 +81,11 @@ async fn collect(api: &Api, duration: Duration) -> ZipResult<Files> {
     for (path, name) in CAPTURED_ROUTES {
         files.push((name.to_owned(), fetch_route(api, path).await));
     }
-    let mut details = serde_json::Map::new();
-    for component in api.controller.components() {
-        let detail = api.controller.component_json(&component.id).await;
-        details.extend(detail.map(|detail| (component.id, detail)));
-    }
+    let details = component_details(api).await;
+    let details =
+        details.unwrap_or_else(|error| json!({ "error": error.to_string() }).to_string().into_bytes());
     let text = |name: &str, text: String| (name.to_owned(), syntax::redacted(&text, &[]).into_bytes());
-    files
-        .push(("collector-component-details.json".to_owned(), Value::from(details).to_string().into_bytes()));
+    files.push(("collector-component-details.json".to_owned(), details));
     files.push(text("alloy-metadata.yaml", metadata()));
     files.push(text("alloy-runtime-flags.txt", std::env::args().skip(1).collect::<Vec<_>>().join("\n")));
     let variable = |name: &str| Some(format!("{name}={}", std::env::var(name).ok()?));
@@ -100,6 +98,21 @@ async fn collect(api: &Api, duration: Duration) -> ZipResult<Files> {
         files.push((format!("sources/{name}"), source.as_bytes().to_vec()));
     }
     Ok(files)
+}
+
+/// Returns a JSON object with the details of each component. Fails if it exceeds the memory budget.
+async fn component_details(api: &Api) -> std::io::Result<Vec<u8>> {
+    let mut buffer = ResponseBuffer::new(memory::budget());
+    buffer.write_all(b"{")?;
+    let mut separator = "";
+    for component in api.controller.components() {
+        let Some(detail) = api.controller.component(&component.id).await else { continue };
+        write!(buffer, "{separator}{}:", json!(component.id))?;
+        detail.write_json(&mut buffer)?;
+        separator = ",";
+    }
+    buffer.write_all(b"}")?;
+    Ok(buffer.into_vec())
 }
 
 /// Returns the response body of a local route.

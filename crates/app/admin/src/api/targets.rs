@@ -16,6 +16,7 @@ use serde_json::{Map, Value, json};
 
 use crate::api::listing::{self, SortOrder, TargetFilter};
 use crate::api::{ownership, peer_query};
+use crate::response_memory;
 use crate::{Api, bad_request, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
@@ -89,6 +90,9 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     });
 }
 
+/// The approximate memory of the JSON tree of one target.
+const TARGET_JSON_BYTES: usize = 4 << 10;
+
 /// Handles `/api/v1/targets`.
 pub(crate) async fn list(
     State(api): State<Api>,
@@ -122,8 +126,18 @@ pub(crate) async fn list(
     }
     let data = api.data_runtime.clone();
     // Also serialize off the control runtime: a response may be tens of megabytes.
-    respond_on_data_runtime(&data, async move { Json(build_response(&api, &query).await).into_response() })
-        .await
+    respond_on_data_runtime(&data, async move {
+        let (_, known) = api.targets.counts();
+        let listed =
+            query.search.limit.map_or(known, |limit| limit.saturating_add(query.search.after).min(known));
+        match response_memory::reserve(memory::budget(), listed.saturating_mul(TARGET_JSON_BYTES)) {
+            Ok(_reservation) => Json(build_response(&api, &query).await).into_response(),
+            Err(error) => {
+                response_memory::unavailable(&format_args!("{error}; to list fewer targets, set limit"))
+            }
+        }
+    })
+    .await
 }
 
 async fn build_response(api: &Api, query: &TargetsQuery) -> Value {

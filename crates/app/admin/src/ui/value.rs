@@ -42,16 +42,16 @@ async fn find(
     api: &Api,
     (id, kind, name): (&str, &str, &str),
     q: &str,
-) -> Option<(usize, Vec<(usize, String)>)> {
+) -> Option<(usize, Vec<(usize, Value)>)> {
     let component = api.controller.component(id).await?;
     let body = if kind == "arguments" { component.arguments } else { component.exports };
     let (_, elements) = body.iter().filter_map(list).find(|(attribute_name, _)| *attribute_name == name)?;
     let search = q.to_lowercase();
-    let matches: Vec<(usize, String)> = elements
+    let matches: Vec<(usize, Value)> = elements
         .iter()
-        .map(Value::to_string)
+        .cloned()
         .enumerate()
-        .filter(|(_, element)| search.is_empty() || element.to_lowercase().contains(&search))
+        .filter(|(_, element)| search.is_empty() || element.to_string().to_lowercase().contains(&search))
         .collect();
     Some((elements.len(), matches))
 }
@@ -71,8 +71,12 @@ pub(crate) async fn as_json(
                 &format!("no list exists at {path:?}"),
             );
         };
-        let elements: Vec<_> =
-            matches.iter().skip(query.after).take(query.limit).map(|(_, text)| text).collect();
+        let elements: Vec<String> = matches
+            .iter()
+            .skip(query.after)
+            .take(query.limit)
+            .map(|(_, element)| element.to_string())
+            .collect();
         Json(success(json!({ "count": matches.len(), "elements": elements }), Vec::new())).into_response()
     };
     respond_on_data_runtime(&data, response).await
@@ -86,8 +90,8 @@ pub(super) async fn page(
     let (total, matches) = find(api, (id, kind, name), request.get("q")).await?;
     let last_page = matches.len().div_ceil(PAGE_SIZE).max(1);
     let page_number = request.get("page").parse().unwrap_or(1).clamp(1, last_page);
-    let row = |(number, element): &(usize, String)| {
-        vec![text(page::number(*number as u64 + 1)), vec![Inline::Code(element.clone())]]
+    let row = |(number, element): &(usize, Value)| {
+        vec![text(page::number(*number as u64 + 1)), vec![Inline::Code(element.to_string())]]
     };
     let table = Table {
         id: "value",

@@ -64,6 +64,10 @@ async fn data_flow_edges_follow_reference_types() {
 async fn component_detail_includes_arguments_and_exports() {
     let harness = start_harness().await;
     let rendered = harness.controller.component_json("fake.node.discovery").await.unwrap();
+    let detail = harness.controller.component("fake.node.discovery").await.unwrap();
+    let mut streamed = Vec::new();
+    detail.write_json(&mut streamed).unwrap();
+    assert_eq!(String::from_utf8(streamed).unwrap(), detail.to_json().to_string());
     let targets = json!({"type": "array", "value": [{"type": "string", "value": "t"}]});
     assert_eq!(rendered["arguments"], json!([{"name": "value", "type": "attr", "value": targets}]));
     assert_eq!(rendered["exports"][0], json!({"name": "out", "type": "attr", "value": targets}));
