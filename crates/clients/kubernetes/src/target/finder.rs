@@ -104,6 +104,22 @@ struct CachedTargets<S> {
 }
 
 impl<S: Source> CachedTargets<S> {
+    fn new(object: Arc<S>, related: Related) -> Self {
+        Self { targets: object.targets(&related), object, related }
+    }
+
+    /// Rebuilds the targets if the object or a related object has changed.
+    fn update(&mut self, object: Arc<S>, lookup: &ObjectLookup) {
+        let is_same_object = Arc::ptr_eq(&self.object, &object);
+        if is_same_object && lookup.is_unused() {
+            return;
+        }
+        let related = object.related(lookup);
+        if !is_same_object || !self.related.is_identical(&related) {
+            *self = Self::new(object, related);
+        }
+    }
+
     fn group(&self) -> Group<'_> {
         Group { selector_meta: self.object.selector_meta(&self.related), targets: &self.targets }
     }
@@ -129,15 +145,31 @@ impl<S: Source> Finder<S> {
         }
     }
 
-    /// Returns the targets of an object, and reuses the previous ones if their inputs are unchanged.
-    fn targets_for(&mut self, key: &str, object: Arc<S>, lookup: &ObjectLookup) -> CachedTargets<S> {
-        let related = object.related(lookup);
-        match self.cached.remove(key) {
-            Some(cached) if Arc::ptr_eq(&cached.object, &object) && cached.related.is_identical(&related) => {
-                cached
+    /// Updates the cache in place to match `objects`, which are sorted by unique key.
+    fn merge(&mut self, objects: Vec<(&str, Arc<S>)>, lookup: &ObjectLookup) {
+        let mut added: Vec<(Box<str>, CachedTargets<S>)> = Vec::new();
+        let mut removed: Vec<Box<str>> = Vec::new();
+        let mut cached = self.cached.iter_mut().peekable();
+        for (key, object) in objects {
+            // Comparing pointers first avoids reading the keys of unchanged objects.
+            while let Some((old_key, _)) =
+                cached.next_if(|(old_key, old)| !Arc::ptr_eq(&old.object, &object) && ***old_key < *key)
+            {
+                removed.push(old_key.clone());
             }
-            _ => CachedTargets { targets: object.targets(&related), object, related },
+            match cached.next_if(|(old_key, old)| Arc::ptr_eq(&old.object, &object) || ***old_key == *key) {
+                Some((_, old)) => old.update(object, lookup),
+                None => {
+                    let related = object.related(lookup);
+                    added.push((key.into(), CachedTargets::new(object, related)));
+                }
+            }
         }
+        removed.extend(cached.map(|(key, _)| key.clone()));
+        for key in removed {
+            self.cached.remove(&key);
+        }
+        self.cached.extend(added);
     }
 }
 
@@ -160,11 +192,12 @@ impl<S: Source> FindTargets for Finder<S> {
             namespaces: self.namespaces.as_ref().map(View::objects),
         };
         let snapshots: Vec<_> = scopes.iter().map(|scope| scope.objects.objects()).collect();
-        let objects_by_key = snapshots.iter().flat_map(|objects| objects.iter());
-        let cached = objects_by_key
-            .map(|(key, object)| (key.into(), self.targets_for(key, object, &lookup)))
-            .collect();
-        self.cached = cached;
+        let mut objects: Vec<(&str, Arc<S>)> = snapshots.iter().flat_map(|objects| objects.iter()).collect();
+        if snapshots.len() > 1 {
+            objects.sort_by_key(|(key, _)| *key);
+            objects.dedup_by_key(|(key, _)| *key);
+        }
+        self.merge(objects, &lookup);
         true
     }
 

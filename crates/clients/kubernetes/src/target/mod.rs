@@ -58,6 +58,11 @@ pub struct ObjectLookup {
 }
 
 impl ObjectLookup {
+    /// Returns whether no related kind is watched.
+    fn is_unused(&self) -> bool {
+        self.pods.is_empty() && self.services.is_empty() && self.nodes.is_none() && self.namespaces.is_none()
+    }
+
     fn pod(&self, reference: Option<&Reference>) -> Option<Arc<Pod>> {
         let reference = reference.filter(|reference| &*reference.kind == "Pod")?;
         find_namespaced(&self.pods, &reference.namespace, &reference.name)

@@ -1,11 +1,12 @@
 //! Compares every label with those that Prometheus produces; see `tests/data`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kubernetes::object::{EndpointSlice, Endpoints, Ingress, Node, Pod, Service};
 use kubernetes::target::{FindTargets, Finder, Selection, Source, wait_for_change};
 use serde_json::Value;
-use testkit::kubernetes::ApiServer;
+use testkit::kubernetes::{ApiServer, synthetic_pod};
 
 use crate::access;
 
@@ -67,4 +68,39 @@ async fn target_labels_match_prometheus() {
     assert_targets_match_prometheus::<Endpoints>(&server, "endpoints").await;
     assert_targets_match_prometheus::<EndpointSlice>(&server, "endpointslice").await;
     assert_targets_match_prometheus::<Ingress>(&server, "ingress").await;
+}
+
+#[tokio::test]
+async fn updated_targets_equal_those_of_a_new_finder() {
+    let server = ApiServer::start().await;
+    // Twenty consecutive pods share a namespace.
+    for number in [1, 2, 3, 21, 22, 41] {
+        server.apply(synthetic_pod(number, 0));
+    }
+    let namespaces = ["team-2", "team-0", "team-1", "team-0"].map(str::to_owned).to_vec();
+    let selection = Selection { namespaces, ..Selection::default() };
+    let mut finder = Finder::<Pod>::new(&access(&server), &selection);
+    targets(&mut finder).await;
+    let pod_storage = |finder: &Finder<Pod>| {
+        let unchanged = finder.groups("team-1").next().unwrap();
+        unchanged.targets.as_ptr().addr()
+    };
+    let storage_before = pod_storage(&finder);
+
+    server.delete("pods", "team-0", "service-0-5d4f8c7b9-00001");
+    server.delete("pods", "team-2", "service-2-5d4f8c7b9-00041");
+    for (number, generation) in [(0, 0), (2, 1), (23, 0)] {
+        server.apply(synthetic_pod(number, generation));
+    }
+    // This finder has its own watch, which starts after the changes.
+    let mut fresh = Finder::<Pod>::new(&access(&server), &Selection::default());
+    targets(&mut fresh).await;
+    let expected = fresh.targets();
+    let converged = async {
+        while finder.targets() != expected {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), converged).await.unwrap();
+    assert_eq!(pod_storage(&finder), storage_before, "the targets of an unchanged pod are not rebuilt");
 }
