@@ -58,18 +58,27 @@ impl Domain {
 
     /// Replaces the set of discovered keys.
     pub(super) fn set_keys(&mut self, cx: &mut Context<'_>, specs: &[KeySpec]) {
-        let mut wanted: BTreeMap<u64, u64> = BTreeMap::new();
-        for spec in specs {
-            wanted.entry(spec.key).or_insert(spec.interval_ms);
+        let mut wanted: Vec<(u64, u64)> = specs.iter().map(|spec| (spec.key, spec.interval_ms)).collect();
+        // The sort is stable, so the first spec of a key counts.
+        wanted.sort_by_key(|(key, _)| *key);
+        wanted.dedup_by_key(|(key, _)| *key);
+        // Merge the sorted lists, so that only keys that differ are looked up and processed.
+        let mut wanted = wanted.into_iter().peekable();
+        let (mut changed, mut removed) = (Vec::new(), Vec::new());
+        for (key, entry) in &self.keys {
+            let Some(clock) = entry.clock else { continue };
+            while let Some(added) = wanted.next_if(|(wanted_key, _)| wanted_key < key) {
+                changed.push(added);
+            }
+            match wanted.next_if(|(wanted_key, _)| wanted_key == key) {
+                Some((_, interval_ms)) if interval_ms == clock.interval_ms() => {}
+                Some(rescheduled) => changed.push(rescheduled),
+                None => removed.push(*key),
+            }
         }
-        let removed: Vec<u64> = self
-            .keys
-            .iter()
-            .filter(|(key, entry)| entry.discovered() && !wanted.contains_key(key))
-            .map(|(key, _)| *key)
-            .collect();
+        changed.extend(wanted);
         self.undiscover(cx, &removed, ReleaseMode::AllowHandover);
-        for (key, interval_ms) in wanted {
+        for (key, interval_ms) in changed {
             self.discover(cx, key, interval_ms);
         }
     }

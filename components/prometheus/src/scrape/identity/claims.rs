@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, watch};
 use super::super::ownership::{self, TargetShare};
 use super::ReplicaKeys;
 use super::domain::{Domain, DomainMessage, Member};
+use super::table::Assignment;
 
 /// Messages that can wait for a replica. When the channel is full, events wait in the cluster's inbox.
 const CHANNEL_CAPACITY: usize = 256;
@@ -25,6 +26,8 @@ pub(in crate::scrape) struct ReplicaClaims {
     changes: watch::Receiver<()>,
     /// The engine's keys with their intervals.
     engine_keys: Vec<(u64, u64)>,
+    /// The assignment with which `engine_keys` were last published.
+    published_assignment: Option<Assignment>,
     /// Every domain that the replica has used, by its name without the rank.
     domains: HashMap<Name, Arc<Domain>>,
     /// The domain that started each key that the engine holds.
@@ -55,30 +58,53 @@ impl ReplicaClaims {
         };
         let changes = keys.pool.changes.clone();
         let (engine_keys, domains, key_domains, releases) = Default::default();
-        Self { keys, engine, share, member, messages, changes, engine_keys, domains, key_domains, releases }
+        Self {
+            keys,
+            engine,
+            share,
+            member,
+            messages,
+            changes,
+            engine_keys,
+            published_assignment: None,
+            domains,
+            key_domains,
+            releases,
+        }
     }
 
     /// Claims the engine's keys, given with their intervals in milliseconds.
     pub(in crate::scrape) fn set_keys(&mut self, keys: Vec<(u64, u64)>) {
-        self.engine_keys = keys;
-        self.publish();
+        // Most discovery updates change only labels.
+        let is_published = keys == self.engine_keys
+            && self.published_assignment.as_ref() == Some(&*self.keys.assignment.lock());
+        if !is_published {
+            self.engine_keys = keys;
+            self.publish();
+        }
     }
 
     fn publish(&mut self) {
         let pool = &self.keys.pool;
         let mut by_domain: HashMap<Name, HashMap<u64, u64>> =
-            self.domains.keys().chain([&pool.name]).map(|name| (name.clone(), HashMap::new())).collect();
+            self.domains.keys().map(|name| (name.clone(), HashMap::new())).collect();
         let assignment = self.keys.assignment.lock();
+        self.published_assignment = Some(assignment.clone());
         let inherited_domains: HashMap<u64, &Name> = assignment
             .aliases
             .values()
             .filter_map(|alias| Some((alias.key, alias.domain.as_ref()?)))
             .collect();
+        let mut own_keys: HashMap<u64, u64> = HashMap::with_capacity(self.engine_keys.len());
         for (key, interval_ms) in self.engine_keys.iter().filter(|(key, _)| !assignment.pending.contains(key))
         {
-            let domain = inherited_domains.get(key).copied().unwrap_or(&pool.name);
-            by_domain.entry(domain.clone()).or_default().insert(*key, *interval_ms);
+            let keys = match inherited_domains.get(key).copied().filter(|domain| **domain != pool.name) {
+                Some(domain) => by_domain.entry(domain.clone()).or_default(),
+                None => &mut own_keys,
+            };
+            keys.insert(*key, *interval_ms);
         }
+        by_domain.insert(pool.name.clone(), own_keys);
         for (name, keys) in by_domain {
             let claim = |name: &Name| pool.directory.domain(domain_of_rank(name, self.keys.rank).into());
             self.domains.entry(name).or_insert_with_key(claim).set_keys(&self.member, keys);

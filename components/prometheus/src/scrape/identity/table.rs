@@ -27,6 +27,9 @@ pub(super) type Digest = Vec<u64>;
 /// A pool number and a natural key.
 pub(super) type EntryId = (u64, u64);
 
+/// A natural key, with the hashes of the series labels and the path.
+type Identity = (u64, (u64, u64));
+
 /// The claims of one component's targets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Assignment {
@@ -50,6 +53,8 @@ struct TargetEntry {
 struct Pool {
     name: Arc<str>,
     entries: HashMap<u64, TargetEntry>,
+    /// The identities of the entries in ascending order, for comparison with the next list.
+    identities: Vec<Identity>,
     changed: watch::Sender<()>,
 }
 
@@ -88,7 +93,8 @@ impl ClaimTable {
     pub(super) fn add_pool(&mut self, name: Arc<str>) -> (u64, watch::Receiver<()>) {
         let (changed, changes) = watch::channel(());
         self.next_pool += 1;
-        self.pools.insert(self.next_pool, Pool { name, entries: HashMap::new(), changed });
+        self.pools
+            .insert(self.next_pool, Pool { name, entries: HashMap::new(), identities: Vec::new(), changed });
         (self.next_pool, changes)
     }
 
@@ -99,24 +105,24 @@ impl ClaimTable {
 
     /// Replaces a component's targets. A new target gets its claim at once if this node knows its series.
     pub(super) fn assign(&mut self, pool: u64, hints: &[KeyHint], now: Instant) {
-        let mut identities: HashMap<u64, (u64, u64)> = HashMap::with_capacity(hints.len());
-        for hint in hints {
-            // The smallest hash represents several targets with one key, regardless of their order.
-            let identity = (hint.series, hint.path);
-            identities
-                .entry(hint.key)
-                .and_modify(|existing| *existing = identity.min(*existing))
-                .or_insert(identity);
+        let mut identities: Vec<Identity> =
+            hints.iter().map(|hint| (hint.key, (hint.series, hint.path))).collect();
+        // The smallest hash represents several targets with one key, regardless of their order.
+        identities.sort_unstable();
+        identities.dedup_by_key(|(key, _)| *key);
+        let Some(Pool { identities: current, .. }) = self.pools.get_mut(&pool) else { return };
+        let mut previous = std::mem::replace(current, identities).into_iter().peekable();
+        let mut outdated: Vec<u64> = Vec::new();
+        let mut added: Vec<Identity> = Vec::new();
+        for identity in current.iter() {
+            while let Some((key, _)) = previous.next_if(|old| old < identity) {
+                outdated.push(key);
+            }
+            if previous.next_if_eq(identity).is_none() {
+                added.push(*identity);
+            }
         }
-        let Some(Pool { entries, .. }) = self.pools.get(&pool) else { return };
-        let outdated =
-            entries.iter().filter(|(key, old)| identities.get(key) != Some(&(old.series, old.path)));
-        let outdated: Vec<u64> = outdated.map(|(key, _)| *key).collect();
-        let mut added: Vec<_> = identities
-            .into_iter()
-            .filter(|(key, identity)| entries.get(key).is_none_or(|old| (old.series, old.path) != *identity))
-            .collect();
-        added.sort_unstable();
+        outdated.extend(previous.map(|(key, _)| key));
         outdated.into_iter().for_each(|key| self.remove((pool, key), now));
         for (key, (series, path)) in added.iter().copied() {
             let entry = TargetEntry { series, path, claim: None, competing_claim: None, added_at: now };
