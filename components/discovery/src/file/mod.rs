@@ -6,12 +6,13 @@ mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use component::Target;
 use fs_watch::Watcher;
 use prometheus::{GaugeVec, IntCounter, Opts, Registry};
 use syntax::Block;
+use target_groups::Document;
 
 use component::discovery::{Discovery, RefreshResult, check_interval};
 use component::discovery::{DurationSummary, counter};
@@ -48,7 +49,7 @@ pub struct FileDiscovery {
     patterns: Vec<Pattern>,
     watcher: Watcher,
     /// The targets from the last successful read of each existing file.
-    last_targets: BTreeMap<PathBuf, Vec<Target>>,
+    last_targets: BTreeMap<PathBuf, Arc<Document>>,
     /// Whether watching a directory failed in the last refresh. Only the first failure in a row is counted
     /// and logged.
     had_watch_error: bool,
@@ -123,7 +124,8 @@ impl Discovery for FileDiscovery {
         self.watch(dirs.await.unwrap_or_default(), metrics);
         let started = Instant::now();
         let patterns = self.patterns.clone();
-        let scanned = tokio::task::spawn_blocking(move || scan::scan(&patterns)).await;
+        let previous = self.last_targets.clone();
+        let scanned = tokio::task::spawn_blocking(move || scan::scan(&patterns, &previous)).await;
         metrics.scan_duration.observe(started.elapsed());
         match scanned {
             Ok(scan_result) => self.apply_scan(scan_result, metrics),
@@ -160,7 +162,7 @@ impl FileDiscovery {
                         .unwrap_or_default();
                     metrics.mtime.with_label_values(&[path.to_string_lossy()]).set(modified.as_secs() as f64);
                     previous.remove(&path);
-                    self.last_targets.insert(path, content.targets);
+                    self.last_targets.insert(path, Arc::new(content.document));
                 }
                 Err(error) => {
                     metrics.read_errors.inc();
@@ -174,7 +176,7 @@ impl FileDiscovery {
             // The series does not exist if the file was never read successfully.
             let _ = metrics.mtime.remove_label_values(&[removed.to_string_lossy()]);
         }
-        let targets = self.last_targets.values().flatten().cloned().collect();
+        let targets = self.last_targets.values().flat_map(|document| document.targets()).cloned().collect();
         let warning = scan_result
             .unmatched_patterns
             .first()

@@ -1,17 +1,20 @@
 //! Reads the files that match a set of patterns. This blocks, possibly on a network file system.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::SystemTime;
 
-use component::Target;
+use target_groups::{Document, JsonParser, MAX_DOCUMENT_BYTES};
 
 use super::pattern::{Pattern, has_supported_extension};
 
-/// The maximum file size, enough for about half a million targets.
-const MAX_FILE: u64 = 64 << 20;
+/// The number of bytes per read.
+const READ_BYTES: usize = 64 << 10;
+/// The approximate memory for parsing YAML, as a multiple of the file size.
+const YAML_MEMORY_FACTOR: usize = 3;
 
 /// The result of a scan.
 pub(super) struct ScanResult {
@@ -24,11 +27,12 @@ pub(super) struct ScanResult {
 }
 
 pub(super) struct TargetFile {
-    pub(super) targets: Vec<Target>,
+    pub(super) document: Document,
     pub(super) modified: Option<SystemTime>,
 }
 
-pub(super) fn scan(patterns: &[Pattern]) -> ScanResult {
+/// Reads the files. Groups that are unchanged since `previous` share their targets with it.
+pub(super) fn scan(patterns: &[Pattern], previous: &BTreeMap<PathBuf, Arc<Document>>) -> ScanResult {
     let mut paths = BTreeSet::new();
     let mut errors = Vec::new();
     let mut unmatched_patterns = Vec::new();
@@ -39,30 +43,58 @@ pub(super) fn scan(patterns: &[Pattern]) -> ScanResult {
             Err(error) => errors.push(error),
         }
     }
-    let files = paths
-        .into_iter()
-        .map(|path| (path.clone(), read(&path).map_err(|error| format!("{}: {error}", path.display()))));
+    let files = paths.into_iter().map(|path| {
+        let content = read(&path, previous.get(&path).cloned().unwrap_or_default());
+        let content = content.map_err(|error| format!("{}: {error}", path.display()));
+        (path, content)
+    });
     ScanResult { files: files.collect(), errors, unmatched_patterns }
 }
 
-fn read(path: &Path) -> Result<TargetFile, String> {
+fn read(path: &Path, previous: Arc<Document>) -> Result<TargetFile, String> {
     let name = path.to_string_lossy();
     if !has_supported_extension(&name) {
         return Err("the file name must end in .json, .yml or .yaml".to_owned());
     }
     let file = File::open(path).map_err(|error| error.to_string())?;
     let modified = file.metadata().and_then(|metadata| metadata.modified()).ok();
-    let mut text = Vec::new();
-    file.take(MAX_FILE + 1).read_to_end(&mut text).map_err(|error| error.to_string())?;
-    if text.len() as u64 > MAX_FILE {
-        return Err(format!("the file is larger than {MAX_FILE} bytes"));
-    }
     let path_label = ("__meta_filepath", &*name);
     let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
-    let targets = if is_json {
-        target_groups::from_json(&text, path_label)?
+    let document = if is_json {
+        let mut parser = JsonParser::new(path_label, previous, memory::budget())?;
+        read_parts(file, |part| parser.write(part))?;
+        parser.finish()?
     } else {
-        target_groups::from_yaml(&text, path_label)?
+        let mut reservation = memory::budget().reserve(0).map_err(|error| error.to_string())?;
+        let mut text = Vec::new();
+        read_parts(file, |part| {
+            let bytes = reservation.bytes() + YAML_MEMORY_FACTOR * part.len();
+            reservation.resize(bytes).map_err(|error| error.to_string())?;
+            text.extend_from_slice(part);
+            Ok(())
+        })?;
+        Document::from(target_groups::from_yaml(&text, path_label)?)
     };
-    Ok(TargetFile { targets, modified })
+    Ok(TargetFile { document, modified })
+}
+
+/// Passes the content of a file to `consume` in parts.
+fn read_parts(mut file: File, mut consume: impl FnMut(&[u8]) -> Result<(), String>) -> Result<(), String> {
+    let mut buffer = vec![0; READ_BYTES];
+    let mut total = 0;
+    loop {
+        let length = match file.read(&mut buffer) {
+            Ok(0) => return Ok(()),
+            Ok(length) => length,
+            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+            Err(error) => return Err(error.to_string()),
+        };
+        total += length;
+        if total > MAX_DOCUMENT_BYTES {
+            return Err(format!(
+                "the file is larger than {MAX_DOCUMENT_BYTES} bytes; split it into several files"
+            ));
+        }
+        consume(&buffer[..length])?;
+    }
 }

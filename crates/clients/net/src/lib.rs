@@ -32,7 +32,7 @@ pub use auth::credentials::{secret_from_env, secret_from_file, trim_if_newline_t
 pub use auth::oauth2::JWT_BEARER;
 pub use auth::{jwt, scram};
 pub use client::api::{Api, ApiError, with_parameter};
-pub use client::body::{BodyError, read_body};
+pub use client::body::{BodyError, read_body, stream_body};
 pub use client::connect::restrict_to_loopback;
 pub use client::connection::ResponseBody;
 pub use client::dialer::{BoxedStream, Dialer, TlsInfo};

@@ -6,17 +6,49 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use component::Target;
-use model::LabelsBuilder;
+use model::Labels;
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, Visitor};
 
 /// The groups as written. Go's decoders accept null for the list and for each group.
-type RawGroups = Option<Vec<Option<Group>>>;
+pub(crate) type RawGroups = Option<Vec<Option<Group>>>;
 
 /// A target group. A null string is empty, and an empty label is treated as absent.
 #[derive(Default)]
-struct Group {
+pub(crate) struct Group {
     targets: Vec<Option<String>>,
-    labels: BTreeMap<String, Option<String>>,
+    labels: Labels,
+    has_empty_name: bool,
+}
+
+impl Group {
+    /// Checks the item of the list with the 1-based `number`.
+    pub(crate) fn validate(group: Option<Self>, number: usize) -> Result<Self, String> {
+        match group {
+            None => {
+                Err(format!("item {number} of the list is null; replace it with a target group or remove it"))
+            }
+            Some(group) if group.has_empty_name => Err("\"\" is not a valid label name".to_owned()),
+            Some(group) => Ok(group),
+        }
+    }
+
+    pub(crate) fn target_count(&self) -> usize {
+        self.targets.len()
+    }
+
+    /// Returns the total length of the label values. Groups share the storage of the names.
+    pub(crate) fn value_bytes(&self) -> usize {
+        self.labels.iter().map(|(_, value)| value.len()).sum()
+    }
+
+    /// Appends the targets, which share the group's labels.
+    pub(crate) fn append_targets(&self, (meta_name, meta_value): (&str, &str), targets: &mut Vec<Target>) {
+        targets.extend(self.targets.iter().map(|address| {
+            let mut labels = self.labels.to_builder();
+            labels.set(meta_name, meta_value).set("__address__", address.as_deref().unwrap_or_default());
+            Target(labels.build())
+        }));
+    }
 }
 
 /// The keys of a group. They are case-insensitive, as in Go's JSON decoder.
@@ -42,7 +74,13 @@ impl<'de> Visitor<'de> for GroupVisitor {
         while let Some(key) = map.next_key::<String>()? {
             match key.to_ascii_lowercase().as_str() {
                 "targets" => group.targets = map.next_value::<Option<_>>()?.unwrap_or_default(),
-                "labels" => group.labels = map.next_value::<Option<_>>()?.unwrap_or_default(),
+                "labels" => {
+                    let labels: BTreeMap<String, Option<String>> =
+                        map.next_value::<Option<_>>()?.unwrap_or_default();
+                    group.has_empty_name = labels.contains_key("");
+                    group.labels =
+                        labels.into_iter().map(|(name, value)| (name, value.unwrap_or_default())).collect();
+                }
                 _ => return Err(A::Error::unknown_field(&key, KEYS)),
             }
         }
@@ -70,30 +108,12 @@ fn decoded(text: &[u8]) -> Result<Cow<'_, str>, String> {
     syntax::decode_text(text).map_err(|error| error.to_string())
 }
 
-fn targets(groups: RawGroups, (meta_name, meta_value): (&str, &str)) -> Result<Vec<Target>, String> {
-    let mut all_targets = Vec::new();
+fn targets(groups: RawGroups, meta: (&str, &str)) -> Result<Vec<Target>, String> {
+    let mut targets = Vec::new();
     for (index, group) in groups.unwrap_or_default().into_iter().enumerate() {
-        let Some(Group { targets, labels }) = group else {
-            return Err(format!(
-                "item {} of the list is null; replace it with a target group or remove it",
-                index + 1
-            ));
-        };
-        if labels.contains_key("") {
-            return Err("\"\" is not a valid label name".to_owned());
-        }
-        let mut group_labels: LabelsBuilder = labels
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_deref().unwrap_or_default()))
-            .collect();
-        group_labels.set(meta_name, meta_value);
-        all_targets.extend(targets.iter().map(|address| {
-            let mut labels = group_labels.clone();
-            labels.set("__address__", address.as_deref().unwrap_or_default());
-            Target(labels.build())
-        }));
+        Group::validate(group, index + 1)?.append_targets(meta, &mut targets);
     }
-    Ok(all_targets)
+    Ok(targets)
 }
 
 #[cfg(test)]

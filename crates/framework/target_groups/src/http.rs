@@ -1,17 +1,16 @@
 //! Fetches target lists with the protocol of Prometheus HTTP service discovery.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use component::Target;
 use http::{HeaderMap, Request, StatusCode, header};
 use http_body_util::Full;
-use net::{Client, ClientOptions, HttpClientConfig, HttpUrl};
+use net::{BodyError, Client, ClientOptions, HttpClientConfig, HttpUrl};
+use parking_lot::Mutex;
 
-use crate::from_json;
-
-/// The maximum decoded size of a response, which fits about half a million targets.
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
+use crate::stream::{Document, JsonParser, MAX_DOCUMENT_BYTES};
 
 /// A client for an HTTP service discovery endpoint.
 pub struct HttpList {
@@ -19,6 +18,8 @@ pub struct HttpList {
     /// The refresh interval, which is also the request timeout.
     interval: Duration,
     client: Client,
+    /// The last valid response.
+    previous: Mutex<Arc<Document>>,
 }
 
 impl HttpList {
@@ -28,7 +29,7 @@ impl HttpList {
     /// Returns an error if the client configuration is invalid.
     pub fn new(url: HttpUrl, interval: Duration, client: &HttpClientConfig) -> Result<Self, String> {
         let client = Client::new(client, ClientOptions::default()).map_err(|error| error.to_string())?;
-        Ok(Self { url, interval, client })
+        Ok(Self { url, interval, client, previous: Mutex::default() })
     }
 
     /// Fetches the targets.
@@ -55,9 +56,19 @@ impl HttpList {
             return Err(with_url(&format_args!("server returned HTTP status {}", response.status())));
         }
         check_content_type(response.headers()).map_err(|error| with_url(&error))?;
-        let body = net::read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| with_url(&error))?;
         // Relabeling rules read this label, so only its password is hidden. Pages redact the rest.
-        from_json(&body, ("__meta_url", &format!("{:#}", self.url))).map_err(|error| with_url(&error))
+        let meta_url = format!("{:#}", self.url);
+        let previous = Arc::clone(&self.previous.lock());
+        let mut parser = JsonParser::new(("__meta_url", meta_url.as_str()), previous, memory::budget())?;
+        net::stream_body(response, MAX_DOCUMENT_BYTES, |data| {
+            parser.write(data).map_err(BodyError::Rejected)
+        })
+        .await
+        .map_err(|error| with_url(&error))?;
+        let document = parser.finish().map_err(|error| with_url(&error))?;
+        let targets = document.targets().to_vec();
+        *self.previous.lock() = Arc::new(document);
+        Ok(targets)
     }
 }
 

@@ -3,7 +3,9 @@
 
 mod groups;
 mod http;
+mod stream;
 
 pub use groups::from_json;
 pub use groups::from_yaml;
 pub use http::HttpList;
+pub use stream::{Document, JsonParser, MAX_DOCUMENT_BYTES};

@@ -8,6 +8,7 @@ use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Response};
 use http_body::Body;
 use http_body_util::BodyExt;
+use memory::Reservation;
 
 use crate::compression::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
 use crate::error::format_chain;
@@ -30,11 +31,14 @@ pub enum BodyError {
     /// The connection failed before the end of the body.
     #[error("failed to read the body: {0}")]
     Interrupted(String),
+    /// The memory budget or the consumer rejected the data.
+    #[error("{0}")]
+    Rejected(String),
 }
 
 /// How far an encoded body may exceed the limit, to allow for headers, checksums and incompressible data.
 const WIRE_SLACK: usize = 64 << 10;
-/// The maximum allocation based on `Content-Length` alone.
+/// The maximum allocation based on `Content-Length` alone, and without a reservation in the memory budget.
 const MAX_RESERVED: usize = 1 << 20;
 /// Compressed data is decoded in chunks of this size, and the task can yield between chunks.
 const CHUNK_SIZE: usize = 8 << 10;
@@ -42,21 +46,45 @@ const CHUNK_SIZE: usize = 8 << 10;
 /// Reads the body of `response`, up to `limit` bytes after decoding. Supports `gzip`, `deflate` and `zstd`.
 ///
 /// # Errors
-/// Fails if the body is too large, cannot be decoded or is truncated.
+/// Fails if the body exceeds the limit or the memory budget, cannot be decoded or is truncated.
 pub async fn read_body<B>(response: Response<B>, limit: usize) -> Result<Bytes, BodyError>
+where
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: StdError + 'static,
+{
+    let mut buffer = LimitedBuffer { data: Vec::new(), limit, reservation: None };
+    if matches!(Encoding::from_headers(response.headers()), Ok(Encoding::Identity)) {
+        buffer.reserve_declared(response.headers())?;
+    }
+    stream_body(response, limit, |data| buffer.write(data)).await?;
+    Ok(if buffer.reservation.is_some() { Bytes::from_owner(buffer) } else { buffer.data.into() })
+}
+
+/// Like [`read_body`], but passes the decoded data to `sink` instead of buffering it.
+///
+/// # Errors
+/// Fails if `sink` fails, or if the body exceeds the limit, cannot be decoded or is truncated.
+pub async fn stream_body<B>(
+    response: Response<B>,
+    limit: usize,
+    mut sink: impl FnMut(&[u8]) -> Result<(), BodyError>,
+) -> Result<(), BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
     B::Error: StdError + 'static,
 {
     let (head, mut body) = response.into_parts();
     let encoding = Encoding::from_headers(&head.headers).map_err(BodyError::Encoding)?;
-    let mut buffer = LimitedBuffer { data: Vec::new(), limit };
+    let mut remaining = limit;
+    let mut write = |data: &[u8]| -> Result<(), BodyError> {
+        remaining = remaining.checked_sub(data.len()).ok_or(BodyError::TooLarge { limit })?;
+        sink(data)
+    };
     if encoding == Encoding::Identity {
-        buffer.reserve_declared(&head.headers)?;
         while let Some(data) = next_data_frame(&mut body).await? {
-            buffer.write(&data)?;
+            write(&data)?;
         }
-        return Ok(buffer.data.into());
+        return Ok(());
     }
     let mut decoder = Decoder::new(encoding);
     let mut output = vec![0; OUTPUT_BUFFER];
@@ -68,14 +96,14 @@ where
             return Err(BodyError::TooLarge { limit });
         }
         for chunk in data.chunks(CHUNK_SIZE) {
-            decoder.feed(chunk, &mut output, |decoded| buffer.write(decoded))?;
+            decoder.feed(chunk, &mut output, &mut write)?;
             tokio::task::consume_budget().await;
         }
     }
     if encoded_len > 0 {
         decoder.finish()?; // an empty body is accepted with any encoding
     }
-    Ok(buffer.data.into())
+    Ok(())
 }
 
 /// Returns the next data frame.
@@ -110,6 +138,14 @@ pub(crate) async fn drain<B: Body<Data = Bytes> + Unpin>(mut body: B, max_bytes:
 struct LimitedBuffer {
     data: Vec<u8>,
     limit: usize,
+    /// Covers a large buffer for as long as the body is in use.
+    reservation: Option<Reservation>,
+}
+
+impl AsRef<[u8]> for LimitedBuffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
 }
 
 impl LimitedBuffer {
@@ -127,11 +163,16 @@ impl LimitedBuffer {
         Ok(())
     }
 
+    /// Appends data. The caller has checked it against the limit.
     fn write(&mut self, data: &[u8]) -> Result<(), BodyError> {
-        if data.len() > self.limit - self.data.len() {
-            return Err(BodyError::TooLarge { limit: self.limit });
-        }
         let needed = self.data.len() + data.len();
+        if needed > MAX_RESERVED {
+            let rejected = |error: memory::Exhausted| BodyError::Rejected(error.to_string());
+            match &mut self.reservation {
+                Some(reservation) => reservation.resize(needed).map_err(rejected)?,
+                None => self.reservation = Some(memory::budget().reserve(needed).map_err(rejected)?),
+            }
+        }
         if needed > self.data.capacity() {
             // Double the capacity like `Vec`, but never beyond the limit.
             let capacity = needed.max(self.data.capacity().saturating_mul(2)).min(self.limit);
