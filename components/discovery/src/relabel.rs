@@ -1,11 +1,10 @@
 //! `discovery.relabel`: rewrites or drops targets with relabeling rules, and exports the rules for reuse.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
-use component::{BuildError, Component, Context, Event, RelabelRules, RuleBlock, RunError, Setup, Target};
-use model::Labels;
+use component::{BuildError, Component, Context, Event, RelabelRules, RuleBlock, RunError, Setup, Targets};
 use model::relabel::Rules;
+use model::{Labels, ListCache};
 use syntax::Block;
 
 /// Rewrites the label set of the input targets by applying relabeling rules.
@@ -14,7 +13,7 @@ use syntax::Block;
 pub struct Arguments {
     /// Targets to relabel.
     #[syntax(required)]
-    pub targets: Vec<Target>,
+    pub targets: Targets,
     /// Relabelling rules, applied to each target in order.
     #[syntax(block)]
     pub rule: Vec<RuleBlock>,
@@ -31,7 +30,7 @@ impl Arguments {
 pub struct Exports {
     /// The set of targets after applying relabeling.
     #[syntax(required)]
-    pub output: Vec<Target>,
+    pub output: Targets,
     /// The currently configured relabeling rules.
     #[syntax(required)]
     pub rules: RelabelRules,
@@ -41,9 +40,8 @@ pub struct Exports {
 pub struct Relabel {
     blocks: Vec<RuleBlock>,
     rules: Arc<Rules>,
-    /// The cached result for each current target, or `None` if it was dropped. An update usually changes only
-    /// a few targets out of thousands.
-    cache: HashMap<Labels, Option<Target>>,
+    /// The results for the current targets. An update usually changes only a few targets out of thousands.
+    cache: ListCache<Labels>,
     info: DebugInfo,
 }
 
@@ -64,7 +62,7 @@ impl Component for Relabel {
     fn build(arguments: Arguments, _: &Setup) -> Result<(Self, Exports), BuildError> {
         let rules = Arc::new(RuleBlock::compile(&arguments.rule).map_err(BuildError::new)?);
         let mut this =
-            Self { blocks: arguments.rule, rules, cache: HashMap::new(), info: DebugInfo::default() };
+            Self { blocks: arguments.rule, rules, cache: ListCache::default(), info: DebugInfo::default() };
         let exports = this.apply(&arguments.targets);
         Ok((this, exports))
     }
@@ -101,25 +99,19 @@ impl Relabel {
         Ok(self.apply(&arguments.targets))
     }
 
-    fn apply(&mut self, targets: &[Target]) -> Exports {
-        let mut previous = std::mem::take(&mut self.cache);
-        let mut output = Vec::with_capacity(targets.len());
-        for target in targets {
-            let cached = previous.remove(&target.0).or_else(|| self.cache.get(&target.0).cloned());
-            let relabeled = cached.unwrap_or_else(|| self.relabeled(target));
-            output.extend(relabeled.clone());
-            self.cache.insert(target.0.clone(), relabeled);
-        }
-        self.info = DebugInfo { targets: targets.len(), dropped: targets.len() - output.len() };
-        Exports { output, rules: RelabelRules(self.rules.clone()) }
-    }
-
-    fn relabeled(&self, target: &Target) -> Option<Target> {
-        if self.rules.is_empty() {
-            return Some(target.clone());
-        }
-        let mut labels = target.0.to_builder();
-        self.rules.apply(&mut labels).then(|| Target(labels.build()))
+    fn apply(&mut self, Targets(input): &Targets) -> Exports {
+        let rules = &self.rules;
+        let output = if rules.is_empty() {
+            input.clone()
+        } else {
+            self.cache.update(input, |target| {
+                let mut labels = target.to_builder();
+                rules.apply(&mut labels).then(|| labels.build())
+            });
+            self.cache.to_list()
+        };
+        self.info = DebugInfo { targets: input.len(), dropped: input.len() - output.len() };
+        Exports { output: Targets(output), rules: RelabelRules(self.rules.clone()) }
     }
 
     fn report(&self, context: &Context<Self>) {

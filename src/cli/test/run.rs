@@ -124,7 +124,7 @@ fn scope(controller: &Controller) -> Scope {
 /// Converts targets to plain objects, as tests write them.
 fn to_plain_value(value: &Value) -> Value {
     match value {
-        Value::Array(items) => Value::Array(Arc::new(items.iter().map(to_plain_value).collect())),
+        Value::Array(items) => Value::array(items.iter().map(to_plain_value).collect()),
         value => match value.to_object() {
             Some(object) => Value::object(
                 object.iter().map(|(name, value)| (name.to_string(), to_plain_value(value))).collect(),

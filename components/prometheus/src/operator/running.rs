@@ -45,7 +45,7 @@ impl RunningJob {
         }
         let targets = relabel_targets(job, &mut self.targets, discovered);
         let is_unchanged = Arc::ptr_eq(job, &self.job)
-            && targets == self.arguments.targets
+            && targets.iter().map(|target| &target.0).eq(self.arguments.targets.0.iter())
             && options.forward_to == self.arguments.forward_to
             && options.clustering == self.arguments.clustering;
         if !is_unchanged {
@@ -62,7 +62,7 @@ impl RunningJob {
 
     /// Returns the number of targets.
     pub fn targets(&self) -> usize {
-        self.arguments.targets.len()
+        self.arguments.targets.0.len()
     }
 
     /// Stops the job and waits for it to finish.
@@ -77,7 +77,7 @@ impl RunningJob {
 /// that keeps its last valid configuration.
 fn arguments(job: &Job, targets: Vec<Target>, options: &Arguments) -> scrape::Arguments {
     scrape::Arguments {
-        targets,
+        targets: targets.into(),
         forward_to: options.forward_to.clone(),
         clustering: options.clustering.clone(),
         ..job.arguments.clone()

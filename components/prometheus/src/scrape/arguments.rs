@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::{MetricsReceiver, Target};
+use component::{MetricsReceiver, Targets};
 use net::HttpClientConfig;
 use syntax::{Block, ByteSize};
 
@@ -22,7 +22,7 @@ pub(super) const DEFAULT_PROTOCOLS: [&str; 4] =
 pub struct Arguments {
     /// Targets to scrape.
     #[syntax(required)]
-    pub targets: Vec<Target>,
+    pub targets: Targets,
     /// Receivers to forward scraped metrics to.
     #[syntax(required)]
     pub forward_to: Vec<MetricsReceiver>,

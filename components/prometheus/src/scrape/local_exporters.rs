@@ -3,17 +3,22 @@
 
 use std::collections::BTreeSet;
 
+use component::Setup;
 use component::exporter::SelfMetrics;
-use component::{Setup, Target};
+use model::{Labels, ListCache};
 
 use super::Arguments;
 
 /// The exporters whose metrics differ from node to node.
 const HOST_SPECIFIC_EXPORTERS: [&str; 6] = ["cadvisor", "process", "self", "statsd", "unix", "windows"];
 
-/// The IDs of the affected exporters of one component.
+/// The affected exporters of one component.
 #[derive(Default)]
-pub(super) struct LocalExporters(BTreeSet<String>);
+pub(super) struct LocalExporters {
+    ids: BTreeSet<String>,
+    /// The targets that point to host-specific exporters.
+    targets: ListCache<Labels>,
+}
 
 impl LocalExporters {
     /// Checks the current targets, and logs a warning for each exporter that is new among them.
@@ -21,13 +26,20 @@ impl LocalExporters {
         let Some(self_metrics) = setup.services().get::<SelfMetrics>() else { return };
         let included = arguments.clustering.as_ref().map_or(&[][..], |block| &block.included_labels);
         // A label in the key, such as `instance`, can make each node's exporter a separate target.
-        let is_same_everywhere = |target: &&Target| included.iter().all(|name| target.0.get(name).is_none());
-        let targets = arguments.targets.iter().filter(|_| is_shared).filter(is_same_everywhere);
+        let is_same_everywhere = |target: &&Labels| included.iter().all(|name| target.get(name).is_none());
+        if is_shared {
+            self.targets.update(&arguments.targets.0, |target| {
+                local_exporter(target, &self_metrics.memory_addr).map(|_| target.clone())
+            });
+        } else {
+            self.targets.clear();
+        }
+        let targets = self.targets.iter().filter(is_same_everywhere);
         let exporters: BTreeSet<String> = targets
             .filter_map(|target| local_exporter(target, &self_metrics.memory_addr))
             .map(str::to_owned)
             .collect();
-        for exporter in exporters.difference(&self.0) {
+        for exporter in exporters.difference(&self.ids) {
             tracing::warn!(
                 component_id = setup.id(),
                 exporter,
@@ -35,12 +47,12 @@ impl LocalExporters {
                  scrape the exporter in a prometheus.scrape without a clustering block"
             );
         }
-        self.0 = exporters;
+        self.ids = exporters;
     }
 
     /// The problem, for the component's health message.
     pub(super) fn warning(&self) -> Option<String> {
-        let exporter = self.0.first()?;
+        let exporter = self.ids.first()?;
         Some(format!(
             "{exporter} is host-specific, and only one node's exporter is scraped: \
              move it to a prometheus.scrape without a clustering block"
@@ -50,10 +62,8 @@ impl LocalExporters {
 
 /// The ID of the host-specific exporter that a target points to. The path identifies it even after
 /// relabeling has dropped the `__meta_*` labels.
-fn local_exporter<'a>(target: &'a Target, own_address: &str) -> Option<&'a str> {
-    let id =
-        target.0.get("__metrics_path__")?.strip_prefix("/api/v0/component/")?.strip_suffix("/metrics")?;
+fn local_exporter<'a>(target: &'a Labels, own_address: &str) -> Option<&'a str> {
+    let id = target.get("__metrics_path__")?.strip_prefix("/api/v0/component/")?.strip_suffix("/metrics")?;
     let kind = id.rsplit('/').next()?.strip_prefix("prometheus.exporter.")?.split('.').next()?;
-    (target.0.get("__address__") == Some(own_address) && HOST_SPECIFIC_EXPORTERS.contains(&kind))
-        .then_some(id)
+    (target.get("__address__") == Some(own_address) && HOST_SPECIFIC_EXPORTERS.contains(&kind)).then_some(id)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::ownership::StartReason;
 use cluster::{ClaimEvent, Cluster, StopCause, domain_of_rank};
-use component::{BuildError, Setup, Target};
+use component::{BuildError, Setup, Targets};
 use futures_util::future::select_all;
 use scrape::fetch::Transport;
 use scrape::{
@@ -124,8 +124,8 @@ impl Replica {
     }
 
     /// Passes the targets to the engine and, in a cluster, claims their keys.
-    pub(super) fn apply_targets(&mut self, targets: &[Target]) {
-        let sync_result = self.engine.set_targets(targets.iter().map(|target| target.0.clone()).collect());
+    pub(super) fn apply_targets(&mut self, targets: &Targets) {
+        let sync_result = self.engine.set_target_list(targets.0.clone());
         match (self.share.is_assigned(), &self.claims) {
             (true, None) => self.claims = self.share.claims(&self.engine),
             (false, Some(_)) => {

@@ -136,7 +136,7 @@ async fn target_problems_appear_in_health_while_scraping() {
         .map(|address| make_target(&[("__address__", address.as_str()), ("instance", "app")]));
     let all: Vec<Target> = same.chain([make_target(&[("address", "typo:80")])]).collect();
     let (mut scrape, _) =
-        Scrape::build(Arguments { targets: all, ..arguments("127.0.0.1:1", &to) }, &setup).unwrap();
+        Scrape::build(Arguments { targets: all.into(), ..arguments("127.0.0.1:1", &to) }, &setup).unwrap();
     wait_until(|| {
         scrape.report_health(&setup);
         setup.health().get().message.contains("exposed more than once by the target")
@@ -223,7 +223,7 @@ async fn node_with(
     let labels = [("__address__", address), ("host", name)].into_iter().collect();
     let task = spawn_component(
         &cluster,
-        Arguments { targets: vec![Target(labels)], ..arguments_with(address, &to, extra) },
+        Arguments { targets: vec![Target(labels)].into(), ..arguments_with(address, &to, extra) },
         |_| {},
     );
     (cluster, queue, task)

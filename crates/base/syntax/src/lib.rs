@@ -139,5 +139,7 @@ pub use source::{MAX_SOURCE_BYTES, source_from_bytes};
 pub use stdlib::{Stability, StdlibOptions};
 pub use suggest::nearest;
 pub use syntax_derive::{Block, BlockEnum, Object};
-pub use value::{CallError, Capsule, Function, Number, Object, OptionalSecret, Secret, Value};
+pub use value::{
+    Array, CallError, Capsule, Function, LazyItems, Number, Object, OptionalSecret, Secret, Segment, Value,
+};
 pub use yaml::{from_yaml, from_yaml_config};

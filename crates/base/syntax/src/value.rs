@@ -1,5 +1,6 @@
 //! The values that expressions evaluate to. Conversions to and from Rust types are in [`crate::convert`].
 
+mod array;
 mod capsule;
 mod function;
 mod number;
@@ -9,6 +10,7 @@ mod secret;
 use std::fmt;
 use std::sync::Arc;
 
+pub use array::{Array, LazyItems, Segment};
 pub use capsule::Capsule;
 pub use function::{CallError, Function};
 pub use number::Number;
@@ -31,7 +33,7 @@ pub enum Value {
     /// `true` or `false`. Bools are never converted to or from other types.
     Bool(bool),
     /// A list.
-    Array(Arc<Vec<Value>>),
+    Array(Arc<Array>),
     /// A map from names to values.
     Object(Arc<Object>),
     /// A function.
@@ -48,7 +50,7 @@ impl Value {
     /// An array.
     #[must_use]
     pub fn array(items: Vec<Self>) -> Self {
-        Self::Array(Arc::new(items))
+        Self::Array(Arc::new(Array::from(items)))
     }
 
     /// An object.

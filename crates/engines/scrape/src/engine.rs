@@ -22,8 +22,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use model::Labels;
 use model::flow::{Capacity, Consume, Samples};
+use model::{Labels, LabelsList};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -40,7 +40,7 @@ use deferred::DeferredFailures;
 use driver::Driver;
 use inbox::{Command, Inbox, ReleaseRequest as ReleasedReply};
 use job::Job;
-use set::build;
+use set::SetBuilder;
 
 /// The number of idle buffer sets that a job keeps, which matches the usual number of concurrent reads. Slow
 /// targets temporarily need more.
@@ -91,6 +91,8 @@ pub struct SyncResult {
     pub failures: Vec<(usize, TargetError)>,
     /// The number of label sets that duplicate another target.
     pub duplicates: usize,
+    /// The number of label sets that were converted to targets because no result was cached.
+    pub converted: usize,
 }
 
 /// A discovered label set that is not scraped.
@@ -169,7 +171,8 @@ struct Shared {
 /// The current job and its targets.
 struct JobTargets {
     job: Arc<Job>,
-    discovered: Vec<Labels>,
+    discovered: LabelsList,
+    builder: SetBuilder,
     /// Sorted by key, then by ID.
     targets: Arc<[Arc<Target>]>,
     dropped: Arc<[DroppedTarget]>,
@@ -197,7 +200,8 @@ impl Engine {
         job.report_target_limit(&deps.metrics);
         let current = JobTargets {
             job: job.clone(),
-            discovered: Vec::new(),
+            discovered: LabelsList::default(),
+            builder: SetBuilder::default(),
             targets: Arc::default(),
             dropped: Arc::default(),
             dropped_count: 0,
@@ -222,6 +226,11 @@ impl Engine {
     /// [`Ownership::Assigned`], the markers wait for up to a minute, until [`Engine::retire`] confirms that
     /// no other node continues the targets.
     pub fn set_targets(&self, discovered: Vec<Labels>) -> SyncResult {
+        self.set_target_list(discovered.into_iter().collect())
+    }
+
+    /// Like [`Engine::set_targets`], but skips the chunks that the list shares with the previous one.
+    pub fn set_target_list(&self, discovered: LabelsList) -> SyncResult {
         let mut current = self.shared.current.lock();
         current.discovered = discovered;
         self.sync(&mut current)
@@ -246,6 +255,7 @@ impl Engine {
         let job = Job::new(config, transport, Some(&current.job), metrics)
             .inspect_err(|_| metrics.reloads_failed.inc())?;
         current.job = Arc::new(job);
+        current.builder.clear();
         current.job.report_target_limit(metrics);
         let sync_result = self.sync(&mut current);
         metrics.reload_length.observe(&interval, start.elapsed().as_secs_f64());
@@ -259,7 +269,12 @@ impl Engine {
 
     fn sync(&self, current: &mut JobTargets) -> SyncResult {
         let start = Instant::now();
-        let set = build(&current.discovered, &current.job.config, &current.targets, &*self.shared.deps.slots);
+        let set = current.builder.build(
+            &current.discovered,
+            &current.job.config,
+            &current.targets,
+            &*self.shared.deps.slots,
+        );
         current.targets = set.targets;
         let timeouts = current.targets.iter().map(|target| target.timeout);
         current.longest_timeout = timeouts.fold(current.longest_timeout, Duration::max);

@@ -11,7 +11,6 @@ use model::Labels;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::config::Config;
-use crate::slots::Slots;
 use crate::target::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME, Target};
 
 /// The terminator of each name and value. This byte never occurs in UTF-8.
@@ -28,7 +27,7 @@ pub struct KeyLabels {
     pub excluded: Vec<String>,
 }
 
-/// Describes a target to [`Slots::aliases`], which recognizes it by this after its key has changed.
+/// Describes a target to [`crate::Slots::aliases`], which recognizes it by this after its key has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyHint {
     /// The key that follows from the configuration.
@@ -48,21 +47,15 @@ pub struct KeyAlias {
     pub domain: Option<Arc<str>>,
 }
 
-/// Gives the targets the aliases that `slots` has for them.
-pub(crate) fn apply_aliases(targets: &mut [Target], config: &Config, slots: &dyn Slots) {
-    let hint = |target: &Target| KeyHint {
+/// Returns the identity of a target that has no alias yet.
+pub(crate) fn key_hint(target: &Target, config: &Config) -> KeyHint {
+    KeyHint {
         key: target.key,
         series: match &config.replica {
             Some((replica, _)) => target.labels.stable_hash_of(|name| name != replica),
             None => target.id,
         },
         path: xxh3_64(target.discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path).as_bytes()),
-    };
-    let aliases = slots.aliases(&|| targets.iter().map(hint).collect());
-    for target in targets {
-        if let Some(alias) = aliases.get(&target.key) {
-            (target.key, target.domain) = (alias.key, alias.domain.clone());
-        }
     }
 }
 

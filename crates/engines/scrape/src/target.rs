@@ -152,7 +152,7 @@ impl TargetStatus {
 }
 
 /// A target that can be scraped.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Target {
     /// A stable hash of what is scraped; see [`crate::KeyLabels`]. It is the same on every node, regardless
     /// of other labels. It identifies the key's targets in the cluster, and is the routing key of their

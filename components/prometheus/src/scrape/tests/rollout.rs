@@ -67,7 +67,7 @@ impl TestCluster {
                 Target(labels.into_iter().collect())
             };
             let arguments = Arguments {
-                targets: targets.clone().map(target).collect(),
+                targets: targets.clone().map(target).collect::<Vec<_>>().into(),
                 job_name: "job".to_owned(),
                 ..arguments_with(&self.address, &self.to, extra)
             };
@@ -277,7 +277,7 @@ async fn clustered_scrape_of_host_exporter_is_reported() {
         let name = format!("prometheus.exporter.{kind}");
         let exporter = component::exporter::target(&format!("{name}.x"), &name, "host", "127.0.0.1:1");
         let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), services.clone());
-        let arguments = Arguments { targets: vec![exporter], ..arguments_with("unused", &to, extra) };
+        let arguments = Arguments { targets: vec![exporter].into(), ..arguments_with("unused", &to, extra) };
         let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
         scrape.report_health(&setup);
         let message = setup.health().get().message;

@@ -5,9 +5,9 @@ use std::collections::{HashMap, HashSet};
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
-use component::{RuleBlock, Target};
+use component::RuleBlock;
 use discovery_components::relabel::Arguments as Relabel;
-use model::Labels;
+use model::{Labels, LabelsList};
 use prometheus_components::scrape::Arguments as Scrape;
 use runtime::Controller;
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,10 @@ pub(crate) struct DroppedTarget {
     #[serde(skip)]
     pub labels: Labels,
 }
+
+/// Receives a function that describes a dropped target. Each job drops most of a shared discovery's targets,
+/// so describing all of them would take gigabytes.
+type Visitor<'a> = dyn FnMut(&dyn Fn() -> DroppedTarget) + 'a;
 
 /// The query of a request.
 #[derive(Deserialize)]
@@ -85,39 +89,49 @@ pub(crate) fn all(api: &Api, query: &DroppedQuery) -> (usize, Vec<DroppedTarget>
 }
 
 fn page(api: &Api, query: &DroppedQuery, include_scraped: bool) -> (usize, Vec<DroppedTarget>) {
-    let (mut dropped, unlisted) = collect_dropped(api);
     let search = &query.q;
     let matches = |target: &DroppedTarget| {
         contains_all_words(&format!("{} {} {}", target.component, target.why, target.labels), search)
     };
-    dropped
-        .retain(|target| (include_scraped || !target.is_scraped) && (search.is_empty() || matches(target)));
+    let window = query.after..query.after.saturating_add(query.limit.min(MAX_PAGE_SIZE));
+    let (mut count, mut page) = (0, Vec::new());
+    let unlisted = visit_dropped(api, include_scraped, &mut |describe| {
+        if search.is_empty() || matches(&describe()) {
+            if window.contains(&count) {
+                page.push(describe());
+            }
+            count += 1;
+        }
+    });
     // Targets that are only counted cannot be matched against a search.
-    let count = if search.is_empty() { dropped.len() + unlisted } else { dropped.len() };
-    (count, dropped.into_iter().skip(query.after).take(query.limit.min(MAX_PAGE_SIZE)).collect())
+    (if search.is_empty() { count + unlisted } else { count }, page)
 }
 
-/// Returns the dropped targets, unscraped ones first, and the number of unlisted ones. All nodes discover the
-/// same targets, so no peer is queried.
-fn collect_dropped(api: &Api) -> (Vec<DroppedTarget>, usize) {
+/// Visits the dropped targets, unscraped ones first, and returns the number of unlisted ones. All nodes
+/// discover the same targets, so no peer is queried.
+fn visit_dropped(api: &Api, include_scraped: bool, visit: &mut Visitor<'_>) -> usize {
     let pools = api.targets.pools();
     let scraped = pools.iter().flat_map(|pool| pool.targets.iter()).map(|target| target.discovered.clone());
-    let mut all = RelabelResults::collect(&api.controller).mark_scraped(scraped.collect());
+    let results = RelabelResults::collect(&api.controller).mark_scraped(scraped.collect());
+    results.visit(false, visit);
     let mut unlisted = 0;
     for pool in &pools {
         unlisted += pool.dropped_count.saturating_sub(pool.dropped.len());
-        all.extend(pool.dropped.iter().map(|dropped| DroppedTarget {
-            component: pool.pool.clone(),
-            rule: None,
-            why: dropped.reason.to_string(),
-            address: address(&dropped.discovered),
-            is_scraped: false,
-            labels: dropped.discovered.clone(),
-        }));
+        for dropped in pool.dropped.iter() {
+            visit(&|| DroppedTarget {
+                component: pool.pool.clone(),
+                rule: None,
+                why: dropped.reason.to_string(),
+                address: address(&dropped.discovered),
+                is_scraped: false,
+                labels: scrape::redact_labels(&dropped.discovered),
+            });
+        }
     }
-    all.iter_mut().for_each(|target| target.labels = scrape::redact_labels(&target.labels));
-    all.sort_by_key(|target| target.is_scraped);
-    (all, unlisted)
+    if include_scraped {
+        results.visit(true, visit);
+    }
+    unlisted
 }
 
 /// Finds dropped targets by address, URL, instance or job.
@@ -135,7 +149,14 @@ pub(crate) fn find(api: &Api, search: &str) -> Vec<DroppedTarget> {
             || is_named
             || job_components.contains(&target.component)
     };
-    collect_dropped(api).0.into_iter().filter(matches).collect()
+    let mut found = Vec::new();
+    visit_dropped(api, true, &mut |describe| {
+        let target = describe();
+        if matches(&target) {
+            found.push(target);
+        }
+    });
+    found
 }
 
 /// Returns the scrape components with this `job_name` or ID, and all components upstream of them.
@@ -165,10 +186,22 @@ impl DroppedTarget {
     }
 }
 
+/// The results of one `discovery.relabel` component.
+struct ComponentResults {
+    id: String,
+    targets: LabelsList,
+    /// For each target, the 1-based number of the rule that drops it, or 0 if it is kept.
+    dropping_rules: Vec<u32>,
+    /// The description of each rule.
+    reasons: Vec<String>,
+}
+
 /// The results of all `discovery.relabel` components.
 #[derive(Default)]
 struct RelabelResults {
-    dropped: Vec<DroppedTarget>,
+    components: Vec<ComponentResults>,
+    /// The targets that are scraped, before and after each relabeling.
+    scraped: HashSet<Labels>,
     /// Maps each kept target to its labels before relabeling.
     inputs_by_output: HashMap<Labels, Vec<Labels>>,
 }
@@ -189,42 +222,51 @@ impl RelabelResults {
         let configs =
             arguments.rule.iter().map(RuleBlock::config).collect::<Result<Vec<_>, _>>().unwrap_or_default();
         let rules = origin::compile_each(configs.iter().cloned());
-        for Target(target) in arguments.targets.iter() {
+        let targets = arguments.targets.0.clone();
+        let mut dropping_rules = Vec::with_capacity(targets.len());
+        for target in targets.iter() {
             let mut labels = target.to_builder();
-            let Some(rule_index) = rules.iter().position(|rule| !rule.apply(&mut labels)) else {
+            let rule_index = rules.iter().position(|rule| !rule.apply(&mut labels));
+            dropping_rules.push(rule_index.map_or(0, |index| index as u32 + 1));
+            if rule_index.is_none() {
                 self.inputs_by_output.entry(labels.build()).or_default().push(target.clone());
-                continue;
-            };
-            let config = &configs[rule_index];
-            self.dropped.push(DroppedTarget {
-                component: id.to_owned(),
-                rule: Some(rule_index + 1),
-                why: format!(
-                    "{} where {} is {:?}",
-                    config.action,
-                    config.source_labels.join(", "),
-                    config.regex
-                ),
-                address: address(target),
-                is_scraped: false,
-                labels: target.clone(),
-            });
+            }
         }
+        let reasons = configs.iter().map(|config| {
+            format!("{} where {} is {:?}", config.action, config.source_labels.join(", "), config.regex)
+        });
+        let reasons = reasons.collect();
+        self.components.push(ComponentResults { id: id.to_owned(), targets, dropping_rules, reasons });
     }
 
     /// Marks the dropped targets that are scraped through another component. This happens when several
     /// components split one discovery's targets.
-    fn mark_scraped(mut self, mut pending: Vec<Labels>) -> Vec<DroppedTarget> {
-        let mut scraped = HashSet::new();
+    fn mark_scraped(mut self, mut pending: Vec<Labels>) -> Self {
         while let Some(target) = pending.pop() {
             pending.extend(self.inputs_by_output.remove(&target).into_iter().flatten());
-            scraped.insert(target);
+            self.scraped.insert(target);
         }
-        for target in self.dropped.iter_mut().filter(|target| scraped.contains(&target.labels)) {
-            target.is_scraped = true;
-            target.why += "; it is scraped through another component";
+        self
+    }
+
+    /// Visits the dropped targets that are, or are not, scraped through another component.
+    fn visit(&self, is_scraped: bool, visit: &mut Visitor<'_>) {
+        let suffix = if is_scraped { "; it is scraped through another component" } else { "" };
+        for component in &self.components {
+            for (target, rule) in component.targets.iter().zip(&component.dropping_rules) {
+                let rule = *rule as usize;
+                if rule > 0 && self.scraped.contains(target) == is_scraped {
+                    visit(&|| DroppedTarget {
+                        component: component.id.clone(),
+                        rule: Some(rule),
+                        why: format!("{}{suffix}", component.reasons[rule - 1]),
+                        address: address(target),
+                        is_scraped,
+                        labels: scrape::redact_labels(target),
+                    });
+                }
+            }
         }
-        self.dropped
     }
 }
 
@@ -244,6 +286,14 @@ mod tests {
         all
     }
 
+    fn described(results: &RelabelResults) -> Vec<DroppedTarget> {
+        let mut all = Vec::new();
+        for is_scraped in [false, true] {
+            results.visit(is_scraped, &mut |describe| all.push(describe()));
+        }
+        all
+    }
+
     #[test]
     fn same_address_with_other_labels_is_not_marked_scraped() {
         let keep_config = |env: &str| {
@@ -256,9 +306,10 @@ mod tests {
         };
         let scraped = ["x", "y"].map(|env| Labels::from_iter([(ADDRESS, "a:1"), ("env", env), ("job", "j")]));
         let all = relabeled(&[&keep_config("x"), &keep_config("y")]).mark_scraped(scraped.into());
+        let all = described(&all);
         let all: Vec<_> =
             all.iter().map(|target| (target.labels.get("env").unwrap(), target.is_scraped)).collect();
-        assert_eq!(all, [("y", true), ("z", false), ("x", true), ("z", false)]);
+        assert_eq!(all, [("z", false), ("z", false), ("y", true), ("x", true)]);
     }
 
     #[test]
@@ -266,7 +317,7 @@ mod tests {
         let text = "targets = [{ __address__ = \"a:1\", env = \"test\" }, { __address__ = \"b:1\", env = \"live\" }]\n\
                     rule {\n\tsource_labels = [\"env\"]\n\ttarget_label = \"stage\"\n}\n\
                     rule {\n\tsource_labels = [\"stage\"]\n\tregex = \"live\"\n\taction = \"keep\"\n}";
-        let dropped = relabeled(&[text]).dropped;
+        let dropped = described(&relabeled(&[text]));
         let actual: Vec<_> =
             dropped.iter().map(|target| (&*target.address, target.rule, &*target.why)).collect();
         assert_eq!(actual, [("a:1", Some(2), "keep where stage is \"live\"")]);

@@ -74,11 +74,11 @@ fn relabeled(arguments: &Relabel, labels: &Labels) -> Option<(Labels, Vec<Step>)
     let configs: Vec<Config> =
         arguments.rule.iter().map(component::RuleBlock::config).collect::<Result<_, _>>().ok()?;
     let rules = Rules::new(configs.clone()).ok()?;
-    let before = arguments.targets.iter().find(|Target(before)| {
+    let before = arguments.targets.0.iter().find(|before| {
         let mut after = before.to_builder();
         rules.apply(&mut after) && after.build() == *labels
     })?;
-    Some((before.0.clone(), steps(&before.0, &compile_each(configs))))
+    Some((before.clone(), steps(before, &compile_each(configs))))
 }
 
 /// Compiles each rule separately.

@@ -1,7 +1,7 @@
 //! Converts the arguments of a call to Rust types.
 
 use crate::convert::{FromValue, ValueError};
-use crate::value::{CallError, Value};
+use crate::value::{Array, CallError, Value};
 
 /// The arguments of a call.
 #[derive(Clone, Copy)]
@@ -35,7 +35,7 @@ impl<'a> Arguments<'a> {
     }
 
     /// Returns the array at `index`. Unlike [`Arguments::get`], this rejects null.
-    pub fn array(self, index: usize) -> Result<&'a [Value], CallError> {
+    pub fn array(self, index: usize) -> Result<&'a Array, CallError> {
         match self.0.get(index) {
             Some(Value::Array(items)) => Ok(items),
             other => Err(self.mismatch(index, "array", other.unwrap_or(&Value::Null))),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::arguments::bad_argument;
 use super::{Arguments, object_from};
 use crate::convert::ValueError;
-use crate::value::{CallError, Number, Object, Value};
+use crate::value::{Array, CallError, Number, Object, Value};
 
 /// The maximum number of items in a result. Combining two lists multiplies their sizes.
 const MAX_ITEMS: usize = 4_000_000;
@@ -16,11 +16,8 @@ pub(super) fn concat(arguments: Arguments<'_>) -> Result<Value, CallError> {
     if let [Value::Array(_)] = arguments.0 {
         return Ok(arguments.0[0].clone());
     }
-    let mut concatenated = Vec::new();
-    for index in 0..arguments.0.len() {
-        concatenated.extend_from_slice(arguments.array(index)?);
-    }
-    Ok(Value::array(concatenated))
+    let arrays = (0..arguments.0.len()).map(|index| arguments.array(index)).collect::<Result<Vec<_>, _>>()?;
+    Ok(Value::Array(Arc::new(Array::concat(&arrays))))
 }
 
 /// Converts the items of an argument to objects. Targets can be read as objects.

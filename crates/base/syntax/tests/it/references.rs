@@ -67,7 +67,7 @@ fn insert_path_preserves_sibling_values() {
 
 #[test]
 fn large_values_are_shared_not_copied() {
-    let items = Arc::new(vec![Value::Bool(true); 1000]);
+    let items = Arc::new(syntax::Array::from(vec![Value::Bool(true); 1000]));
     let scope = Scope::new().with("a", Value::Array(items.clone()));
     let (file, _) = syntax::parse("f", "x = a");
     let attribute = file.body.attributes().next().unwrap();

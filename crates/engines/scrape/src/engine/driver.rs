@@ -17,7 +17,7 @@ use crate::engine::leaving::LeavingTargets;
 use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{PendingRelease, PendingReleases};
 use crate::engine::schedule::Schedule;
-use crate::engine::set::targets_of_key;
+use crate::engine::set::{difference, targets_of_key};
 use crate::engine::task::{ScrapeTask, forward_batches};
 use crate::engine::{Ownership, Shared, StopReason};
 use crate::handover::Handover;
@@ -198,10 +198,15 @@ impl Driver {
 
     fn apply_targets(&mut self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
         self.syncs += 1;
+        let previous = std::mem::replace(&mut self.targets, targets.clone());
+        let (mut changed, mut removed) = difference(&previous, &targets);
+        if !Arc::ptr_eq(&self.job, &job) {
+            // The new job may change the ownership of every target.
+            changed = targets.iter().collect();
+        }
         self.job = job;
-        self.targets = targets.clone();
         let mut stopped_count = 0;
-        for target in targets.iter() {
+        for target in changed {
             stopped_count += usize::from(self.add_target(target));
         }
         self.flush_if_stopped(stopped_count);
@@ -216,12 +221,7 @@ impl Driver {
                 );
             }
         }
-        let removed: Vec<u64> = self
-            .entries
-            .iter()
-            .filter(|(_, entry)| entry.last_sync != self.syncs)
-            .map(|(id, _)| *id)
-            .collect();
+        removed.retain(|id| self.entries.get(id).is_some_and(|entry| entry.last_sync != self.syncs));
         removed.into_iter().for_each(|id| self.remove_target(id));
         let entries = &self.entries;
         self.schedule.compact(entries.len(), |id, generation| {

@@ -38,7 +38,7 @@ pub(super) struct ScheduleEntry {
     pub(super) delayed_slot: Option<u64>,
     /// The state from the previous owner, kept until the first scrape.
     pub(super) handover: Option<Handover>,
-    /// The last sync that included the target.
+    /// The last sync that added or changed the target.
     pub(super) last_sync: u64,
 }
 

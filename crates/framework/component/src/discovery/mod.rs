@@ -8,6 +8,7 @@ mod refreshes;
 use std::future::{Future, pending};
 use std::time::Duration;
 
+use model::{Labels, LabelsList};
 use prometheus::Registry;
 use syntax::{Block, Stability};
 use tokio::time::{Instant, sleep_until};
@@ -19,6 +20,7 @@ use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Setup, WorkOutcome};
 use crate::permission::Permission;
 use crate::target::Target;
+use crate::targets::Targets;
 
 /// The delay between a detected change and the refresh, which lets the writer finish. Alloy's `local.file`
 /// does the same.
@@ -96,7 +98,7 @@ impl RefreshResult {
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Exports {
     /// The discovered targets.
-    pub targets: Vec<Target>,
+    pub targets: Targets,
 }
 
 /// Adapts a `Discovery` to the `Component` trait.
@@ -108,6 +110,8 @@ pub struct DiscoveryComponent<D: Discovery> {
     warning: String,
     /// Whether the exported targets come from the last refresh.
     is_current: bool,
+    /// The exported targets, with which the next list shares its unchanged chunks.
+    exported: LabelsList,
 }
 
 /// The status of the discovery.
@@ -141,7 +145,14 @@ impl<D: Discovery> Component for DiscoveryComponent<D> {
         let mechanism = D::NAME.trim_start_matches("discovery.");
         let refreshes = RefreshMetrics::new(setup.registry(), mechanism).map_err(BuildError::new)?;
         Ok((
-            Self { discovery, metrics, refreshes, warning: String::new(), is_current: false },
+            Self {
+                discovery,
+                metrics,
+                refreshes,
+                warning: String::new(),
+                is_current: false,
+                exported: LabelsList::default(),
+            },
             Exports::default(),
         ))
     }
@@ -183,7 +194,9 @@ impl<D: Discovery> DiscoveryComponent<D> {
         if let Some(targets) = targets {
             info.targets = targets.len();
             info.former_source.clear();
-            context.export(Exports { targets });
+            let labels: Vec<Labels> = targets.into_iter().map(|target| target.0).collect();
+            self.exported = self.exported.updated(&labels);
+            context.export(Exports { targets: Targets(self.exported.clone()) });
         }
         if error != info.last_error {
             let component = context.setup().id();

@@ -29,7 +29,7 @@ pub(crate) fn are_same_values(new: &[Value], old: &[Value]) -> bool {
 pub(crate) fn is_same_value(new: &Value, old: &Value) -> bool {
     match (new, old) {
         (Value::Number(new), Value::Number(old)) => discriminant(new) == discriminant(old) && new == old,
-        (Value::Array(new), Value::Array(old)) => Arc::ptr_eq(new, old) || are_same_values(new, old),
+        (Value::Array(new), Value::Array(old)) => Arc::ptr_eq(new, old) || new.eq_by(old, is_same_value),
         (Value::Object(new), Value::Object(old)) => {
             let mut fields = new.iter().zip(old.iter());
             Arc::ptr_eq(new, old)

@@ -1,0 +1,120 @@
+//! A list of targets as a configuration value. It passes through references, modules and `array.concat`
+//! without being copied, so the receiving component can recognize the unchanged chunks.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use model::LabelsList;
+use syntax::{Array, FromValue, LazyItems, Segment, Shape, ToValue, Value, ValueError};
+
+use crate::target::Target;
+
+/// A list of targets that is cheap to clone and compare. In the language it is the same as `Vec<Target>`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Targets(pub LabelsList);
+
+impl From<Vec<Target>> for Targets {
+    fn from(targets: Vec<Target>) -> Self {
+        Self(targets.into_iter().map(|target| target.0).collect())
+    }
+}
+
+impl LazyItems for Targets {
+    fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    fn to_values(&self) -> Vec<Value> {
+        self.0.iter().map(|labels| Value::capsule(Target(labels.clone()))).collect()
+    }
+
+    fn equals(&self, other: &dyn LazyItems) -> bool {
+        other.as_any().downcast_ref::<Self>() == Some(self)
+    }
+
+    fn as_any(&self) -> &dyn Any {
+        self
+    }
+}
+
+/// Converts an array that contains exported lists. Returns `None` for other arrays and for invalid items.
+fn from_segments(array: &Array) -> Option<LabelsList> {
+    let mut lists: Vec<LabelsList> = Vec::new();
+    for segment in array.segments()? {
+        lists.push(match segment {
+            Segment::Lazy(items) => items.as_any().downcast_ref::<Targets>()?.0.clone(),
+            Segment::Values(values) => {
+                let labels = values.iter().map(|value| Target::from_value(value).ok().map(|target| target.0));
+                labels.collect::<Option<LabelsList>>()?
+            }
+        });
+    }
+    Some(LabelsList::concat(&lists))
+}
+
+impl FromValue for Targets {
+    fn from_value(value: &Value) -> Result<Self, ValueError> {
+        if let Value::Array(array) = value
+            && let Some(list) = from_segments(array)
+        {
+            return Ok(Self(list));
+        }
+        Vec::<Target>::from_value(value).map(Self::from)
+    }
+
+    fn type_name() -> String {
+        Vec::<Target>::type_name()
+    }
+
+    fn shape() -> Shape {
+        Vec::<Target>::shape()
+    }
+
+    fn placeholder() -> Option<Self> {
+        Vec::<Target>::placeholder().map(Self::from)
+    }
+}
+
+impl ToValue for Targets {
+    fn to_value(&self) -> Value {
+        Value::Array(Arc::new(Array::lazy(self.clone())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Labels;
+    use syntax::StdlibOptions;
+
+    use super::*;
+
+    fn exported() -> Targets {
+        Targets((0..100).map(|number| Labels::from_iter([("n", number.to_string())])).collect())
+    }
+
+    fn evaluate(expression: &str, targets: &Targets) -> Value {
+        let scope = syntax::stdlib::root(&StdlibOptions::default()).with("exported", targets.to_value());
+        let (file, _) = syntax::parse("f", &format!("x = {expression}"));
+        let attribute = file.body.attributes().next().unwrap();
+        syntax::eval(&attribute.value, &scope).unwrap()
+    }
+
+    #[test]
+    fn concat_shares_chunks_and_keeps_the_order() {
+        let targets = exported();
+        let value =
+            evaluate(r#"array.concat([{ n = "first" }], array.concat(exported, exported))"#, &targets);
+        let joined = Targets::from_value(&value).unwrap();
+        assert_eq!(joined, Targets::from(Vec::<Target>::from_value(&value).unwrap()));
+        assert_eq!(joined.0.len(), 201);
+        assert!(std::ptr::eq(joined.0.iter().nth(1).unwrap(), targets.0.iter().next().unwrap()));
+    }
+
+    #[test]
+    fn expressions_read_items_and_errors_name_the_index() {
+        assert_eq!(evaluate("exported[7].n", &exported()), "7".to_value());
+        let value = evaluate("array.concat(exported, [1])", &exported());
+        let error = Targets::from_value(&value).unwrap_err().to_string();
+        assert_eq!(error, Vec::<Target>::from_value(&value).unwrap_err().to_string());
+    }
+}
