@@ -4,14 +4,19 @@
 mod agent;
 mod cases;
 mod compare;
+mod discovery;
 mod logs;
 mod otlp;
 mod outage;
+mod pods;
 mod table;
 
 pub use agent::{Agent, Job};
 pub use cases::{CASES, Case, CaseResult, cases_table};
 pub use compare::{CompareError, CompareOptions, Measurement, compare};
+pub use discovery::{
+    DiscoveryAgent, DiscoveryLoad, DiscoveryMeasurement, DiscoverySource, measure_discovery,
+};
 pub use logs::{LogAgent, LogLoad, LogMeasurement, measure_logs};
 pub use otlp::{OtlpAgent, OtlpCase, OtlpLoad, OtlpMeasurement, measure_otlp};
 pub use outage::{OutageMeasurement, measure_outage};
