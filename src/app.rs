@@ -70,6 +70,7 @@ pub fn run(options: Options) -> Result<ExitCode> {
     let logging = Logging::install(spans.clone());
     files::raise_limit();
     let socket = admin::bind(&options.flags.listen_addr)?;
+    start_profiler(options.flags.enable_pprof);
     let (control, data) = build_runtimes()?;
     let outcome = control.block_on(
         App { options, logging: logging.clone(), spans, data: data.handle().clone() }.run(source, socket),
@@ -88,6 +89,16 @@ fn report_load_failure(diagnostics: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// Starts measuring CPU time by component. Heap stack traces are recorded only if profiles are served.
+fn start_profiler(serves_profiles: bool) {
+    if serves_profiles {
+        profiler::enable_heap_stacks();
+    }
+    if let Err(error) = profiler::start_cpu_sampling() {
+        tracing::warn!(%error, "failed to start CPU sampling; CPU profiles and CPU time by component are unavailable");
+    }
+}
+
 /// Builds the control and data runtimes. The control runtime has its own thread, so that data load never
 /// makes the node appear dead.
 fn build_runtimes() -> Result<(Runtime, Runtime)> {
@@ -95,9 +106,14 @@ fn build_runtimes() -> Result<(Runtime, Runtime)> {
         .worker_threads(1)
         .max_blocking_threads(4)
         .thread_name("control")
+        .on_thread_start(profiler::register_thread)
         .enable_all()
         .build()?;
-    let data = Builder::new_multi_thread().thread_name("data").enable_all().build()?;
+    let data = Builder::new_multi_thread()
+        .thread_name("data")
+        .on_thread_start(profiler::register_thread)
+        .enable_all()
+        .build()?;
     Ok((control, data))
 }
 

@@ -45,7 +45,7 @@ pub struct RunFlags {
         value_name = "PATH"
     )]
     pub ui_path_prefix: String,
-    /// Serve CPU and memory data of this process at /debug/pprof
+    /// Serve CPU and heap profiles of this process at /debug/pprof
     #[arg(long = "server.http.enable-pprof", env = "COLLECTOR_SERVER_HTTP_ENABLE_PPROF", num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true", value_parser = go_bool, action = ArgAction::Set, value_name = "BOOL")]
     pub enable_pprof: bool,
     /// Disable the /-/support endpoint

@@ -8,7 +8,8 @@ pub use release::release_freed_memory;
 /// Most memory is in columns and templates that live either for one scrape or for hours. mimalloc returns
 /// freed memory to the system and uses less CPU than the system allocator (docs/performance.md).
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: profiler::SamplingAllocator<mimalloc::MiMalloc> =
+    profiler::SamplingAllocator(mimalloc::MiMalloc);
 
 /// Disables transparent huge pages for the process, if the kernel supports the call. Small objects of many
 /// targets are scattered, so huge pages keep mostly unused 2 MiB regions resident. They cost 20% more memory

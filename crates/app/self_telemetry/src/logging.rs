@@ -33,6 +33,7 @@ use recent::RecentLogs;
 const WORKSPACE_CRATES: &[&str] = &[
     "adjtimex",
     "admin",
+    "attribution",
     "cluster",
     "collector",
     "compare",
@@ -58,6 +59,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "otelcol_components",
     "otlp",
     "ottl",
+    "profiler",
     "prometheus_components",
     "proto",
     "push_source",

@@ -1,0 +1,90 @@
+//! Samples a process that uses the allocator wrapper and the signal handler.
+
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+
+use std::alloc::System;
+use std::hint::black_box;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use attribution::Account;
+use profiler::{CpuProfileError, SamplingAllocator, Stack};
+
+#[global_allocator]
+static ALLOCATOR: SamplingAllocator<System> = SamplingAllocator(System);
+
+const MIB: u64 = 1 << 20;
+
+fn calls(stack: &Stack, function: &str) -> bool {
+    profiler::symbolize(&stack.frames.iter().copied().collect()).values().any(|name| name.contains(function))
+}
+
+#[inline(never)]
+fn allocate_blocks(count: usize, size: usize) -> Vec<Vec<u8>> {
+    black_box((0..count).map(|_| Vec::with_capacity(size)).collect())
+}
+
+#[test]
+fn memory_is_charged_to_the_allocating_account_until_any_thread_frees_it() {
+    profiler::enable_heap_stacks();
+    for (name, count, size) in [("small", 1 << 18, 1 << 10), ("large", 4, 64 << 20)] {
+        let account = Account::named(name);
+        let blocks = account.scope(|| allocate_blocks(count, size));
+        let live = account.usage().live_bytes;
+        assert!((200 * MIB..330 * MIB).contains(&live), "{name}: {live}");
+        let profile = || profiler::heap_profile().into_iter().filter(|(stack, _)| stack.account == account);
+        let profiled: u64 = profile().map(|(_, sample)| sample.live_bytes).sum();
+        assert!((128 * MIB..420 * MIB).contains(&profiled), "{name}: {profiled}");
+        assert!(profile().all(|(stack, _)| calls(&stack, "allocate_blocks")));
+
+        std::thread::spawn(move || drop(blocks)).join().unwrap();
+        assert_eq!(account.usage().live_bytes, 0);
+        assert!(account.usage().allocated_bytes >= live);
+        assert!(profile().all(|(_, sample)| sample.live_bytes == 0 && sample.allocated_bytes > 0));
+    }
+}
+
+#[test]
+fn reallocation_replaces_the_sample() {
+    let account = Account::named("growing");
+    let mut buffer = account.scope(|| black_box(Vec::<u8>::with_capacity(32 << 20)));
+    account.scope(|| buffer.reserve_exact(64 << 20));
+    assert_eq!(account.usage().live_bytes, 64 * MIB);
+}
+
+/// Keeps the thread in the allocator, the heap sampler and the unwinder, where a signal is most dangerous.
+#[inline(never)]
+fn allocate_and_unwind(is_done: &AtomicBool) {
+    let started = Instant::now();
+    while !is_done.load(Relaxed) && started.elapsed() < Duration::from_secs(60) {
+        drop(allocate_blocks(8, 1 << 20));
+        let _ = std::panic::catch_unwind(|| std::panic::resume_unwind(Box::new(())));
+    }
+}
+
+#[test]
+fn cpu_profile_has_stacks_while_threads_allocate_and_unwind() {
+    let record = |duration| profiler::cpu_profile(duration, &|| false);
+    assert_eq!(record(Duration::ZERO).unwrap_err(), CpuProfileError::NotSampling);
+    profiler::enable_heap_stacks();
+    profiler::start_cpu_sampling().unwrap();
+    let (account, is_done) = (Account::named("busy"), AtomicBool::new(false));
+    let profile = std::thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| {
+                profiler::register_thread();
+                account.scope(|| allocate_and_unwind(&is_done));
+            });
+        }
+        let has_enough_samples = || {
+            assert_eq!(record(Duration::ZERO).unwrap_err(), CpuProfileError::Busy);
+            account.usage().cpu > Duration::from_millis(500)
+        };
+        let profile = profiler::cpu_profile(Duration::from_secs(60), &has_enough_samples);
+        is_done.store(true, Relaxed);
+        profile.unwrap()
+    });
+    assert!(profile.keys().any(|stack| stack.account == account && calls(stack, "allocate_and_unwind")));
+    assert!(record(Duration::ZERO).is_ok(), "the next profile can start");
+}

@@ -1,0 +1,76 @@
+//! Tasks that keep the account of the code that started them.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use tokio::task::JoinHandle;
+
+use crate::Account;
+
+pin_project_lite::pin_project! {
+    /// A future whose work is charged to an account.
+    #[must_use = "futures do nothing unless they are polled"]
+    pub struct Attributed<F> {
+        account: Account,
+        #[pin]
+        future: F,
+    }
+}
+
+impl<F> Attributed<F> {
+    pub(crate) fn new(account: Account, future: F) -> Self {
+        Self { account, future }
+    }
+}
+
+impl<F: Future> Future for Attributed<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        let this = self.project();
+        let (account, future) = (*this.account, this.future);
+        account.scope(|| future.poll(context))
+    }
+}
+
+/// Attaches the current account to a future, for use with a `JoinSet` or a runtime handle.
+pub fn inherit<F: Future>(future: F) -> Attributed<F> {
+    Account::current().attach(future)
+}
+
+/// Like `tokio::spawn`, but the task keeps the current account.
+#[track_caller]
+pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    tokio::spawn(inherit(future))
+}
+
+/// Like `tokio::task::spawn_blocking`, but the work keeps the current account.
+#[track_caller]
+pub fn spawn_blocking<F, T>(work: F) -> JoinHandle<T>
+where
+    F: FnOnce() -> T + Send + 'static,
+    T: Send + 'static,
+{
+    let account = Account::current();
+    tokio::task::spawn_blocking(move || account.scope(work))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn tasks_inherit_the_account_and_release_it_between_polls() {
+        let account = Account::named("parent");
+        let parent = tokio::spawn(account.attach(async {
+            let unrelated = tokio::spawn(async { Account::current() }).await.unwrap();
+            let child = spawn(async { spawn_blocking(Account::current).await.unwrap() });
+            (unrelated, child.await.unwrap())
+        }));
+        assert_eq!(parent.await.unwrap(), (Account::UNATTRIBUTED, account));
+    }
+}
