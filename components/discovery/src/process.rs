@@ -93,7 +93,7 @@ impl Discovery for Processes {
 
     async fn refresh(&mut self, (): &()) -> RefreshResult {
         let (proc, config) = (self.proc.clone(), self.arguments.discover_config.clone());
-        match tokio::task::spawn_blocking(move || processes(&proc, &config)).await {
+        match attribution::spawn_blocking(move || processes(&proc, &config)).await {
             Ok(Ok((processes, inaccessible))) => RefreshResult {
                 targets: Some(join_containers(processes, &self.arguments.join)),
                 warning: match inaccessible {

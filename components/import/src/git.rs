@@ -267,7 +267,7 @@ impl Git {
 async fn blocking<T: Send + 'static>(
     job: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
-    tokio::task::spawn_blocking(job).await.map_err(|error| error.to_string())?
+    attribution::spawn_blocking(job).await.map_err(|error| error.to_string())?
 }
 
 /// Formats an error of gix with its causes.

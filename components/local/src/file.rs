@@ -127,7 +127,7 @@ impl LocalFile {
     async fn reload(&mut self, context: &mut Context<Self>) {
         let path = PathBuf::from(&self.arguments.filename);
         // The file may be on a network file system, so the read can block.
-        let content = tokio::task::spawn_blocking(move || read(&path))
+        let content = attribution::spawn_blocking(move || read(&path))
             .await
             .unwrap_or_else(|error| Err(format!("failed to read file: {error}")));
         match content {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use attribution::spawn_blocking;
 use component::Target;
 use component::discovery::{Discovery, RefreshResult};
 use prometheus::Registry;
 use syntax::Block;
 use tail::FileSearch;
-use tokio::task::spawn_blocking;
 
 /// Discovers files that match glob patterns, and exports one target per file. Patterns support `*`, `?`,
 /// `[a-z]`, `{a,b}`, and `**` for any number of directories.

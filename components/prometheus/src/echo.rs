@@ -124,7 +124,7 @@ async fn log(id: Arc<str>, batch: Batch, formatter: Formatter) -> Result<(), Run
             "received metrics"
         );
     };
-    tokio::task::spawn_blocking(write).await.map_err(RunError::new)
+    attribution::spawn_blocking(write).await.map_err(RunError::new)
 }
 
 /// Formats a batch in the text format, grouped by metric name.

@@ -110,7 +110,7 @@ impl Connection {
                 .await
                 .map_err(|_| format!("{}: failed to open a session within {timeout:?}", source.address()))?
                 .map_err(|error| format!("{}{hint}", format_error(&error)))?;
-        let driver = tokio::spawn(async move {
+        let driver = attribution::spawn(async move {
             // A connection error surfaces in the pending query.
             let _ = connection.await;
         });
@@ -173,7 +173,7 @@ impl Connection {
     /// each scrape would otherwise leak one until the server reaches its connection limit.
     fn cancel(&self) {
         let (token, (source, dialer)) = (self.client.cancel_token(), self.cancel_target.clone());
-        tokio::spawn(async move {
+        attribution::spawn(async move {
             // Errors are ignored: if the cancellation fails too, the scrape reports a timeout.
             if let Ok(stream) = open_stream(&source, &dialer, Instant::now() + DEFAULT_CONNECT_TIMEOUT).await
             {

@@ -119,13 +119,13 @@ impl Discovery for FileDiscovery {
 
     async fn refresh(&mut self, metrics: &Metrics) -> RefreshResult {
         let patterns = self.patterns.clone();
-        let dirs = tokio::task::spawn_blocking(move || patterns.iter().flat_map(Pattern::dirs).collect());
+        let dirs = attribution::spawn_blocking(move || patterns.iter().flat_map(Pattern::dirs).collect());
         // Start watching before reading, so that no change is missed.
         self.watch(dirs.await.unwrap_or_default(), metrics);
         let started = Instant::now();
         let patterns = self.patterns.clone();
         let previous = self.last_targets.clone();
-        let scanned = tokio::task::spawn_blocking(move || scan::scan(&patterns, &previous)).await;
+        let scanned = attribution::spawn_blocking(move || scan::scan(&patterns, &previous)).await;
         metrics.scan_duration.observe(started.elapsed());
         match scanned {
             Ok(scan_result) => self.apply_scan(scan_result, metrics),

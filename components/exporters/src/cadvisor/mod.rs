@@ -236,7 +236,7 @@ impl Exporter for Cadvisor {
             machine: self.machine.clone(),
             disk_usage: self.disk_usage.clone(),
         };
-        let task = tokio::task::spawn_blocking(move || {
+        let task = attribution::spawn_blocking(move || {
             collection.collect(&tree, &names, &containers, &docker_version)
         });
         let families = tokio::time::timeout_at(scrape.deadline.into(), task).await;

@@ -93,7 +93,7 @@ impl Exporter for Processes {
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let (tracker, deadline) = (self.0.clone(), scrape.deadline);
-        let task = tokio::task::spawn_blocking(move || {
+        let task = attribution::spawn_blocking(move || {
             let mut tracker =
                 tracker.try_lock_until(deadline).ok_or("timed out waiting for a concurrent scrape")?;
             tracker.scan().map_err(|error| error.to_string())?;

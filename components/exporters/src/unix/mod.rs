@@ -112,7 +112,7 @@ impl Exporter for Unix {
         let machine = self.machine.clone();
         // The lock serialises concurrent scrapes.
         let span = tracing::error_span!("component", component_id = &*self.id);
-        let task = tokio::task::spawn_blocking(move || {
+        let task = attribution::spawn_blocking(move || {
             let _entered = span.enter();
             machine.try_lock_until(deadline).map(|mut machine| machine.collect(deadline))
         });

@@ -53,7 +53,7 @@ impl Server {
         job: impl FnOnce(Transport) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
         let (calls, mut receiver) = mpsc::channel::<Call>(1);
-        let task = tokio::task::spawn_blocking(move || {
+        let task = attribution::spawn_blocking(move || {
             // The bridge ignores this URL. gix never receives the real one or its credentials.
             let url = gix::url::parse("http://repository.invalid/git").map_err(describe)?;
             job(Transport::new_http(Bridge { advertisement, calls }, url, Protocol::V1, false))

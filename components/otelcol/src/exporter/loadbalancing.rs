@@ -288,7 +288,8 @@ impl LoadBalancing {
         instance.control.update(Arc::new(backends));
         let input = input(instance.exports.as_ref());
         self.receiver.fill(input.ok_or_else(|| RunError::new("the inner exporter has no `input` export"))?);
-        self.running = Some(RunningExporter { control: instance.control, task: tokio::spawn(instance.run) });
+        self.running =
+            Some(RunningExporter { control: instance.control, task: attribution::spawn(instance.run) });
         Ok(())
     }
 

@@ -87,7 +87,7 @@ impl Poller {
     fn new(config: &HttpSdConfig, state: PollState, changed: Arc<Notify>) -> Self {
         let state = Arc::new(Mutex::new(state));
         let mut task = JoinSet::new();
-        task.spawn(poll_loop(config.clone(), state.clone(), changed));
+        task.spawn(attribution::inherit(poll_loop(config.clone(), state.clone(), changed)));
         Self { config: config.clone(), state, _task: task }
     }
 }

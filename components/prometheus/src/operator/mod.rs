@@ -330,7 +330,7 @@ impl<K: MonitorKind> Operator<K> {
         self.log_errors(&infos, setup);
         self.monitor_infos = infos;
         for job in stale_jobs.into_values() {
-            self.stopping_jobs.spawn(job.stop(Stop::Removed));
+            self.stopping_jobs.spawn(attribution::inherit(job.stop(Stop::Removed)));
         }
     }
 

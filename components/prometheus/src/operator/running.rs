@@ -34,7 +34,7 @@ impl RunningJob {
         let mut targets = HashMap::new();
         let arguments = arguments(job, relabel_targets(job, &mut targets, discovered), options);
         let instance = setup.subcomponent::<Scrape>(name, arguments.clone(), services.clone())?;
-        let task = tokio::spawn(instance.run);
+        let task = attribution::spawn(instance.run);
         Ok(Self { control: instance.control, task, job: job.clone(), arguments, targets })
     }
 

@@ -117,7 +117,7 @@ impl Secrets {
             changed.notify_one();
         };
         let mut task = JoinSet::new();
-        task.spawn(async move {
+        task.spawn(attribution::inherit(async move {
             publish(tracker.read().await);
             loop {
                 tokio::select! {
@@ -125,7 +125,7 @@ impl Secrets {
                     () = expiry_signal.notified() => tracker.expire(),
                 }
             }
-        });
+        }));
         TrackedObject { values, expired, _task: task }
     }
 }

@@ -164,7 +164,7 @@ impl Scrape {
         let desired_count = replica::desired_count(&self.arguments, setup) as usize;
         for mut surplus in self.replicas.split_off(desired_count.min(self.replicas.len())) {
             surplus.unregister();
-            self.stopping_replicas.spawn(surplus.remove());
+            self.stopping_replicas.spawn(attribution::inherit(surplus.remove()));
         }
         while self.stopping_replicas.try_join_next().is_some() {}
         self.start_missing_replicas(setup)?;

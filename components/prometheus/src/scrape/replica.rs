@@ -165,12 +165,12 @@ impl Replica {
                             handover_order.on_handed_over(stop.key);
                         }
                         while self.handovers.try_join_next().is_some() {}
-                        self.handovers.spawn(ownership::hand_over(
+                        self.handovers.spawn(attribution::inherit(ownership::hand_over(
                             &self.engine,
                             self.sink.clone(),
                             stop.key,
                             handover,
-                        ));
+                        )));
                     }
                     None if stop.reason == StopCause::Undiscovered => self.engine.retire(stop.key),
                     None => self.engine.disown(stop.key),

@@ -269,7 +269,7 @@ impl Scrape {
             return running.into_iter().for_each(|running| drop(running.finish()));
         };
         handover.extend(running.iter().map(|running| running.spec.timeout).max().unwrap_or_default());
-        tokio::spawn(async move {
+        attribution::spawn(async move {
             let states = join_all(running.into_iter().map(ScrapeLoop::finish_for_handover)).await;
             handover.with_state(encode_handover_state(states.into_iter().flatten()).into());
         });

@@ -161,7 +161,7 @@ impl Scraper {
         } else {
             let state = self.delta_state.clone();
             let delta =
-                tokio::task::spawn_blocking(move || state.lock().compute_delta(&body, cumulative_types));
+                attribution::spawn_blocking(move || state.lock().compute_delta(&body, cumulative_types));
             let Some(delta) = delta.await.map_err(|error| error.to_string())?? else { return Ok(()) };
             delta
         };

@@ -115,7 +115,8 @@ impl Api {
         let api = self.clone();
         // Use a separate task, because the caller may cancel before a plugin returns the credentials, and the
         // next request needs them too.
-        let session = tokio::spawn(async move { api.session().await }).await.map_err(RequestError::new)??;
+        let session =
+            attribution::spawn(async move { api.session().await }).await.map_err(RequestError::new)??;
         let mut url = session.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);

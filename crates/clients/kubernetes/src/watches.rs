@@ -162,7 +162,7 @@ impl Watches {
             published: Arc::downgrade(&published),
         });
         let reflector = Reflector::new(self.api(access), kind, query.clone(), published.clone());
-        tokio::spawn(self.run(reflector, published));
+        attribution::spawn(self.run(reflector, published));
         receiver
     }
 

@@ -16,6 +16,7 @@ mod compression;
 mod config;
 mod environment;
 mod error;
+mod executor;
 mod file;
 pub mod grpc;
 pub mod server;

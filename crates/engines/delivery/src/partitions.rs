@@ -15,8 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use attribution::spawn_blocking;
 use hashbrown::HashMap;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -337,7 +338,9 @@ impl<P: Payload> Partitions<P> {
             let timeout = if role == QueueRole::Tenant { deadline - Instant::now() } else { Duration::ZERO };
             let mut stop_tasks = JoinSet::new();
             for (key, mut worker) in self.workers.lock().await.extract_if(.., |key, _| key.role() == role) {
-                stop_tasks.spawn(async move { (key, worker.stop(timeout, Queue::close).await) });
+                stop_tasks.spawn(attribution::inherit(async move {
+                    (key, worker.stop(timeout, Queue::close).await)
+                }));
             }
             while let Some(joined) = stop_tasks.join_next().await {
                 let Ok((key, (drained, log))) = joined else { continue };

@@ -75,13 +75,16 @@ impl<P: Payload> Worker<P> {
         let (endpoint, context) = (context.queue.clone(), Arc::new(context));
         let mut tasks = JoinSet::new();
         for lane in 0..context.config.max_shards {
-            tasks.spawn_on(supervised(endpoint.clone(), Shard::new(lane, context.clone()).run()), handle);
+            tasks.spawn_on(
+                attribution::inherit(supervised(endpoint.clone(), Shard::new(lane, context.clone()).run())),
+                handle,
+            );
         }
-        tasks.spawn_on(supervised(endpoint.clone(), maintain(context)), handle);
+        tasks.spawn_on(attribution::inherit(supervised(endpoint.clone(), maintain(context))), handle);
         let spool = log.map(|log| {
             let (finish, finished) = oneshot::channel();
             let spool = Spool::new(log, endpoint.clone()).run(finished);
-            (finish, handle.spawn(supervised(endpoint.clone(), spool)))
+            (finish, handle.spawn(attribution::inherit(supervised(endpoint.clone(), spool))))
         });
         Self { endpoint, tasks, spool }
     }

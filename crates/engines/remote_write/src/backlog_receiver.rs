@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use attribution::spawn_blocking;
 use bytes::Bytes;
 use delivery::EnqueueError;
 use tokio::sync::Mutex;
-use tokio::task::spawn_blocking;
 
 use crate::batch::{QueuedBatch, validate_batch};
 use crate::endpoint::EndpointInput;

@@ -98,7 +98,7 @@ impl Delivery {
         let sender = Arc::new(sender(config, post, reporter, families));
         let mut tasks = JoinSet::new();
         if let Some(config) = sender.config.metadata.clone() {
-            tasks.spawn_on(metadata::run(sender.clone(), config), handle);
+            tasks.spawn_on(attribution::inherit(metadata::run(sender.clone(), config)), handle);
         }
         let queue = opened.start(sender, handle);
         let metrics_guard = MetricsGuard(metrics);

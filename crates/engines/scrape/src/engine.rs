@@ -217,7 +217,7 @@ impl Engine {
             cancel: CancellationToken::new(),
             current: Mutex::new(current),
         });
-        let driver = tokio::spawn(Driver::new(shared.clone(), job).run());
+        let driver = attribution::spawn(Driver::new(shared.clone(), job).run());
         Ok(Self { shared, driver: Mutex::new(Some(driver)) })
     }
 

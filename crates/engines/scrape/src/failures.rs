@@ -47,7 +47,7 @@ impl FailureLog {
     fn open(path: &Path, dropped_lines: IntCounter) -> io::Result<Self> {
         open(path)?;
         let (lines, receiver) = mpsc::channel(MAX_QUEUED_LINES);
-        tokio::spawn(write_loop(path.to_owned(), receiver, dropped_lines.clone()));
+        attribution::spawn(write_loop(path.to_owned(), receiver, dropped_lines.clone()));
         Ok(Self { path: path.to_owned(), lines, dropped_lines })
     }
 
@@ -96,7 +96,7 @@ async fn write_loop(path: PathBuf, mut receiver: Receiver<String>, dropped_lines
         let path = path.clone();
         lines.clear();
         // The file is reopened for each write, to support log rotation.
-        let written = tokio::task::spawn_blocking(move || open(&path)?.write_all(text.as_bytes())).await;
+        let written = attribution::spawn_blocking(move || open(&path)?.write_all(text.as_bytes())).await;
         let error = match written {
             Ok(Ok(())) => None,
             Ok(Err(error)) => Some(error.to_string()),

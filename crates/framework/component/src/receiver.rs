@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
+use attribution::Account;
 use model::flow::{Capacity, Consume, QueueControl, Samples, Signal};
 use parking_lot::Mutex;
 use syntax::{Capsule, FromValue, ToValue, Value, ValueError};
@@ -51,6 +52,8 @@ pub struct Receiver<S: Signal> {
 
 struct Slot<S: Signal> {
     owner: Box<str>,
+    /// The account of the component that created the slot. Calls into the consumer are charged to it.
+    account: Account,
     consumer: ArcSwapOption<Box<dyn Consume<S>>>,
     state: Mutex<SlotState>,
 }
@@ -68,7 +71,7 @@ struct SlotState {
 impl<S: Signal> Slot<S> {
     fn new(owner: Box<str>) -> Self {
         let state = Mutex::new(SlotState { closed_at: Some(Instant::now()), ..SlotState::default() });
-        Self { owner, consumer: ArcSwapOption::empty(), state }
+        Self { owner, account: Account::current(), consumer: ArcSwapOption::empty(), state }
     }
 
     fn closed_since(&self) -> Option<Instant> {
@@ -78,7 +81,7 @@ impl<S: Signal> Slot<S> {
 
     /// Calls into the consumer. A panic fails the slot's component instead of the caller, and returns false.
     fn call(&self, call: impl FnOnce()) -> bool {
-        let Err(payload) = catch_unwind(AssertUnwindSafe(call)) else { return true };
+        let Err(payload) = self.account.scope(|| catch_unwind(AssertUnwindSafe(call))) else { return true };
         let supervisor = self.state.lock().supervisor.upgrade();
         match supervisor {
             Some(supervisor) => supervisor.panicked(&*payload),
@@ -303,6 +306,16 @@ mod tests {
     use super::*;
     use model::flow::Downstream as _;
     use testkit::{MockQueue, batch};
+
+    #[test]
+    fn calls_into_a_receiver_are_charged_to_its_component() {
+        let (owner, caller) = (Account::named("receiver.owner"), Account::named("receiver.caller"));
+        let receiver = owner.scope(|| MetricsReceiver::new("receiver.owner"));
+        caller.scope(|| {
+            assert!(receiver.slot.call(|| assert_eq!(Account::current(), owner)));
+            assert_eq!(Account::current(), caller);
+        });
+    }
 
     #[test]
     fn accepts_data_only_between_fill_and_close() {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use attribution::Account;
 use prometheus::Registry;
 use self_metrics::Metrics;
 use syntax::{Block, Diagnostic, Diagnostics, FromValue as _, Schema, Scope, Stability, Value, ast};
@@ -202,7 +203,10 @@ fn start<C: Component>(
     // The span adds the component ID to log events, and uses the error level so that it is enabled at every
     // log level. It has no parent, because it would keep the parent open until the component ends.
     let span = tracing::error_span!(parent: None, "component", component_id = setup.id());
-    let (component, exports) = span.in_scope(|| setup.supervisor.build(|| C::build(arguments, &setup)))?;
+    // A subcomponent is started by its parent, whose account it shares.
+    let account = if setup.supervisor.is_child() { Account::current() } else { Account::named(setup.id()) };
+    let build = || account.scope(|| C::build(arguments, &setup));
+    let (component, exports) = span.in_scope(|| setup.supervisor.build(build))?;
     let exports = (!setup.defer_exports.load(Ordering::Relaxed)).then_some(exports);
     let value = exports.as_ref().map(Block::to_value);
     let (debug, debug_receiver) = mpsc::channel(MAX_DEBUG_REQUESTS);
@@ -218,7 +222,7 @@ fn start<C: Component>(
     };
     let run = setup.supervisor.clone().run(Box::pin(component.run(context)));
     let control = InstanceControl { setup, update, updates, debug, stop };
-    Ok(Instance { run: Box::pin(run.instrument(span)), exports: value, control })
+    Ok(Instance { run: Box::pin(account.attach(run.instrument(span))), exports: value, control })
 }
 
 /// Whether `id` is the component `parent` or one of its subcomponents.

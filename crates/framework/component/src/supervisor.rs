@@ -119,6 +119,11 @@ impl Supervisor {
         Self(Arc::new(Inner { parent: Some(self.clone()), ..Inner::default() }))
     }
 
+    /// Whether the instance is a part of another component.
+    pub(crate) fn is_child(&self) -> bool {
+        self.0.parent.is_some()
+    }
+
     pub(crate) fn downgrade(&self) -> WeakSupervisor {
         WeakSupervisor(Arc::downgrade(&self.0))
     }
@@ -195,6 +200,7 @@ pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) 
 /// Attaches `task` to the current component as [`spawn`] does, for use with a `JoinSet`.
 pub fn supervised<T>(task: impl Future<Output = T>) -> impl Future<Output = T> {
     let supervisor = CURRENT.try_with(Supervisor::clone).unwrap_or_default();
+    let task = attribution::inherit(task);
     AssertUnwindSafe(CURRENT.scope(supervisor.clone(), task)).catch_unwind().map(move |outcome| {
         outcome.unwrap_or_else(|payload| {
             supervisor.panicked(&*payload);

@@ -84,7 +84,7 @@ impl Listeners {
         if result.is_ok() {
             // Another component may take over an address in the same reload.
             join_all(removed.iter_mut().map(|(_, server)| server.close(timeout))).await;
-            removed.into_iter().for_each(|(_, server)| drop(tokio::spawn(server.shutdown(timeout))));
+            removed.into_iter().for_each(|(_, server)| drop(attribution::spawn(server.shutdown(timeout))));
         } else {
             self.running.extend(removed);
         }

@@ -189,7 +189,7 @@ impl<P: Push> PushState<P> {
         }
         let _permit = self.large_body_permits.acquire().await; // never closed
         let shared = self.clone();
-        let processed = tokio::task::spawn_blocking(move || process(&shared)).await;
+        let processed = attribution::spawn_blocking(move || process(&shared)).await;
         processed.unwrap_or(Err(Rejection::Downstream(Capacity::Blocked))) // The runtime is shutting down.
     }
 }

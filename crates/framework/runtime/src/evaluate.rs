@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use attribution::Account;
 use component::{ErasedArguments, Host, Registration, Services, panic_message};
 use parking_lot::Mutex;
 use syntax::{Diagnostic, Diagnostics, Severity, Stability, Value, Warnings};
@@ -208,7 +209,10 @@ impl Evaluator {
         let span = tracing::info_span!(target: "trace", "EvaluateNode", node_id = &*node.id, error = Empty);
         let _entered = span.enter();
         let started_at = Instant::now();
-        let outcome = catch_unwind(AssertUnwindSafe(|| self.try_evaluate(graph, node, trigger, warnings)));
+        let is_component = matches!(node.kind, Kind::Component(_));
+        let account = if is_component { Account::named(&node.id) } else { Account::UNATTRIBUTED };
+        let evaluate = || account.scope(|| self.try_evaluate(graph, node, trigger, warnings));
+        let outcome = catch_unwind(AssertUnwindSafe(evaluate));
         self.metrics.evaluated(&node.id, started_at.elapsed());
         let outcome = outcome.unwrap_or_else(|payload| {
             Err(failure_at_block(node, &format!("panicked: {}", panic_message(&*payload))))

@@ -55,6 +55,7 @@ mod plan;
 mod restart;
 mod setting;
 mod source;
+mod usage;
 mod watching;
 
 pub use alloy::UNIMPLEMENTED_COMPONENTS;

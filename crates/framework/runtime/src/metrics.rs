@@ -130,6 +130,7 @@ impl Metrics {
         merge(
             registries
                 .chain([self.gather_graph(graph, hash).unwrap_or_default()])
+                .chain([crate::usage::gather(graph).unwrap_or_default()])
                 .chain(components)
                 .flatten(),
         )

@@ -239,7 +239,7 @@ impl<W: Writer> Component for WriterComponent<W> {
             let first = queue_dirs::report_orphaned_components::<W::Payload>(W::NAME, &data_path);
             first.map(|first| warning_slot.set(first))
         };
-        drop(tokio::task::spawn_blocking(scan_for_orphans)); // runs in the background
+        drop(attribution::spawn_blocking(scan_for_orphans)); // runs in the background
         // After a panic the endpoints still shut down in order, so that their buffers reach the disk.
         let supervisor = context.setup().supervisor().clone();
         let stop =
@@ -492,7 +492,7 @@ impl<W: Writer> WriterComponent<W> {
                     )
                     .await;
             };
-            drop(self.draining.spawn(drain_task));
+            drop(self.draining.spawn(attribution::inherit(drain_task)));
         }
     }
 

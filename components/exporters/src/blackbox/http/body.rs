@@ -57,7 +57,7 @@ pub async fn read(
     let compressed_limit = limit.saturating_add(limit / 100).saturating_add(64 << 10);
     let mut compressed = Content::default();
     receive(body, compressed_limit, true, &mut compressed).await?;
-    let task = tokio::task::spawn_blocking(move || {
+    let task = attribution::spawn_blocking(move || {
         let mut content = Content::default();
         let result = decompress(&algorithm, &compressed.data, limit, is_buffered, &mut content);
         (content, result)

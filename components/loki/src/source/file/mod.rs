@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use attribution::spawn_blocking;
 use component::{
     BuildError, Component, Context, Event, FailureLog, Fanout, HealthCell, NoExports, RunError, Setup, Target,
 };
@@ -17,7 +18,6 @@ use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
 use tail::{FileSearch, Options, ReadProblem, TailedFiles, TextProblem};
-use tokio::task::spawn_blocking;
 
 pub use arguments::Arguments;
 use arguments::PositionError;

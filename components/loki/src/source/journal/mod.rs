@@ -146,7 +146,10 @@ impl RemoteLog for JournalLog {
                 let _ = batches.blocking_send(Err(error)); // the receiver may be gone
             }
         };
-        thread.spawn(read).map_err(|error| format!("failed to start the journal reader thread: {error}"))?;
+        let account = attribution::Account::current();
+        thread
+            .spawn(move || account.scope(read))
+            .map_err(|error| format!("failed to start the journal reader thread: {error}"))?;
         Ok(Some(open))
     }
 

@@ -262,7 +262,7 @@ impl<R: Remote> RemoteSource<R> {
         let ledger = running.ledger.clone();
         if let Some(handover) = stop.handover {
             let deadline = Instant::now() + HANDOVER_ACK_TIMEOUT.min(HANDOVER_TIMEOUT.mul_f64(0.8));
-            tokio::spawn(async move {
+            attribution::spawn(async move {
                 if let Some(mut task) = task
                     && timeout(ACK_TIMEOUT, &mut task).await.is_err()
                 {

@@ -108,7 +108,7 @@ impl MessageProcessor {
             Some((is_expired, hostname)) => {
                 if is_expired {
                     let processor = self.clone();
-                    drop(tokio::spawn(async move { processor.reverse_lookup(address).await }));
+                    drop(attribution::spawn(async move { processor.reverse_lookup(address).await }));
                 }
                 hostname
             }

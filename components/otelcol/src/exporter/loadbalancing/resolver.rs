@@ -164,7 +164,7 @@ impl Poller {
             tokio::time::sleep_until((*last_query + interval).into()).await;
         }
         // The query runs in its own task because the caller drops this future to handle other events.
-        let task = self.1.get_or_insert_with(|| tokio::spawn(query()));
+        let task = self.1.get_or_insert_with(|| attribution::spawn(query()));
         let resolved = task.await.unwrap_or_else(|error| Err(error.to_string()));
         *self = Self(Some(Instant::now()), None);
         resolved

@@ -92,7 +92,7 @@ impl Transform for ResourceDetection {
         self.detection.get_or_init(|| {
             let (arguments, detected, health) =
                 (self.arguments.clone(), self.detected.clone(), self.health.clone());
-            DetectionTask(tokio::spawn(async move {
+            DetectionTask(attribution::spawn(async move {
                 let result = detect(&arguments, LINK_LOCAL_METADATA_URL, GCP_METADATA_URL, &health).await;
                 drop(detected.set(result));
             }))

@@ -192,7 +192,7 @@ impl SourceMaps {
         let bytes = read.as_ref().map_or(0, |(bytes, _)| bytes.len());
         let loaded = match read {
             // Parsing a large map would block the runtime.
-            Some((bytes, url)) => tokio::task::spawn_blocking(move || {
+            Some((bytes, url)) => attribution::spawn_blocking(move || {
                 let map = SourceMap::from_slice(&bytes).inspect_err(|error| {
                     tracing::debug!(%error, "failed to parse a source map");
                 });

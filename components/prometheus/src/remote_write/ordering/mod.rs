@@ -116,7 +116,7 @@ impl SampleOrdering {
         endpoints.insert(name.to_owned(), reporter.clone());
         let rounds =
             OrderingTask::new(self.peers.clone(), name, queue, reporter.clone(), directory, self.wait);
-        let task = tokio::spawn(rounds.run().in_current_span()).abort_handle();
+        let task = attribution::spawn(rounds.run().in_current_span()).abort_handle();
         OrderingRegistration { peers: self.peers.clone(), endpoint: name.to_owned(), reporter, task }
     }
 }

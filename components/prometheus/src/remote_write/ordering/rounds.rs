@@ -199,7 +199,7 @@ impl OrderingTask {
             return;
         }
         let directory = self.directory.clone();
-        match tokio::task::spawn_blocking(move || absent::save(&directory, &nodes)).await {
+        match attribution::spawn_blocking(move || absent::save(&directory, &nodes)).await {
             Ok(Ok(())) => self.saved_peers = Some(summary),
             // The queue reports a failing disk. The next round retries.
             Ok(Err(error)) => debug!(%error, "failed to save the peers of the queue"),

@@ -13,14 +13,15 @@ use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, Connection, SendRequest};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
+use hyper_util::rt::TokioTimer;
 use parking_lot::Mutex;
 
 use crate::client::connection::SendError;
 use crate::client::liveness::Liveness;
 use crate::client::stream::Stream;
+use crate::executor::Executor;
 
-type Driver = Connection<Stream, Full<Bytes>, TokioExecutor>;
+type Driver = Connection<Stream, Full<Bytes>, Executor>;
 
 /// A connection. Cloning shares it.
 #[derive(Clone)]
@@ -48,7 +49,7 @@ impl Http2 {
         pings: Liveness,
         pings_while_idle: bool,
     ) -> hyper::Result<Self> {
-        let (sender, driver) = Builder::new(TokioExecutor::new())
+        let (sender, driver) = Builder::new(Executor)
             .timer(TokioTimer::new())
             .keep_alive_interval(pings.idle)
             .keep_alive_timeout(pings.timeout)
@@ -58,7 +59,7 @@ impl Http2 {
             .handshake(stream)
             .await?;
         let driver = Arc::new(Mutex::new(Some(driver)));
-        tokio::spawn(drive(driver.clone()));
+        attribution::spawn(drive(driver.clone()));
         Ok(Self { sender, driver, active_streams: Arc::default() })
     }
 

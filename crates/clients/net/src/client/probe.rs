@@ -279,7 +279,7 @@ async fn send_http1(stream: Stream, mut request: Request<Full<Bytes>>) -> hyper:
         .handshake::<_, Full<Bytes>>(HeadNormalizer::new(stream, MAX_HEAD_SIZE).requiring_colons())
         .await?;
     // The task ends when the response is complete or dropped.
-    tokio::spawn(driver);
+    attribution::spawn(driver);
     sender.send_request(request).await
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use http::Request;
 use hyper::body::{Body as _, Incoming};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
@@ -28,6 +28,7 @@ use super::timeout_stream::{Activity, TimeoutStream, Timeouts};
 use super::tls::TlsSource;
 use super::{Handler, Peer, Reply, RequestBody};
 use crate::error::ConfigError;
+use crate::executor::Executor;
 
 /// The number of concurrent connections if no limit is configured, far more than the clients of a large site
 /// need. The descriptor limit can lower it; see [`Acceptor`].
@@ -128,13 +129,13 @@ impl AcceptLoop {
             phases,
             usage: usage.clone(),
         };
-        connections.spawn(async move {
+        connections.spawn(attribution::inherit(async move {
             connection.serve(stream).await;
             if usage.is_evicted() {
                 metrics.aborted(AbortReason::Limit);
             }
             drop(connection_permit);
-        });
+        }));
     }
 }
 
@@ -244,8 +245,8 @@ impl Connection {
     }
 }
 
-fn builder(http2: &Http2ServerConfig) -> auto::Builder<TokioExecutor> {
-    let mut builder = auto::Builder::new(TokioExecutor::new());
+fn builder(http2: &Http2ServerConfig) -> auto::Builder<Executor> {
+    let mut builder = auto::Builder::new(Executor);
     // `TimeoutStream` enforces the connection's timeouts instead.
     builder.http1().header_read_timeout(None).max_buf_size(MAX_HEAD);
     builder.http2().max_header_list_size(MAX_HEAD as u32);

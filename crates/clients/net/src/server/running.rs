@@ -80,7 +80,8 @@ impl Server {
         let (release, released) = oneshot::channel();
         let accept_loop =
             AcceptLoop { handler, metrics: metrics.clone(), settings: settings.clone(), phases, release };
-        let accept_loop = tokio::spawn(accept_loop.run(Acceptor::from_socket(socket, Traffic::Requests)));
+        let accept_loop =
+            attribution::spawn(accept_loop.run(Acceptor::from_socket(socket, Traffic::Requests)));
         let released = Some(released);
         Ok(Self { config: config.clone(), address, settings, metrics, phase, accept_loop, released })
     }

@@ -21,8 +21,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use attribution::spawn_blocking;
 use tokio::sync::oneshot;
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::info;
 

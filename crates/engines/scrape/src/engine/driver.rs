@@ -488,7 +488,7 @@ impl Driver {
         scrape_state.apply_changes(&entry.target, &self.job);
         let forced_error = self.job.target_limit_error(self.owned.count);
         let scrape_task = ScrapeTask { shared: self.shared.clone(), scrape_state, timestamp, forced_error };
-        let task = self.running.spawn(scrape_task.run()).id();
+        let task = self.running.spawn(attribution::inherit(scrape_task.run())).id();
         (entry.last_started_slot, entry.running_task) = (Some(slot), Some(task));
         self.tasks.insert(task, (id, key));
         if let Some(first) = self.owned_keys.get_mut(&key) {

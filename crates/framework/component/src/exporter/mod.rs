@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use attribution::Account;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
@@ -133,6 +134,8 @@ pub struct ExporterComponent<E: Exporter>(Arc<ActiveExporter<E>>);
 /// The active exporter instance and its errors.
 struct ActiveExporter<E> {
     id: String,
+    /// Collection runs in the task of the request, but is charged to the exporter.
+    account: Account,
     health: HealthCell,
     exporter: ArcSwap<E>,
     errors: Mutex<ExporterErrors>,
@@ -154,6 +157,7 @@ impl<E: Exporter> Component for ExporterComponent<E> {
     fn build(arguments: E::Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let active = Arc::new(ActiveExporter {
             id: setup.id().to_owned(),
+            account: Account::current(),
             health: setup.health.clone(),
             exporter: ArcSwap::from_pointee(E::new(&arguments, setup)?),
             errors: Mutex::default(),
@@ -243,6 +247,7 @@ impl<E: Exporter> ComponentHttp for MetricsHandler<E> {
     fn call(&self, request: HttpRequest) -> BoxFuture<'static, HttpReply> {
         let active = self.0.clone();
         let span = tracing::error_span!(parent: None, "component", component_id = active.id);
+        let account = active.account;
         let handle = async move {
             if request.uri().path() != "/metrics" {
                 return not_found();
@@ -269,7 +274,7 @@ impl<E: Exporter> ComponentHttp for MetricsHandler<E> {
                 None => reply(StatusCode::OK, TEXT, families.into_text().into()),
             }
         };
-        Box::pin(handle.instrument(span))
+        Box::pin(account.attach(handle.instrument(span)))
     }
 }
 
