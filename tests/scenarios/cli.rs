@@ -650,5 +650,4 @@ async fn log_level_can_be_changed_temporarily_without_reload() {
     );
     let (status, profile) = running.get("/debug/pprof/").await;
     assert!(status == 200 && profile.contains("control") && profile.contains("VmRSS"), "{profile}");
-    assert_eq!(running.get("/debug/pprof/heap").await.0, 501);
 }

@@ -32,6 +32,7 @@ mod network_partition;
 mod opentelemetry;
 mod peer_discovery;
 mod pod_logs;
+mod profiling;
 mod pushed_metrics;
 mod queue;
 mod real_prometheus;

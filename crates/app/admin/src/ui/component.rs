@@ -107,6 +107,7 @@ fn summary(api: &Api, component: &ComponentDetail, has_problems: bool, entries: 
     }
     details.push(location);
     details.extend(component.definition.as_ref().map(definition_line));
+    details.extend(super::resources::summary_line(&info.id));
     details.push(links(info));
     Part::Summary { title: info.id.clone(), details }
 }

@@ -13,6 +13,7 @@ mod notices;
 mod overview;
 mod page;
 mod reference;
+mod resources;
 #[cfg(test)]
 mod size_tests;
 mod source;

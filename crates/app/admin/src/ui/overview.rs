@@ -64,6 +64,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         Part::Section(titles[1], vec![Part::Table(endpoints(api, None))]),
     ];
     left.extend(notices::overview_section(&without_effect));
+    left.push(super::resources::overview_section(&components));
     let (table, pages) = table(api, &components, &problems, request);
     let right =
         Part::Section(titles[2], vec![Part::Form(filter(request)), Part::Table(table), Part::Pages(pages)]);

@@ -1,11 +1,15 @@
-//! `/debug/pprof`: CPU time by thread and memory usage, which the kernel provides cheaply. There are no
-//! profiles in pprof format. Requests for one get instructions for an alternative.
+//! The index page of `/debug/pprof`: CPU time by thread name, memory usage and the available profiles.
 
 use std::fmt::Write as _;
 use std::fs;
 
-use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
+/// The end of the page.
+const PROFILES: &str = "
+Profiles, for go tool pprof and pyroscope.scrape:
+  /debug/pprof/profile?seconds=30  CPU time
+  /debug/pprof/heap                memory in use
+  /debug/pprof/allocs              all allocations
+";
 
 /// Lines of `/proc/self/status` that are shown (proc(5)).
 const MEMORY_FIELDS: [&str; 6] = ["VmHWM", "VmRSS", "RssAnon", "RssFile", "VmSwap", "Threads"];
@@ -23,23 +27,7 @@ pub async fn index() -> String {
     for line in status.lines().filter(|line| MEMORY_FIELDS.iter().any(|name| line.starts_with(name))) {
         let _ = writeln!(page, "  {}", line.replace('\t', " "));
     }
-    page + "\n" + &perf_instructions(pid)
-}
-
-/// Handles a request for any Go profile.
-pub async fn profile() -> Response {
-    let text = format!(
-        "The collector does not provide profiles in pprof format.\n{}",
-        perf_instructions(std::process::id())
-    );
-    (StatusCode::NOT_IMPLEMENTED, text).into_response()
-}
-
-fn perf_instructions(pid: u32) -> String {
-    format!(
-        "For a CPU profile, run perf record -g -p {pid} -- sleep 30, then perf report. Release packages \
-         and `cargo build --profile dist` builds include symbols.\n"
-    )
+    page + PROFILES
 }
 
 /// Returns the count and CPU time of threads by name, highest time first.
