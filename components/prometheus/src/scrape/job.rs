@@ -54,6 +54,7 @@ pub(super) fn config(
         ownership: if assigned { Ownership::Assigned } else { Ownership::All },
         key_labels: key_labels(arguments),
         replica: replica_label(arguments, rank),
+        replica_rank: rank,
     };
     config.check().map_err(BuildError::new)?;
     Ok(config)

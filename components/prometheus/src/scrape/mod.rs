@@ -4,6 +4,7 @@
 mod arguments;
 mod checks;
 mod debug;
+mod downstream_state;
 mod handover_order;
 mod identity;
 mod job;

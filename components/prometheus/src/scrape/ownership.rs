@@ -7,11 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::{Clock, Cluster, Handover, Lease};
 use model::flow::{Consume, Downstream as _, Samples};
+use model::source_state::SourceId;
 use parking_lot::{Mutex, RwLock};
 use scrape::{Engine, KeyAlias, KeyHint, Slots};
 
-use super::Arguments;
 use super::identity::{ReplicaClaims, ReplicaKeys};
+use super::{Arguments, downstream_state};
 
 /// This node's share of the targets.
 pub(super) struct TargetShare {
@@ -132,25 +133,26 @@ pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(u64, u64)> + Sen
 }
 
 /// Hands a key's targets over to their next owner. Waits for scrapes in progress, flushes their samples, and
-/// passes on the live series, so that the next owner can mark those that disappear as stale.
+/// passes on the live series, so that the next owner can mark those that disappear as stale. The state of
+/// downstream components moves with them.
 ///
 /// The release is requested immediately, which orders it before later engine commands. The future only waits
 /// for it.
 pub(super) fn hand_over(
     engine: &Engine,
     sink: Arc<dyn Consume<Samples>>,
-    key: u64,
+    source: SourceId,
     handover: Handover,
 ) -> impl Future<Output = ()> + use<> {
     handover.extend(engine.longest_timeout());
-    let releasing = engine.release(key, cluster::ownership::MAX_STATE_BYTES);
+    let releasing = engine.release(source.key, cluster::ownership::MAX_STATE_BYTES);
     async move {
         let released = releasing.await;
         sink.for_each_queue((), |queue| queue.flush());
         if released.is_interrupted {
             handover.repeat_last_slot();
         }
-        match released.state {
+        match downstream_state::export(&*sink, source, released.state) {
             Some(state) => handover.with_state(state),
             None => drop(handover),
         }

@@ -9,6 +9,7 @@ use cluster::ownership::StartReason;
 use cluster::{ClaimEvent, Cluster, StopCause, domain_of_rank};
 use component::{BuildError, Setup, Targets};
 use futures_util::future::select_all;
+use model::source_state::{self, SourceId};
 use scrape::fetch::Transport;
 use scrape::{
     Dependencies, Engine, Metrics, PoolTargets, Registration, StopReason, TargetEvent, TargetJournal,
@@ -20,7 +21,7 @@ use tokio::time::{Instant, timeout};
 use super::handover_order::HandoverOrder;
 use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, TargetShare};
-use super::{Arguments, Sink, job};
+use super::{Arguments, Sink, downstream_state, job};
 
 /// How long a removed component waits for the next event on its keys: 5 s for nodes that still have the
 /// component, plus the time of a handover.
@@ -155,10 +156,13 @@ impl Replica {
                     _ => {}
                 }
                 self.share.insert_lease(start.key, start.lease);
-                self.engine.own(start.key, start.first_slot, start.state);
+                let source = SourceId { key: start.key, replica: self.rank };
+                let state = downstream_state::import(&*self.sink, source, start.state);
+                self.engine.own(start.key, start.first_slot, state);
             }
             Some(ClaimEvent::Stop(stop)) => {
                 self.share.remove_lease(stop.key);
+                let source = SourceId { key: stop.key, replica: self.rank };
                 match stop.handover {
                     Some(handover) => {
                         if let Some(handover_order) = &self.handover_order {
@@ -168,12 +172,15 @@ impl Replica {
                         self.handovers.spawn(attribution::inherit(ownership::hand_over(
                             &self.engine,
                             self.sink.clone(),
-                            stop.key,
+                            source,
                             handover,
                         )));
                     }
                     None if stop.reason == StopCause::Undiscovered => self.engine.retire(stop.key),
-                    None => self.engine.disown(stop.key),
+                    None => {
+                        self.engine.disown(stop.key);
+                        source_state::import(&*self.sink, source, &[]);
+                    }
                 }
             }
             // The node has left the cluster and holds no keys.

@@ -36,6 +36,27 @@ pub struct Batch {
     pub live_layouts: Option<Arc<[Arc<Layout>]>>,
     /// The target of the scrape, if it forwards metadata (`honor_metadata`). Disk queues do not store it.
     pub target: Option<Arc<ScrapedTarget>>,
+    /// The slot of the scrape, or `None` if the samples were not scraped. Disk queues do not store it.
+    pub slot: Option<Slot>,
+}
+
+/// The place of a scrape in its target's schedule. All batches of a scrape have the same slot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Slot {
+    /// The nominal start in milliseconds since the epoch. It is the same on every node, whereas the timestamp
+    /// of a late scrape is the real time. For the staleness markers of a removed target, it is their
+    /// timestamp.
+    pub start: i64,
+    /// The scrape interval in milliseconds.
+    pub interval: i64,
+    /// The scrape timeout in milliseconds.
+    pub timeout: i64,
+    /// The ID of the target, which is the same on every node. Several targets can share a source.
+    pub target: u64,
+    /// The rank of the replica, from 0. Replicas of a target have the same source.
+    pub replica: u32,
+    /// Whether the cluster assigns the target to one node. Otherwise, every node that has it scrapes it.
+    pub is_assigned: bool,
 }
 
 /// The properties of a scraped target that are not labels of its series.
@@ -63,6 +84,7 @@ impl Batch {
             details: None,
             live_layouts: None,
             target: None,
+            slot: None,
         }
     }
 

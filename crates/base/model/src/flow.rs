@@ -5,6 +5,7 @@
 //! cannot be rejected for lack of capacity, so backpressure never delivers it twice to one of several
 //! receivers. Other failures reach the source through its [`Receipt`](crate::Receipt).
 
+use crate::source_state::SourceState;
 use crate::{Batch, Content, ItemRef};
 
 /// A type of data that components forward.
@@ -104,6 +105,12 @@ pub trait QueueControl {
 
     /// Reports that a source rejected a request with this many items for lack of capacity.
     fn count_rejected(&self, _items: usize) {}
+
+    /// Returns the per-source state, if this represents a component that has any. See
+    /// [`visit_with_state`](crate::source_state::visit_with_state).
+    fn source_state(&self) -> Option<&dyn SourceState> {
+        None
+    }
 }
 
 /// A placeholder for an unavailable queue, which always reports the same capacity.

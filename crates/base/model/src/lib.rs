@@ -21,13 +21,14 @@ pub mod profiles;
 pub mod re2;
 mod receipt;
 pub mod relabel;
+pub mod source_state;
 pub mod stale;
 mod throttle;
 pub mod transform;
 mod truncated;
 pub mod wildcard;
 
-pub use batch::{Batch, ScrapedTarget};
+pub use batch::{Batch, ScrapedTarget, Slot};
 pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, SeriesRef};
 pub use details::{Details, Exemplar};
 pub use histogram::{

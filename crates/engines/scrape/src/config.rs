@@ -56,6 +56,8 @@ pub struct Config {
     /// A label added to all series in addition to the target's labels. It distinguishes the replicas of a
     /// job.
     pub replica: Option<(String, String)>,
+    /// The rank of the replica, from 0, which batches carry in their slot.
+    pub replica_rank: u32,
 }
 
 impl Default for Config {
@@ -81,6 +83,7 @@ impl Default for Config {
             ownership: Ownership::All,
             key_labels: KeyLabels::default(),
             replica: None,
+            replica_rank: 0,
         }
     }
 }

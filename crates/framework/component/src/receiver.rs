@@ -242,6 +242,10 @@ impl QueueControl for ClosedQueue<'_> {
     fn is_acknowledged(&self, source: u64) -> bool {
         self.queue.is_none_or(|queue| queue.is_acknowledged(source))
     }
+
+    fn source_state(&self) -> Option<&dyn model::source_state::SourceState> {
+        self.queue?.source_state()
+    }
 }
 
 impl<S: Signal> Clone for Receiver<S> {

@@ -487,7 +487,8 @@ impl Driver {
         }
         scrape_state.apply_changes(&entry.target, &self.job);
         let forced_error = self.job.target_limit_error(self.owned.count);
-        let scrape_task = ScrapeTask { shared: self.shared.clone(), scrape_state, timestamp, forced_error };
+        let shared = self.shared.clone();
+        let scrape_task = ScrapeTask { shared, scrape_state, timestamp, slot_start: nominal, forced_error };
         let task = self.running.spawn(attribution::inherit(scrape_task.run())).id();
         (entry.last_started_slot, entry.running_task) = (Some(slot), Some(task));
         self.tasks.insert(task, (id, key));

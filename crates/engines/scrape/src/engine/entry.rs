@@ -1,14 +1,16 @@
 //! The schedule entry of one target: its ownership, its next slot, and the state that its scrapes share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hashbrown::HashMap;
 use http::Uri;
-use model::{Batch, Layout};
+use model::{Batch, Layout, Slot};
 use prometheus::Histogram;
 use tokio::task::Id;
 use tokio::time::Instant;
 
+use crate::engine::Ownership;
 use crate::engine::job::Job;
 use crate::fetch::RequestParts;
 use crate::handover::Handover;
@@ -97,6 +99,7 @@ impl ScheduleEntry {
             scrape_state.end(timestamp.max(scrape_state.last_timestamp.saturating_add(1)))
         });
         let mut markers = own.or(inherited).unwrap_or_default();
+        attach_slot(&mut markers, timestamp, &self.target, job);
         if job.rules.honor_metadata {
             self.target.attach_to(&mut markers);
         }
@@ -108,6 +111,29 @@ impl ScheduleEntry {
         self.generation = 0;
         (self.owned, self.delayed_slot, self.scrape_state, self.handover) = (false, None, None, None);
     }
+}
+
+/// Attaches the slot that begins at `start` to batches of the target.
+pub(super) fn attach_slot(batches: &mut [Batch], start: i64, target: &Target, job: &Job) {
+    let slot = job_slot(start, target.id, job);
+    let slot = Slot { interval: millis(target.interval), timeout: millis(target.timeout), ..slot };
+    batches.iter_mut().for_each(|batch| batch.slot = Some(slot));
+}
+
+/// Returns a slot with the job's interval and timeout.
+fn job_slot(start: i64, target: u64, job: &Job) -> Slot {
+    Slot {
+        start,
+        interval: millis(job.config.scrape_interval),
+        timeout: millis(job.config.scrape_timeout),
+        target,
+        replica: job.config.replica_rank,
+        is_assigned: job.config.ownership == Ownership::Assigned,
+    }
+}
+
+fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
 fn timetable(target: &Target, slots: &dyn Slots) -> Timetable {
@@ -254,7 +280,9 @@ impl Handover {
         let all = Self { live: Arc::default(), ..self.clone() }.with_orphan(self, job.config.extra_metrics);
         let mut series = TargetSeries::new(key, self.labels.clone(), job.rules.clone());
         series.inherit(all.live, self.last_timestamp);
-        series.end(timestamp.max(self.last_timestamp.saturating_add(1)))
+        let mut markers = series.end(timestamp.max(self.last_timestamp.saturating_add(1)));
+        markers.iter_mut().for_each(|batch| batch.slot = Some(job_slot(timestamp, self.id, job)));
+        markers
     }
 
     /// Adds the series of `orphan` to this state, so that the next scrape marks them as stale.

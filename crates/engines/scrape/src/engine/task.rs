@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::engine::Shared;
 use crate::engine::deferred::DeferredFailure;
-use crate::engine::entry::ScrapeState;
+use crate::engine::entry::{ScrapeState, attach_slot};
 use crate::fetch::{self, FetchOutcome, ScrapeError};
 use crate::metrics::Metrics;
 use crate::series::{ReportValues, SampleCounts, SeriesError};
@@ -22,6 +22,8 @@ pub(super) struct ScrapeTask {
     pub(super) scrape_state: Box<ScrapeState>,
     /// The time of its samples, in milliseconds since the epoch.
     pub(super) timestamp: i64,
+    /// The nominal start of its slot, in milliseconds since the epoch.
+    pub(super) slot_start: i64,
     /// If set, the scrape fails with this error without sending a request.
     pub(super) forced_error: Option<ScrapeError>,
 }
@@ -107,6 +109,7 @@ impl ScrapeTask {
             metrics.duration.observe(elapsed.as_secs_f64());
         }
         attach_live_layouts(&mut batches);
+        attach_slot(&mut batches, self.slot_start, &self.scrape_state.target, &self.scrape_state.job);
         if self.scrape_state.job.rules.honor_metadata {
             self.scrape_state.target.attach_to(&mut batches);
         }

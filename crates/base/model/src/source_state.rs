@@ -1,0 +1,184 @@
+//! Per-target state of components behind `prometheus.scrape`, which moves with the target in a cluster.
+//!
+//! A component implements [`SourceState`] and calls [`visit_with_state`] from [`Consume::queues`]. When a
+//! target moves, the scraping component calls [`export`] on the old owner and [`import`] on the new one.
+
+use crate::flow::{Capacity, Consume, Downstream as _, QueueControl, Samples};
+
+/// The targets that move between nodes together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct SourceId {
+    /// The [`Batch::source`](crate::Batch::source) of their batches.
+    pub key: u64,
+    /// The [`Slot::replica`](crate::Slot::replica) of their batches.
+    pub replica: u32,
+}
+
+/// A component that keeps state for each source.
+pub trait SourceState {
+    /// The name of the state, which must be unique on a node and equal on all nodes: the component's ID.
+    fn name(&self) -> &str;
+
+    /// Removes the state of a source and returns it in at most `max_bytes`. It is called after the source's
+    /// last batch on this node. Returns `None` if there is no state or if it does not fit.
+    fn export(&self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>>;
+
+    /// Replaces the state of a source before its first batch on this node. `state` comes from another node
+    /// and must be validated. `None` removes the state: this node has lost the source, or has acquired it
+    /// without state.
+    fn import(&self, source: SourceId, state: Option<&[u8]>);
+}
+
+/// Implements [`Consume::queues`] for a component with `state` and its `downstream` consumer.
+pub fn visit_with_state(
+    state: &dyn SourceState,
+    downstream: &(impl Consume<Samples> + ?Sized),
+    visit: &mut dyn FnMut(&dyn QueueControl),
+) {
+    // `Full` does not change the combined capacity of other queues, but must not be the only result.
+    let mut capacity = Capacity::Available;
+    downstream.queues((), &mut |queue| {
+        capacity = Capacity::Full;
+        visit(queue);
+    });
+    visit(&StateHolder { state, capacity });
+}
+
+/// Removes the state of `source` from all components behind `sink`, and returns it by name. The names and
+/// states, plus `overhead` bytes for each, take at most `max_bytes`.
+pub fn export(
+    sink: &(impl Consume<Samples> + ?Sized),
+    source: SourceId,
+    max_bytes: usize,
+    overhead: usize,
+) -> Vec<(String, Vec<u8>)> {
+    let mut states: Vec<(String, Vec<u8>)> = Vec::new();
+    let mut remaining = max_bytes;
+    sink.for_each_queue((), |queue| {
+        let Some(holder) = queue.source_state() else { return };
+        // Several paths can lead to one component.
+        if states.iter().any(|(name, _)| name == holder.name()) {
+            return;
+        }
+        let available = remaining.saturating_sub(holder.name().len() + overhead);
+        let state = holder.export(source, available);
+        if let Some(state) = state.filter(|state| available > 0 && state.len() <= available) {
+            remaining = available - state.len();
+            states.push((holder.name().to_owned(), state));
+        }
+    });
+    states
+}
+
+/// Replaces the state of `source` in all components behind `sink`. Components that are not named in `states`
+/// remove theirs.
+pub fn import(sink: &(impl Consume<Samples> + ?Sized), source: SourceId, states: &[(&str, &[u8])]) {
+    sink.for_each_queue((), |queue| {
+        if let Some(holder) = queue.source_state() {
+            let state = states.iter().find(|(name, _)| *name == holder.name());
+            holder.import(source, state.map(|(_, state)| *state));
+        }
+    });
+}
+
+/// Represents a component with state among the queues. It buffers no data.
+struct StateHolder<'a> {
+    state: &'a dyn SourceState,
+    capacity: Capacity,
+}
+
+impl QueueControl for StateHolder<'_> {
+    fn capacity(&self) -> Capacity {
+        self.capacity
+    }
+
+    fn is_durable(&self) -> bool {
+        false
+    }
+
+    fn flush(&self) {}
+
+    fn pause(&self, _: u64) {}
+
+    fn resume(&self, _: u64) {}
+
+    fn is_acknowledged(&self, _: u64) -> bool {
+        true
+    }
+
+    fn is_transient_buffer(&self) -> bool {
+        true
+    }
+
+    fn source_state(&self) -> Option<&dyn SourceState> {
+        Some(self.state)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Mutex;
+
+    use super::*;
+    use crate::Batch;
+    use crate::flow::NoQueue;
+
+    const SOURCE: SourceId = SourceId { key: 7, replica: 0 };
+
+    struct Queue(Option<Capacity>);
+
+    impl Consume<Samples> for Queue {
+        fn consume(&self, _: Batch) {}
+
+        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+            if let Some(capacity) = self.0 {
+                visit(&NoQueue(capacity));
+            }
+        }
+    }
+
+    struct Stateful(Mutex<Option<Vec<u8>>>, Queue);
+
+    impl SourceState for Stateful {
+        fn name(&self) -> &'static str {
+            "a"
+        }
+
+        fn export(&self, _: SourceId, _: usize) -> Option<Vec<u8>> {
+            self.0.lock().unwrap().take()
+        }
+
+        fn import(&self, _: SourceId, state: Option<&[u8]>) {
+            *self.0.lock().unwrap() = state.map(<[u8]>::to_vec);
+        }
+    }
+
+    impl Consume<Samples> for Stateful {
+        fn consume(&self, _: Batch) {}
+
+        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+            visit_with_state(self, &self.1, visit);
+        }
+    }
+
+    #[test]
+    fn state_does_not_change_the_capacity() {
+        for capacity in [None, Some(Capacity::Available), Some(Capacity::Full), Some(Capacity::Blocked)] {
+            let component = Stateful(Mutex::default(), Queue(capacity));
+            assert_eq!(component.capacity(()), Queue(capacity).capacity(()));
+        }
+    }
+
+    #[test]
+    fn state_is_exported_by_name_within_the_limit() {
+        let component = Stateful(Mutex::default(), Queue(None));
+        let states: [(&str, &[u8]); 2] = [("b", b"other"), ("a", b"state")];
+        import(&component, SOURCE, &states);
+        assert_eq!(export(&component, SOURCE, 10, 4), [("a".to_owned(), b"state".to_vec())]);
+        import(&component, SOURCE, &states);
+        assert!(export(&component, SOURCE, 9, 4).is_empty());
+        import(&component, SOURCE, &states);
+        import(&component, SOURCE, &[]);
+        assert!(export(&component, SOURCE, 10, 4).is_empty());
+    }
+}
