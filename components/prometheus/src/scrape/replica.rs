@@ -157,7 +157,11 @@ impl Replica {
                 }
                 self.share.insert_lease(start.key, start.lease);
                 let source = SourceId { key: start.key, replica: self.rank };
-                let state = downstream_state::import(&*self.sink, source, start.state);
+                // A rescheduled key stays on this node, and so does its state.
+                let state = match start.reason {
+                    StartReason::Rescheduled => start.state,
+                    _ => downstream_state::import(&*self.sink, source, start.state),
+                };
                 self.engine.own(start.key, start.first_slot, state);
             }
             Some(ClaimEvent::Stop(stop)) => {
