@@ -12,7 +12,7 @@ mod proto;
 mod reference;
 mod run;
 mod style;
-mod tests;
+mod test_suite;
 mod upgrade;
 
 use anyhow::{Result, bail};
@@ -36,7 +36,7 @@ fn main() -> Result<()> {
     let (command, rest) =
         arguments.split_first().map_or(("", &[][..]), |(first, rest)| (first.as_str(), rest));
     match command {
-        "test" => tests::run(rest),
+        "test" => test_suite::run(rest),
         "debian" if rest.is_empty() => debian::fetch(debian::TEST_PACKAGES).map(|_| ()),
         "debian" => debian::fetch(&rest.iter().map(String::as_str).collect::<Vec<_>>()).map(|_| ()),
         "check" => [layers::check, imports::check, dependencies::check, style::check]
