@@ -49,7 +49,7 @@ impl<T> Streams<T> {
 
     /// Returns the state of a known series without marking it as used.
     pub fn get(&self, entry: &Entry<'_>) -> Option<&T> {
-        self.0.get(&id(entry)).map(|(value, _)| value)
+        self.series.get(&id(entry)).map(|(value, _, _)| value)
     }
 
     /// Removes the series that have not been seen for the duration `max_idle`.

@@ -218,7 +218,7 @@ impl Replica {
 
     /// Waits until each key has moved to another node or is not wanted by any.
     async fn drain(&mut self) {
-        self.apply_targets(&[]);
+        self.apply_targets(&Targets::default());
         let mut last_event = Instant::now();
         while self.claims.is_some() {
             if let Ok(event) = timeout(REMOVAL_POLL_INTERVAL, self.next_claim_event()).await {
