@@ -21,6 +21,8 @@ syntax::text_enum! {
         Keep = "keep",
         /// Drops matching lines.
         Drop = "drop",
+        /// An alias of `keep`.
+        Empty = "",
     }
 }
 
@@ -49,7 +51,7 @@ impl Match {
     fn check(&self) -> Result<(), String> {
         Selector::parse(&self.selector)?;
         match (self.action, self.stage.is_empty()) {
-            (Action::Keep, true) => {
+            (Action::Keep | Action::Empty, true) => {
                 Err("match with action = \"keep\" requires at least one stage".to_owned())
             }
             (Action::Drop, false) => Err("match with action = \"drop\" cannot have stages".to_owned()),
@@ -60,7 +62,9 @@ impl Match {
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Box<dyn Stage>, BuildError> {
         let selector = Selector::parse(&self.selector).map_err(BuildError::new)?;
         Ok(match self.action {
-            Action::Keep => Box::new(MatchStage { selector, stages: Pipeline::new(&self.stage, context)? }),
+            Action::Keep | Action::Empty => {
+                Box::new(MatchStage { selector, stages: Pipeline::new(&self.stage, context)? })
+            }
             Action::Drop => {
                 let reason = Some(self.drop_counter_reason.as_str()).filter(|reason| !reason.is_empty());
                 Box::new(MatchDropStage {

@@ -25,6 +25,8 @@ syntax::text_enum! {
         Fudge = "fudge",
         /// Keeps the line's existing timestamp.
         Skip = "skip",
+        /// An alias of `fudge`.
+        Empty = "",
     }
 }
 
@@ -35,6 +37,8 @@ syntax::text_enum! {
         Fudge = "fudge",
         /// Keeps the duplicate timestamp.
         Keep = "keep",
+        /// An alias of `fudge`.
+        Empty = "",
     }
 }
 
@@ -252,7 +256,7 @@ impl Edit for TimestampStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let text = row.text(&self.source);
         let parsed = text.and_then(|text| self.parse(&text));
-        let tracks_streams = self.on_failure == OnFailure::Fudge || self.on_duplicate == OnDuplicate::Fudge;
+        let tracks_streams = self.on_failure != OnFailure::Skip || self.on_duplicate != OnDuplicate::Keep;
         if !tracks_streams {
             row.time = parsed.unwrap_or(row.time);
             return true;
@@ -262,12 +266,12 @@ impl Edit for TimestampStage {
         let last_by_stream = streams.get(&key).copied();
         let entry = match (parsed, last_by_stream) {
             (Some(time), Some((last_by_stream, assigned)))
-                if time == last_by_stream && self.on_duplicate == OnDuplicate::Fudge =>
+                if time == last_by_stream && self.on_duplicate != OnDuplicate::Keep =>
             {
                 (time, assigned + 1)
             }
             (Some(time), _) => (time, time),
-            (None, Some((last_by_stream, assigned))) if self.on_failure == OnFailure::Fudge => {
+            (None, Some((last_by_stream, assigned))) if self.on_failure != OnFailure::Skip => {
                 (last_by_stream, assigned + 1)
             }
             (None, _) => return true,

@@ -26,6 +26,8 @@ syntax::text_enum! {
         Equalizing = "equalizing",
         /// Decides by a seeded hash of the trace ID.
         HashSeed = "hash_seed",
+        /// An alias of `hash_seed`.
+        Empty = "",
     }
 }
 
@@ -36,6 +38,8 @@ syntax::text_enum! {
         TraceId = "traceID",
         /// The attribute named by `from_attribute`.
         Record = "record",
+        /// Like `record`, but `from_attribute` is optional.
+        Empty = "",
     }
 }
 
@@ -263,7 +267,7 @@ impl Transform for Sampler {
         // implementations.
         let buckets = (arguments.sampling_percentage.min(100.0) as f32 * 163.84) as u64;
         // Alloy's documentation names `proportional` as the default, but its code uses `hash_seed`.
-        let mode = arguments.mode.unwrap_or(Mode::HashSeed);
+        let mode = arguments.mode.filter(|mode| *mode != Mode::Empty).unwrap_or(Mode::HashSeed);
         let threshold = match mode {
             _ if fraction == 0.0 => NEVER,
             Mode::HashSeed => (0x4000 - buckets) << 42,

@@ -105,6 +105,8 @@ syntax::text_enum! {
         VerifyIfGiven = "VerifyClientCertIfGiven",
         /// A certificate is required and verified against the client CA.
         RequireAndVerify = "RequireAndVerifyClientCert",
+        /// An alias of `NoClientCert`.
+        Empty = "",
     }
 }
 
@@ -172,7 +174,7 @@ impl ServerTlsConfig {
         }
         self.policy.apply(crate::tls::provider(), versions(&self.min_version)?)?;
         match self.client_auth_type.unwrap_or(ClientAuth::None) {
-            ClientAuth::None if has_ca || has_ca_file => {
+            ClientAuth::None | ClientAuth::Empty if has_ca || has_ca_file => {
                 Err("a client CA is configured, but client_auth_type does not request certificates; set \
                      it to \"RequireAndVerifyClientCert\""
                     .to_owned())

@@ -92,7 +92,7 @@ fn client_verifier(
 ) -> Result<Option<Arc<dyn ClientCertVerifier>>, ConfigError> {
     let client_auth = config.client_auth_type.unwrap_or(ClientAuth::None);
     match client_auth {
-        ClientAuth::None => return Ok(None),
+        ClientAuth::None | ClientAuth::Empty => return Ok(None),
         ClientAuth::Request | ClientAuth::RequireAny | ClientAuth::Require => {
             return Ok(Some(Arc::new(AnyCertificate {
                 mandatory: client_auth != ClientAuth::Request,
