@@ -37,7 +37,7 @@ pub struct Arguments {
     pub key_file: String,
     /// Name to verify the server's certificate against, instead of the hostname in `server`.
     pub server_name: String,
-    /// Timeout of each API request.
+    /// Timeout of each API request. With 0, only the scrape timeout applies.
     #[syntax(default = Duration::from_millis(500))]
     pub timeout: Duration,
     /// Disables validation of the server certificate.
@@ -137,7 +137,7 @@ impl Exporter for Consul {
 impl Consul {
     async fn get(&self, path: &[&str], query: &str, scrape: &Scrape) -> Result<Value, ApiError> {
         let path: Vec<&str> = std::iter::once("v1").chain(path.iter().copied()).collect();
-        self.api.get(&path, query, self.arguments.timeout.min(crate::time_remaining(scrape))).await
+        self.api.get(&path, query, crate::request_timeout(self.arguments.timeout, scrape)).await
     }
 
     /// Returns the query parameter that selects the consistency mode.

@@ -100,3 +100,9 @@ fn url_authority(url: &HttpUrl) -> String {
 fn time_remaining(scrape: &Scrape) -> Duration {
     scrape.deadline.saturating_duration_since(Instant::now())
 }
+
+/// Limits a configured timeout to the scrape's deadline. A timeout of zero means no limit, as in Alloy.
+fn request_timeout(configured: Duration, scrape: &Scrape) -> Duration {
+    let remaining = time_remaining(scrape);
+    if configured.is_zero() { remaining } else { configured.min(remaining) }
+}

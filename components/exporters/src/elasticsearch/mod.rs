@@ -24,12 +24,12 @@ pub struct Arguments {
     /// URL of a node of the cluster.
     #[syntax(default = "http://localhost:9200")]
     pub address: String,
-    /// Timeout of each API request.
+    /// Timeout of each API request. With 0, only the scrape timeout applies.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
     /// Collect the statistics of all nodes in the cluster. Takes precedence over `node`.
     pub all: bool,
-    /// Name of the node whose statistics are collected. `_local` is the node at `address`.
+    /// Name of the node whose statistics are collected. `_local` is the node at `address`, and `""` means all.
     #[syntax(default = "_local")]
     pub node: String,
     /// Collect the statistics of each index.
@@ -180,7 +180,9 @@ impl Elasticsearch {
         let get = async |path: &[&str], query: &str| self.get(path, query, scrape).await;
         match collector {
             "cluster_health" => get(&["_cluster", "health"], "").await,
-            "node_stats" if self.arguments.all => get(&["_nodes", "stats"], "").await,
+            "node_stats" if self.arguments.all || self.arguments.node.is_empty() => {
+                get(&["_nodes", "stats"], "").await
+            }
             "node_stats" => get(&["_nodes", &self.arguments.node, "stats"], "").await,
             "index_stats" => {
                 let level = if self.arguments.shards { "&level=shards" } else { "" };
@@ -212,7 +214,7 @@ impl Elasticsearch {
     }
 
     async fn get(&self, path: &[&str], query: &str, scrape: &Scrape) -> Result<Value, ApiError> {
-        self.api.get(path, query, self.arguments.timeout.min(crate::time_remaining(scrape))).await
+        self.api.get(path, query, crate::request_timeout(self.arguments.timeout, scrape)).await
     }
 
     /// Returns the cluster information, which is cached because it rarely changes, and writes its metrics.

@@ -155,9 +155,9 @@ impl Mappings {
         self.rules.len()
     }
 
-    /// Returns the numbers of cache lookups, hits and entries.
-    pub fn cache_stats(&self) -> (f64, f64, f64) {
-        (self.lookups, self.hits, self.cached.len() as f64)
+    /// Returns the numbers of cache lookups, hits and entries, or `None` if the cache is disabled.
+    pub fn cache_stats(&self) -> Option<(f64, f64, f64)> {
+        (self.cache_size > 0).then_some((self.lookups, self.hits, self.cached.len() as f64))
     }
 
     pub fn find(&mut self, event: &Event) -> Arc<MappingResult> {

@@ -76,7 +76,7 @@ impl ExporterStats {
         }
         out.gauge("statsd_exporter_loaded_mappings", "Number of loaded mappings.")
             .add_unlabeled(mappings.len() as f64);
-        let (lookups, hits, cached) = mappings.cache_stats();
+        let Some((lookups, hits, cached)) = mappings.cache_stats() else { return };
         out.counter("statsd_metric_mapper_cache_gets_total", "Number of mapping cache lookups.")
             .add_unlabeled(lookups);
         out.counter("statsd_metric_mapper_cache_hits_total", "Number of mapping cache hits.")
