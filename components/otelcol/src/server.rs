@@ -11,6 +11,8 @@ use crate::client::{Tpm, tls_policy};
 /// The default idle timeout of a gRPC connection. It equals the default keepalive time of gRPC servers
 /// (`keepalive.ServerParameters` in grpc-go).
 const DEFAULT_GRPC_IDLE_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
+const DEFAULT_MAX_GRPC_MESSAGE: ByteSize = ByteSize(4 << 20);
+const DEFAULT_MAX_HTTP_BODY: ByteSize = ByteSize(20 << 20);
 
 /// The names of the algorithms that HTTP receivers can decompress.
 pub(crate) const COMPRESSION_ALGORITHMS: [&str; 7] = ["", "gzip", "zstd", "zlib", "snappy", "deflate", "lz4"];
@@ -24,8 +26,8 @@ pub struct GrpcServer {
     /// for an abstract socket.
     #[syntax(default = "tcp")]
     pub transport: String,
-    /// Maximum size of a request after decompression.
-    #[syntax(default = ByteSize(4 << 20))]
+    /// Maximum size of a request after decompression. 0 means the default.
+    #[syntax(default = DEFAULT_MAX_GRPC_MESSAGE)]
     pub max_recv_msg_size: ByteSize,
     /// Maximum number of concurrent requests per connection. 0 means 100.
     pub max_concurrent_streams: u32,
@@ -59,8 +61,8 @@ pub struct HttpServer {
     pub cors: Cors,
     /// The `handler` export of an `otelcol.auth` component that authenticates incoming requests.
     pub auth: Option<Handler>,
-    /// Maximum size of a request after decompression.
-    #[syntax(default = ByteSize(20 << 20))]
+    /// Maximum size of a request after decompression. 0 means the default.
+    #[syntax(default = DEFAULT_MAX_HTTP_BODY)]
     pub max_request_body_size: ByteSize,
     /// Make the request headers available to downstream components, for example for `from_context` in
     /// `otelcol.auth.headers` and `metadata_keys` in `otelcol.processor.batch`.
@@ -182,7 +184,18 @@ pub struct ServerTls {
     pub tpm: Tpm,
 }
 
+/// Returns a size limit in bytes, where 0 selects the default.
+fn size_or_default(size: ByteSize, default: ByteSize) -> usize {
+    let bytes = if size.0 == 0 { default.0 } else { size.0 };
+    usize::try_from(bytes).unwrap_or(usize::MAX)
+}
+
 impl GrpcServer {
+    /// Returns the maximum size of a request after decompression.
+    pub(crate) fn max_request_bytes(&self) -> usize {
+        size_or_default(self.max_recv_msg_size, DEFAULT_MAX_GRPC_MESSAGE)
+    }
+
     fn validate(&self) -> Result<(), String> {
         if matches!(self.transport.as_str(), "tcp" | "tcp4" | "tcp6" | "unix") {
             Ok(())
@@ -229,6 +242,11 @@ impl GrpcServer {
 }
 
 impl HttpServer {
+    /// Returns the maximum size of a request after decompression.
+    pub(crate) fn max_request_bytes(&self) -> usize {
+        size_or_default(self.max_request_body_size, DEFAULT_MAX_HTTP_BODY)
+    }
+
     /// Builds the configuration of a server that listens on `endpoint`.
     ///
     /// # Errors

@@ -240,11 +240,15 @@ impl Target {
             Compression::Snappy => BodyEncoding::SnappyBlock,
             Compression::None | Compression::Empty => BodyEncoding::Http(Encoding::Identity),
         };
+        // Receivers match `zlib` and `deflate` separately against their `compression_algorithms`.
+        let encoding_name =
+            if self.compression == Compression::Zlib { Some("zlib") } else { encoding.header() };
         let disk = self.queue.disk_queue.max_bytes;
         Options {
             kind: self.kind,
             wire_format: self.wire_format,
             encoding,
+            encoding_name,
             level: self.level,
             timeout: self.timeout,
             host,

@@ -42,6 +42,8 @@ pub(super) struct Options {
     pub kind: Kind,
     pub wire_format: WireFormat,
     pub encoding: BodyEncoding,
+    /// The name of the encoding in the request headers, unless the body is uncompressed.
+    pub encoding_name: Option<&'static str>,
     pub level: Option<i32>,
     /// The timeout of each request. Zero disables it.
     pub timeout: Duration,
@@ -264,7 +266,7 @@ impl Sender {
         if let Some(cookies) = self.cookies.as_ref().and_then(|jar| jar.header(Timestamp::now())) {
             headers.insert(header::COOKIE, cookies);
         }
-        if let Some(name) = self.options.encoding.header() {
+        if let Some(name) = self.options.encoding_name {
             headers.insert(encoding, HeaderValue::from_static(name));
         }
         if self.options.wire_format == WireFormat::Grpc {

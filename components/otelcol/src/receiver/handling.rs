@@ -273,7 +273,7 @@ impl TransportOptions {
     pub fn grpc(server: &GrpcServer) -> Self {
         Self {
             transport: "grpc",
-            max_bytes: server.max_recv_msg_size.0 as usize,
+            max_bytes: server.max_request_bytes(),
             algorithms: AcceptedAlgorithms::new(&[]),
             include_headers: server.include_metadata,
         }
@@ -282,7 +282,7 @@ impl TransportOptions {
     pub fn http(transport: &'static str, server: &HttpServer) -> Self {
         Self {
             transport,
-            max_bytes: server.max_request_body_size.0 as usize,
+            max_bytes: server.max_request_bytes(),
             algorithms: AcceptedAlgorithms::new(&server.compression_algorithms),
             include_headers: server.include_metadata,
         }

@@ -20,6 +20,8 @@ syntax::text_enum! {
         Global = "global",
         /// One limit per application and environment.
         PerApp = "per_app",
+        /// An alias of `global`.
+        Empty = "",
     }
 }
 
@@ -33,7 +35,7 @@ pub struct RateLimiting {
     /// application name and environment.
     #[syntax(default = Strategy::Global)]
     pub strategy: Strategy,
-    /// Sustained rate in requests per second.
+    /// Sustained rate in requests per second. With the `global` strategy, 0 rejects all requests.
     #[syntax(default = 50.0)]
     pub rate: f64,
     /// Maximum number of requests in a burst.
@@ -95,13 +97,17 @@ impl RateLimiters {
 
     /// Returns whether the global limit admits one more request. Always `true` for other strategies.
     pub fn admits(&self, limit: &RateLimiting) -> bool {
-        let applies = limit.enabled && limit.strategy == Strategy::Global;
-        !applies || self.global.lock().get_or_insert_with(|| TokenBucket::full(limit)).try_take(limit)
+        let applies = limit.enabled && limit.strategy != Strategy::PerApp;
+        if !applies {
+            return true;
+        }
+        // In Alloy, the global bucket starts empty and fills at the configured rate.
+        limit.rate > 0.0 && self.global.lock().get_or_insert_with(|| TokenBucket::full(limit)).try_take(limit)
     }
 
     /// Returns whether the application's limit admits one more request. Always `true` for other strategies.
     pub fn admits_app(&self, limit: &RateLimiting, app: &str, environment: &str) -> bool {
-        if !limit.enabled || limit.strategy == Strategy::Global {
+        if !limit.enabled || limit.strategy != Strategy::PerApp {
             return true;
         }
         let mut apps = self.apps.lock();
