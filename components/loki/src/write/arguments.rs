@@ -35,7 +35,7 @@ pub struct Endpoint {
     /// Maximum time to wait for a request to fill before sending it.
     #[syntax(default = Duration::from_secs(1))]
     pub batch_wait: Duration,
-    /// Maximum size of a request before compression.
+    /// Maximum size of a request before compression. A request contains at least one line.
     #[syntax(default = ByteSize(1 << 20))]
     pub batch_size: ByteSize,
     /// Timeout of each request.
@@ -46,7 +46,7 @@ pub struct Endpoint {
     /// Initial backoff before a retry.
     #[syntax(default = Duration::from_millis(500))]
     pub min_backoff_period: Duration,
-    /// Maximum backoff between retries.
+    /// Maximum backoff between retries. A value below `min_backoff_period` is raised to it.
     #[syntax(default = Duration::from_secs(300))]
     pub max_backoff_period: Duration,
     /// Number of attempts, including the first, before a request's lines are dropped. 0, the default, retries
@@ -134,16 +134,11 @@ impl Endpoint {
     /// Runs the checks that do not depend on the host.
     fn validate(&self) -> Result<(), String> {
         let zero_checks = [
-            (self.batch_size.0 == 0, "batch_size"),
             (self.remote_timeout.is_zero(), "remote_timeout"),
             (self.min_backoff_period.is_zero(), "min_backoff_period"),
-            (self.queue_config.min_shards == 0, "min_shards"),
         ];
         if let Some((_, name)) = zero_checks.iter().find(|(is_zero, _)| *is_zero) {
             return Err(format!("{name} must be greater than zero"));
-        }
-        if self.min_backoff_period > self.max_backoff_period {
-            return Err("min_backoff_period must not be greater than max_backoff_period".to_owned());
         }
         http::HeaderValue::from_str(&self.tenant_id)
             .map_err(|_| "tenant_id is not a valid HTTP header value")?;

@@ -199,12 +199,12 @@ fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
         url: endpoint.url.as_written().into(),
         queue: QueueConfig {
             capacity: 1, // rows; memory is bounded in bytes
-            min_shards: queue.min_shards,
+            min_shards: queue.min_shards.max(1),
             max_shards: queue.min_shards.max(SHARDS),
-            max_samples_per_send: size(endpoint.batch_size),
+            max_samples_per_send: size(endpoint.batch_size).max(1),
             batch_send_deadline: endpoint.batch_wait.max(Duration::from_millis(1)),
             min_backoff: endpoint.min_backoff_period,
-            max_backoff: endpoint.max_backoff_period,
+            max_backoff: endpoint.max_backoff_period.max(endpoint.min_backoff_period),
             retry_on_http_429: endpoint.retry_on_http_429,
             sample_age_limit: Duration::ZERO,
             // Alloy counts the first attempt too.

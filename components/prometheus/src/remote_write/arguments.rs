@@ -88,7 +88,7 @@ pub struct QueueConfig {
     /// Number of samples that each shard can buffer in memory.
     #[syntax(default = 10_000_usize)]
     pub capacity: usize,
-    /// Maximum number of shards, and so of concurrent requests.
+    /// Maximum number of shards, and so of concurrent requests. A value below `min_shards` is raised to it.
     #[syntax(default = 50_usize)]
     pub max_shards: usize,
     /// Initial and minimum number of shards.
@@ -103,7 +103,7 @@ pub struct QueueConfig {
     /// Initial backoff before a retry.
     #[syntax(default = Duration::from_millis(30))]
     pub min_backoff: Duration,
-    /// Maximum backoff between retries.
+    /// Maximum backoff between retries. A value below `min_backoff` is raised to it.
     #[syntax(default = Duration::from_secs(5))]
     pub max_backoff: Duration,
     /// Whether to retry requests that fail with status 429.
@@ -122,7 +122,7 @@ pub struct MetadataConfig {
     /// Interval between metadata sends.
     #[syntax(default = Duration::from_secs(60))]
     pub send_interval: Duration,
-    /// Maximum number of metadata entries per request.
+    /// Maximum number of metadata entries per request. 0 means the default.
     #[syntax(default = 2_000_usize)]
     pub max_samples_per_send: usize,
 }
@@ -247,17 +247,8 @@ mod tests {
                 "sigv4 {\n}\nbasic_auth {\nusername = \"u\"\npassword = \"hunter2\"\n}",
                 "at most one of sigv4, azuread, google_iam",
             ),
-            (
-                "queue_config {\nmax_shards = 1\nmin_shards = 2\n}",
-                "min_shards (2) must not be greater than max_shards (1)",
-            ),
-            ("queue_config {\ncapacity = 0\n}", "capacity must be greater than zero"),
             ("queue_config {\nmin_shards = 0\nmax_shards = 0\n}", "min_shards must be greater than zero"),
             ("queue_config {\nmax_samples_per_send = 0\n}", "max_samples_per_send must be greater than zero"),
-            (
-                "queue_config {\nbatch_send_deadline = \"0s\"\n}",
-                "batch_send_deadline must be greater than zero",
-            ),
             ("queue_config {\nmin_backoff = \"0s\"\n}", "min_backoff must be greater than zero"),
             ("remote_timeout = \"0s\"", "remote_timeout must be greater than zero"),
             ("headers = { \"X Y\" = \"hunter2\" }", "headers: \"X Y\""),

@@ -224,17 +224,20 @@ fn config(
         encoding: endpoint.encoding()?,
         metadata: metadata.send.then_some(MetadataConfig {
             interval: metadata.send_interval,
-            max_per_send: metadata.max_samples_per_send,
+            max_per_send: match metadata.max_samples_per_send {
+                0 => MetadataConfig::default().max_per_send,
+                limit => limit,
+            },
         }),
         remote_timeout: endpoint.remote_timeout,
         queue: QueueConfig {
-            capacity: queue.capacity,
+            capacity: queue.capacity.max(1),
             min_shards: queue.min_shards,
-            max_shards: queue.max_shards,
+            max_shards: queue.max_shards.max(queue.min_shards),
             max_samples_per_send: queue.max_samples_per_send,
-            batch_send_deadline: queue.batch_send_deadline,
+            batch_send_deadline: queue.batch_send_deadline.max(Duration::from_millis(1)),
             min_backoff: queue.min_backoff,
-            max_backoff: queue.max_backoff,
+            max_backoff: queue.max_backoff.max(queue.min_backoff),
             retry_on_http_429: queue.retry_on_http_429,
             sample_age_limit: queue.sample_age_limit,
             ..QueueConfig::default()

@@ -55,7 +55,8 @@ pub struct Arguments {
     /// File to which scrapes that get no response body are appended, as one JSON object per line.
     pub scrape_failure_log_file: String,
     /// Protocols to negotiate, in order of preference: `PrometheusProto`, `OpenMetricsText1.0.0`,
-    /// `OpenMetricsText0.0.1`, `PrometheusText1.0.0`, `PrometheusText0.0.4`.
+    /// `OpenMetricsText0.0.1`, `PrometheusText1.0.0`, `PrometheusText0.0.4`. An empty list lets the target
+    /// choose.
     #[syntax(default = DEFAULT_PROTOCOLS.map(str::to_owned).to_vec())]
     pub scrape_protocols: Vec<String>,
     /// Protocol to assume if a response's content type is missing, invalid or unknown. With `""`, such

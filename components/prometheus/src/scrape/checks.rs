@@ -85,9 +85,6 @@ impl Arguments {
                 return Err(format!("duplicate protocol {protocol:?} in scrape_protocols"));
             }
         }
-        if self.scrape_protocols.is_empty() {
-            return Err("scrape_protocols must not be empty; omit it to use the default".to_owned());
-        }
         if self.native_histograms() && !self.protocols().contains(&"PrometheusProto") {
             return Err(
                 "scrape_native_histograms requires \"PrometheusProto\" in scrape_protocols".to_owned()
@@ -183,7 +180,6 @@ mod tests {
                 "scrape_protocols = [\"PrometheusText0.0.4\", \"PrometheusText0.0.4\"]",
                 "duplicate protocol \"PrometheusText0.0.4\" in scrape_protocols",
             ),
-            ("scrape_protocols = []", "scrape_protocols must not be empty; omit it"),
             ("scrape_interval = \"0s\"", "scrape_interval must be greater than 0"),
             ("scrape_timeout = \"0s\"", "scrape_timeout must be greater than 0"),
             ("scrape_fallback_protocol = \"x\"", "scrape_fallback_protocol: unknown scrape protocol"),

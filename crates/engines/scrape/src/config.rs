@@ -102,9 +102,6 @@ pub enum ConfigError {
         /// The interval.
         interval: Duration,
     },
-    /// The list of formats is empty.
-    #[error("scrape_protocols must not be empty")]
-    Protocols,
     /// The failure log cannot be opened.
     #[error("cannot write scrape_failure_log_file {path:?}: {error}")]
     FailureLog {
@@ -143,9 +140,6 @@ impl Config {
                 timeout: self.scrape_timeout,
                 interval: self.scrape_interval,
             });
-        }
-        if self.scrape_protocols.is_empty() {
-            return Err(ConfigError::Protocols);
         }
         if self.max_body_size == 0 {
             return Err(ConfigError::MaxBodySize);
@@ -199,7 +193,7 @@ mod tests {
     #[test]
     fn errors_name_the_invalid_argument() {
         type Change = fn(&mut Config);
-        let cases: [(Change, &str); 6] = [
+        let cases: [(Change, &str); 5] = [
             (|c| c.job_name.clear(), "job_name must not be empty"),
             (|c| c.scrape_interval = Duration::ZERO, "scrape_interval must be at least 1ms"),
             (|c| c.scrape_timeout = Duration::from_micros(1), "scrape_timeout must be at least 1ms"),
@@ -207,7 +201,6 @@ mod tests {
                 |c| c.scrape_timeout = Duration::from_secs(61),
                 "scrape_timeout (61s) greater than scrape_interval (60s)",
             ),
-            (|c| c.scrape_protocols.clear(), "scrape_protocols must not be empty"),
             (|c| c.max_body_size = 0, "--scrape.max-body-size must be at least 1 byte"),
         ];
         for (change, text) in cases {
