@@ -111,8 +111,9 @@ fn visit(config: &str, block: &Block, schema: &Schema, path: &str, variations: &
         if written.is_some_and(is_wiring) || field.type_name.contains("capsule") {
             continue;
         }
-        let values =
-            values(field, written.is_some()).into_iter().filter(|value| Some(value.as_str()) != current);
+        let values = values(name, field, written.is_some())
+            .into_iter()
+            .filter(|value| Some(value.as_str()) != current);
         let omitted = (written.is_some() && !field.required).then_some(None);
         let path = format!("{path} > {name}");
         variations
@@ -121,20 +122,23 @@ fn visit(config: &str, block: &Block, schema: &Schema, path: &str, variations: &
 }
 
 /// Returns the zero value of a field's type, and another value unless the case already sets one.
-fn values(field: &Field, is_set: bool) -> Vec<String> {
+fn values(name: &str, field: &Field, is_set: bool) -> Vec<String> {
     let (zero, other) = match field.type_name.as_str() {
         _ if !field.choices.is_empty() && !field.type_name.contains('(') => {
             return field.choices.iter().map(String::as_str).chain([""]).map(syntax::quoted).collect();
         }
         "bool" => return vec!["false".to_owned(), "true".to_owned()],
-        "number" | "int" | "uint" | "float" => ("0", Some("3")),
+        // The schemas do not distinguish sizes from counts. The reference rejects the value that does not fit.
+        "number" if !is_set && (name.ends_with("_size") || name.ends_with("size_limit")) => {
+            return ["0", "3", "\"64KiB\""].map(str::to_owned).to_vec();
+        }
+        "number" => ("0", Some("3")),
         "duration" => ("\"0s\"", Some("\"700ms\"")),
-        "size" => ("\"0B\"", Some("\"64KiB\"")),
         "string" | "secret" | "regex" => ("\"\"", Some("\"other\"")),
         "list(string)" => ("[]", Some("[\"other\"]")),
         "map(string)" => ("{}", Some("{other = \"x\"}")),
-        name if name.starts_with("list(") => ("[]", None),
-        name if name.starts_with("map(") => ("{}", None),
+        kind if kind.starts_with("list(") => ("[]", None),
+        kind if kind.starts_with("map(") => ("{}", None),
         _ => return Vec::new(),
     };
     [Some(zero), other.filter(|_| !is_set)].into_iter().flatten().map(str::to_owned).collect()

@@ -45,6 +45,8 @@ defaults:
   quiet: 6
 cases:
   - name: containers
+    vary: [discovery.docker]
+    vary_except: [_file, follow_redirects, http2, bearer_token]
     config: |-
       discovery.docker "default" {
         host = "http://${SERVER}"

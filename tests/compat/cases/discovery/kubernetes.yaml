@@ -337,6 +337,8 @@ cases:
       expose "ingress" { targets = discovery.kubernetes.ingress.targets }
       ${EXPOSE}
   - name: attach-metadata
+    vary: [discovery.kubernetes]
+    vary_except: ['> role', _file, follow_redirects, http2, bearer_token]
     config: |-
       discovery.kubernetes "pod" {
         api_server = "http://${SERVER}"

@@ -305,6 +305,7 @@ cases:
       expose "empty" { targets = discovery.relabel.empty.output }
       ${EXPOSE}
   - name: arguments
+    vary: [discovery.relabel]
     quiet: 2
     files:
       0.log: "line\n"

@@ -68,6 +68,8 @@ cases:
         forward_to      = [prometheus.remote_write.out.receiver]
       }
   - name: arguments
+    vary: [prometheus.exporter.consul]
+    vary_except: [_file, insecure, 'timeout = omitted']
     config: |
       prometheus.exporter.consul "e" {
         server = "http://${SERVER}"

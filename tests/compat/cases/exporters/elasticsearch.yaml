@@ -119,6 +119,8 @@ cases:
         forward_to      = [prometheus.remote_write.out.receiver]
       }
   - name: arguments
+    vary: [prometheus.exporter.elasticsearch]
+    vary_except: ['> ca =', client_, ssl_, _file, '700ms']
     config: |
       prometheus.exporter.elasticsearch "e" {
         address = "http://${SERVER}"

@@ -300,6 +300,8 @@ cases:
           short.a:1|c
           last:1|c
   - name: arguments
+    vary: [prometheus.exporter.statsd]
+    vary_except: [unixgram, event_queue_size, event_flush, 'read_buffer = 3', relay_packet, '700ms', 'cache_size = 3']
     config: |
       prometheus.exporter.statsd "e" {
         listen_udp = "${IN}"

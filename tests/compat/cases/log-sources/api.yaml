@@ -271,6 +271,8 @@ cases:
       - http: {path: /loki/api/v1/push, body: '{"streams":[{"stream":{"a":"b"},"values":[["1700000000000000000","jjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjjj"]]}]}'}
       - http: {path: /loki/api/v1/push, body: '{"streams":[{"stream":{"a":"b"},"values":[["1700000000000000000","last"]]}]}'}
   - name: arguments
+    vary: [loki.source.api]
+    vary_except: ['conn_limit = 3']
     config: |
       loki.source.api "in" {
         http {

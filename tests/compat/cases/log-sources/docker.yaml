@@ -309,6 +309,7 @@ cases:
         times: 1
         body: {base64: AQAAAAAAACMyMDIzLTExLTE0VDIyOjEzOjAxLjAwMDAwMDAwMVogb3V0CgIAAAAAAAAjMjAyMy0xMS0xNFQyMjoxMzowMi4wMDAwMDAwMDFaIGVycgo=}
   - name: arguments
+    vary: [loki.source.docker]
     config: |
       loki.source.docker "in" {
         host    = "http://${SERVER}"

@@ -673,6 +673,8 @@ cases:
                       - {function: x, filename: 'http://${SERVER}/static/local.js', lineno: 1, colno: 10}
                       - {function: x, filename: 'http://${SERVER}/static/local.js?v=1', lineno: 1, colno: 10}
   - name: arguments
+    vary: [faro.receiver]
+    vary_except: ['> output', download]
     config: |
       faro.receiver "in" {
         extra_log_labels = {job = "faro", kind = "", app_name = ""}

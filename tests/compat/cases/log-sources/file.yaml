@@ -423,6 +423,8 @@ cases:
       b.log: "text\n"
       positions.yaml: "positions:\n  ${DIR}/a.log: \"4\"\n"
   - name: arguments
+    vary: [loki.source.file, local.file_match]
+    vary_except: ['ignore_older_than = "700ms"', '> targets']
     config: |
       local.file_match "m" {
         path_targets = [{__path__ = "${DIR}/*.log"}]

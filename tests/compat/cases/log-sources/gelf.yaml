@@ -88,6 +88,7 @@ cases:
       - {udp: '{"version":"1.1","host":"h","short_message":"dropped","timestamp":1700000000,"level":7}'}
       - {udp: '{"version":"1.1","host":"h","short_message":"last","timestamp":1700000000,"level":6}'}
   - name: arguments
+    vary: [loki.source.gelf]
     send:
       - {udp: '{"version":"1.1","host":"h","short_message":"text","timestamp":1700000000,"level":6}'}
 differences:

@@ -467,6 +467,8 @@ cases:
       - {udp: <15>1 - - - - - - debug}
       - {udp: '<13>1 2023-04-05T06:07:08Z h a - - - last'}
   - name: arguments
+    vary: [loki.source.syslog]
+    vary_except: [protocol, 'udp_.*= 3']
     config: |
       loki.source.syslog "in" {
         listener {

@@ -485,6 +485,7 @@ cases:
             labels: {job: c}
       - {sleep: 2.5}
   - name: arguments
+    vary: [loki.write]
     config: |
       loki.source.api "in" {
         http {

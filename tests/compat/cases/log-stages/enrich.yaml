@@ -3,6 +3,7 @@ defaults:
     - logs: '${LINES}'
 cases:
   - name: arguments
+    vary: [loki.enrich]
     config: |
       loki.source.api "in" {
         http {

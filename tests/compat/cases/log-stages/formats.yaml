@@ -51,6 +51,7 @@ cases:
         - '2023-05-06T07:08:09+25:00 stdout F time'
         - '2023-05-06T07:08:09.1234567891234Z stdout F time'
   - name: cri-arguments
+    vary: [loki.process]
     config: |
       loki.source.api "in" {
         http {
@@ -148,6 +149,7 @@ cases:
         - 'null'
         - plain
   - name: multiline
+    vary: [loki.process]
     config: |
       loki.source.api "in" {
         http {

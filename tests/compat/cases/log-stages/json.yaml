@@ -142,6 +142,8 @@ cases:
         exponent: ['0', '3', '7', '15', '21', '30']
         text: [x, ' ', é, '😀', '\"', '\\', '\n', '\u00e9', '\ud83d', '\ude00', '<', '&', '\u2029', '\/', '\b', "\x7F", '']
   - name: arguments
+    vary: [loki.process]
+    vary_except: ['stage\.(logfmt|structured_metadata)']
     config: |
       loki.source.api "in" {
         http {

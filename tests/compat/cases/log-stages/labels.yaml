@@ -46,6 +46,7 @@ cases:
       LINES:
         - {line: '{"pod":"","e":""}', labels: {job: test, pod: p}}
   - name: static-drop-keep
+    vary: [loki.process]
     with:
       STAGES: |
         stage.static_labels { values = {a = "1", pod = "new", e = "", n = null, q = "\"é\\\n", __hidden = "x"} }
@@ -96,6 +97,8 @@ cases:
         - {line: '{"a":"x","n":1.0,"t":true,"nil":null,"o":{"k":1}}', labels: {job: test, pod: p, nil: label}, metadata: {trace: '7', a: old}}
         - plain
   - name: tenant
+    vary: [loki.process]
+    vary_except: ['stage\.json']
     config: |
       loki.source.api "in" {
         http {

@@ -61,6 +61,8 @@ cases:
         - a="\u+041" b=1
         - ''
   - name: arguments
+    vary: [loki.process]
+    vary_except: ['stage\.(json|structured_metadata)']
     config: |
       loki.source.api "in" {
         http {

@@ -205,6 +205,7 @@ cases:
         - {line: app=line v=2, labels: {app: web, job: t}}
         - app=line v=3
   - name: arguments
+    vary: [loki.process]
     config: |
       loki.source.api "in" {
         http {
@@ -335,6 +336,8 @@ cases:
         - {line: plain, labels: {job: b}}
         - {line: recent, timestamp: '${NOW}'}
   - name: drop-arguments
+    vary: [loki.process]
+    vary_except: ['stage\.logfmt']
     config: |
       loki.source.api "in" {
         http {

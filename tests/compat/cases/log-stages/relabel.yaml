@@ -116,6 +116,7 @@ cases:
         - {line: line 3, labels: {only: x}, metadata: {m: '1'}}
         - {line: line 4, labels: {job: c, app: "é\nx"}, metadata: {m: '1'}}
   - name: arguments
+    vary: [loki.relabel]
     config: |
       loki.source.api "in" {
         http {

@@ -266,6 +266,8 @@ cases:
       LINES:
         - s="Hello, wörld_x-y HTTPServer2" n=42 f=2.5 e= csv=a,b,,c
   - name: arguments
+    vary: [loki.process]
+    vary_except: ['stage\.(json|structured_metadata)']
     config: |
       loki.source.api "in" {
         http {

@@ -40,6 +40,8 @@ cases:
         - "\e]0;a title\atext"
         - "\e]8;;file:///a\e\\link\e]8;;\e\\"
   - name: pack
+    vary: [loki.process]
+    vary_except: ['stage\.(json|static_labels)']
     config: |
       loki.source.api "in" {
         http {
@@ -78,6 +80,8 @@ cases:
         - '{}'
         - plain
   - name: truncate
+    vary: [loki.process]
+    vary_except: ['stage\.(logfmt|structured_metadata)']
     config: |
       loki.source.api "in" {
         http {
@@ -175,6 +179,8 @@ cases:
         - '4111111111111111 - paid'
         - '4111111111111111٣'
   - name: luhn-arguments
+    vary: [loki.process]
+    vary_except: ['stage\.json']
     config: |
       loki.source.api "in" {
         http {
@@ -265,6 +271,8 @@ cases:
         - "a\vb c"
         - ''
   - name: regex-arguments
+    vary: [loki.process]
+    vary_except: ['stage\.logfmt']
     config: |
       loki.source.api "in" {
         http {
@@ -364,6 +372,8 @@ cases:
         - k=
         - '<p> <1> éq'
   - name: pattern-arguments
+    vary: [loki.process]
+    vary_except: ['stage\.(logfmt|structured_metadata)']
     config: |
       loki.source.api "in" {
         http {
@@ -494,6 +504,8 @@ cases:
       LINES:
         - a 12 b
   - name: replace-arguments
+    vary: [loki.process]
+    vary_except: ['stage\.(logfmt|structured_metadata)']
     config: |
       loki.source.api "in" {
         http {

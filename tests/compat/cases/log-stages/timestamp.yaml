@@ -519,6 +519,8 @@ cases:
         half: [AM, PM]
         zone: [EST, EDT, UTC, GMT, CET, '-05']
   - name: arguments
+    vary: [loki.process]
+    vary_except: ['stage\.logfmt']
     config: |
       loki.source.api "in" {
         http {

@@ -1,5 +1,7 @@
 cases:
   - name: samples
+    vary: [prometheus.receive_http]
+    vary_except: ['> grpc >']
     config: |
       prometheus.receive_http "in" {
         http {

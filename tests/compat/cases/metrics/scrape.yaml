@@ -811,6 +811,8 @@ cases:
           a 2
           b x
   - name: arguments
+    vary: [prometheus.scrape]
+    vary_except: ['scrape_(interval|timeout) = omitted']
     config: |
       prometheus.scrape "s" {
         targets = [

@@ -284,6 +284,8 @@ cases:
       - {otlp: {resourceSpans: [{scopeSpans: [{spans: [{name: with}]}]}]}, headers: {X-Tenant: t1}}
       - {otlp: {resourceSpans: [{scopeSpans: [{spans: [{name: without}]}]}]}}
   - name: match-strict
+    vary: [otelcol.processor.attributes]
+    vary_except: [exclude, log_, metric_names, '> output']
     with:
       ARGUMENTS: |
         include {

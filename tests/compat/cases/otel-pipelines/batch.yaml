@@ -82,6 +82,8 @@ defaults:
                   - {name: pause, summary: {dataPoints: [{timeUnixNano: "1700000001000000000", count: 3, sum: 4.5, quantileValues: [{quantile: 0, value: 0.5}, {quantile: 0.99, value: 2}]}]}}
 cases:
   - name: split
+    vary: [otelcol.processor.batch]
+    vary_except: ['> output']
     with:
       ARGUMENTS: |
         send_batch_size     = 2

@@ -149,6 +149,8 @@ cases:
                           - {startTimeUnixNano: "1700000000000000000", timeUnixNano: "1700000001000000000", count: 5, sum: 5, scale: 2, positive: {offset: -3, bucketCounts: [1, 1, 1, 1, 1]}}
                           - {startTimeUnixNano: "1700000000000000000", timeUnixNano: "1700000002000000000", count: 7, sum: 8, scale: 1, positive: {offset: -2, bucketCounts: [2, 2, 3]}}
   - name: selection
+    vary: [otelcol.processor.cumulativetodelta]
+    vary_except: ['700ms', '> output']
     with:
       ARGUMENTS: |
         initial_value = "keep"

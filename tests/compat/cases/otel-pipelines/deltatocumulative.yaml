@@ -10,6 +10,8 @@ defaults:
     }
 cases:
   - name: sums
+    vary: [otelcol.processor.deltatocumulative]
+    vary_except: ['700ms', '> output']
     with: {ARGUMENTS: ""}
     send:
       - otlp:

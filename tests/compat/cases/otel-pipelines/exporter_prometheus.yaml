@@ -207,6 +207,8 @@ cases:
                     - {name: bytes.per.second, unit: s, sum: {aggregationTemporality: 2, isMonotonic: true, dataPoints: [{timeUnixNano: "${NOW}", asInt: 1, attributes: [{key: case, value: {intValue: 16}}]}]}}
                     - {name: UPPER.Case, unit: s, sum: {aggregationTemporality: 2, isMonotonic: true, dataPoints: [{timeUnixNano: "${NOW}", asInt: 1, attributes: [{key: case, value: {intValue: 17}}]}]}}
   - name: types
+    vary: [otelcol.exporter.prometheus]
+    vary_except: ['700ms']
     with: {ARGUMENTS: ""}
     send:
       - otlp:

@@ -18,6 +18,8 @@ defaults:
     }
 cases:
   - name: keys
+    vary: [otelcol.processor.groupbyattrs]
+    vary_except: ['> output']
     with:
       ARGUMENTS: |
         keys = ["host", "n"]

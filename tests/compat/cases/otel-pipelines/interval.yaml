@@ -10,6 +10,8 @@ defaults:
     }
 cases:
   - name: latest
+    vary: [otelcol.processor.interval]
+    vary_except: ['interval = omitted', '> output']
     with:
       ARGUMENTS: |
         interval = "500ms"

@@ -121,6 +121,8 @@ defaults:
   send: "${STATEFUL}"
 cases:
   - name: hash-seed
+    vary: [otelcol.processor.probabilistic_sampler]
+    vary_except: ['> output']
     with:
       ARGUMENTS: |
         sampling_percentage = 50

@@ -38,6 +38,8 @@ cases:
                     - {name: missing, attributes: [{key: a, value: {stringValue: x}}]}
                     - {name: none}
   - name: to-attributes
+    vary: [otelcol.processor.span]
+    vary_except: ['> output']
     with:
       ARGUMENTS: |
         name {

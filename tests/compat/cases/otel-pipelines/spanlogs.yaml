@@ -10,6 +10,8 @@ defaults:
     }
 cases:
   - name: all-kinds
+    vary: [otelcol.connector.spanlogs]
+    vary_except: ['> output', '_key = "other"']
     with:
       ARGUMENTS: |
         spans              = true

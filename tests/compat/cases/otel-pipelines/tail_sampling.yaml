@@ -108,6 +108,8 @@ cases:
           }
         }
   - name: string-attribute
+    vary: [otelcol.processor.tail_sampling]
+    vary_except: ['decision_wait = omitted', 'num_traces = 3', 'policy > (name|type)', '> output']
     with:
       ARGUMENTS: |
         decision_wait = "100ms"

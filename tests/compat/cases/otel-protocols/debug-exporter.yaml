@@ -1,6 +1,8 @@
 cases:
   # The exporter's log format is not compared.
   - name: arguments
+    vary: [otelcol.exporter.debug]
+    vary_except: [' = 3']
     config: |
       otelcol.receiver.otlp "in" {
         http { endpoint = "${IN}" }

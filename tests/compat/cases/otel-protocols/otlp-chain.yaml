@@ -142,6 +142,8 @@ cases:
     send:
       - otlp: {resourceSpans: [{scopeSpans: [{spans: [{name: a}, {name: b}]}]}]}
   - name: grpc-exporter-arguments
+    vary: [otelcol.exporter.otlp]
+    vary_except: ['> tls >', '700ms']
     with:
       EXPORTER: otlp
       SERVER_BLOCK: grpc
@@ -153,6 +155,8 @@ cases:
     send:
       - otlp: {resourceSpans: [{scopeSpans: [{spans: [{name: a}, {name: b}]}]}]}
   - name: grpc-receiver-arguments
+    vary: [otelcol.receiver.otlp.second]
+    vary_except: [output]
     with:
       EXPORTER: otlp
       SERVER_BLOCK: grpc

@@ -356,6 +356,8 @@ cases:
       - http: {path: /v1/logs, body: '{"resourceLogs":[{"scopeLogs":[{"logRecords":[{}]}]}]}'}
       - http: {path: /v1/traces, body: '{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"last"}]}]}]}'}
   - name: arguments
+    vary: [otelcol.receiver.otlp]
+    vary_except: ['_timeout = "700ms"']
     with:
       HTTP: |
         traces_url_path        = "/spans"

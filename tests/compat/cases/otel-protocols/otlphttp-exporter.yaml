@@ -39,9 +39,13 @@ cases:
           headers  = {"Content-Type" = "application/protobuf"}
         }
   - name: arguments
+    vary: [otelcol.exporter.otlphttp.mock]
+    vary_except: ['700ms']
     with:
       ARGUMENTS: client { endpoint = "http://${SERVER}" }
   - name: queue-arguments
+    vary: [otelcol.exporter.otlphttp.mock]
+    vary_except: ['> client >', encoding, '700ms']
     with:
       ARGUMENTS: |
         client { endpoint = "http://${SERVER}" }

@@ -164,6 +164,8 @@ cases:
       - http: {path: /api/v1/spans, body: {base64: "DAAAAAEKAAH//////////gsAAwAAAANjdXQKAAQAAAAAAAAAAw8ABgwAAAAADwAIDAAAAA=="}}
         headers: {content-type: 'application/x-thrift'}
   - name: parse-string-tags
+    vary: [otelcol.receiver.zipkin]
+    vary_except: [_timeout, output, keep_alives, include_metadata]
     with: {ARGUMENTS: parse_string_tags = true}
     send:
       - http: {path: /api/v2/spans, body: '[{"traceId":"a1a2a3a4a5a6a7a8","id":"b1b2b3b4b5b6b7b8","name":"s79","timestamp":1700000000000000,"localEndpoint":{"serviceName":"shop"},"tags":{"int":"-5","plus":"+5","padded":"007","double":"1.50","exponent":"1e3","dot":".5","trailing":"5.","yes":"true","upper":"True","blank":"","nan":"NaN","list":"[1]","host.id":"12"}}]'}

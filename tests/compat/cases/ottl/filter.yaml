@@ -227,6 +227,8 @@ defaults:
                   - {body: {stringValue: '{"drop":false}'}, severityNumber: 17}
 cases:
   - name: arguments
+    vary: [otelcol.processor.filter]
+    vary_except: ['> output']
     with:
       ARGUMENTS: |
         error_mode = "ignore"

@@ -19,6 +19,8 @@ defaults:
     }
 cases:
   - name: arguments
+    vary: [otelcol.processor.transform]
+    vary_except: ['> output']
     with:
       ARGUMENTS: |
         error_mode = "ignore"
