@@ -43,7 +43,7 @@ pub struct Endpoint {
     pub remote_timeout: Duration,
     /// Headers to add to every request. Their values are treated as secrets.
     pub headers: BTreeMap<String, Secret>,
-    /// Initial backoff before a retry.
+    /// Initial backoff before a retry. A value below 1ms is raised to 1ms.
     #[syntax(default = Duration::from_millis(500))]
     pub min_backoff_period: Duration,
     /// Maximum backoff between retries. A value below `min_backoff_period` is raised to it.
@@ -133,12 +133,8 @@ impl Arguments {
 impl Endpoint {
     /// Runs the checks that do not depend on the host.
     fn validate(&self) -> Result<(), String> {
-        let zero_checks = [
-            (self.remote_timeout.is_zero(), "remote_timeout"),
-            (self.min_backoff_period.is_zero(), "min_backoff_period"),
-        ];
-        if let Some((_, name)) = zero_checks.iter().find(|(is_zero, _)| *is_zero) {
-            return Err(format!("{name} must be greater than zero"));
+        if self.remote_timeout.is_zero() {
+            return Err("remote_timeout must be greater than zero".to_owned());
         }
         http::HeaderValue::from_str(&self.tenant_id)
             .map_err(|_| "tenant_id is not a valid HTTP header value")?;

@@ -194,6 +194,7 @@ fn options(target: &EndpointConfig, header: Option<HeaderValue>) -> Options {
 
 fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
     let queue = &endpoint.queue_config;
+    let min_backoff = endpoint.min_backoff_period.max(Duration::from_millis(1));
     Config {
         name: name.into(),
         url: endpoint.url.as_written().into(),
@@ -203,8 +204,8 @@ fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
             max_shards: queue.min_shards.max(SHARDS),
             max_samples_per_send: size(endpoint.batch_size).max(1),
             batch_send_deadline: endpoint.batch_wait.max(Duration::from_millis(1)),
-            min_backoff: endpoint.min_backoff_period,
-            max_backoff: endpoint.max_backoff_period.max(endpoint.min_backoff_period),
+            min_backoff,
+            max_backoff: endpoint.max_backoff_period.max(min_backoff),
             retry_on_http_429: endpoint.retry_on_http_429,
             sample_age_limit: Duration::ZERO,
             // Alloy counts the first attempt too.
