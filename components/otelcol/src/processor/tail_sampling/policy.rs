@@ -306,12 +306,22 @@ impl CompiledPolicy {
                 inverted(settings.invert_match, trace.has_attribute(&settings.key, predicate))
             }
             Self::Text { key, values, patterns, inverted: is_inverted } => {
-                let predicate = |value: &Value<'_>| {
-                    let Some(text) = value.as_text().filter(|text| !text.is_empty()) else { return false };
-                    patterns.iter().any(|pattern| pattern.is_match(text))
-                        || patterns.is_empty() && values.iter().any(|value| value == text)
+                // As in Alloy, a value of another type counts as empty, and an empty value can match only a
+                // pattern and only on a resource.
+                let is_match = |value: Option<Value<'_>>, on_resource: bool| {
+                    let Some(value) = value else { return false };
+                    let text = value.as_text().unwrap_or_default();
+                    if patterns.is_empty() {
+                        !text.is_empty() && values.iter().any(|value| value == text)
+                    } else {
+                        (on_resource || !text.is_empty()) && patterns.iter().any(|it| it.is_match(text))
+                    }
                 };
-                inverted(*is_inverted, trace.has_attribute(key, predicate))
+                let found = trace.any(|resource, span| {
+                    is_match(resource.attribute(1, key), true)
+                        || is_match(span.attribute(ATTRIBUTES, key), false)
+                });
+                inverted(*is_inverted, found)
             }
             Self::Probabilistic(max_hash, seed) => {
                 let first = trace
