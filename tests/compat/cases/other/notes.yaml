@@ -27,9 +27,6 @@ differences:
       next to `sso_session`."
     reason: "These forms are not implemented. Each error names a remedy, such as `source_profile`."
     open: true
-  - summary: "An AWS `credential_process` that exceeds its 60 s timeout is not killed."
-    reason: "The AWS SDK does not expose the child process."
-    open: true
   # Databases and Kafka
   - summary: "A MongoDB arbiter that rejects the credentials is up, and the error is reported. Alloy reports it as down."
     reason: "Users are not replicated to arbiters, so a healthy arbiter can reject valid credentials."

@@ -2,6 +2,7 @@
 
 mod chain;
 mod instance;
+mod process;
 mod profile;
 mod sdk;
 mod sign;

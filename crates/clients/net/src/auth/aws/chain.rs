@@ -16,8 +16,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::instance::MetadataClient;
+use super::process::process_credentials;
 use super::profile::{Profile, Profiles};
-use super::sdk::{Role, Sdk, process_credentials};
+use super::sdk::{Role, Sdk};
 use super::{ERROR_PREFIX, Keys};
 use crate::auth::credentials::trim_if_newline_terminated;
 use crate::auth::token::credentials_error;

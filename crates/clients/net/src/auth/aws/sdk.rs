@@ -1,5 +1,5 @@
-//! The credential sources that the AWS SDK implements: the Security Token Service (STS), IAM Identity Center
-//! (SSO) and `credential_process`.
+//! The credential sources that the AWS SDK implements: the Security Token Service (STS) and IAM Identity
+//! Center (SSO).
 //!
 //! The SDK's futures are large and deeply nested. They are boxed, so that they do not become part of the
 //! future of every HTTP request.
@@ -8,7 +8,6 @@ use std::collections::HashMap;
 use std::error::Error;
 use std::time::Duration;
 
-use aws_config::credential_process::CredentialProcessProvider;
 use aws_config::retry::RetryConfig;
 use aws_config::{BehaviorVersion, ConfigLoader, Region};
 use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
@@ -34,8 +33,6 @@ use crate::error::{ConfigError, StepError, format_chain};
 const DEFAULT_DURATION_SECONDS: i32 = 900;
 /// The maximum number of characters of an STS error that are included in messages.
 const MAX_ERROR_CHARS: usize = 300;
-/// The timeout of `credential_process`, as in the AWS SDK for Go.
-const PROCESS_TIMEOUT: Duration = Duration::from_secs(60);
 /// The environment variables that override the endpoints of the credential services.
 const ENDPOINT_VARIABLES: [&str; 4] =
     ["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL_SSO", "AWS_ENDPOINT_URL_SSO_OIDC"];
@@ -173,28 +170,11 @@ impl Sdk {
     }
 }
 
-/// Runs the `credential_process` command of a profile in a shell.
-pub(super) async fn process_credentials(profile: &str, command: &str) -> Result<Lease<Keys>, StepError> {
-    let fetch: BoxFuture<'_, Fetched> = Box::pin(async move {
-        let provider = CredentialProcessProvider::new(command.to_owned());
-        match provider.provide_credentials().await {
-            Ok(credentials) => from_credentials(&credentials),
-            Err(error) => {
-                // The message ends with the command's standard error, which may contain secrets.
-                let message = format_chain(&error);
-                let cause = message.split(". Stderr:").next().unwrap_or_default();
-                Err(format!("{cause}; run the command manually to see its output"))
-            }
-        }
-    });
-    lease(fetch, PROCESS_TIMEOUT, format!("credential_process of profile {profile:?} failed")).await
-}
-
 /// Keys and their expiration time, or the cause of a failure.
-type Fetched = Result<(Keys, Option<Timestamp>), String>;
+pub(super) type Fetched = Result<(Keys, Option<Timestamp>), String>;
 
 /// Awaits `fetch`, including its retries, for at most `timeout`. `context` is the prefix of error messages.
-async fn lease(
+pub(super) async fn lease(
     fetch: BoxFuture<'_, Fetched>,
     timeout: Duration,
     context: String,
