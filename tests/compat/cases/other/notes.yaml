@@ -23,9 +23,8 @@ differences:
   # AWS credentials
   - summary: "The standard error of an AWS `credential_process` is discarded. Alloy forwards it to its own standard error."
     reason: "It can contain secrets."
-  - summary: "AWS profiles are rejected if they use `login_session`, combine `role_arn` with SSO settings, or repeat `sso_region` or `sso_start_url`
-      next to `sso_session`."
-    reason: "These forms are not implemented. Each error names a remedy, such as `source_profile`."
+  - summary: "AWS profiles are rejected if they use `login_session`."
+    reason: "This source is not implemented. Use SSO or `credential_process`."
     open: true
   # Databases and Kafka
   - summary: "A MongoDB arbiter that rejects the credentials is up, and the error is reported. Alloy reports it as down."

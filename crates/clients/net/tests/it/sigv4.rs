@@ -357,6 +357,8 @@ async fn exchanges_cached_sso_token() {
     .await;
     let home = home(
         "[default]\nregion = r\nsso_session = dev\nsso_account_id = 1\nsso_role_name = reader\n\
+         [profile role]\nregion = r\nsso_session = dev\nsso_account_id = 1\nsso_role_name = reader\n\
+         sso_region = r\nsso_start_url = https://start.example\nrole_arn = arn\n\
          [sso-session dev]\nsso_region = r\nsso_start_url = https://start.example\n",
         "",
     );
@@ -369,6 +371,19 @@ async fn exchanges_cached_sso_token() {
         signing_client("", &[("HOME", path(home.path())), ("AWS_ENDPOINT_URL_SSO", &portal.url("/"))]);
     assert_eq!(access_key_used(&client, &receiver().await).await.unwrap(), "SSO");
     assert_eq!(portal.last().header("x-amz-sso_bearer_token"), Some("cached"));
+
+    // This profile repeats the settings of its session and assumes a role.
+    let sts = Server::plain(mock_sts).await;
+    let (portal_url, sts_url) = (portal.url("/"), sts.url("/"));
+    let variables = [
+        ("HOME", path(home.path())),
+        ("AWS_ENDPOINT_URL_SSO", portal_url.as_str()),
+        ("AWS_ENDPOINT_URL_STS", sts_url.as_str()),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+    ];
+    let client = signing_client("profile = \"role\"", &variables);
+    assert_eq!(access_key_used(&client, &receiver().await).await.unwrap(), "OF-arn");
+    assert_eq!(signature_scope(&sts.last()).0, "SSO");
 }
 
 #[tokio::test]

@@ -271,15 +271,8 @@ impl Chain {
     }
 
     async fn resolve_sso(&self, name: &str, profile: &Profile) -> Result<Lease<Keys>, StepError> {
-        // The SDK would assume the role, and `resolve_profile` would then assume it a second time.
-        if profile.get("role_arn").is_some() {
-            let remedy = "move the SSO settings to another profile and set source_profile to its name";
-            return Err(credentials_error(
-                ERROR_PREFIX,
-                format!("profile {name:?} has both role_arn and SSO settings; {remedy}"),
-            ));
-        }
-        let files = self.profiles.files().map_err(|error| credentials_error(ERROR_PREFIX, error))?;
+        let files =
+            self.profiles.sso_files(profile).map_err(|error| credentials_error(ERROR_PREFIX, error))?;
         self.sdk.sso_credentials(name, files, &self.region()?).await
     }
 

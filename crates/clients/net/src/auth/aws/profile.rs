@@ -14,6 +14,20 @@ use crate::environment::Environment;
 use crate::error::format_chain;
 use crate::file;
 
+/// The name of the generated profile from which the SDK reads the SSO settings.
+pub(super) const SSO_PROFILE: &str = "collector-generated-sso";
+/// The settings that select the SSO account and endpoint.
+const SSO_SETTINGS: [&str; 8] = [
+    "sso_session",
+    "sso_account_id",
+    "sso_role_name",
+    "endpoint_url",
+    "ignore_configured_endpoint_urls",
+    "services",
+    "use_dualstack_endpoint",
+    "use_fips_endpoint",
+];
+
 /// A profile's settings by lowercase name. The credentials file takes precedence over the config file.
 #[derive(Default)]
 pub(super) struct Profile(Option<Settings>);
@@ -59,7 +73,7 @@ impl Profiles {
     /// # Errors
     /// Fails if a file exists but cannot be read or parsed.
     pub(super) fn read(&self, name: &str) -> Result<Option<Profile>, String> {
-        let (files, fs, env) = (self.files()?, Fs::default(), Env::from_slice(&[]));
+        let (files, fs, env) = (self.files("")?, Fs::default(), Env::from_slice(&[]));
         // The contents are in memory, so the future completes without waiting.
         let parsed = aws_config::profile::load(&fs, &env, &files, None).now_or_never();
         let profiles = parsed
@@ -68,13 +82,26 @@ impl Profiles {
         Ok(profiles.get_profile(name).map(|settings| Profile(Some(settings.clone()))))
     }
 
-    /// Reads both files for the SDK, which would treat an unreadable file as empty.
+    /// Returns both files with the SSO settings of `profile` copied to [`SSO_PROFILE`]. With the original
+    /// profile, the SDK would assume its role, and would reject settings that repeat those of its session.
     ///
     /// # Errors
     /// Fails if a file exists but cannot be read.
-    pub(super) fn files(&self) -> Result<EnvConfigFiles, String> {
+    pub(super) fn sso_files(&self, profile: &Profile) -> Result<EnvConfigFiles, String> {
+        let mut names = SSO_SETTINGS.to_vec();
+        if profile.get("sso_session").is_none() {
+            names.extend(["sso_region", "sso_start_url"]);
+        }
+        let mut lines = vec![format!("[profile {SSO_PROFILE}]")];
+        lines.extend(names.into_iter().filter_map(|name| Some(format!("{name} = {}", profile.get(name)?))));
+        self.files(&lines.join("\n"))
+    }
+
+    /// Reads both files for the SDK, which would treat an unreadable file as empty. `extra_config` is
+    /// appended to the config file.
+    fn files(&self, extra_config: &str) -> Result<EnvConfigFiles, String> {
         Ok(EnvConfigFiles::builder()
-            .with_contents(EnvConfigFileKind::Config, read_settings(&self.config)?)
+            .with_contents(EnvConfigFileKind::Config, read_settings(&self.config)? + extra_config)
             .with_contents(EnvConfigFileKind::Credentials, read_settings(&self.credentials)?)
             .build())
     }

@@ -20,6 +20,7 @@ use http::StatusCode;
 use jiff::Timestamp;
 use syntax::Secret;
 
+use super::profile::SSO_PROFILE;
 use super::transport::Transport;
 use super::{ERROR_PREFIX, Keys};
 use crate::auth::token::{TIMEOUT, credentials_error};
@@ -111,7 +112,8 @@ impl Sdk {
         lease(fetch, TIMEOUT, format!("cannot assume role {}", role.arn)).await
     }
 
-    /// Exchanges the token that `aws sso login` cached for the credentials of an SSO profile.
+    /// Exchanges the token that `aws sso login` cached for the credentials of [`SSO_PROFILE`] in `files`.
+    /// `profile` is the name for error messages.
     pub(super) async fn sso_credentials(
         &self,
         profile: &str,
@@ -120,7 +122,7 @@ impl Sdk {
     ) -> Result<Lease<Keys>, StepError> {
         let fetch: BoxFuture<'_, Fetched> = Box::pin(async move {
             // Only the default chain accepts an injected environment, which enables no other source here.
-            let config = self.loader(region, files).profile_name(profile).load().await;
+            let config = self.loader(region, files).profile_name(SSO_PROFILE).load().await;
             let Some(provider) = config.credentials_provider() else {
                 return Err("the AWS SDK has no credentials provider".to_owned());
             };
