@@ -6,7 +6,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http::Request;
 use http_body_util::Full;
-use net::{ClientOptions, SigV4Config};
+use net::{ClientOptions, Environment, SigV4Config};
 
 use super::bson::{Bson, Document, doc};
 use super::uri::Uri;
@@ -26,7 +26,7 @@ pub async fn client_final(uri: &Uri, nonce: &[u8], server_first: &[u8]) -> Resul
         _ => return Err("the server nonce is invalid".to_owned()),
     };
     let host = server_first.text(&["h"]);
-    let config = SigV4Config {
+    let mut config = SigV4Config {
         region: region(host).ok_or("the server sent an invalid STS host")?.to_owned(),
         access_key: uri.user.clone(),
         secret_key: uri.password.clone(),
@@ -43,7 +43,16 @@ pub async fn client_final(uri: &Uri, nonce: &[u8], server_first: &[u8]) -> Resul
         .header("x-mongodb-gs2-cb-flag", "n")
         .body(Full::new(Bytes::from(GET_CALLER_IDENTITY)))
         .map_err(|error| error.to_string())?;
-    let options = ClientOptions::default();
+    let mut options = ClientOptions::default();
+    if let Some(token) = &uri.aws_session_token {
+        // `SigV4Config` has no session token, so the signer reads all three values from its environment.
+        config.access_key.clear();
+        options.environment = Environment::from_pairs([
+            ("AWS_ACCESS_KEY_ID", uri.user.as_str()),
+            ("AWS_SECRET_ACCESS_KEY", uri.password.expose()),
+            ("AWS_SESSION_TOKEN", token.expose()),
+        ]);
+    }
     let request = net::aws_signed(request, &config, &options).await?;
     let mut message = Document::default();
     for (field, header) in [("a", "authorization"), ("d", "x-amz-date"), ("t", "x-amz-security-token")] {
@@ -87,5 +96,15 @@ mod tests {
         assert!(message.text(&["a"]).contains(signed), "{message:?}");
         assert!(message.get("d").is_some() && message.get("t").is_none());
         assert!(client_final(&uri, &[2; 32], &server_first).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn sends_the_session_token_of_the_uri() {
+        let options = "authMechanism=MONGODB-AWS&authMechanismProperties=AWS_SESSION_TOKEN:a%2Bb";
+        let uri = Uri::parse(&format!("mongodb://id:key@a/?{options}")).unwrap();
+        let server_first = doc([("s", Bson::Binary(vec![1; 64])), ("h", "sts.region.test".into())]).encode();
+        let message = Document::decode(&client_final(&uri, &[1; 32], &server_first).await.unwrap()).unwrap();
+        assert!(message.text(&["a"]).contains("Credential=id/"), "{message:?}");
+        assert_eq!(message.text(&["t"]), "a+b");
     }
 }

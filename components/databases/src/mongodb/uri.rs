@@ -34,6 +34,8 @@ pub struct Uri {
     pub hosts: Vec<Address>,
     pub user: String,
     pub password: Secret,
+    /// The session token of temporary AWS credentials.
+    pub aws_session_token: Option<Secret>,
     /// Whether the scheme is `mongodb+srv`, in which case `hosts` holds the name to resolve.
     pub is_srv: bool,
     /// The service name in SRV queries.
@@ -122,6 +124,8 @@ impl Uri {
         let option = |name: &str| options.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let mechanism = Mechanism::parse(option("authmechanism").unwrap_or_default())?;
         check_credentials(mechanism, user, password, &option)?;
+        let properties = option("authmechanismproperties").filter(|_| mechanism == Mechanism::Aws);
+        let aws_session_token = properties.map(|text| aws_session_token(text, user)).transpose()?;
         let tls = tls(&option, srv.is_some())?;
         let warnings = warnings(&option, mechanism, tls.as_ref());
         let servers = hosts.split(',').map(Address::parse).collect::<Option<Vec<_>>>();
@@ -130,6 +134,7 @@ impl Uri {
                 .ok_or_else(|| format!("mongodb_uri has a missing host or an invalid port; {FORMAT_HINT}"))?,
             user: percent_decode(user),
             password: percent_decode(password).as_str().into(),
+            aws_session_token,
             is_srv: srv.is_some(),
             srv_service: option("srvservicename").unwrap_or("mongodb").to_owned(),
             database: percent_decode(database),
@@ -188,11 +193,17 @@ fn check_credentials<'a>(
         Mechanism::Aws if user.is_empty() != password.is_empty() => {
             "MONGODB-AWS requires both the access key ID and the secret key, or neither"
         }
-        Mechanism::Aws if option("authmechanismproperties").is_some() => {
-            "authMechanismProperties is not supported; pass temporary credentials in the environment \
-             variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN"
-        }
         _ => return Ok(()),
+    };
+    Err(format!("mongodb_uri: {problem}"))
+}
+
+/// Parses the `authMechanismProperties` of `MONGODB-AWS`.
+fn aws_session_token(properties: &str, user: &str) -> Result<Secret, String> {
+    let problem = match properties.strip_prefix("AWS_SESSION_TOKEN:").filter(|token| !token.contains(',')) {
+        None => "with MONGODB-AWS, authMechanismProperties must be AWS_SESSION_TOKEN:TOKEN",
+        Some(_) if user.is_empty() => "AWS_SESSION_TOKEN requires the access key ID and the secret key",
+        Some(token) => return Ok(token.into()),
     };
     Err(format!("mongodb_uri: {problem}"))
 }
@@ -274,7 +285,8 @@ mod tests {
             "mongodb://u:hunter2@a/?authMechanism=MONGODB-X509",
             "mongodb://a/?authMechanism=MONGODB-X509&authSource=admin",
             "mongodb://hunter2@a/?authMechanism=MONGODB-AWS",
-            "mongodb://u:p@a/?authMechanism=MONGODB-AWS&authMechanismProperties=AWS_SESSION_TOKEN:hunter2",
+            "mongodb://a/?authMechanism=MONGODB-AWS&authMechanismProperties=AWS_SESSION_TOKEN:hunter2",
+            "mongodb://u:p@a/?authMechanism=MONGODB-AWS&authMechanismProperties=OTHER:hunter2",
             "mongodb://a/?tlsCertificateFile=c",
         ] {
             let error = Uri::parse(invalid).unwrap_err();

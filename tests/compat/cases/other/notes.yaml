@@ -36,9 +36,6 @@ differences:
   - summary: "The MongoDB mechanisms `GSSAPI` and `MONGODB-OIDC` are errors at load time."
     reason: "They are not implemented. `GSSAPI` needs a C library."
     open: true
-  - summary: "`authMechanismProperties` with `MONGODB-AWS` is an error at load time."
-    reason: "The signer has no argument for a session token. Use the AWS environment variables."
-    open: true
   - summary: "The MongoDB URI options `loadBalanced` and `tlsCertificateKeyFilePassword` have no effect and are reported in the health message.
       `replicaSet`, `readPreference` and tuning options are ignored."
     reason: "The MongoDB client does not implement them."
