@@ -20,8 +20,7 @@ pub struct Arguments {
     /// The module definitions as inline YAML. The value is treated as a secret because it can contain
     /// passwords.
     pub config: Option<Secret>,
-    /// Time subtracted from the scrape timeout to get the probe's deadline. Values below 500 ms act as 500
-    /// ms.
+    /// Time subtracted from the scrape timeout to get the probe's deadline.
     #[syntax(default = Duration::from_millis(500))]
     pub probe_timeout_offset: Duration,
     /// Endpoints to probe, for example from a discovery component. Each needs the labels `name` and either

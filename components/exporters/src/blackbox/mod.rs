@@ -74,9 +74,7 @@ impl Exporter for Blackbox {
         }
         let target = parameter("target").ok_or("missing parameter `target`")?;
         let start = Instant::now();
-        // The scrape deadline already reserves half a second for the response.
-        let extra_offset = self.arguments.probe_timeout_offset.saturating_sub(Duration::from_millis(500));
-        let mut deadline = scrape.deadline.checked_sub(extra_offset).unwrap_or(start);
+        let mut deadline = probe_deadline(scrape, self.arguments.probe_timeout_offset).unwrap_or(start);
         if !module.timeout.is_zero() {
             deadline = deadline.min(start + module.timeout);
         }
@@ -116,6 +114,13 @@ impl Blackbox {
             _ => {}
         }
     }
+}
+
+/// Returns the time `offset` before the scraper stops waiting.
+fn probe_deadline(scrape: &Scrape, offset: Duration) -> Option<Instant> {
+    // The scrape deadline already reserves up to half a second for the response.
+    let extended = scrape.deadline + scrape.response_margin.saturating_sub(offset);
+    extended.checked_sub(offset.saturating_sub(Duration::from_millis(500)))
 }
 
 /// The parameters of one probe.

@@ -48,6 +48,18 @@ async fn probe_with(modules: &str, module: &str, target: &str) -> String {
     text(&out.0)
 }
 
+#[test]
+fn offset_is_subtracted_from_the_scrape_timeout() {
+    let response_margin = Duration::from_millis(500);
+    let scrape = Scrape { response_margin, ..Scrape::with_timeout(Duration::from_secs(60)) };
+    for offset in [0, 100, 500, 2000].map(Duration::from_millis) {
+        assert_eq!(
+            super::probe_deadline(&scrape, offset).unwrap() + offset,
+            scrape.deadline + response_margin
+        );
+    }
+}
+
 async fn mock_http_server(responses: &'static [&'static str]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();

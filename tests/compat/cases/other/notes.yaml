@@ -71,9 +71,6 @@ differences:
       TLSA and TXT may differ from Alloy's."
     reason: "The format of the other types has not been compared."
     open: true
-  - summary: "A `probe_timeout_offset` below 500ms acts as 500ms."
-    reason: "Smaller offsets are not implemented."
-    open: true
   - summary: "The help texts of probe metrics are worded differently."
     reason: "They have not been aligned. Names and values are not affected."
     open: true

@@ -108,8 +108,10 @@ pub trait Exporter: Sized + Send + Sync + 'static {
 /// The parameters of a scrape request.
 #[derive(Clone, Debug)]
 pub struct Scrape {
-    /// The time at which the scraper stops waiting.
+    /// The time by which the metrics must be collected.
     pub deadline: Instant,
+    /// The time after `deadline` that is reserved for the response. The scraper then stops waiting.
+    pub response_margin: Duration,
     /// The URL's query parameters.
     pub parameters: BTreeMap<String, String>,
 }
@@ -118,13 +120,18 @@ impl Scrape {
     /// Creates a scrape with a timeout of `timeout` and no parameters.
     #[must_use]
     pub fn with_timeout(timeout: Duration) -> Self {
-        Self { deadline: Instant::now() + timeout, parameters: BTreeMap::new() }
+        Self {
+            deadline: Instant::now() + timeout,
+            response_margin: Duration::ZERO,
+            parameters: BTreeMap::new(),
+        }
     }
 
     fn from_request(request: &HttpRequest) -> Self {
         let query = request.uri().query().unwrap_or_default();
         let parameters = url::form_urlencoded::parse(query.as_bytes()).into_owned().collect();
-        Self { parameters, ..Self::with_timeout(scrape_timeout(request.headers())) }
+        let (timeout, response_margin) = scrape_timeout(request.headers());
+        Self { parameters, response_margin, ..Self::with_timeout(timeout) }
     }
 }
 
@@ -278,16 +285,18 @@ impl<E: Exporter> ComponentHttp for MetricsHandler<E> {
     }
 }
 
-/// Returns the scraper's timeout minus an allowance for the response, or 10 s if the header is missing.
-fn scrape_timeout(headers: &HeaderMap) -> Duration {
-    const RESPONSE_MARGIN_SECONDS: f64 = 0.5;
+/// Splits the scraper's timeout into the time for collecting and a margin for the response. Without the
+/// header, collecting may take 10 s.
+fn scrape_timeout(headers: &HeaderMap) -> (Duration, Duration) {
+    const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
     let requested = headers
         .get("X-Prometheus-Scrape-Timeout-Seconds")
         .and_then(|value| value.to_str().ok()?.parse().ok());
-    let seconds = requested
-        .filter(|seconds: &f64| seconds.is_finite())
-        .map_or(10.0, |requested| (requested - RESPONSE_MARGIN_SECONDS).max(requested / 2.0));
-    Duration::try_from_secs_f64(seconds).unwrap_or(Duration::from_secs(10))
+    let Some(requested) = requested.and_then(|seconds: f64| Duration::try_from_secs_f64(seconds).ok()) else {
+        return (Duration::from_secs(10), Duration::ZERO);
+    };
+    let margin = RESPONSE_MARGIN.min(requested / 2);
+    (requested.saturating_sub(margin), margin)
 }
 
 /// Returns the `SelfMetrics` service.
