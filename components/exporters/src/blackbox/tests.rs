@@ -60,6 +60,13 @@ fn offset_is_subtracted_from_the_scrape_timeout() {
     }
 }
 
+#[tokio::test]
+async fn oauth2_accepts_tls12_and_no_client_secret() {
+    let oauth2 = "{client_id: a, token_url: 'https://127.0.0.1:1/', tls_config: {max_version: TLS12}}";
+    let modules = format!("modules: {{m: {{prober: http, http: {{oauth2: {oauth2}}}}}}}");
+    assert!(exporter(&format!("config = {modules:?}")).is_ok());
+}
+
 async fn mock_http_server(responses: &'static [&'static str]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();

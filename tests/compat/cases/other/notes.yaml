@@ -64,9 +64,6 @@ differences:
     reason: "A server name cannot contain a port."
   - summary: "`ip_protocol_fallback` also defaults to `true` in a `grpc` probe module without a `grpc` section."
     reason: "The default does not depend on the presence of the section."
-  - summary: "In the `oauth2` section of a probe, a client secret or key is required, and `tls_config.max_version` cannot be below `TLS13`."
-    reason: "The OAuth 2.0 client does not implement these cases."
-    open: true
   - summary: "In DNS probes, the text of records other than A, AAAA, CAA, CNAME, DNSKEY, DS, HINFO, HTTPS, MX, NAPTR, NS, PTR, SOA, SRV, SSHFP,
       TLSA and TXT may differ from Alloy's."
     reason: "The format of the other types has not been compared."

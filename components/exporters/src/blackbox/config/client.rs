@@ -113,13 +113,13 @@ impl OAuth2 {
                 return Err(format!("invalid grant_type {other:?}; use client_credentials or {JWT_BEARER}"));
             }
         };
-        if secret.0.is_empty() == secret_file.is_empty() {
-            return Err(format!("exactly one of {name} and {name}_file must be set"));
+        if !secret.0.is_empty() && !secret_file.is_empty() {
+            return Err(format!("at most one of {name} and {name}_file must be set"));
+        }
+        if self.grant_type == JWT_BEARER && secret.0.is_empty() && secret_file.is_empty() {
+            return Err(format!("one of {name} and {name}_file must be set"));
         }
         self.tls_config.check()?;
-        if self.tls_config.is_tls12_only() {
-            return Err("tls_config.max_version is not supported for the token URL; remove it".to_owned());
-        }
         Ok(OAuth2Config {
             client_id: self.client_id.clone(),
             client_secret: secret.0.clone(),
@@ -180,6 +180,8 @@ impl Http {
         };
         if let Some(oauth2) = &self.oauth2 {
             config.oauth2 = Some(oauth2.config().map_err(|error| format!("oauth2: {error}"))?);
+            config.further.grant.tls_policy.max_version =
+                oauth2.tls_config.is_tls12_only().then_some(net::TlsVersion::Tls12);
             config.further.grant.assertion =
                 oauth2.assertion().map_err(|error| format!("oauth2: {error}"))?;
         }

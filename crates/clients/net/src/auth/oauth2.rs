@@ -153,7 +153,10 @@ impl TokenSource {
         if credentials_in_body {
             // As in Go: a parameter of that name is replaced.
             fields.retain(|(name, _)| !matches!(*name, "client_id" | "client_secret"));
-            fields.extend([("client_id", self.client_id.as_str()), ("client_secret", secret.expose())]);
+            fields.push(("client_id", self.client_id.as_str()));
+            if !secret.is_empty() {
+                fields.push(("client_secret", secret.expose()));
+            }
         }
         // Go sends the parameters in name order.
         fields.sort_by_key(|(name, _)| *name);

@@ -33,10 +33,16 @@ pub struct OAuth2Config {
 
 impl OAuth2Config {
     pub(crate) fn validate(&self) -> Result<(), String> {
+        if !self.client_id.is_empty() && self.client_secret.is_empty() && self.client_secret_file.is_empty() {
+            return Err("either oauth2 client_secret or client_secret_file must be configured".to_owned());
+        }
+        self.validate_with_optional_secret()
+    }
+
+    /// Validates the settings of a probe, which may authenticate with only a client certificate.
+    pub(crate) fn validate_with_optional_secret(&self) -> Result<(), String> {
         let message = if self.client_id.is_empty() {
             "oauth2 client_id must be configured"
-        } else if self.client_secret.is_empty() && self.client_secret_file.is_empty() {
-            "either oauth2 client_secret or client_secret_file must be configured"
         } else if self.token_url.0.is_none() {
             "oauth2 token_url must be configured"
         } else if !self.client_secret.is_empty() && !self.client_secret_file.is_empty() {
