@@ -9,6 +9,7 @@ mod bson;
 mod collectors;
 mod connection;
 mod names;
+mod pbm;
 mod srv;
 #[cfg(test)]
 mod tests;
@@ -63,9 +64,8 @@ pub struct Arguments {
     pub enable_fcv: bool,
     /// Collect the usage count of each index. Requires `discovering_mode`.
     pub enable_index_stats: bool,
-    /// Has no effect: the `mongodb_pbm_*` metrics of Percona Backup for MongoDB are not collected. Scrape a
-    /// standalone `mongodb_exporter` to collect them.
-    #[syntax(unsupported)]
+    /// Collect the backups and agents of Percona Backup for MongoDB. In a sharded cluster, this applies only
+    /// to `mongos` and the config servers.
     pub enable_pbm_metrics: bool,
     /// Has no effect, as in Alloy: profiler metrics are not collected.
     #[syntax(ignored)]
@@ -212,6 +212,9 @@ impl MongoDb {
         }
         if is_mongod && (collect_all || arguments.enable_fcv) {
             collect!(out, "fcv", server.collect_fcv(out));
+        }
+        if has_data && (collect_all || arguments.enable_pbm_metrics) {
+            collect!(out, "pbm", server.collect_pbm(out));
         }
         // These run last because they are slow on servers with many collections.
         if discovers_collections && (collect_all || arguments.enable_coll_stats) {

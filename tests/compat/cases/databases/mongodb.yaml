@@ -103,9 +103,3 @@ cases:
       # Series that appear after their first event.
       - {name: 'mongodb_(ss_locks_.*(WaitCount|Micros|_[RW]).*|mongod_locks_.*|ss_lockContentionMetrics_.*|ss_network_dns.*)'}
       - {name: 'mongodb_(config_.*|connPoolStats_(hosts|pools|replicaSet[sP]).*|(transportLayer|networkInterface)Stats_.*)'}
-
-differences:
-  - summary: "The MongoDB exporter has no Percona Backup metrics. By default, Alloy reports `mongodb_pbm_cluster_backup_configured` and `collector_scrape_time_ms{collector=\"pbm\"}`."
-    reason: "The `pbm` collector is not implemented yet."
-    open: true
-    cases: [replica-set]

@@ -40,8 +40,9 @@ differences:
       `replicaSet`, `readPreference` and tuning options are ignored."
     reason: "The MongoDB client does not implement them."
     open: true
-  - summary: "`enable_pbm_metrics` in `prometheus.exporter.mongodb` has no effect and is reported as a warning."
-    reason: "The collector for these metrics is not implemented."
+  - summary: "In a sharded cluster, the `mongodb_pbm_*` metrics come only from `mongos` and the config servers, and `mongodb_pbm_agent_status`
+      omits members that never had an agent."
+    reason: "The exporter does not connect to other members of the cluster."
     open: true
   - summary: "`prometheus.exporter.mysql` cannot log in with the deprecated `sha256_password` plugin."
     reason: "The driver lacks the plugin. Use another one for the exporter's user."
