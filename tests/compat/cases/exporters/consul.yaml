@@ -107,3 +107,7 @@ cases:
       - {path: /v1/health/service/web, body: {file: consul/service-web.json}}
       - {path: /v1/health/service/db, body: {file: consul/service-db.json}}
       - {path: /v1/health/service/cache, body: {file: consul/service-cache.json}}
+differences:
+  - summary: "With both `allow_stale` and `require_consistent`, `prometheus.exporter.consul` requests only stale reads. Alloy requests both modes."
+    reason: "The modes are mutually exclusive, and Consul rejects a request that has both."
+    cases: ['arguments \[.* > allow_stale = (omitted|true)\]']

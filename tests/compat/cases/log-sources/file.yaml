@@ -449,3 +449,6 @@ differences:
   - summary: A target with an invalid `__path_exclude__` pattern is reported and not read. Alloy ignores the pattern and reads all files.
     reason: The excluded files may contain data that must not leave the host.
     cases: [invalid-exclusion]
+  - summary: "An unknown `encoding` in `loki.source.file` is an error at load time. Alloy loads it and reads no lines."
+    reason: "The error names the argument, and no lines go missing unnoticed."
+    cases: ['arguments \[.* > encoding = "other"\]']

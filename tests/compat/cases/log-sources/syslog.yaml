@@ -482,7 +482,7 @@ cases:
 differences:
   - summary: '`loki.source.syslog` detects the format of each message, and forwards messages that violate it. Alloy drops them.'
     reason: Many devices deviate from the RFCs, and syslog senders cannot detect the loss.
-    cases: [rfc5424-nonconforming, rfc3164-nonconforming]
+    cases: [rfc5424-nonconforming, rfc3164-nonconforming, 'arguments \[.* > syslog_format = "rfc3164"\]']
   - summary: '`loki.source.syslog` removes trailing CR, LF and NUL bytes, and the byte-order mark before the text. Alloy keeps them in the line.'
     reason: They belong to the framing or encoding, and they break JSON parsing and exact matches.
     cases: [rfc5424-terminators]

@@ -523,3 +523,6 @@ differences:
   - summary: '`loki.write` starts another request when one reaches `max_streams`. Alloy drops the lines of further streams.'
     reason: The limit holds and no lines are lost.
     cases: [max-streams]
+  - summary: "A zero `remote_timeout` in `loki.write` is an error at load time. Alloy loads it, and every request times out."
+    reason: "The error names the argument at load time. Alloy starts, but loses the data."
+    cases: ['arguments \[.* > remote_timeout = "0s"\]']

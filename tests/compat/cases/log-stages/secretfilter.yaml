@@ -227,3 +227,7 @@ differences:
   - summary: '`loki.secretfilter` redacts a secret shorter than 8 bytes only where a rule matches it. Alloy replaces every occurrence in the line.'
     reason: Replacing part of an ordinary word damages the line and reveals the secret.
     cases: [short-secret]
+  - summary: "With a low `redact_percent`, `loki.secretfilter` appends `...` once to a secret that occurs several times in a line. Alloy appends it
+      once per occurrence if the whole secret stays visible."
+    reason: "The replacement of a secret does not depend on the rest of the line."
+    cases: ['arguments \[.* > redact_percent = 3\]']

@@ -416,3 +416,6 @@ differences:
   - summary: If a native histogram is not sent, its exemplars are not sent either. Alloy sends them.
     reason: Receivers reject exemplars of a series that they have not received.
     cases: [exemplars-of-unsent-histograms]
+  - summary: "A zero `remote_timeout` in `prometheus.remote_write` is an error at load time. Alloy loads it, and every request times out."
+    reason: "The error names the argument at load time. Alloy starts, but delivers nothing."
+    cases: ['arguments \[.* > remote_timeout = "0s"\]']

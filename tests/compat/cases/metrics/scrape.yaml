@@ -845,3 +845,6 @@ differences:
       parsed before the failure.
     reason: Queries do not return outdated values, as after any other failed scrape.
     cases: [staleness-after-rejected-body]
+  - summary: "A zero `scrape_timeout` is an error at load time. Alloy loads it and collects no samples."
+    reason: "The error names the argument at load time. Alloy starts, but loses the data."
+    cases: ['arguments \[.* > scrape_timeout = "0s"\]']

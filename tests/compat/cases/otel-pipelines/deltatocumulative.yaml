@@ -156,3 +156,6 @@ differences:
   - summary: "`otelcol.processor.deltatocumulative` does not add NaN to a total, and sets a new start time after an overflow or a change between integer and double. In Alloy the total stays NaN, wraps around or restarts with the old start time."
     reason: "One invalid point does not corrupt the rest of the series."
     cases: [invalid-values]
+  - summary: "`max_streams = 0` in `otelcol.processor.deltatocumulative` is an error at load time. Alloy loads it and drops every delta point."
+    reason: "The error names the argument at load time. Alloy starts, but loses the data."
+    cases: ['sums \[.* > max_streams = 0\]']

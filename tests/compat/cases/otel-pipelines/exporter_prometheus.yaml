@@ -384,9 +384,14 @@ cases:
 differences:
   - summary: "An explicit `include_scope_labels = true` in `otelcol.exporter.prometheus` adds the scope labels. Alloy accepts the argument and ignores it."
     reason: "The argument works as documented. Without it, the series are the same as in Alloy."
+    cases: ['types \[.* > include_scope_labels = true\]']
   - summary: "`otelcol.exporter.prometheus` attaches an exemplar to the bucket that counts its value. Alloy attaches a value that equals a bound to the next bucket, and an integer to the bucket that contains zero."
     reason: "Bucket bounds are inclusive, and the exemplar belongs to the bucket that it was counted in."
     cases: [exemplar-buckets]
   - summary: "`otelcol.exporter.prometheus` keeps the zero threshold of an exponential histogram. Alloy always writes 1e-128."
     reason: "Quantiles that fall into the zero bucket depend on its width."
     cases: [zero-threshold]
+  - summary: "Remote write 1.0 cannot carry histograms with custom buckets. The collector drops their exemplars too, and Alloy sends the exemplars
+      alone."
+    reason: "The exemplars refer to a series that the receiver does not have."
+    cases: ['types \[.* > convert_classic_histograms_to_nhcb = true\]']

@@ -362,3 +362,4 @@ differences:
     cases: [zero-percent-invalid-state]
   - summary: "`otelcol.processor.probabilistic_sampler` hashes `from_attribute` for log records without a trace ID in every mode. Alloy does so only in `hash_seed` mode, and otherwise drops these records."
     reason: "The records are sampled at the configured percentage instead of being lost."
+    cases: ['hash-seed \[.* > mode = "(equalizing|proportional)"\]']

@@ -107,3 +107,6 @@ differences:
   - summary: "`otelcol.connector.spanlogs` writes lists and maps as JSON. Alloy writes the text `unsupported value type`."
     reason: "The line contains the value."
     cases: [structured-values]
+  - summary: "With an empty key in `overrides`, `otelcol.connector.spanlogs` writes the value with an empty key. Alloy fails the request."
+    reason: "The log records are not lost."
+    cases: ['all-kinds \[.* > overrides > .*_key = ""\]']

@@ -169,3 +169,7 @@ cases:
       # Compact
       - udp: {base64: "goEBCWVtaXRCYXRjaBwcGARzaG9wGQwAGRwWAxYCFgYWABgHY29tcGFjdBkMFQIWgIDygYOJhQYWChkMGQwAAAA="}
         to: ${HOST}:21002
+differences:
+  - summary: "With `workers = 0`, `otelcol.receiver.jaeger` still processes datagrams. Alloy processes none."
+    reason: "The spans are not lost, and a UDP sender cannot detect a loss."
+    cases: ['arguments \[.* > workers = 0\]']

@@ -168,3 +168,10 @@ cases:
         }
     send:
       - otlp: {resourceSpans: [{scopeSpans: [{spans: [{name: a}, {name: b}]}]}]}
+differences:
+  - summary: "`deflate` and `zlib` as the `compression` of `otelcol.exporter.otlp` are errors at load time. Alloy loads them and exports nothing."
+    reason: "The error names the argument at load time. Alloy starts, but loses the data."
+    cases: ['grpc-exporter-arguments \[.* > compression = "(deflate|zlib)"\]']
+  - summary: "An empty or unknown `transport` of a gRPC receiver is an error at load time. Alloy loads it and receives nothing."
+    reason: "The error names the argument at load time. Alloy starts, but loses the data."
+    cases: ['grpc-receiver-arguments \[.* > transport = "(other)?"\]']

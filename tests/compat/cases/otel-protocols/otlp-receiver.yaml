@@ -442,3 +442,7 @@ differences:
     reason: >-
       Browsers cannot send OTLP without `Content-Type`.
     cases: [cors-implicit-headers]
+  - summary: "For a signal without an output, `otelcol.receiver.otlp` always responds with 404. Alloy responds with 400 if the request also has a
+      disabled content encoding."
+    reason: "Both reject the request permanently. The 404 response names the missing output, which no other encoding would fix."
+    cases: ['arguments \[.* > output > traces = (omitted|\[\])\]']

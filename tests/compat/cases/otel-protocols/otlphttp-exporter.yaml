@@ -287,3 +287,6 @@ differences:
     reason: >-
       These statuses do not show that the data is invalid, so it is kept until the credentials or the server are fixed.
     cases: [other-statuses]
+  - summary: "`num_consumers = 0` in `sending_queue` is an error at load time. Alloy loads it and exports nothing."
+    reason: "The error names the argument at load time. Alloy starts, but loses the data."
+    cases: ['queue-arguments \[.* > num_consumers = 0\]']
