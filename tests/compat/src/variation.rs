@@ -128,7 +128,7 @@ fn values(name: &str, field: &Field, is_set: bool) -> Vec<String> {
             return field.choices.iter().map(String::as_str).chain([""]).map(syntax::quoted).collect();
         }
         "bool" => return vec!["false".to_owned(), "true".to_owned()],
-        // The schemas do not distinguish sizes from counts. The reference rejects the value that does not fit.
+        // The schemas do not distinguish sizes from counts. The reference rejects the wrong kind.
         "number" if !is_set && (name.ends_with("_size") || name.ends_with("size_limit")) => {
             return ["0", "3", "\"64KiB\""].map(str::to_owned).to_vec();
         }

@@ -53,10 +53,7 @@ fn offset_is_subtracted_from_the_scrape_timeout() {
     let response_margin = Duration::from_millis(500);
     let scrape = Scrape { response_margin, ..Scrape::with_timeout(Duration::from_secs(60)) };
     for offset in [0, 100, 500, 2000].map(Duration::from_millis) {
-        assert_eq!(
-            super::probe_deadline(&scrape, offset).unwrap() + offset,
-            scrape.deadline + response_margin
-        );
+        assert_eq!(probe_deadline(&scrape, offset).unwrap() + offset, scrape.deadline + response_margin);
     }
 }
 

@@ -29,7 +29,8 @@ pub struct Arguments {
     pub timeout: Duration,
     /// Collect the statistics of all nodes in the cluster. Takes precedence over `node`.
     pub all: bool,
-    /// Name of the node whose statistics are collected. `_local` is the node at `address`, and `""` means all.
+    /// Name of the node whose statistics are collected. `_local` is the node at `address`, and `""` selects
+    /// all nodes.
     #[syntax(default = "_local")]
     pub node: String,
     /// Collect the statistics of each index.
