@@ -250,7 +250,7 @@ fn split_timestamp(text: &str, now: i64) -> Option<(i64, &str)> {
     let times = years.filter_map(|year| {
         let time = DateTime::new(year, month, day.parse().ok()?, hour, minute, second, nanos).ok()?;
         let time = time.to_zoned(TimeZone::UTC).ok()?.timestamp();
-        Some(time.as_second() * SECOND + i64::from(time.subsec_nanosecond()))
+        time.as_second().checked_mul(SECOND)?.checked_add(i64::from(time.subsec_nanosecond()))
     });
     let time = times.min_by_key(|time| time.abs_diff(now))?;
     Some((time, after.strip_prefix(' ').unwrap_or(after)))
@@ -426,6 +426,14 @@ mod tests {
         fn arbitrary_text_does_not_panic(text in "(<[0-9]{1,3}>)?(1 |Apr 1|[0-9: ]{0,5})?.*") {
             let message = Message::parse(&text, NOW);
             prop_assert!(text.ends_with(message.text));
+        }
+    }
+
+    #[test]
+    fn year_outside_the_timestamp_range_is_not_a_timestamp() {
+        for year in ["9000", "0001"] {
+            let text = format!("<13>Apr 1 {year} 12:00:00 host app: text");
+            assert_eq!(Message::parse(&text, NOW).time, None, "{text}");
         }
     }
 }
