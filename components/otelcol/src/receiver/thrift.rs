@@ -134,7 +134,11 @@ impl<'a> Reader<'a> {
                     }
                     Protocol::Compact => {
                         let delta = i64::from(header >> 4);
-                        number = if delta == 0 { reader.zigzag()? } else { number + delta };
+                        number = if delta == 0 {
+                            reader.zigzag()?
+                        } else {
+                            i64::checked_add(number, delta).ok_or(Malformed)?
+                        };
                         header & 0xf
                     }
                 };
@@ -231,5 +235,17 @@ impl<'a> Reader<'a> {
                 self.text()
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overflowing_field_number_is_rejected() {
+        // A boolean field with the number `i64::MAX`, then one with a delta of 1.
+        let content = [0x01, 0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01, 0x11, 0x00];
+        assert_eq!(Reader::new(Protocol::Compact, &content).skip(Type::Struct), Err(Malformed));
     }
 }
