@@ -84,12 +84,14 @@ impl JournalPosition {
         if let Some((files, scanned)) = parse(&from.token) {
             return Self { files, start: Start::Scanned(scanned), max_age };
         }
-        let start =
-            match (LastEntry::parse(&from.token), from.since().max(0).cast_unsigned() * MICROS_PER_SECOND) {
-                (Some(last), _) => Start::After(last),
-                (None, since) if since > 0 && since <= now => Start::Since(since),
-                (None, _) => Start::Since(now.saturating_sub(max_age)),
-            };
+        let start = match (
+            LastEntry::parse(&from.token),
+            from.since().max(0).cast_unsigned().saturating_mul(MICROS_PER_SECOND),
+        ) {
+            (Some(last), _) => Start::After(last),
+            (None, since) if since > 0 && since <= now => Start::Since(since),
+            (None, _) => Start::Since(now.saturating_sub(max_age)),
+        };
         Self { files: BTreeMap::new(), start, max_age }
     }
 
@@ -155,4 +157,17 @@ fn parse(token: &str) -> Option<(BTreeMap<u64, Progress>, u64)> {
         ))
     };
     Some((parts.map(file).collect::<Option<_>>()?, scanned))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursor_with_an_extreme_time_starts_at_max_age() {
+        for second in [i64::MIN, i64::MAX] {
+            let cursor = Cursor::parse(&format!("{second} 0 0 0")).unwrap();
+            assert!(matches!(JournalPosition::new(&cursor, 10, 100).start, Start::Since(90)));
+        }
+    }
 }

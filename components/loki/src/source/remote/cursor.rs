@@ -24,7 +24,7 @@ impl Cursor {
     /// The second from which to request the log.
     #[must_use]
     pub fn since(&self) -> i64 {
-        if self.second == 0 { 0 } else { self.second - 1 }
+        if self.second == 0 { 0 } else { self.second.saturating_sub(1) }
     }
 
     /// Creates a cursor at the start of a second, without skipping any of its lines.
