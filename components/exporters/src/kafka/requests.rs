@@ -304,11 +304,17 @@ async fn list_offsets(
 /// Groups with other protocols store different data in this field. The library's decoder would allocate
 /// memory for any value that it reads as a count, and abort the process if that fails.
 fn decode_assignment(bytes: &[u8]) -> Option<Vec<TopicPartition>> {
+    // Kafka's limit for topic names.
+    const MAX_TOPIC_BYTES: usize = 249;
     // Skip the version. All versions start with the same fields.
     let mut bytes = bytes.get(2..)?;
     let mut topic_partitions = Vec::new();
     for _ in 0..bytes.try_get_i32().ok()? {
         let length = usize::from(bytes.try_get_u16().ok()?);
+        // The name is copied for each partition, so its length must be bounded.
+        if length > MAX_TOPIC_BYTES {
+            return None;
+        }
         let (topic, rest) = bytes.split_at_checked(length)?;
         let topic = std::str::from_utf8(topic).ok()?;
         bytes = rest;
@@ -332,5 +338,17 @@ mod tests {
         );
         assert_eq!(decode_assignment(br#"{"error":0,"master":"sr-1","version":1}"#), None);
         assert_eq!(decode_assignment(b""), None);
+    }
+
+    #[test]
+    fn assignment_with_an_overlong_topic_name_is_rejected() {
+        let assignment = |length: u8| {
+            let mut bytes = vec![0, 1, 0, 0, 0, 1, 0, length];
+            bytes.resize(bytes.len() + usize::from(length), b'a');
+            bytes.extend([0, 0, 0, 1, 0, 0, 0, 7]);
+            bytes
+        };
+        assert!(decode_assignment(&assignment(249)).is_some());
+        assert_eq!(decode_assignment(&assignment(250)), None);
     }
 }
