@@ -4,7 +4,7 @@
 //! It is stricter than the scrape parser in some respects (types must precede samples, and declarations must
 //! not repeat) and more lenient in others (lines may be indented, and types are case-insensitive).
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use component::exporter::{CowStr, Family, Kind, Metric, Points};
 
@@ -203,6 +203,7 @@ fn read_labels<'a>(
     metric: &mut Option<String>,
     labels: &mut Vec<(CowStr, String)>,
 ) -> Result<&'a str, String> {
+    let mut names = HashSet::new();
     loop {
         rest = trim_blanks(rest);
         if let Some(after) = rest.strip_prefix('}') {
@@ -218,7 +219,7 @@ fn read_labels<'a>(
                 if !is_valid_legacy_name(&label, false) {
                     return Err(format!("invalid label name {label:?}"));
                 }
-                if labels.iter().any(|(other, _)| *other == label) {
+                if !names.insert(label.clone()) {
                     return Err(format!("duplicate label names: {label:?}"));
                 }
                 let quoted =
@@ -412,5 +413,13 @@ mod tests {
                 "{text:?}: {failure}"
             );
         }
+    }
+
+    /// A quadratic search needs five billion comparisons for this line.
+    #[test]
+    fn duplicate_among_many_labels_is_found() {
+        let labels: Vec<String> = (0..100_000).map(|number| format!("l{number}=\"\"")).collect();
+        let text = format!("m{{{},l0=\"\"}} 1\n", labels.join(","));
+        assert!(parse(&text).is_err_and(|error| error.message.contains("duplicate label names")));
     }
 }
