@@ -6,6 +6,8 @@ use super::stats::ExporterStats;
 
 /// The maximum weight of one sample. A sample rate that implies more is almost certainly an error.
 const MAX_WEIGHT: f64 = 10_000.0;
+/// The maximum size of a line's name and tags, multiplied by the number of samples that share them.
+const MAX_REPEATED_BYTES: usize = 4 << 20;
 
 /// The tag dialects that are enabled.
 #[derive(Clone, Copy, Debug)]
@@ -36,51 +38,61 @@ pub struct Event {
 }
 
 /// Parses a line of the form `NAME:VALUE|TYPE|@RATE|#TAGS`. It may have several colon-separated values.
-pub fn parse(line: &[u8], dialects: Dialects, stats: &mut ExporterStats) -> Vec<Event> {
+pub fn parse(
+    line: &[u8],
+    dialects: Dialects,
+    stats: &mut ExporterStats,
+    mut record: impl FnMut(Event, &mut ExporterStats),
+) {
     let parts = std::str::from_utf8(line).ok().and_then(|line| line.split_once(':'));
     let Some((name, rest)) = parts.filter(|(name, _)| !name.is_empty()) else {
         stats.increment_labeled("sample_errors_total", "malformed_line");
-        return Vec::new();
+        return;
     };
+    let name_bytes = name.len();
     let mut labels = BTreeMap::new();
     let name = dialects.extract_tags(name, &mut labels, stats);
     if rest.contains("|#") && !labels.is_empty() {
         stats.increment_labeled("sample_errors_total", "mixed_tagging_styles");
-        return Vec::new();
+        return;
     }
-    let samples = match samples(rest) {
+    let samples = match samples(rest, name_bytes) {
         Ok(samples) => samples,
         Err(error) => {
             stats.increment_labeled("sample_errors_total", error);
-            return Vec::new();
+            return;
         }
     };
-    let mut events = Vec::new();
     for sample in samples {
         stats.increment("samples_total");
         // A sample's tags also apply to the later samples on the line.
         match event(&sample, &name, dialects, &mut labels, stats) {
-            Ok(event) => events.push(event),
+            Ok(event) => record(event, stats),
             Err(error) => stats.increment_labeled("sample_errors_total", error),
         }
     }
-    events
 }
 
 /// Splits the text after the name into samples: `1:2:3|ms|@0.1` is three values of one type, and `1|c:2|g` is
 /// two samples.
-fn samples(rest: &str) -> Result<Vec<String>, &'static str> {
+fn samples(rest: &str, name_bytes: usize) -> Result<Vec<String>, &'static str> {
+    let check_size = |samples: &str, shared_bytes: usize| {
+        let repeated_bytes = samples.split(':').count().saturating_mul(shared_bytes);
+        if repeated_bytes > MAX_REPEATED_BYTES { Err("too_many_samples") } else { Ok(()) }
+    };
     let (values, suffix) = rest.split_once('|').ok_or("not_enough_parts_after_colon")?;
     if values.contains(':') {
         let kind = suffix.split('|').next().unwrap_or_default();
         if !["ms", "h", "d"].contains(&kind) {
             return Err("invalid_extended_aggregate_type");
         }
+        check_size(values, name_bytes + suffix.len())?;
         return Ok(values.split(':').map(|value| format!("{value}|{suffix}")).collect());
     }
     if rest.contains("|#") {
         Ok(vec![rest.to_owned()])
     } else {
+        check_size(rest, name_bytes)?;
         Ok(rest.split(':').map(str::to_owned).collect())
     }
 }
@@ -202,4 +214,25 @@ pub fn sanitize_name(name: &str) -> String {
         previous = character;
     }
     sanitized
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn count_events(line: &str) -> usize {
+        let dialects = Dialects { dogstatsd: true, influxdb: true, librato: true, signalfx: true };
+        let mut count = 0;
+        parse(line.as_bytes(), dialects, &mut ExporterStats::default(), |_, _| count += 1);
+        count
+    }
+
+    #[test]
+    fn repetition_of_names_and_tags_is_bounded() {
+        let long = "a".repeat(10_000);
+        for (samples, expected) in [(100, 100), (1000, 0)] {
+            assert_eq!(count_events(&format!("m{}|ms|#tag:{long}", ":1".repeat(samples))), expected);
+            assert_eq!(count_events(&format!("{long}{}", ":1|c".repeat(samples))), expected);
+        }
+    }
 }

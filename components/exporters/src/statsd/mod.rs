@@ -132,9 +132,9 @@ impl State {
             if let Some(relay) = relay {
                 relay.enqueue(line, &mut self.stats);
             }
-            for event in line::parse(line, self.dialects, &mut self.stats) {
-                self.store.record(event, &mut self.mappings, &mut self.stats);
-            }
+            line::parse(line, self.dialects, &mut self.stats, |event, stats| {
+                self.store.record(event, &mut self.mappings, stats);
+            });
         }
     }
 }
