@@ -17,6 +17,9 @@ use crate::target::MAX_LABELS;
 
 /// The format version, which is the first byte. Version 1 held one target without its labels.
 const VERSION: u8 = 2;
+/// The maximum ratio of the label text that the series refer to and the size of the state. It bounds the
+/// decoding time. The 512 series of a chunk can share a symbol, so this allows eight uses per series.
+const MAX_EXPANSION: usize = 4096;
 /// The first symbol of the chunk that holds exemplars.
 const EXEMPLARS: &str = "exemplars";
 /// The first symbol of the chunk that holds the number of samples.
@@ -132,10 +135,11 @@ impl Handover {
         for _ in 0..input.count()? {
             targets.push(decode_head(&mut input)?);
         }
+        let mut budget = bytes.len().saturating_mul(MAX_EXPANSION);
         for target in &mut targets {
             let mut builder = LayoutBuilder::default();
             for _ in 0..input.count()? {
-                decode_chunk(&mut input, &mut builder, target)?;
+                decode_chunk(&mut input, &mut builder, target, &mut budget)?;
             }
             target.live = Arc::new(builder.finish());
         }
@@ -216,6 +220,7 @@ fn decode_chunk(
     input: &mut Reader<'_>,
     builder: &mut LayoutBuilder,
     target: &mut Handover,
+    budget: &mut usize,
 ) -> Result<(), HandoverError> {
     let mut symbols = Vec::new();
     for _ in 0..input.count()? {
@@ -233,6 +238,8 @@ fn decode_chunk(
         let mut labels: Vec<(&str, &str)> = Vec::new();
         for _ in 0..input.count()? {
             let label = (input.symbol(&symbols)?, input.symbol(&symbols)?);
+            let remaining = budget.checked_sub(label.0.len() + label.1.len());
+            *budget = remaining.ok_or(HandoverError("symbols are repeated too often"))?;
             push_label(&mut labels, label)?;
         }
         builder.push(labels.iter().copied()).map_err(|_| HandoverError("series has too many labels"))?;
@@ -430,5 +437,28 @@ mod tests {
             }
             let _ = Handover::decode(&bytes);
         }
+    }
+
+    #[test]
+    fn excessive_repetition_of_a_symbol_is_rejected() {
+        const LABELS: u64 = 20_000;
+        let mut out = BytesMut::new();
+        // One target without labels, and one chunk.
+        out.put_slice(&[VERSION, 1]);
+        out.put_slice(&[0; 17]);
+        out.put_u8(1);
+        put_varint(&mut out, LABELS + 1);
+        put_str(&mut out, &"v".repeat(256 << 10));
+        for name in 0..LABELS {
+            put_str(&mut out, &format!("{name:05}"));
+        }
+        // One series in which every label has the long value.
+        put_varint(&mut out, 1);
+        put_varint(&mut out, LABELS);
+        for name in 1..=LABELS {
+            put_varint(&mut out, name);
+            put_varint(&mut out, 0);
+        }
+        assert_eq!(Handover::decode(&out).err(), Some(HandoverError("symbols are repeated too often")));
     }
 }

@@ -58,6 +58,9 @@ const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
 const MAX_RATIO: usize = 22;
 /// A chunk numbers its symbols with 16 bits.
 const MAX_SYMBOLS: usize = 1 << 16;
+/// The maximum ratio of the label text that the series refer to and the size of their chunk. It bounds the
+/// decoding time. The 512 series of a chunk can share a symbol, so this allows eight uses per series.
+const MAX_EXPANSION: usize = 4096;
 
 /// A record's content.
 pub(crate) enum RecordContent<'a> {
@@ -252,6 +255,7 @@ fn read_chunk(uncompressed: &[u8], with_families: bool) -> Result<Chunk, Malform
         vec![None; series_symbols.len()]
     };
     let mut builder = ChunkBuilder::default();
+    let mut budget = uncompressed.len().saturating_mul(MAX_EXPANSION);
     for (pairs, family) in series_symbols.into_iter().zip(families) {
         let pairs = pairs
             .iter()
@@ -262,6 +266,8 @@ fn read_chunk(uncompressed: &[u8], with_families: bool) -> Result<Chunk, Malform
         }
         let texts =
             pairs.map(|(name, value)| (symbol(name).unwrap_or_default(), symbol(value).unwrap_or_default()));
+        let text_bytes: usize = texts.clone().map(|(name, value)| name.len() + value.len()).sum();
+        budget = budget.checked_sub(text_bytes).ok_or(MalformedRecord)?;
         builder.push_with_metadata(texts, family.as_ref()).map_err(|_| MalformedRecord)?;
     }
     Ok(builder.finish())

@@ -256,3 +256,17 @@ fn batch_with_mismatched_chunks_is_rejected() {
     };
     assert!(compressed.decompress(Vec::new(), &mut DecompressionBudget::for_disk()).is_err());
 }
+
+#[test]
+fn excessive_repetition_of_a_symbol_is_rejected() {
+    let chunk = |labels: u16| {
+        let mut bytes = 1_u32.to_le_bytes().to_vec();
+        put_text(&mut bytes, &"v".repeat(64 << 10));
+        bytes.extend(1_u16.to_le_bytes());
+        bytes.extend(labels.to_le_bytes());
+        bytes.resize(bytes.len() + 4 * usize::from(labels), 0);
+        bytes
+    };
+    assert!(read_chunk(&chunk(1), false).is_ok());
+    assert!(read_chunk(&chunk(4000), false).is_err());
+}
