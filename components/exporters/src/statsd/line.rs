@@ -38,6 +38,7 @@ pub struct Event {
 }
 
 /// Parses a line of the form `NAME:VALUE|TYPE|@RATE|#TAGS`. It may have several colon-separated values.
+/// Calls `record` for each event.
 pub fn parse(
     line: &[u8],
     dialects: Dialects,

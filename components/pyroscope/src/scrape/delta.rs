@@ -98,7 +98,7 @@ impl DeltaState {
         let location_hashes = LocationHashes::new(profile);
         let mut stacks: Vec<Stack> = Vec::with_capacity(profile.sample.len());
         for sample in std::mem::take(&mut profile.sample) {
-            let (hash, values) = location_hashes.read(&sample, profile)?;
+            let (hash, values) = location_hashes.read(&sample)?;
             let totals = self.stacks.entry(hash).or_default();
             if totals.sequence == self.sequence {
                 let sums = &mut stacks[totals.index as usize].values;
@@ -182,7 +182,11 @@ fn cumulative_indexes(profile: &Pprof, cumulative_types: &[CumulativeType]) -> V
 }
 
 /// Stable hashes of a profile's locations, by ID. The IDs themselves differ between profiles.
-struct LocationHashes(HashMap<u64, u64>);
+struct LocationHashes {
+    locations: HashMap<u64, u64>,
+    /// The hash of each string in the string table. Many labels and functions can refer to one long string.
+    texts: Vec<u64>,
+}
 
 /// Combines a hash with a hash or number. A cheap function is enough because locations are already well
 /// hashed, and a stack has many of them.
@@ -194,26 +198,28 @@ impl LocationHashes {
     fn new(profile: &Pprof) -> Self {
         let functions: HashMap<u64, i64> =
             profile.function.iter().map(|function| (function.id, function.name)).collect();
+        let texts: Vec<u64> = profile.string_table.iter().map(|text| xxh3_64(text)).collect();
         let locations = profile.location.iter().map(|location| {
             let mut hash = xxh3_64(&location.address.to_le_bytes());
             // Interpreted code has no addresses, so hash its function names and lines.
             for line in location.line.iter().filter(|_| location.address == 0) {
                 let function = functions.get(&line.function_id).copied().unwrap_or_default();
-                hash = mix(mix(hash, xxh3_64(profile.text(function))), line.line as u64);
+                hash = mix(mix(hash, text_hash(&texts, function)), line.line as u64);
             }
             (location.id, hash)
         });
-        Self(locations.collect())
+        let locations = locations.collect();
+        Self { locations, texts }
     }
 
     /// Returns the hash of a sample's stack and labels, and the sample's values.
-    fn read(&self, sample: &[u8], profile: &Pprof) -> Result<(u64, [i64; MAX_VALUES]), Malformed> {
+    fn read(&self, sample: &[u8]) -> Result<(u64, [i64; MAX_VALUES]), Malformed> {
         let (mut hash, mut labels, mut values, mut value_count) = (0, 0_u64, [0; MAX_VALUES], 0);
         let mut sample = Reader::new(sample);
         while let Some((number, value)) = sample.field()? {
             match number {
                 1 => for_each_number(value, |location| {
-                    hash = mix(hash, *self.0.get(&location).unwrap_or(&location))
+                    hash = mix(hash, *self.locations.get(&location).unwrap_or(&location))
                 })?,
                 2 => for_each_number(value, |value| {
                     if let Some(slot) = values.get_mut(value_count) {
@@ -221,7 +227,7 @@ impl LocationHashes {
                     }
                     value_count += 1;
                 })?,
-                3 => labels = labels.wrapping_add(label(value.bytes()?, profile)?), // Order-independent.
+                3 => labels = labels.wrapping_add(label(value.bytes()?, &self.texts)?), // Order-independent.
                 _ => {}
             }
         }
@@ -245,12 +251,17 @@ fn for_each_number(value: Value<'_>, mut visit: impl FnMut(u64)) -> Result<(), M
     Ok(())
 }
 
+/// Returns the hash of a string in the string table. An invalid index refers to the empty string.
+fn text_hash(texts: &[u64], index: i64) -> u64 {
+    usize::try_from(index).ok().and_then(|index| texts.get(index)).copied().unwrap_or_else(|| xxh3_64(b""))
+}
+
 /// Hashes a label's key and its string or numeric value.
-fn label(mut label: Reader<'_>, profile: &Pprof) -> Result<u64, Malformed> {
+fn label(mut label: Reader<'_>, texts: &[u64]) -> Result<u64, Malformed> {
     let mut hash = 1;
     while let Some((number, value)) = label.field()? {
         let value = value.varint()?;
-        let value = if number < 3 { xxh3_64(profile.text(value as i64)) } else { value };
+        let value = if number < 3 { text_hash(texts, value as i64) } else { value };
         hash = mix(mix(hash, number.into()), if number < 4 { value } else { 0 });
     }
     Ok(hash)
@@ -373,5 +384,21 @@ mod tests {
             let _ = state.compute_delta(&bytes.clone().into(), STANDARD[0].cumulative_types);
             let _ = state.compute_delta(&bytes.into(), STANDARD[0].cumulative_types);
         }
+    }
+
+    /// Hashing the string for each label would process 400 GB.
+    #[test]
+    fn long_string_is_hashed_once() {
+        use super::super::pprof::Label;
+
+        let labels = vec![Label { key: 1, ..Label::default() }; 100_000];
+        let sample = Sample { label: labels, ..Sample::default() };
+        let encoded = Pprof {
+            string_table: vec![Bytes::new(), Bytes::from(vec![b'a'; 4 << 20])],
+            sample: vec![Bytes::from(sample.encode_to_vec())],
+            ..Pprof::default()
+        }
+        .encode_to_vec();
+        assert_eq!(DeltaState::default().compute_delta(&Bytes::from(encoded), &[]), Ok(None));
     }
 }
