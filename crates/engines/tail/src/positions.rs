@@ -190,7 +190,7 @@ impl Positions {
         }
         let end = rest.find(|c: char| !c.is_ascii_digit())?;
         let slot = Slot(rest[..end].parse().ok()?);
-        self.next_slot = self.next_slot.max(slot.0 + 1);
+        self.next_slot = self.next_slot.max(slot.0.checked_add(1)?);
         let text = unescape(&rest[end + 1..]);
         match rest.as_bytes()[end] {
             b'=' => self.entries.insert(slot, PositionEntry { key: text, value: "".into() }),
@@ -312,5 +312,14 @@ mod tests {
             fs::write(dir.path().join(FILE_NAME), bytes).unwrap();
             Positions::open(dir.path()).unwrap();
         }
+    }
+
+    #[test]
+    fn line_with_the_largest_slot_number_is_corrupt() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut text = String::new();
+        line(&mut text, Slot(u32::MAX), '=', "key");
+        fs::write(dir.path().join(FILE_NAME), text).unwrap();
+        assert_eq!(Positions::open(dir.path()).unwrap().corrupt_lines(), 1);
     }
 }
