@@ -37,9 +37,12 @@ fn write_structured_data(message: &Message<'_>, line: &mut String) {
     if message.structured_data.is_empty() {
         line.push('-');
     }
-    let mut parameters: Vec<_> = message.structured_data.iter().collect();
-    parameters.sort_by_key(|parameter| (parameter.0, parameter.1));
-    for element in parameters.chunk_by(|a, b| a.0 == b.0) {
+    // The parameters of an element share its ID. Comparing a long ID for each of them takes quadratic time.
+    let mut elements: Vec<_> = message.structured_data.chunk_by(|a, b| std::ptr::eq(a.0, b.0)).collect();
+    elements.sort_by_key(|element| element[0].0);
+    for same_id in elements.chunk_by(|a, b| a[0].0 == b[0].0) {
+        let mut element: Vec<_> = same_id.iter().copied().flatten().collect();
+        element.sort_by_key(|parameter| parameter.1);
         line.extend(["[", element[0].0]);
         for parameter in element.iter().filter(|parameter| !parameter.1.is_empty()) {
             line.extend([" ", parameter.1, "=\""]);
@@ -52,5 +55,19 @@ fn write_structured_data(message: &Message<'_>, line: &mut String) {
             line.push('"');
         }
         line.push(']');
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn elements_with_long_ids_are_sorted_and_merged() {
+        let (id, parameters) = ("i".repeat(500_000), " b=\"\"".repeat(100_000));
+        let text = format!("<13>1 - - - - - [z][{id}{parameters}][{id} a=\"\"]");
+        let mut line = String::new();
+        write_structured_data(&Message::parse(&text, 0), &mut line);
+        assert!(line == format!("[{id} a=\"\"{parameters}][z]"));
     }
 }
