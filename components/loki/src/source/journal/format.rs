@@ -34,6 +34,10 @@ const ARRAY_HEADER: usize = 24;
 
 /// The limit for all fields of an entry together. journald accepts up to 768 MB, for core dumps.
 const MAX_ENTRY: usize = 16 << 20;
+/// After this many unreadable fields, the other fields of an entry are limited to [`SMALL_FIELD`] bytes. Each
+/// failure may have decompressed [`MAX_ENTRY`] bytes, and an entry can have thousands of fields.
+const MAX_FAILURES: usize = 8;
+const SMALL_FIELD: usize = 4 << 10;
 /// The limit for an entry's list of fields: 4,096 fields in the regular layout. journald allows about 1,100.
 const MAX_ITEMS: usize = 64 << 10;
 /// The memory limit of the xz decoder in KiB.
@@ -228,13 +232,18 @@ impl JournalFile {
         let items = record.object[ENTRY_HEADER..].chunks_exact(item);
         let mut fields = Fields { payloads: Vec::with_capacity(items.len()), is_incomplete: false };
         let mut remaining = MAX_ENTRY;
+        let mut failures = 0;
         for item in items {
-            match self.payload(read_le_u64(&item[..width]), remaining) {
+            let limit = if failures < MAX_FAILURES { remaining } else { remaining.min(SMALL_FIELD) };
+            match self.payload(read_le_u64(&item[..width]), limit) {
                 Ok(payload) => {
                     remaining = remaining.saturating_sub(payload.len());
                     fields.payloads.push(payload);
                 }
-                Err(_) => fields.is_incomplete = true,
+                Err(_) => {
+                    failures += 1;
+                    fields.is_incomplete = true;
+                }
             }
         }
         fields
@@ -308,4 +317,29 @@ pub(super) fn read_le_u64(bytes: &[u8]) -> u64 {
 /// The ID that `bytes` start with.
 pub(super) fn read_id(bytes: &[u8]) -> [u8; 16] {
     bytes.first_chunk().copied().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_small_fields_are_read_after_many_failures() {
+        let directory = tempfile::tempdir().unwrap();
+        for (failures, length, is_read) in
+            [(1, 10_000, true), (MAX_FAILURES, 10_000, false), (MAX_FAILURES, 10, true)]
+        {
+            super::super::fixture::Fixture::new(1)
+                .add(0, &"a".repeat(length))
+                .write(directory.path(), "a.journal");
+            let mut file = JournalFile::open(&directory.path().join("a.journal")).unwrap();
+            let offset = file.offset(0).unwrap().unwrap();
+            let mut record = file.record(offset).unwrap();
+            // Items with the offset 0 refer to the file header, which is not a field.
+            let items = record.object.split_off(ENTRY_HEADER);
+            record.object.resize(ENTRY_HEADER + 16 * failures, 0);
+            record.object.extend(items);
+            assert_eq!(file.fields(&record).get("MESSAGE").is_some(), is_read, "{failures} {length}");
+        }
+    }
 }
