@@ -195,3 +195,6 @@ pub use transport::{
     protocol::Protocols,
     rpc::{REQUEST_TIMEOUT, RequestError},
 };
+
+#[doc(hidden)]
+pub use transport::fuzz;

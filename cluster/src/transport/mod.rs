@@ -9,6 +9,7 @@ mod connector;
 pub(crate) mod event;
 mod failure;
 pub(crate) mod frame;
+pub mod fuzz;
 pub(crate) mod gossip_message;
 pub(crate) mod handshake;
 pub(crate) mod http2;

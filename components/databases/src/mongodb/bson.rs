@@ -253,6 +253,14 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Fuzzing entry point for BSON documents.
+pub fn fuzz(data: &[u8]) {
+    if let Ok(document) = Document::decode(data) {
+        let encoded = document.encode();
+        assert_eq!(Document::decode(&encoded).map(|decoded| decoded.encode()), Ok(encoded));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

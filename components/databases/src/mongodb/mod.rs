@@ -27,6 +27,9 @@ use connection::{CommandError, Connection};
 use names::{Labels, Metrics};
 use uri::Uri;
 
+#[doc(hidden)]
+pub use bson::fuzz;
+
 /// Exposes the metrics of a MongoDB server, version 3.6 or later, as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]

@@ -18,6 +18,9 @@ use parking_lot::Mutex;
 use regex::Regex;
 use syntax::{Block, Secret};
 
+#[doc(hidden)]
+pub use requests::fuzz;
+
 /// Exposes the topics, partition offsets and consumer group lag of a Kafka cluster as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]

@@ -325,6 +325,11 @@ fn decode_assignment(bytes: &[u8]) -> Option<Vec<TopicPartition>> {
     Some(topic_partitions)
 }
 
+/// Fuzzing entry point for group assignments.
+pub fn fuzz(data: &[u8]) {
+    drop(decode_assignment(data));
+}
+
 #[cfg(test)]
 mod tests {
     use super::decode_assignment;

@@ -22,6 +22,9 @@ use syntax::{Block, Secret};
 use url::Url;
 use writer::MetricWriter;
 
+#[doc(hidden)]
+pub use protocol::fuzz;
+
 /// Exposes the metrics of a Redis, Valkey, `KeyDB` or Tile38 server as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]

@@ -204,6 +204,13 @@ fn check_length(length: i64, limit: usize) -> Result<usize, String> {
     }
 }
 
+/// Fuzzing entry point for Redis replies.
+pub fn fuzz(data: &[u8]) {
+    let stream: BoxedStream = Box::new(std::io::Cursor::new(data.to_vec()));
+    let mut io = BufReader::new(stream);
+    drop(futures_util::FutureExt::now_or_never(read(&mut io, 0)));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

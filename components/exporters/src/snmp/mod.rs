@@ -22,6 +22,9 @@ use syntax::{Block, Secret};
 
 use crate::multi_target;
 
+#[doc(hidden)]
+pub use udp::fuzz;
+
 /// Queries network devices over SNMP. It exports one scrape target per device, and each scrape queries that
 /// device.
 #[derive(Block, Clone, Debug, PartialEq)]

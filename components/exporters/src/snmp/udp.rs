@@ -97,6 +97,11 @@ fn parse_header(element: &[u8]) -> Option<(u8, usize, usize)> {
     Some((tag, header_length, length))
 }
 
+/// Fuzzing entry point for the repair of SNMP responses.
+pub fn fuzz(data: &[u8]) {
+    assert_eq!(replace_empty_addresses(Bytes::copy_from_slice(data)).len(), data.len());
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -217,6 +217,15 @@ pub fn sanitize_name(name: &str) -> String {
     sanitized
 }
 
+/// Fuzzing entry point for StatsD lines.
+pub fn fuzz(data: &[u8]) {
+    for enabled in [true, false] {
+        let dialects =
+            Dialects { dogstatsd: enabled, influxdb: enabled, librato: enabled, signalfx: enabled };
+        parse(data, dialects, &mut ExporterStats::default(), |event, _| drop(sanitize_name(&event.name)));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -25,6 +25,9 @@ use stats::ExporterStats;
 use store::Store;
 use syntax::Block;
 
+#[doc(hidden)]
+pub use line::fuzz;
+
 /// Receives StatsD metrics over UDP, TCP or a Unix socket, and exposes them as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]

@@ -9,6 +9,9 @@ use component::exporter::{Exporter, Families, Family, Scrape};
 use component::{BuildError, Setup, Stability};
 use syntax::Block;
 
+#[doc(hidden)]
+pub use parse::fuzz;
+
 /// Parses metrics in the text exposition format.
 pub(crate) fn parse(text: &str) -> Result<Vec<Family>, String> {
     parse::parse(text).map_err(|error| error.to_string())

@@ -303,6 +303,11 @@ fn split_word(text: &str) -> (&str, &str) {
     text.split_at(text.find([' ', '\t']).unwrap_or(text.len()))
 }
 
+/// Fuzzing entry point for the parser of text files.
+pub fn fuzz(text: &str) {
+    drop(parse(text));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

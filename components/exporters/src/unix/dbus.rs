@@ -269,3 +269,12 @@ impl MessageReader {
         self.offset < end
     }
 }
+
+/// Fuzzing entry point for D-Bus message bodies.
+pub fn fuzz(data: &[u8]) {
+    let mut reader = MessageReader { bytes: data.to_vec(), offset: 0 };
+    // The first byte selects the byte order.
+    if reader.read_u32().is_some() {
+        drop(reader.read_structs(MessageReader::read_variant));
+    }
+}

@@ -11,6 +11,9 @@ mod netlink;
 
 pub use host::{names, number};
 
+#[doc(hidden)]
+pub use dbus::fuzz as fuzz_dbus;
+
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -285,5 +285,11 @@ impl From<EndpointState> for EndpointInfo {
     }
 }
 
+/// Fuzzing entry point for the records of the disk queue.
+#[doc(hidden)]
+pub fn fuzz(data: &[u8]) {
+    delivery::fuzz_codec::<codec::BlockCodec>(data);
+}
+
 #[cfg(test)]
 mod tests;

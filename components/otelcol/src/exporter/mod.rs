@@ -455,3 +455,9 @@ impl From<EndpointState> for EndpointInfo {
         Self { name, url, error, pending_items, disk_items, disk_bytes }
     }
 }
+
+/// Fuzzing entry point for the records of the disk queue.
+#[doc(hidden)]
+pub fn fuzz(data: &[u8]) {
+    delivery::fuzz_codec::<payload::TelemetryCodec>(data);
+}

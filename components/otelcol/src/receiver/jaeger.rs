@@ -27,6 +27,9 @@ use crate::output::DebugMetrics;
 use crate::server::{GrpcServer, HttpServer};
 use crate::{Consumer, Output};
 
+#[doc(hidden)]
+pub use self::thrift::fuzz;
+
 /// Receives spans from Jaeger clients and agents over gRPC or Thrift, and converts them to OTLP.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]

@@ -149,3 +149,11 @@ async fn handle_http(
         Err(error) => text_response(error.codes().1, &error.message()),
     }
 }
+
+/// Fuzzing entry point for all Zipkin formats. Returns the results of the decoders that succeed.
+#[doc(hidden)]
+#[must_use]
+pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
+    let decoders: [Decoder; 4] = [v1::thrift::request, v1::json::request, protobuf::request, json::request];
+    decoders.into_iter().filter_map(|decode| decode(data, true).ok()).collect()
+}

@@ -78,6 +78,11 @@ fn split_field(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(u32::from_be_bytes(*len) as usize)
 }
 
+/// Fuzzing entry point for the handover state of downstream components.
+pub fn fuzz(data: &[u8]) {
+    drop(decode(data));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

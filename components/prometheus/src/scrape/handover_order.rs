@@ -184,6 +184,11 @@ impl Response {
     }
 }
 
+/// Fuzzing entry point for responses to handover order queries.
+pub fn fuzz(data: &[u8]) {
+    drop(Response::decode(data, &[1, 2, 3]));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

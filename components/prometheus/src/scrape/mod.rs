@@ -32,6 +32,12 @@ pub use identity::ClaimDirectory;
 use identity::PoolRegistration;
 use local_exporters::LocalExporters;
 pub use operator_settings::OperatorSettings;
+
+#[doc(hidden)]
+pub use self::{
+    downstream_state::fuzz as fuzz_downstream_state, handover_order::fuzz as fuzz_handover_order,
+    identity::fuzz as fuzz_claims,
+};
 use replica::Replica;
 
 /// How often health is updated from the targets' state.

@@ -380,5 +380,18 @@ impl From<&ScrapeLoop> for TargetInfo {
     }
 }
 
+/// Fuzzing entry point for pprof profiles and the handover state of their deltas.
+#[doc(hidden)]
+pub fn fuzz(data: &[u8]) {
+    drop(decode_handover_state(data));
+    let body = bytes::Bytes::copy_from_slice(data);
+    let mut state = DeltaState::default();
+    // The first profile is only the baseline.
+    for _ in 0..2 {
+        drop(state.compute_delta(&body, kinds::STANDARD[0].cumulative_types));
+        state = DeltaState::from_bytes(&state.to_bytes());
+    }
+}
+
 #[cfg(test)]
 mod tests;

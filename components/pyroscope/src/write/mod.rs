@@ -245,5 +245,11 @@ impl From<EndpointState> for EndpointInfo {
     }
 }
 
+/// Fuzzing entry point for the records of the disk queue.
+#[doc(hidden)]
+pub fn fuzz(data: &[u8]) {
+    delivery::fuzz_codec::<payload::ProfileCodec>(data);
+}
+
 #[cfg(test)]
 mod tests;

@@ -87,6 +87,11 @@ fn take_chunks(buffer: &mut BytesMut, has_terminal: bool) -> Result<Vec<LogChunk
     Ok(chunks)
 }
 
+/// Fuzzing entry point for multiplexed log streams.
+pub fn fuzz(data: &[u8]) {
+    drop(take_chunks(&mut BytesMut::from(data), false));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

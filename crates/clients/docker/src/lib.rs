@@ -27,6 +27,9 @@ pub use objects::{
     Networks, Port, State,
 };
 
+#[doc(hidden)]
+pub use frames::fuzz;
+
 /// The timeout for the response headers, and separately for reading a non-streaming body.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response, which fits a list of tens of thousands of containers.

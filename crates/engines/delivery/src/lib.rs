@@ -45,3 +45,9 @@ pub use spool::{Damage, DamageCause, LostRows, create_private_directory};
 pub use spool::{Log, Losses, is_drained, is_in_use, rows_on_disk, with_log_blocking};
 pub use status::{Failure, LogRateLimiter, Status};
 pub use worker::{DrainResult, FINAL_RESPONSE_TIMEOUT};
+
+#[doc(hidden)]
+pub use self::{
+    payload::fuzz_codec,
+    spool::{fuzz_acknowledged, fuzz_segment},
+};

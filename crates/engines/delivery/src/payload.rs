@@ -157,3 +157,17 @@ impl Records {
         crate::spool::put_record(&mut self.0, put);
     }
 }
+
+/// Fuzzing entry point for a codec. Each record has a length prefix of one byte.
+pub fn fuzz_codec<C: Codec>(mut data: &[u8]) {
+    let mut codec = C::default();
+    while let Some((length, rest)) = data.split_first() {
+        let (content, rest) = rest.split_at(usize::from(*length).min(rest.len()));
+        if matches!(codec.read(content), Ok(Some(_)))
+            && let Ok(payload) = codec.decode(content)
+        {
+            C::default().write(0, &payload, &mut Records::default());
+        }
+        data = rest;
+    }
+}

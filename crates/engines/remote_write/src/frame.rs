@@ -134,6 +134,12 @@ fn put(out: &mut Vec<u8>, content: impl FnOnce(&mut Vec<u8>)) {
     out[start..start + 4].copy_from_slice(&len.to_le_bytes());
 }
 
+/// Fuzzing entry point for backlog frames and the records of the disk queue.
+pub fn fuzz(data: &[u8]) {
+    drop(read(data));
+    delivery::fuzz_codec::<codec::ColumnCodec>(data);
+}
+
 #[cfg(test)]
 mod tests {
     use model::LayoutBuilder;

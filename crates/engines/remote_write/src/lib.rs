@@ -40,3 +40,6 @@ pub use send::{
     EXCERPT_BYTES, Post, PostError, RETRY_ATTEMPT, Response, VERSION, VICTORIA_METRICS_VERSION,
     WrittenCounts, written,
 };
+
+#[doc(hidden)]
+pub use frame::fuzz;

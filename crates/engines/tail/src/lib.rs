@@ -35,3 +35,6 @@ pub use lines::TextProblem;
 pub use options::{LegacyPositions, Options, StartPosition};
 pub use positions::{PositionEntry, Positions};
 pub use slots::Slot;
+
+#[doc(hidden)]
+pub use mark::fuzz as fuzz_mark;

@@ -137,6 +137,13 @@ impl Mark {
     }
 }
 
+/// Fuzzing entry point for the stored position of a file.
+pub fn fuzz(token: &str) {
+    if let Some(mark) = Mark::parse(token) {
+        assert!(Mark::parse(&mark.encode()).is_some());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

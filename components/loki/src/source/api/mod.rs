@@ -23,6 +23,9 @@ use syntax::{Block, ByteSize};
 
 use crate::LogsReceiver;
 
+#[doc(hidden)]
+pub use request::fuzz;
+
 /// The memory budget for all request bodies together (see `endpoints`).
 const MAX_BYTES: usize = 128 << 20;
 /// The default of `max_send_message_size`.

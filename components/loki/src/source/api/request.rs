@@ -383,6 +383,14 @@ fn decode_json_stream(stream: JsonStream<'_>) -> Result<Stream<'_>, String> {
     Ok(Stream { labels: Some(labels), entries: entries.collect::<Result<_, String>>()? })
 }
 
+/// Fuzzing entry point for uncompressed push requests in all formats.
+pub fn fuzz(data: &[u8]) {
+    let encoding = BodyEncoding::Http(Encoding::Identity);
+    for format in [Format::Raw, Format::Json(encoding), Format::Protobuf(encoding)] {
+        drop(streams(data, format));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -318,6 +318,23 @@ fn max_partial_bytes() -> usize {
     memory::budget().share(16).min(64 << 20)
 }
 
+/// Fuzzing entry point for GELF chunks and messages. The byte 0xff separates datagrams.
+#[doc(hidden)]
+pub fn fuzz(data: &[u8]) {
+    let Ok(counter) = IntCounter::new("dropped", "Dropped chunks.") else { return };
+    let mut assembler = ChunkAssembler::new(Warning::new(counter, "fuzz", "dropped GELF chunks"));
+    for datagram in data.split(|byte| *byte == 0xff) {
+        let Some(Ok(text)) = assembler.add(datagram.to_vec()).map(|message| decompress(&message)) else {
+            continue;
+        };
+        if let Ok(message) = Message::parse(&String::from_utf8_lossy(&model::repair_json(&text))) {
+            assert!(serde_json::from_str::<serde::de::IgnoredAny>(&message.line).is_ok(), "{}", message.line);
+        }
+    }
+    assembler.expire(Instant::now() + CHUNK_TIMEOUT);
+    assert_eq!(assembler.bytes, 0);
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;

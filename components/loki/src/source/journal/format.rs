@@ -319,6 +319,19 @@ pub(super) fn read_id(bytes: &[u8]) -> [u8; 16] {
     bytes.first_chunk().copied().unwrap_or_default()
 }
 
+/// Fuzzing entry point for journal files.
+pub fn fuzz(path: &Path) {
+    let Ok(mut file) = JournalFile::open(path) else { return };
+    let middle = file.partition_point(|entry_id| entry_id.seqnum > 1);
+    for index in (0..8).chain([middle]) {
+        if let Ok(Some(offset)) = file.offset(index)
+            && let Ok(record) = file.record(offset)
+        {
+            std::hint::black_box(file.fields(&record).get("MESSAGE"));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -21,6 +21,9 @@ use super::remote::{Batch, Cursor, LogTarget, Remote, RemoteLog};
 use crate::LogsReceiver;
 use reader::{Matches, Reader};
 
+#[doc(hidden)]
+pub use self::{format::fuzz as fuzz_file, position::fuzz as fuzz_position};
+
 /// The number of batches to read ahead.
 const READ_AHEAD_BATCHES: usize = 2;
 

@@ -159,6 +159,13 @@ fn parse(token: &str) -> Option<(BTreeMap<u64, Progress>, u64)> {
     Some((parts.map(file).collect::<Option<_>>()?, scanned))
 }
 
+/// Fuzzing entry point for stored cursors and journal positions.
+pub fn fuzz(token: &str) {
+    if let Some(cursor) = Cursor::parse(token) {
+        drop(JournalPosition::new(&cursor, MICROS_PER_SECOND, 1 << 50).encode());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -33,6 +33,9 @@ use super::otlp::DebugInfo;
 use crate::expansion;
 use crate::server::Cors;
 
+#[doc(hidden)]
+pub use self::payload::fuzz;
+
 /// The request size limit that applies if the configured limit is 0.
 const MAX_PAYLOAD_SIZE: usize = 100 << 20;
 /// The log lines of a request may be this many times as large as `max_allowed_payload_size`, or as its

@@ -402,6 +402,14 @@ impl Meta {
     }
 }
 
+/// Fuzzing entry point for Faro payloads.
+pub fn fuzz(data: &[u8]) {
+    let Ok(payload) = Payload::read(data) else { return };
+    for line in payload.lines() {
+        drop((line.logfmt(), line.json()));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

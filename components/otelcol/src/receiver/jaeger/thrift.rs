@@ -202,6 +202,18 @@ fn read_tags<'a>(reader: &mut Reader<'a>) -> Result<Attributes<'a>> {
     Ok(tags)
 }
 
+/// Fuzzing entry point for all Jaeger formats. Returns the results of the decoders that succeed.
+#[must_use]
+pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
+    let results = [
+        batch(data),
+        call(Protocol::Binary, data),
+        call(Protocol::Compact, data),
+        super::protobuf::request(data),
+    ];
+    results.into_iter().flatten().collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::batch;

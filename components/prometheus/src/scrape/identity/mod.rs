@@ -29,6 +29,9 @@ pub(super) use claims::ReplicaClaims;
 use domain::Domain;
 use table::{Assignment, ClaimTable};
 
+#[doc(hidden)]
+pub use wire::fuzz;
+
 /// The claims of all clustered scrapes of a node. A node has one, which its components get as a service.
 #[derive(Clone)]
 pub struct ClaimDirectory(Arc<Inner>);

@@ -105,6 +105,17 @@ pub(super) fn decode_digest(bytes: &[u8]) -> Option<Digest> {
     decode_all(bytes, |reader| reader.bytes.try_get_u64().ok()).filter(|digest| digest.len() == BUCKETS)
 }
 
+/// Fuzzing entry point for claim messages.
+pub fn fuzz(data: &[u8]) {
+    drop(decode_digest(data));
+    if let Some(queries) = decode_queries(data) {
+        assert!(decode_queries(&encode_queries(&queries)).is_some());
+    }
+    if let Some(claims) = decode_claims(data) {
+        assert!(decode_claims(&encode_claims(&claims)).is_some());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

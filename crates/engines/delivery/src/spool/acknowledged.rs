@@ -109,6 +109,14 @@ fn path(directory: &Path) -> PathBuf {
     directory.join(FILE)
 }
 
+/// Fuzzing entry point for acknowledged ranges. Adds the magic number and the checksum.
+pub fn fuzz(data: &[u8]) {
+    let mut bytes = [MAGIC.as_slice(), data].concat();
+    let checksum = crc32fast::hash(&bytes);
+    bytes.extend(checksum.to_le_bytes());
+    drop(AckSet::decode(&bytes));
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

@@ -146,6 +146,14 @@ impl RecordReader {
     }
 }
 
+/// Fuzzing entry point for the record framing of segment files.
+pub fn fuzz(path: &Path) {
+    let (Ok(metadata), Ok(mut reader)) = (path.metadata(), RecordReader::open(path)) else { return };
+    while matches!(reader.next(metadata.len()), Ok(NextRecord::Record(_) | NextRecord::Corrupt)) {
+        assert!(reader.position() <= metadata.len());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
