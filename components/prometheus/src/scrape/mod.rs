@@ -38,6 +38,7 @@ pub use self::{
     downstream_state::fuzz as fuzz_downstream_state, handover_order::fuzz as fuzz_handover_order,
     identity::fuzz as fuzz_claims,
 };
+
 use replica::Replica;
 
 /// How often health is updated from the targets' state.

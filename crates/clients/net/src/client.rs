@@ -53,6 +53,9 @@ use redirect::{MAX_REQUESTS, Redirect};
 use resolve::Resolver;
 use stream::OpenConnections;
 
+#[doc(hidden)]
+pub use self::head_normalizer::fuzz as fuzz_response_head;
+
 /// The default scope of Google tokens. As in Prometheus, it allows writing to Cloud Monitoring.
 pub(crate) const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/monitoring.write";
 /// The default `User-Agent` header.

@@ -55,3 +55,6 @@ pub use error::{ConfigError, Error, Step};
 pub use tls::mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
 pub use tls::policy::TlsPolicy;
 pub use url::{HttpUrl, OptionalUrl, ProxyUrl};
+
+#[doc(hidden)]
+pub use client::fuzz_response_head;

@@ -37,4 +37,4 @@ pub use positions::{PositionEntry, Positions};
 pub use slots::Slot;
 
 #[doc(hidden)]
-pub use mark::fuzz as fuzz_mark;
+pub use self::{lines::fuzz as fuzz_lines, mark::fuzz as fuzz_mark};

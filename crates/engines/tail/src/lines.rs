@@ -214,6 +214,14 @@ fn trim_line(line: &str) -> Option<&str> {
     Some(line.trim_start_matches('\0')).filter(|line| !line.is_empty())
 }
 
+/// Fuzzing entry point for encoding detection and line splitting.
+pub fn fuzz(data: &[u8]) {
+    let encoding = TextEncoding::detect(data, UTF_8);
+    for length in [encoding.complete_len(data), encoding.split_point(data)] {
+        drop(encoding.split(&data[..length]).entries(0));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

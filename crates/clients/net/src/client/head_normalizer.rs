@@ -254,6 +254,13 @@ impl Write for HeadNormalizer {
     }
 }
 
+/// Fuzzing entry point for HTTP/1 response heads.
+pub fn fuzz(data: &[u8]) {
+    if let Some(head) = end(data, 0).and_then(|length| rewrite_head(&data[..length])) {
+        assert_eq!(end(&head.text, 0), Some(head.text.len()));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use http::{HeaderName, HeaderValue};

@@ -36,6 +36,7 @@ pub use peek::{is_drained, is_in_use, rows_on_disk};
 
 #[doc(hidden)]
 pub use self::{acknowledged::fuzz as fuzz_acknowledged, record::fuzz as fuzz_segment};
+
 pub(crate) use record::put as put_record;
 
 use crate::endpoint::Endpoint;
