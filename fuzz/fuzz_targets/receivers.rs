@@ -1,0 +1,158 @@
+//! Fuzzes the decoders of the Prometheus, OpenTelemetry and Pyroscope components, and target lists.
+
+#![no_main]
+
+use collector_fuzz::{Parser, double, field, join, texts, varint, with_length, words};
+use otelcol_components::receiver::{faro, jaeger, zipkin};
+use otlp::{Kind, Telemetry};
+use prometheus_components::receive_http::decoder::{Options, Rejections, RequestDecoder, Version};
+use prometheus_components::scrape::{fuzz_claims, fuzz_downstream_state, fuzz_handover_order};
+
+libfuzzer_sys::fuzz_target!(
+    init: collector_fuzz::write_seeds("receivers", PARSERS),
+    |input: &[u8]| collector_fuzz::run(PARSERS, input)
+);
+
+const PARSERS: &[Parser] = &[
+    Parser {
+        name: "remote-write-1",
+        run: |data| remote_write(Version::V1, data),
+        seeds: remote_write_v1_seeds,
+    },
+    Parser {
+        name: "remote-write-2",
+        run: |data| remote_write(Version::V2, data),
+        seeds: remote_write_v2_seeds,
+    },
+    Parser { name: "zipkin", run: |data| validate(zipkin::fuzz(data)), seeds: zipkin_seeds },
+    Parser { name: "jaeger", run: |data| validate(jaeger::fuzz(data)), seeds: jaeger_seeds },
+    Parser { name: "faro", run: faro::fuzz, seeds: faro_seeds },
+    Parser { name: "pprof", run: pyroscope_components::scrape::fuzz, seeds: pprof_seeds },
+    Parser { name: "queues", run: queues, seeds: queue_seeds },
+    Parser { name: "scrape-peers", run: scrape_peers, seeds: scrape_peer_seeds },
+    Parser {
+        name: "targets",
+        run: targets,
+        seeds: || texts(&[r#"[{"targets":["a:1"],"labels":{"b":"c\n"}},{}]"#]),
+    },
+];
+
+const NOW: u64 = 1_768_478_400_000;
+
+fn remote_write(version: Version, data: &[u8]) {
+    let decoder = RequestDecoder::new(Options::default());
+    // The second request uses the cache that the first one filled.
+    for _ in 0..2 {
+        let _ = decoder.decode_uncompressed(data, version, NOW as i64, &mut Rejections::default());
+    }
+}
+
+/// Encodes a native histogram. Both protocol versions use the same field numbers.
+fn histogram() -> Vec<u8> {
+    let span = join![varint(1, 0), varint(2, 1)];
+    join![varint(1, 1), double(3, 1.0), field(11, span), field(12, b"\x02"), varint(15, NOW)]
+}
+
+fn remote_write_v1_seeds() -> Vec<Vec<u8>> {
+    let label = field(1, join![field(1, "__name__"), field(2, "m")]);
+    let sample = field(2, join![double(1, 1.0), varint(2, NOW)]);
+    let exemplar = field(3, join![label, double(2, 1.0), varint(3, NOW)]);
+    let metadata = field(3, join![varint(1, 1), field(2, "m"), field(4, "Help.")]);
+    vec![
+        join![field(1, join![label, sample, exemplar]), metadata],
+        field(1, join![label, field(4, histogram())]),
+    ]
+}
+
+fn remote_write_v2_seeds() -> Vec<Vec<u8>> {
+    let symbols = join![field(4, ""), field(4, "__name__"), field(4, "m")];
+    let labels = field(1, b"\x01\x02");
+    let sample = field(2, join![double(1, 1.0), varint(2, NOW)]);
+    let exemplar = field(4, join![labels, double(2, 1.0), varint(3, NOW)]);
+    let metadata = field(5, join![varint(1, 1), varint(3, 2)]);
+    vec![
+        join![symbols, field(5, join![labels, sample, exemplar, metadata])],
+        join![symbols, field(5, join![labels, field(3, histogram())])],
+    ]
+}
+
+/// Asserts that converted spans are valid OTLP, because later components do not validate them.
+fn validate(decoded: Vec<Telemetry>) {
+    for part in decoded.iter().flat_map(Telemetry::parts) {
+        assert!(Telemetry::validate(Kind::Traces, part.bytes.clone()).is_ok());
+    }
+}
+
+fn zipkin_seeds() -> Vec<Vec<u8>> {
+    let v1_json = r#"[{"traceId":"0000000000000001","id":"0000000000000002","name":"n",
+        "annotations":[{"timestamp":1,"value":"sr","endpoint":{"serviceName":"s"}}],
+        "binaryAnnotations":[{"key":"k","value":"v"}]}]"#;
+    let tag = b"\x0b\0\x01\0\0\0\x01k\x0b\0\x02\0\0\0\x01v\x08\0\x03\0\0\0\x06\0";
+    let span =
+        join![b"\x0a\0\x01", words(&[1]), b"\x0a\0\x04", words(&[2]), b"\x0f\0\x08\x0c\0\0\0\x01", tag];
+    vec![
+        join![include_bytes!("../../components/otelcol/src/receiver/recorded/zipkin.json")],
+        join![include_bytes!("../../components/otelcol/src/receiver/recorded/zipkin.pb")],
+        join![v1_json],
+        join![b"\x0c\0\0\0\x01", span, b"\0"],
+    ]
+}
+
+fn jaeger_seeds() -> Vec<Vec<u8>> {
+    vec![
+        join![include_bytes!("../../components/otelcol/src/receiver/recorded/jaeger.compact")],
+        join![include_bytes!("../../components/otelcol/src/receiver/recorded/jaeger.pb")],
+        join![include_bytes!("../../components/otelcol/src/receiver/recorded/jaeger.thrift")],
+    ]
+}
+
+fn faro_seeds() -> Vec<Vec<u8>> {
+    texts(&[r#"{"meta":{"app":{"name":"a"}},"logs":[{"message":"m","timestamp":"2026-01-02T03:04:05.6Z"}],
+        "exceptions":[{"type":"E","value":"v","stacktrace":{"frames":[{"filename":"f","lineno":1}]}}],
+        "measurements":[{"type":"t","values":{"v":1.5}}],"events":[{"name":"e","attributes":{"k":"v"}}]}"#])
+}
+
+fn pprof_seeds() -> Vec<Vec<u8>> {
+    let sample_type = field(1, join![varint(1, 1), varint(2, 2)]);
+    let sample = field(2, join![field(1, b"\x01"), field(2, b"\x05"), field(3, varint(1, 1))]);
+    let location = field(4, join![varint(1, 1), field(4, varint(1, 1))]);
+    let function = field(5, join![varint(1, 1), varint(2, 1)]);
+    let strings = join![field(6, ""), field(6, "alloc_objects"), field(6, "count")];
+    let state = join![words(&[1]), b"\x21\0\0\0\x01", words(&[1, 2, 3, 4])];
+    vec![join![sample_type, sample, location, function, strings], state]
+}
+
+fn queues(data: &[u8]) {
+    otelcol_components::exporter::fuzz(data);
+    pyroscope_components::write::fuzz(data);
+}
+
+fn queue_seeds() -> Vec<Vec<u8>> {
+    let record = |kind: u8| with_length(join![[kind], words(&[1, 2, 3]), b"\x01\0\0\0".repeat(2), "abc"]);
+    vec![record(6), record(7)]
+}
+
+fn scrape_peers(data: &[u8]) {
+    fuzz_claims(data);
+    fuzz_downstream_state(data);
+    fuzz_handover_order(data);
+}
+
+fn scrape_peer_seeds() -> Vec<Vec<u8>> {
+    let claim = join![words(&[1]), b"\0\0\0\0\0\0\0\x01d"];
+    vec![
+        join![claim],
+        join![claim, words(&[2]), b"\0\0\0\0", words(&[3, 4]), b"\0"],
+        join![b"\0\0\0\0\x01\0\0\0\x01a\0\0\0\x01b"],
+        join![b"\x01\0\x01\x01a\x01\0\x02\0"],
+    ]
+}
+
+fn targets(data: &[u8]) {
+    drop(target_groups::from_json(data, ("__meta_url", "u")));
+    let mut parser =
+        target_groups::JsonParser::new(("__meta_url", "u"), Default::default(), memory::budget()).unwrap();
+    if parser.write(data).is_ok() {
+        drop(parser.finish());
+    }
+}
