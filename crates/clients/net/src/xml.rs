@@ -14,7 +14,22 @@ pub fn text(body: &[u8]) -> Result<String, String> {
 
 /// Parses an XML document.
 pub fn parse(text: &str) -> Result<Document<'_>, String> {
-    Document::parse(text.trim_start()).map_err(|error| format!("the response is not valid XML: {error}"))
+    // Callers convert documents recursively, so the depth must be bounded.
+    const MAX_DEPTH: usize = 128;
+    let document = Document::parse(text.trim_start())
+        .map_err(|error| format!("the response is not valid XML: {error}"))?;
+    let mut path: Vec<roxmltree::NodeId> = Vec::new();
+    for node in document.descendants() {
+        let parent = node.parent().map(|parent| parent.id());
+        while !path.is_empty() && path.last().copied() != parent {
+            path.pop();
+        }
+        if path.len() > MAX_DEPTH {
+            return Err(format!("the XML response is nested more than {MAX_DEPTH} levels deep"));
+        }
+        path.push(node.id());
+    }
+    Ok(document)
 }
 
 /// The element at a path.
@@ -30,4 +45,16 @@ pub fn children<'a>(node: Node<'a>, name: &str) -> impl Iterator<Item = Node<'a>
 /// The text at a path; empty if there is none.
 pub fn text_at<'a>(node: Node<'a>, path: &str) -> &'a str {
     child(node, path).and_then(|node| node.text()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nesting_depth_is_limited() {
+        let nested = |depth: usize| format!("{}{}", "<a>".repeat(depth), "</a>".repeat(depth));
+        assert!(parse(&format!("<list>{}</list>", nested(127).repeat(3))).is_ok());
+        assert!(parse(&nested(129)).is_err());
+    }
 }
