@@ -17,7 +17,11 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> 
     for batch in repeated_messages(&request, 1) {
         check(&batch)?;
         let batch = Message::new(&batch);
+        // Decode the shared process once. Decoding it for each span takes quadratic time.
         let process = batch.bytes(2);
+        let process = Message::new(&process);
+        let batch_service = process.text(1);
+        let batch_resource = span::resource(&batch_service, tags(&process, 2));
         for content in repeated_messages(&batch, 1) {
             check(&content)?;
             let message = Message::new(&content);
@@ -30,9 +34,10 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> 
                 continue;
             }
             let span_process = message.bytes(10);
-            let process = Message::new(if span_process.is_empty() { &process } else { &span_process });
+            let process = Message::new(&span_process);
             let service = process.text(1);
-            let resource = span::resource(&service, tags(&process, 2));
+            let span_resource = span::resource(&service, tags(&process, 2));
+            let resource = if span_process.is_empty() { &batch_resource } else { &span_resource };
             span::extract_special_tags(&mut span);
             // Alloy translates these tags for gRPC but not for Thrift.
             span.state = take_text(&mut span.attributes, "w3c.tracestate");
@@ -42,7 +47,7 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Rejection> 
             } else {
                 take_text(&mut span.attributes, "otel.scope.version")
             };
-            spans.add(&resource, [scope.as_str(), version.as_str()], &span)?;
+            spans.add(resource, [scope.as_str(), version.as_str()], &span)?;
         }
     }
     Ok(spans.finish())
@@ -123,4 +128,21 @@ fn tags(message: &Message<'_>, field: u32) -> Attributes<'static> {
         (tag.text(1).into_owned().into(), value)
     };
     repeated_messages(message, field).iter().map(tag).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The tags have one name, so the resource is small and the expansion limit does not apply.
+    #[test]
+    fn shared_process_is_decoded_once() {
+        let mut batch = Vec::new();
+        // A process with empty tags, and spans that have only a name.
+        proto::write::bytes(2, &[0x12, 0].repeat(100_000), &mut batch);
+        batch.extend([0x0a, 3, 0x1a, 1, b'n'].repeat(10_000));
+        let mut body = Vec::new();
+        proto::write::bytes(1, &batch, &mut body);
+        assert_eq!(request(&body).unwrap().items(), 10_000);
+    }
 }
