@@ -153,7 +153,15 @@ async fn read_nodes(
         if let Some(names) = read_payload(stream).await? {
             let mut names = Reader(&names);
             let parent = if path == "/" { "" } else { path };
-            for _ in 0..names.int()? {
+            // Each child copies the path of its parent, so check the limits before allocating.
+            let count = usize::try_from(names.int()?).unwrap_or_default();
+            if children.len() + count > MAX_NODES {
+                return Err(format!("more than {MAX_NODES} nodes"));
+            }
+            if count.saturating_mul(parent.len()) > MAX_RESPONSE_SIZE {
+                return Err(format!("the child paths of a node exceed {MAX_RESPONSE_SIZE} bytes"));
+            }
+            for _ in 0..count {
                 children.push(format!("{parent}/{}", String::from_utf8_lossy(names.buffer()?)));
             }
         }
@@ -225,5 +233,17 @@ mod tests {
         assert_eq!(Reader(&[0, 0, 0, 1, 7]).buffer(), Ok(&[7][..]));
         assert_eq!(Reader(&[255, 255, 255, 255]).buffer(), Ok(&[][..]));
         assert!(Reader(&[0, 0, 0, 2, 7]).buffer().is_err() && Reader(&[0]).int().is_err());
+    }
+
+    #[tokio::test]
+    async fn long_path_with_many_children_is_rejected() {
+        let (client, server) = tokio::io::duplex(1 << 20);
+        let (mut client, mut server): (BoxedStream, BoxedStream) = (Box::new(client), Box::new(server));
+        // Responses with empty data, and with 10,000 empty names.
+        send(&mut server, &[0; 20]).await.unwrap();
+        let names = [vec![0; 16], 10_000_i32.to_be_bytes().to_vec(), vec![0; 40_000]].concat();
+        send(&mut server, &names).await.unwrap();
+        let result = read_nodes(&mut client, &["/a".repeat(5000)], &mut Vec::new(), &mut Vec::new()).await;
+        assert!(result.unwrap_err().contains("child paths"));
     }
 }
