@@ -12,6 +12,9 @@ use proto::wire::{Malformed, Reader, Value};
 
 /// The maximum number of symbols. A symbol can take two bytes on the wire and 32 in memory.
 const MAX_SYMBOLS: usize = 1 << 20;
+/// The maximum size of the text that a request refers to. Each reference to a symbol is validated and hashed
+/// again, so one long symbol would otherwise cost time and memory for every sample.
+const MAX_REFERENCED_BYTES: usize = 1 << 30;
 
 /// The parameters for parsing a request.
 pub(super) struct ParseContext<'r> {
@@ -35,9 +38,18 @@ pub(super) fn parse(
     symbols(request, context.hasher, into)?;
     let mut reader = Reader::new(request);
     let mut last_route = LastRoute::default();
+    let mut referenced_bytes = 0;
     while let Some((number, value)) = reader.field()? {
         if number == 5 {
-            series(value.bytes()?, request, context, &mut last_route, into, rejections)?;
+            series(
+                value.bytes()?,
+                request,
+                context,
+                &mut last_route,
+                &mut referenced_bytes,
+                into,
+                rejections,
+            )?;
         }
     }
     Ok(())
@@ -70,6 +82,7 @@ fn series<'a>(
     request: &'a [u8],
     context: &ParseContext<'_>,
     last_route: &mut LastRoute<'a>,
+    referenced_bytes: &mut usize,
     into: &mut ParsedRequest,
     rejections: &mut Rejections,
 ) -> Result<(), InvalidRequest> {
@@ -89,6 +102,8 @@ fn series<'a>(
             4 => {
                 let exemplar = value.bytes()?;
                 into.push_exemplar(exemplar.position(), exemplar.end())?;
+                let length = |number| text(request, &into.symbols, number).map_or(0, <[u8]>::len);
+                for_each_label(exemplar, |name, value| *referenced_bytes += length(name) + length(value))?;
             }
             5 => metadata_refs = metadata(value.bytes()?)?,
             _ => {}
@@ -99,7 +114,13 @@ fn series<'a>(
         Some(Value::Bytes(packed)) if label_fields == 1 => LabelRefs::Packed(packed),
         _ => LabelRefs::Fields(message),
     };
-    let identified = identify(labels, request, metadata_refs, context, into)?;
+    let mut text_bytes = 0;
+    let identified = identify(labels, request, metadata_refs, context, into, &mut text_bytes)?;
+    // Further samples of a series reuse its chunk.
+    *referenced_bytes += text_bytes * rows.clamp(1, model::MAX_CHUNK_SERIES);
+    if *referenced_bytes > MAX_REFERENCED_BYTES {
+        return Err(Malformed("the request refers to more than 1 GiB of symbols; split the request").into());
+    }
     if let Ok((_, routing)) = &identified {
         rejections.append_metric_name(rejected_before, routing.name);
     }
@@ -189,6 +210,7 @@ fn identify<'a>(
     metadata_refs: MetadataRefs,
     context: &ParseContext<'_>,
     parsed: &ParsedRequest,
+    text_bytes: &mut usize,
 ) -> Result<Result<(u128, RoutingLabels<'a>), String>, Malformed> {
     let symbols = &parsed.symbols;
     let hasher = context.hasher;
@@ -204,6 +226,7 @@ fn identify<'a>(
             });
             return;
         };
+        *text_bytes += (name_symbol.to - name_symbol.from + value_symbol.to - value_symbol.from) as usize;
         key = hasher.combine(key, name_symbol.hash.wrapping_add(value_symbol.hash.rotate_left(37)));
         // Check the length first, to skip labels that cannot affect routing.
         if matches!(name_symbol.to - name_symbol.from, 3 | 8) {
@@ -230,6 +253,7 @@ fn identify<'a>(
         )));
     };
     if context.uses_metadata {
+        *text_bytes += (help.to - help.from + unit.to - unit.from) as usize;
         key = [u128::from(metadata_refs.kind), help.hash, unit.hash]
             .into_iter()
             .fold(key, |key, part| hasher.combine(key, part));

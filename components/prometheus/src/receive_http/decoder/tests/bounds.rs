@@ -159,6 +159,20 @@ fn symbols_and_empty_series_are_bounded() {
 }
 
 #[test]
+fn references_to_a_long_symbol_are_bounded() {
+    let mut symbols = Symbols::default();
+    let long = "v".repeat(4 << 20);
+    let sample = Sample2 { value: 1.0, timestamp: NOW, start_timestamp: 0 };
+    let encoded = TimeSeries2 {
+        labels_refs: symbols.labels(&[("__name__", "m"), ("a", long.as_str())]),
+        samples: vec![sample],
+        ..TimeSeries2::default()
+    };
+    let bytes = symbols.request(vec![encoded; 300]).encode_to_vec();
+    assert!(decode_plain(&bytes, Version::V2).unwrap_err().0.contains("more than 1 GiB of symbols"));
+}
+
+#[test]
 fn series_with_too_many_labels_is_rejected() {
     let labels = repeated(0x0a, &[], 1 << 18);
     let encoded = message(0x0a, [labels, vec![0x12, 0]].concat());
