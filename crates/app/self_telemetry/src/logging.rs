@@ -33,6 +33,7 @@ use recent::RecentLogs;
 const WORKSPACE_CRATES: &[&str] = &[
     "adjtimex",
     "admin",
+    "aggregate",
     "attribution",
     "cluster",
     "collector",

@@ -1,0 +1,154 @@
+//! The state that moves with a target or a partition, and the snapshot of a node that stops.
+//!
+//! The state of a target or partition is a list of rule hashes, each followed by that rule's state. State is
+//! always removed when it is exported. A copy could be restored after the total has grown, and `rate()` would
+//! read that step back as a reset followed by an increase of the whole total.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::Batch;
+use model::source_state::SourceId;
+
+use super::{Aggregator, RuleState};
+use crate::PARTITIONS;
+use crate::codec::{Reader, Writer};
+use crate::partition::Partition;
+use crate::rule::Kind;
+use crate::stats::Problem;
+
+/// The maximum size of a rule's hash and the length of its state.
+const ENTRY_BYTES: usize = 18;
+
+impl Aggregator {
+    /// Removes the state of a source, and returns it in at most `max_bytes`.
+    pub fn export_source(&mut self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
+        self.encode_by_rule(max_bytes, |state| state.first.export(&state.rule, source))
+    }
+
+    /// Replaces the state of a source. Missing or malformed state removes it.
+    pub fn import_source(&mut self, source: SourceId, state: Option<&[u8]>) {
+        let by_rule = state.and_then(decode_by_rule).unwrap_or_default();
+        for state in &mut self.states {
+            state.first.import(source, by_rule.get(&state.rule.hash).copied());
+        }
+    }
+
+    /// Starts to hold a partition, with the result of [`Aggregator::release`] on the previous owner. Without
+    /// valid state, its totals start from zero.
+    pub fn acquire(&mut self, index: usize, state: Option<&[u8]>, now: i64) {
+        let by_rule = state.and_then(decode_by_rule).unwrap_or_default();
+        self.held.insert(index);
+        self.routes.remove(&index);
+        for state in &mut self.states {
+            if let Kind::Window(interval) = state.rule.kind {
+                let inherited =
+                    by_rule.get(&state.rule.hash).and_then(|bytes| Partition::decode(bytes, interval));
+                let partition =
+                    inherited.unwrap_or_else(|| Partition::new(interval, now, self.settings.delay));
+                state.partitions.insert(index, partition);
+            }
+        }
+    }
+
+    /// Acquires all partitions that are not held yet, without state.
+    pub fn acquire_all(&mut self, now: i64) {
+        for index in 0..PARTITIONS {
+            if !self.held.contains(&index) {
+                self.acquire(index, None, now);
+            }
+        }
+    }
+
+    /// Stops holding a partition, and returns its state in at most `max_bytes`.
+    pub fn release(&mut self, index: usize, max_bytes: usize) -> Option<Vec<u8>> {
+        self.held.remove(&index);
+        self.encode_by_rule(max_bytes, |state| {
+            state.partitions.remove(&index).map(|partition| partition.encode())
+        })
+    }
+
+    /// Stops holding a partition and discards its state. Returns staleness markers for its series, which must
+    /// be forwarded only if no other node continues them.
+    pub fn discard(&mut self, index: usize) -> Vec<Batch> {
+        self.held.remove(&index);
+        let mut markers = Vec::new();
+        for state in &mut self.states {
+            if let Some(mut partition) = state.partitions.remove(&index) {
+                markers.extend(partition.output.end(&state.rule, self.keys[index]));
+            }
+        }
+        markers
+    }
+
+    /// Removes and returns all state. For an aggregator that holds all partitions and stops. Returns `None`
+    /// if there are no groups.
+    pub fn snapshot(&mut self, now: i64) -> Option<Vec<u8>> {
+        self.flush(now);
+        if self.states.iter().all(|state| state.first.table.count() + state.partition_groups() == 0) {
+            return None;
+        }
+        let mut out = Writer::versioned();
+        let sources: BTreeSet<SourceId> =
+            self.states.iter().flat_map(|state| state.first.sources()).collect();
+        out.count(sources.len());
+        for source in sources {
+            out.fixed(source.key);
+            out.varint(u64::from(source.replica));
+            out.bytes(&self.export_source(source, usize::MAX).unwrap_or_default());
+        }
+        for index in self.held.clone() {
+            out.count(index);
+            out.bytes(&self.release(index, usize::MAX).unwrap_or_default());
+        }
+        Some(out.0)
+    }
+
+    /// Restores a snapshot, which must never be restored again. Returns `None` if it is malformed.
+    pub fn restore(&mut self, snapshot: &[u8], now: i64) -> Option<()> {
+        let result = self.decode_snapshot(snapshot, now);
+        // Old baselines would put the increase of a long downtime into one window.
+        self.expire(now);
+        result
+    }
+
+    fn decode_snapshot(&mut self, snapshot: &[u8], now: i64) -> Option<()> {
+        let mut input = Reader::versioned(snapshot)?;
+        for _ in 0..input.count()? {
+            let source = SourceId { key: input.fixed()?, replica: u32::try_from(input.varint()?).ok()? };
+            self.import_source(source, Some(input.bytes()?));
+        }
+        while !input.is_empty() {
+            self.acquire(input.partition()?, Some(input.bytes()?), now);
+        }
+        Some(())
+    }
+
+    /// Combines the states that `take` returns for each rule, and omits those that do not fit.
+    fn encode_by_rule(
+        &mut self,
+        max_bytes: usize,
+        mut take: impl FnMut(&mut RuleState) -> Option<Vec<u8>>,
+    ) -> Option<Vec<u8>> {
+        let mut out = Writer::versioned();
+        let header_bytes = out.0.len();
+        for state in &mut self.states {
+            let Some(bytes) = take(state) else { continue };
+            if out.0.len() + ENTRY_BYTES + bytes.len() > max_bytes {
+                state.report.count(Problem::StateTooLarge, 1);
+                continue;
+            }
+            out.fixed(state.rule.hash);
+            out.bytes(&bytes);
+        }
+        (out.0.len() > header_bytes).then_some(out.0)
+    }
+}
+
+fn decode_by_rule(bytes: &[u8]) -> Option<BTreeMap<u64, &[u8]>> {
+    let mut input = Reader::versioned(bytes)?;
+    let mut by_rule = BTreeMap::new();
+    while !input.is_empty() {
+        by_rule.insert(input.fixed()?, input.bytes()?);
+    }
+    Some(by_rule)
+}

@@ -1,0 +1,144 @@
+//! The binary encoding of messages and state. Fixed-size numbers are little-endian. Input comes from peers
+//! or from disk, so every read is checked.
+
+/// The first byte of every message and state.
+const VERSION: u8 = 1;
+
+/// The encoded output.
+#[derive(Default)]
+pub(crate) struct Writer(pub(crate) Vec<u8>);
+
+impl Writer {
+    /// Starts a message with the format version.
+    pub(crate) fn versioned() -> Self {
+        Self(vec![VERSION])
+    }
+
+    pub(crate) fn varint(&mut self, mut number: u64) {
+        while number >= 0x80 {
+            self.0.push(number as u8 | 0x80);
+            number >>= 7;
+        }
+        self.0.push(number as u8);
+    }
+
+    pub(crate) fn count(&mut self, count: usize) {
+        self.varint(count as u64);
+    }
+
+    pub(crate) fn flag(&mut self, flag: bool) {
+        self.0.push(u8::from(flag));
+    }
+
+    pub(crate) fn fixed(&mut self, number: u64) {
+        self.0.extend_from_slice(&number.to_le_bytes());
+    }
+
+    /// Writes a time or a duration. Negative values are written as 0.
+    pub(crate) fn time(&mut self, time: i64) {
+        self.varint(time.max(0).unsigned_abs());
+    }
+
+    pub(crate) fn float(&mut self, number: f64) {
+        self.fixed(number.to_bits());
+    }
+
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) {
+        self.count(bytes.len());
+        self.0.extend_from_slice(bytes);
+    }
+}
+
+/// The unread input. All methods return `None` for malformed input.
+pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
+
+impl<'a> Reader<'a> {
+    /// Opens a message after checking its version.
+    pub(crate) fn versioned(bytes: &'a [u8]) -> Option<Self> {
+        bytes.strip_prefix(&[VERSION]).map(Self)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn byte(&mut self) -> Option<u8> {
+        let (byte, rest) = self.0.split_first()?;
+        self.0 = rest;
+        Some(*byte)
+    }
+
+    pub(crate) fn varint(&mut self) -> Option<u64> {
+        let mut number = 0;
+        for shift in (0..64).step_by(7) {
+            let byte = self.byte()?;
+            number |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some(number);
+            }
+        }
+        None
+    }
+
+    /// Reads an item count. Each item takes at least one byte, so the input size bounds the count.
+    pub(crate) fn count(&mut self) -> Option<usize> {
+        let count = usize::try_from(self.varint()?).ok()?;
+        (count <= self.0.len()).then_some(count)
+    }
+
+    pub(crate) fn flag(&mut self) -> Option<bool> {
+        Some(self.byte()? != 0)
+    }
+
+    pub(crate) fn fixed(&mut self) -> Option<u64> {
+        let (head, rest) = self.0.split_first_chunk::<8>()?;
+        self.0 = rest;
+        Some(u64::from_le_bytes(*head))
+    }
+
+    /// Reads a time or a duration. The limit keeps sums of such values from overflowing.
+    pub(crate) fn time(&mut self) -> Option<i64> {
+        i64::try_from(self.varint()?).ok().filter(|time| *time < 1 << 56)
+    }
+
+    pub(crate) fn float(&mut self) -> Option<f64> {
+        self.fixed().map(f64::from_bits)
+    }
+
+    pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
+        let len = self.count()?;
+        let (head, rest) = self.0.split_at_checked(len)?;
+        self.0 = rest;
+        Some(head)
+    }
+
+    /// Reads the number of a partition.
+    pub(crate) fn partition(&mut self) -> Option<usize> {
+        usize::try_from(self.varint()?).ok().filter(|index| *index < crate::PARTITIONS)
+    }
+}
+
+/// Encodes labels that are sorted by name.
+pub(crate) fn encode_labels<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<u8> {
+    let mut out = Writer::default();
+    for (name, value) in labels {
+        out.bytes(name.as_bytes());
+        out.bytes(value.as_bytes());
+    }
+    out.0
+}
+
+/// Decodes labels, and checks that they are sorted and have values.
+pub(crate) fn decode_labels(bytes: &[u8]) -> Option<Vec<(&str, &str)>> {
+    let mut input = Reader(bytes);
+    let mut labels: Vec<(&str, &str)> = Vec::new();
+    while !input.is_empty() {
+        let name = std::str::from_utf8(input.bytes()?).ok()?;
+        let value = std::str::from_utf8(input.bytes()?).ok()?;
+        if value.is_empty() || labels.last().is_some_and(|last| last.0 >= name) {
+            return None;
+        }
+        labels.push((name, value));
+    }
+    Some(labels)
+}

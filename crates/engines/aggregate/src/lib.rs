@@ -1,0 +1,46 @@
+//! Streaming aggregation that stays exact when work moves between the nodes of a cluster.
+//!
+//! Aggregation has two stages. The first runs where a target is scraped: it computes counter increases from
+//! the target's *baselines* and adds the samples to the *partials* of a window. The second runs where a
+//! group's *partition* is owned: it merges the partials of all nodes and writes the results. Baselines move
+//! with their target, and totals move with their partition.
+//!
+//! The crate performs no I/O and reads no clock. The caller passes the time to an [`Aggregator`], transports
+//! its requests and its state, and forwards the batches that it returns. All times are in milliseconds since
+//! the epoch.
+
+mod aggregator;
+mod codec;
+mod first_stage;
+mod group_table;
+mod histogram;
+mod outbox;
+mod output;
+mod partial;
+mod partition;
+mod rule;
+mod selector;
+mod stats;
+mod target;
+#[cfg(test)]
+mod tests;
+
+pub use aggregator::{Aggregator, Settings};
+pub use rule::{RuleConfig, Rules};
+pub use stats::{Problem, RuleReport};
+
+/// The number of partitions of an aggregator. All nodes must use the same number.
+pub const PARTITIONS: usize = 64;
+
+/// How long the state of a series, target or group is kept after its last sample.
+const MIN_RETENTION: i64 = 600_000;
+
+/// Returns how long state that is updated once per `interval` is kept.
+fn retention(interval: i64) -> i64 {
+    MIN_RETENTION.max(interval.saturating_mul(3))
+}
+
+/// Returns the end of the window that contains `time`. A window includes its start and excludes its end.
+fn window_end(time: i64, interval: i64) -> i64 {
+    (time.div_euclid(interval) + 1).saturating_mul(interval)
+}

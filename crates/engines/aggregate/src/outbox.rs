@@ -1,0 +1,67 @@
+//! The frames of one rule for one partition. They are kept until their window is written, so that they can
+//! be sent again if the partition's owner crashes.
+
+use crate::codec::Writer;
+use crate::first_stage::Payload;
+
+struct Frame {
+    sequence: u64,
+    payload: Payload,
+}
+
+#[derive(Default)]
+pub(crate) struct Outbox {
+    /// In the order of their sequence numbers.
+    frames: Vec<Frame>,
+    /// The highest sequence number that the owner has merged, according to its last response.
+    merged: u64,
+    /// Whether the owner does not have the rule, so that sending frames is pointless.
+    pub(crate) is_blocked: bool,
+}
+
+impl Outbox {
+    pub(crate) fn push(&mut self, sequence: u64, payload: Payload) {
+        self.frames.push(Frame { sequence, payload });
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.frames.is_empty()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.frames.iter().map(|frame| frame.payload.bytes.len()).sum()
+    }
+
+    /// Whether there are frames that the owner can merge and has not merged.
+    pub(crate) fn has_unmerged(&self) -> bool {
+        !self.is_blocked && self.frames.last().is_some_and(|frame| frame.sequence > self.merged)
+    }
+
+    /// Encodes the owner's presumed mark and the frames after it, until `out` has `max_bytes`.
+    pub(crate) fn encode(&self, out: &mut Writer, max_bytes: usize) {
+        out.varint(self.merged);
+        for frame in self.frames.iter().filter(|frame| frame.sequence > self.merged) {
+            if out.0.len() >= max_bytes {
+                break;
+            }
+            out.flag(true);
+            out.varint(frame.sequence);
+            out.time(frame.payload.window);
+            out.bytes(&frame.payload.bytes);
+        }
+        out.flag(false);
+    }
+
+    /// Applies the owner's progress. A lower mark than before means that the owner has lost its state.
+    pub(crate) fn acknowledge(&mut self, merged: u64, written: i64) {
+        (self.merged, self.is_blocked) = (merged, false);
+        self.frames.retain(|frame| frame.sequence > merged || frame.payload.window > written);
+    }
+
+    /// Removes the frames of windows before `cutoff`, and returns the number of their unmerged samples.
+    pub(crate) fn expire(&mut self, cutoff: i64) -> u64 {
+        let merged = self.merged;
+        let expired = self.frames.extract_if(.., |frame| frame.payload.window < cutoff);
+        expired.filter(|frame| frame.sequence > merged).map(|frame| frame.payload.samples).sum()
+    }
+}

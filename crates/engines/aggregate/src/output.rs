@@ -1,0 +1,276 @@
+//! The groups that one writer outputs for a rule: their totals, open windows and staleness markers.
+//!
+//! The writer is a partition, or a target for a rule that aggregates within each scrape.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use model::stale::STALE_NAN;
+use model::{Batch, Details, Histogram, LabelsBuilder, Layout, LayoutBuilder, ResetHint};
+
+use crate::codec::{Reader, Writer, decode_labels};
+use crate::histogram::{self, HistogramSum, OptionalHistogram};
+use crate::partial::{Partial, Value};
+use crate::rule::{Output, Rule};
+
+/// Above this value, a float cannot count single events, so a total starts again from zero.
+const MAX_TOTAL: f64 = (1_u64 << 53) as f64;
+
+/// An output series: the hash of its group and the index of its output.
+type SeriesId = (u64, usize);
+
+struct Group {
+    labels: Arc<[u8]>,
+    total: f64,
+    histogram_total: OptionalHistogram,
+    /// One bit for each output whose last sample is not a staleness marker.
+    live: u64,
+    /// Whether no total was written yet.
+    is_new: bool,
+    /// The latest window with data.
+    seen: i64,
+}
+
+#[derive(Default)]
+pub(crate) struct OutputGroups {
+    groups: BTreeMap<u64, Group>,
+    /// The partials of unwritten windows, by window end and group.
+    open: BTreeMap<i64, HashMap<u64, Partial>>,
+    /// The end of the last written window.
+    pub(crate) written: i64,
+    /// The last layout. Reusing it keeps the caches of downstream components valid.
+    layout: Option<(Vec<SeriesId>, Arc<Layout>)>,
+}
+
+/// The rows of an output batch.
+#[derive(Default)]
+struct Rows {
+    series: Vec<SeriesId>,
+    values: Vec<f64>,
+    histograms: Vec<(u32, Histogram)>,
+}
+
+impl Rows {
+    fn push(&mut self, series: SeriesId, value: Value) {
+        match value {
+            Value::Float(value) => self.values.push(value),
+            Value::Histogram(histogram) => {
+                self.values.push(histogram.sum);
+                self.histograms.push((self.series.len() as u32, histogram));
+            }
+        }
+        self.series.push(series);
+    }
+
+    fn into_batch(self, source: u64, layout: Arc<Layout>, timestamp: i64) -> Batch {
+        let details = Details { histograms: self.histograms.into(), ..Details::default() };
+        Batch::new(source, layout, timestamp, self.values).with_details(details)
+    }
+}
+
+impl Group {
+    /// Adds a window's increase to the total, and returns the total.
+    fn advance_total(&mut self, partial: &Partial) -> Value {
+        if self.total >= MAX_TOTAL {
+            self.total = 0.0;
+        }
+        self.total += partial.increase;
+        let Some(increase) = &partial.histogram_increase else { return Value::Float(self.total) };
+        histogram::accumulate(&mut self.histogram_total, increase);
+        counter_value(self.histogram_total.as_deref(), self.total)
+    }
+}
+
+fn counter_value(histogram: Option<&HistogramSum>, value: f64) -> Value {
+    histogram
+        .map_or(Value::Float(value), |histogram| Value::Histogram(histogram.to_histogram(ResetHint::Unknown)))
+}
+
+impl OutputGroups {
+    /// Creates groups whose windows up to `written` are closed.
+    pub(crate) fn starting_after(written: i64) -> Self {
+        Self { written, ..Self::default() }
+    }
+
+    /// The number of groups.
+    pub(crate) fn count(&self) -> usize {
+        self.groups.len()
+    }
+
+    pub(crate) fn contains(&self, hash: u64) -> bool {
+        self.groups.contains_key(&hash)
+    }
+
+    /// The earliest window with unwritten data.
+    pub(crate) fn first_open(&self) -> Option<i64> {
+        self.open.keys().next().copied()
+    }
+
+    /// Creates a group unless it exists. The labels must be valid.
+    pub(crate) fn insert(&mut self, hash: u64, labels: impl FnOnce() -> Arc<[u8]>) {
+        self.groups.entry(hash).or_insert_with(|| Group {
+            labels: labels(),
+            total: 0.0,
+            histogram_total: None,
+            live: 0,
+            is_new: true,
+            seen: 0,
+        });
+    }
+
+    /// Adds a partial to an existing group. If its window is already written, only the counter increase is
+    /// kept, for the next window.
+    pub(crate) fn merge(&mut self, hash: u64, window: i64, partial: Partial) {
+        let Some(group) = self.groups.get_mut(&hash) else { return };
+        let (window, partial) = if window > self.written {
+            (window, partial)
+        } else {
+            (self.written + 1, partial.into_increase())
+        };
+        group.seen = group.seen.max(window);
+        self.open.entry(window).or_default().entry(hash).or_default().merge(&partial);
+    }
+
+    /// Writes the windows up to `timestamp` as one sample per series, and marks series without data as stale.
+    /// With `zero_at`, a new total first gets the value 0 at that time, so that `rate()` includes its first
+    /// window.
+    pub(crate) fn write(
+        &mut self,
+        rule: &Rule,
+        source: u64,
+        timestamp: i64,
+        zero_at: Option<i64>,
+    ) -> Vec<Batch> {
+        let due = self.take_due(timestamp);
+        let (mut zeros, mut samples, mut markers) = (Rows::default(), Rows::default(), Rows::default());
+        for (hash, group) in &mut self.groups {
+            let partial = due.get(hash);
+            for (index, output) in rule.outputs.iter().enumerate() {
+                let value = match partial {
+                    Some(partial) if *output == Output::Total => {
+                        if std::mem::take(&mut group.is_new) && zero_at.is_some() {
+                            let empty = partial.histogram_increase.as_deref().map(HistogramSum::cleared);
+                            zeros.push((*hash, index), counter_value(empty.as_ref(), 0.0));
+                        }
+                        Some(group.advance_total(partial))
+                    }
+                    Some(partial) => partial.value(*output),
+                    None => None,
+                };
+                let bit = 1_u64 << index;
+                if let Some(value) = value {
+                    group.live |= bit;
+                    samples.push((*hash, index), value);
+                } else if group.live & bit != 0 {
+                    group.live &= !bit;
+                    markers.push((*hash, index), Value::Float(STALE_NAN));
+                }
+            }
+        }
+        let mut batches = Vec::new();
+        if let Some(layout) = self.build_layout(rule, &zeros.series) {
+            batches.push(zeros.into_batch(source, layout, zero_at.unwrap_or(timestamp)));
+        }
+        if self.layout.as_ref().is_none_or(|(series, _)| *series != samples.series) {
+            self.layout =
+                self.build_layout(rule, &samples.series).map(|layout| (samples.series.clone(), layout));
+        }
+        if let Some((_, layout)) = &self.layout {
+            batches.push(samples.into_batch(source, layout.clone(), timestamp));
+        }
+        if let Some(layout) = self.build_layout(rule, &markers.series) {
+            let live_layouts: Arc<[Arc<Layout>]> = self.layout.iter().map(|(_, live)| live.clone()).collect();
+            batches.push(Batch {
+                live_layouts: Some(live_layouts),
+                ..markers.into_batch(source, layout, timestamp)
+            });
+        }
+        batches
+    }
+
+    /// Discards unwritten windows and returns staleness markers for all series.
+    pub(crate) fn end(&mut self, rule: &Rule, source: u64) -> Vec<Batch> {
+        self.open.clear();
+        self.write(rule, source, self.written + 1, None)
+    }
+
+    fn take_due(&mut self, timestamp: i64) -> HashMap<u64, Partial> {
+        self.written = timestamp;
+        let later = self.open.split_off(&timestamp.saturating_add(1));
+        let mut windows = std::mem::replace(&mut self.open, later).into_values();
+        let mut due = windows.next_back().unwrap_or_default();
+        for (hash, partial) in windows.flatten() {
+            due.entry(hash).or_default().merge(&partial);
+        }
+        due
+    }
+
+    /// Returns the layout of `series`, or `None` if there are none.
+    fn build_layout(&self, rule: &Rule, series: &[SeriesId]) -> Option<Arc<Layout>> {
+        if series.is_empty() {
+            return None;
+        }
+        let mut layout = LayoutBuilder::default();
+        for (hash, output) in series {
+            let mut labels: LabelsBuilder =
+                decode_labels(&self.groups.get(hash)?.labels)?.into_iter().collect();
+            rule.rename(&mut labels, *output);
+            layout.push(labels.iter()).ok()?;
+        }
+        Some(Arc::new(layout.finish()))
+    }
+
+    /// Removes the stale groups that have had no data since `cutoff`.
+    pub(crate) fn expire(&mut self, cutoff: i64) {
+        let written = self.written;
+        self.groups.retain(|_, group| group.live != 0 || group.seen >= cutoff || group.seen > written);
+    }
+
+    pub(crate) fn encode(&self, out: &mut Writer) {
+        out.time(self.written);
+        out.count(self.groups.len());
+        for (hash, group) in &self.groups {
+            out.fixed(*hash);
+            out.bytes(&group.labels);
+            out.float(group.total);
+            histogram::encode_optional(group.histogram_total.as_deref(), out);
+            out.varint(group.live);
+            out.flag(group.is_new);
+            out.time(group.seen);
+        }
+        out.count(self.open.len());
+        for (window, partials) in &self.open {
+            out.time(*window);
+            out.count(partials.len());
+            for (hash, partial) in partials {
+                out.fixed(*hash);
+                partial.encode(out);
+            }
+        }
+    }
+
+    pub(crate) fn decode(input: &mut Reader<'_>) -> Option<Self> {
+        let mut decoded = Self::starting_after(input.time()?);
+        for _ in 0..input.count()? {
+            let (hash, labels) = (input.fixed()?, input.bytes()?);
+            decode_labels(labels)?;
+            let group = Group {
+                labels: labels.into(),
+                total: input.float()?,
+                histogram_total: histogram::decode_optional(input)?,
+                live: input.varint()?,
+                is_new: input.flag()?,
+                seen: input.time()?,
+            };
+            decoded.groups.insert(hash, group);
+        }
+        for _ in 0..input.count()? {
+            let window = input.time()?;
+            for _ in 0..input.count()? {
+                decoded.merge(input.fixed()?, window, Partial::decode(input)?);
+            }
+        }
+        Some(decoded)
+    }
+}

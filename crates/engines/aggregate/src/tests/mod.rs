@@ -1,0 +1,71 @@
+//! Tests of the aggregator through its public interface, and their helpers.
+
+mod rules;
+mod simulation;
+mod single_node;
+
+use std::sync::Arc;
+
+use model::{Batch, LabelsBuilder, LayoutBuilder, Slot};
+
+use crate::{Aggregator, PARTITIONS, RuleConfig, Rules, Settings};
+
+/// The start of a window for all intervals that the tests use.
+const START: i64 = 1_200_000_000;
+const SCRAPE_INTERVAL: i64 = 1000;
+const SETTINGS: Settings =
+    Settings { delay: 4000, max_groups: 1000, max_pending_bytes: 1 << 20, is_clustered: true };
+
+/// An output sample: the series in the notation of [`scrape`], the timestamp and the value.
+type Sample = (String, i64, f64);
+
+/// Returns a rule for the metric `m` that removes the label `instance` in windows of 2 s.
+fn rule(outputs: &[&str]) -> RuleConfig {
+    RuleConfig {
+        selector: "m".to_owned(),
+        interval: "2s".to_owned(),
+        without: vec!["instance".to_owned()],
+        outputs: outputs.iter().map(|output| (*output).to_owned()).collect(),
+        ..RuleConfig::default()
+    }
+}
+
+fn new_aggregator(configs: &[RuleConfig], sender: u64, now: i64) -> Aggregator {
+    Aggregator::new("test", sender, Rules::new(configs, false).unwrap(), SETTINGS, now)
+}
+
+/// Returns the batch of a scrape. Series are written as `name label=value label=value`.
+fn scrape(target: u64, time: i64, series: &[(&str, f64)]) -> Batch {
+    let mut layout = LayoutBuilder::default();
+    for (text, _) in series {
+        let mut labels = LabelsBuilder::default();
+        labels.set("instance", &target.to_string());
+        for word in text.split(' ') {
+            let (name, value) = word.split_once('=').unwrap_or(("__name__", word));
+            labels.set(name, value);
+        }
+        layout.push(labels.iter()).unwrap();
+    }
+    let values: Vec<f64> = series.iter().map(|(_, value)| *value).collect();
+    let slot = Slot { start: time, interval: SCRAPE_INTERVAL, target, ..Slot::default() };
+    Batch { slot: Some(slot), ..Batch::new(target, Arc::new(layout.finish()), time, values) }
+}
+
+/// Returns the samples of batches in order, with timestamps relative to [`START`].
+fn samples(batches: &[Batch]) -> Vec<Sample> {
+    let mut samples = Vec::new();
+    for (series, timestamp, value) in batches.iter().flat_map(Batch::iter) {
+        let mut words = vec![series.metric_name().to_owned()];
+        for (name, value) in series.iter().filter(|(name, _)| *name != "__name__") {
+            words.push(format!("{name}={value}"));
+        }
+        samples.push((words.join(" "), timestamp - START, value));
+    }
+    samples
+}
+
+/// Returns the output of all held partitions that is due at `now`.
+fn write_due(aggregator: &mut Aggregator, now: i64) -> Vec<Batch> {
+    aggregator.tick(now);
+    (0..PARTITIONS).flat_map(|index| aggregator.write(index, now)).collect()
+}

@@ -1,0 +1,167 @@
+//! The outputs, limits and state of an aggregator that holds all partitions.
+
+use model::source_state::SourceId;
+use model::stale::is_stale;
+use model::{Batch, Slot};
+
+use super::{SETTINGS, START, new_aggregator, rule, samples, scrape, write_due};
+use crate::{Aggregator, Problem, RuleConfig, Rules, Settings};
+
+const TOTAL: &str = "m:2s_without_instance_total";
+
+fn standalone(configs: &[RuleConfig]) -> Aggregator {
+    let mut aggregator = new_aggregator(configs, 1, START);
+    aggregator.acquire_all(START);
+    aggregator
+}
+
+fn feed(aggregator: &mut Aggregator, target: u64, offset: i64, series: &[(&str, f64)]) -> Vec<Batch> {
+    aggregator.consume(&scrape(target, START + offset, series), START + offset)
+}
+
+/// Returns the timestamps and values of one series.
+fn series(batches: &[Batch], name: &str) -> Vec<(i64, f64)> {
+    samples(batches)
+        .into_iter()
+        .filter(|sample| sample.0 == name)
+        .map(|sample| (sample.1, sample.2))
+        .collect()
+}
+
+/// Writes the windows up to the one that ends at `offset`.
+fn write_until(aggregator: &mut Aggregator, offset: i64) -> Vec<Batch> {
+    write_due(aggregator, START + offset + SETTINGS.delay)
+}
+
+#[test]
+fn outputs_combine_targets_and_scrapes() {
+    let expected = [
+        ("avg", 9.0),
+        ("count_samples", 4.0),
+        ("count_series", 2.0),
+        ("increase", 6.0),
+        ("max", 20.0),
+        ("min", 1.0),
+        ("sum", 11.0),
+        ("sum_samples", 36.0),
+    ];
+    let mut aggregator = standalone(&[rule(&expected.map(|(output, _)| output))]);
+    // The second target's counter is reset.
+    for (target, offset, value) in [(1, 0, 5.0), (2, 0, 20.0), (1, 1000, 10.0), (2, 1000, 1.0)] {
+        feed(&mut aggregator, target, offset, &[("m", value)]);
+    }
+    assert!(write_until(&mut aggregator, 1999).is_empty());
+    let batches = write_until(&mut aggregator, 2000);
+    for (output, value) in expected {
+        assert_eq!(series(&batches, &format!("m:2s_without_instance_{output}")), [(2000, value)], "{output}");
+    }
+    let markers = samples(&write_until(&mut aggregator, 4000));
+    assert!(markers.len() == expected.len() && markers.iter().all(|marker| is_stale(marker.2)));
+}
+
+#[test]
+fn new_series_of_known_target_counts_from_zero() {
+    let mut aggregator = standalone(&[rule(&["total"])]);
+    feed(&mut aggregator, 1, 0, &[("m", 100.0)]);
+    feed(&mut aggregator, 1, 1000, &[("m", 101.0), ("m code=500", 3.0)]);
+    let batches = write_until(&mut aggregator, 2000);
+    assert_eq!(series(&batches, TOTAL), [(2, 0.0), (2000, 1.0)]);
+    assert_eq!(series(&batches, &format!("{TOTAL} code=500")), [(2, 0.0), (2000, 3.0)]);
+}
+
+#[test]
+fn late_increase_counts_in_the_next_window() {
+    let mut aggregator = standalone(&[rule(&["total"])]);
+    feed(&mut aggregator, 1, 0, &[("m", 1.0)]);
+    write_until(&mut aggregator, 2000);
+    feed(&mut aggregator, 1, 1000, &[("m", 8.0)]);
+    assert_eq!(series(&write_until(&mut aggregator, 4000), TOTAL), [(4000, 7.0)]);
+}
+
+#[test]
+fn totals_within_a_scrape_move_with_the_target() {
+    let config = RuleConfig { interval: String::new(), without: vec!["cpu".to_owned()], ..rule(&["total"]) };
+    let (configs, source) = ([config], SourceId { key: 1, replica: 0 });
+    let (mut old, mut new) = (standalone(&configs), standalone(&configs));
+    feed(&mut old, 1, 0, &[("m cpu=0", 10.0), ("m cpu=1", 20.0)]);
+    feed(&mut old, 1, 1000, &[("m cpu=0", 11.0), ("m cpu=1", 22.0)]);
+    new.import_source(source, old.export_source(source, usize::MAX).as_deref());
+    let batches = feed(&mut new, 1, 2000, &[("m cpu=0", 15.0), ("m cpu=1", 22.0)]);
+    assert_eq!(series(&batches, "m:without_cpu_total instance=1"), [(2000, 7.0)]);
+}
+
+#[test]
+fn downsampling_forwards_the_last_scrape_of_a_window() {
+    let mut aggregator = standalone(&[RuleConfig { without: Vec::new(), ..rule(&["last"]) }]);
+    assert!(feed(&mut aggregator, 1, 500, &[("m", 1.0)]).is_empty());
+    let batches = feed(&mut aggregator, 1, 1500, &[("m", 2.0)]);
+    assert_eq!(series(&batches, "m:2s_last instance=1"), [(1500, 2.0)]);
+}
+
+#[test]
+fn reload_keeps_unchanged_rules_and_ends_the_others() {
+    let mut aggregator = standalone(&[rule(&["max"]), rule(&["total"])]);
+    feed(&mut aggregator, 1, 0, &[("m", 1.0)]);
+    feed(&mut aggregator, 1, 1000, &[("m", 3.0)]);
+    write_until(&mut aggregator, 2000);
+    let rules = Rules::new(&[rule(&["total"])], false).unwrap();
+    let markers = samples(&aggregator.configure(rules, SETTINGS, START + 6000));
+    assert!(markers.len() == 1 && markers[0].0.ends_with("_max") && is_stale(markers[0].2));
+    feed(&mut aggregator, 1, 2000, &[("m", 7.0)]);
+    assert_eq!(series(&write_until(&mut aggregator, 4000), TOTAL), [(4000, 6.0)]);
+}
+
+#[test]
+fn snapshot_restores_recent_baselines_and_open_windows() {
+    let configs = [rule(&["total"])];
+    let mut old = standalone(&configs);
+    feed(&mut old, 1, 0, &[("m", 1.0)]);
+    feed(&mut old, 1, 1000, &[("m", 3.0)]);
+    let snapshot = old.snapshot(START + 1500).unwrap();
+    for (offset, total) in [(2000, 6.0), (3_600_000, 2.0)] {
+        let mut new = new_aggregator(&configs, 2, START + offset);
+        new.restore(&snapshot, START + offset).unwrap();
+        feed(&mut new, 1, offset, &[("m", 7.0)]);
+        let expected = [(2, 0.0), (2000, 2.0), (offset + 2000, total)];
+        assert_eq!(series(&write_until(&mut new, offset + 2000), TOTAL), expected);
+    }
+    assert!(new_aggregator(&configs, 3, START).restore(&snapshot[..snapshot.len() - 1], START).is_none());
+}
+
+#[test]
+fn group_limit_admits_a_classic_histogram_whole() {
+    let mut aggregator = standalone(&[]);
+    let config = RuleConfig { selector: "{}".to_owned(), ..rule(&["max"]) };
+    let settings = Settings { max_groups: 1, ..SETTINGS };
+    aggregator.configure(Rules::new(&[config], false).unwrap(), settings, START);
+    let body = [("h_bucket le=1", 1.0), ("h_bucket le=+Inf", 2.0), ("h_count", 2.0), ("other", 1.0)];
+    feed(&mut aggregator, 1, 0, &body);
+    assert_eq!(samples(&write_until(&mut aggregator, 2000)).len(), 3);
+    assert_eq!(aggregator.take_reports()[0].problems[&Problem::GroupLimit], 1);
+}
+
+#[test]
+fn problems_are_reported_for_their_rule() {
+    let overlapping = RuleConfig { selector: r#"{__name__=~"m|n"}"#.to_owned(), ..rule(&["total"]) };
+    let mut aggregator = standalone(&[rule(&["total"]), overlapping]);
+    let slot = Some(Slot { start: START, interval: 60_000, ..Slot::default() });
+    aggregator.consume(&Batch { slot, ..scrape(1, START, &[("m", 1.0)]) }, START);
+    aggregator.set_has_memory(false);
+    feed(&mut aggregator, 2, 0, &[("n", 1.0)]);
+    let problems: Vec<Vec<Problem>> =
+        aggregator.take_reports().into_iter().map(|report| report.problems.into_keys().collect()).collect();
+    assert_eq!(problems[0], [Problem::ShortInterval]);
+    assert_eq!(problems[1], [Problem::Memory, Problem::Conflict, Problem::ShortInterval]);
+}
+
+#[test]
+fn rule_that_the_owner_lacks_is_reported() {
+    let (mut sender, mut owner) =
+        (new_aggregator(&[rule(&["min"])], 2, START), standalone(&[rule(&["max"])]));
+    feed(&mut sender, 1, 0, &[("m", 1.0)]);
+    sender.tick(START + 2000);
+    let request = sender.request("owner").unwrap();
+    assert!(owner.respond(&request[..request.len() - 1], START + 2000).is_none());
+    sender.handle_response("owner", owner.respond(&request, START + 2000).as_deref());
+    assert!(sender.take_reports()[0].problems.contains_key(&Problem::MissingOnPeer));
+}
