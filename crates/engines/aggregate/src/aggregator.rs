@@ -23,6 +23,8 @@ use crate::{MIN_RETENTION, PARTITIONS, window_end};
 const EXPIRY_INTERVAL: i64 = 60_000;
 /// The number of plan caches for pushed samples. Their sources are connections, which are unbounded.
 const PUSHED_SOURCES: u64 = 256;
+/// The age above which a scrape forwards samples in a separate batch.
+const OLD_SAMPLE_AGE: i64 = 3_600_000;
 
 /// The settings that apply to all rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -204,6 +206,12 @@ impl Aggregator {
                     report.matched += matched;
                     report.count(Problem::Pushed, matched);
                 }
+                // A scrape has one output, which is computed from its current samples.
+                Kind::Scrape if is_old(batch) => {
+                    let matched = rule.select(batch, earlier).map_or(0, |selected| selected.len() as u64);
+                    report.matched += matched;
+                    report.count(Problem::OldTimestamp, matched);
+                }
                 Kind::Scrape => outputs.extend(first.aggregate_scrape(source, &input, report)),
                 // Further replicas would count each sample again.
                 Kind::Window(_) if is_markers || slot.replica > 0 => {}
@@ -353,6 +361,12 @@ impl Aggregator {
 
 fn count_samples(batches: &[Batch]) -> u64 {
     batches.iter().map(|batch| batch.len() as u64).sum()
+}
+
+/// Returns whether a batch holds the samples of a scrape that are too old to be forwarded with the others.
+fn is_old(batch: &Batch) -> bool {
+    let cutoff = batch.timestamp.saturating_sub(OLD_SAMPLE_AGE);
+    batch.timestamps.as_deref().is_some_and(|all| all.iter().all(|time| *time < cutoff))
 }
 
 /// Returns whether a batch holds the zeros that a scrape inserts at the start times of its counters. They

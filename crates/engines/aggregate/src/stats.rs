@@ -21,6 +21,8 @@ pub enum Problem {
     Histogram,
     /// Samples arrived after their window was written.
     Late,
+    /// Samples with old timestamps were ignored by a rule without interval.
+    OldTimestamp,
     /// Samples could not be delivered to the owner of their partition.
     Undelivered,
     /// Responses came from a partition owner that does not have the rule.
@@ -42,6 +44,7 @@ impl Problem {
             Self::Pushed => "pushed",
             Self::Histogram => "histogram",
             Self::Late => "late",
+            Self::OldTimestamp => "old_timestamp",
             Self::Undelivered => "undelivered",
             Self::MissingOnPeer => "missing_on_peer",
             Self::StateTooLarge => "state_too_large",
@@ -77,6 +80,9 @@ impl Problem {
             }
             Self::Late => {
                 "drops samples that arrive after their window was written; set delay above the scrape timeout"
+            }
+            Self::OldTimestamp => {
+                "drops samples with timestamps that are over an hour old; set honor_timestamps = false"
             }
             Self::Undelivered => {
                 "lost samples because the owner of their groups failed or was unreachable; check the cluster"

@@ -3,7 +3,7 @@
 //! Labels are only examined when a chunk is new. A baseline is stored beside its row, and is carried over by
 //! the series' hash when the chunk is replaced.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use model::stale::is_stale;
 use model::{Batch, Chunk, Slot};
 
@@ -78,6 +78,10 @@ pub(crate) struct Lane {
     /// One plan for each chunk of the last layout.
     plans: Vec<Plan>,
     retry_at: i64,
+    /// The start of the last batch's slot.
+    slot: i64,
+    /// The series of the earlier batches in that slot. A body that repeats a series produces several batches.
+    earlier_series: HashSet<u64>,
     /// Whether the last batch had matching series.
     has_series: bool,
     /// The outputs of a rule that aggregates within each scrape.
@@ -168,6 +172,12 @@ impl Target {
     fn update_plans(&mut self, input: &Input<'_>, table: &mut GroupTable) {
         let (chunks, now) = (input.batch.layout.chunks(), input.slot.start);
         let lane = &mut self.lanes[usize::from(input.is_report)];
+        if std::mem::replace(&mut lane.slot, now) != now {
+            lane.earlier_series = HashSet::new();
+        } else if input.batch.slot.is_some() {
+            lane.earlier_series
+                .extend(lane.plans.iter().flat_map(|plan| plan.rows.iter()).map(|row| row.hash));
+        }
         let should_retry = now >= lane.retry_at;
         let is_valid = |plan: &Plan| plan.rejection.is_none() || !should_retry;
         if lane.plans.len() == chunks.len()
@@ -192,7 +202,7 @@ impl Target {
         let mut offset = 0;
         for (position, chunk) in chunks.iter().enumerate() {
             let plan = reused.remove(&position).unwrap_or_else(|| {
-                let mut plan = plan_chunk(chunk, input, table, &mut admission);
+                let mut plan = plan_chunk(chunk, input, &lane.earlier_series, table, &mut admission);
                 for (index, row) in plan.rows.iter_mut().enumerate().filter(|_| has_counters) {
                     match self.detached.remove(&row.hash) {
                         Some((baseline, _)) => row.baseline = baseline,
@@ -303,17 +313,28 @@ impl Target {
     }
 }
 
-fn plan_chunk(chunk: &Chunk, input: &Input<'_>, table: &mut GroupTable, admission: &mut Admission) -> Plan {
+/// Plans the matching series of a chunk, except those in `skipped`.
+fn plan_chunk(
+    chunk: &Chunk,
+    input: &Input<'_>,
+    skipped: &HashSet<u64>,
+    table: &mut GroupTable,
+    admission: &mut Admission,
+) -> Plan {
     let (mut rows, mut rejection) = (Vec::new(), None);
     for (row, series) in chunk.iter().enumerate() {
         if !input.rule.selector.matches(|name| series.get(name)) {
+            continue;
+        }
+        let hash = series.stable_hash();
+        if skipped.contains(&hash) {
             continue;
         }
         let group = table.resolve(input.rule, series, admission, input.is_taken).unwrap_or_else(|problem| {
             rejection = Some(problem);
             NO_GROUP
         });
-        rows.push(Row { hash: series.stable_hash(), baseline: f64::NAN, group, row: row as u16 });
+        rows.push(Row { hash, baseline: f64::NAN, group, row: row as u16 });
     }
     Plan { chunk: chunk.id(), rows: rows.into(), rejection }
 }

@@ -70,6 +70,18 @@ fn new_series_of_known_target_counts_from_zero() {
 }
 
 #[test]
+fn series_that_a_body_repeats_counts_once() {
+    let mut aggregator = standalone(&[rule(&["count_series", "total"])]);
+    feed(&mut aggregator, 1, 0, &[("m", 100.0)]);
+    feed(&mut aggregator, 1, 1000, &[("m", 101.0)]);
+    feed(&mut aggregator, 1, 1000, &[("m", 102.0), ("m", 103.0)]);
+    feed(&mut aggregator, 1, 2000, &[("m", 104.0)]);
+    let batches = write_until(&mut aggregator, 4000);
+    assert_eq!(series(&batches, TOTAL), [(2, 0.0), (2000, 1.0), (4000, 4.0)]);
+    assert_eq!(series(&batches, "m:2s_without_instance_count_series")[0], (2000, 1.0));
+}
+
+#[test]
 fn late_increase_counts_in_the_next_window() {
     let mut aggregator = standalone(&[rule(&["total"])]);
     feed(&mut aggregator, 1, 0, &[("m", 1.0)]);
