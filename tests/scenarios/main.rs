@@ -4,6 +4,7 @@
 
 mod access_control;
 mod admission;
+mod aggregate_restart;
 mod browser;
 mod browser_cluster;
 mod chain;

@@ -1,6 +1,7 @@
 //! The `prometheus.*` components. Each is a module with one entry in [`COMPONENTS`]. The `scrape` and
 //! `delivery` crates provide the engines.
 
+pub mod aggregate;
 pub mod echo;
 pub mod enrich;
 pub mod operator;
@@ -17,6 +18,7 @@ use sink::WriterComponent;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
+    Registration::of::<aggregate::Aggregate>(),
     Registration::of::<echo::Echo>(),
     Registration::of::<TransformComponent<enrich::Enrich>>(),
     Registration::of::<Operator<PodMonitor>>(),

@@ -15,7 +15,7 @@ use super::line::Line;
 use crate::registry;
 
 /// The components that are not mocked, because they only process their input.
-const UNMOCKED_COMPONENTS: [&str; 13] = [
+const UNMOCKED_COMPONENTS: [&str; 14] = [
     "discovery.relabel",
     "loki.enrich",
     "loki.process",
@@ -25,6 +25,7 @@ const UNMOCKED_COMPONENTS: [&str; 13] = [
     "otelcol.exporter.prometheus",
     "otelcol.receiver.loki",
     "otelcol.receiver.prometheus",
+    "prometheus.aggregate",
     "prometheus.enrich",
     "prometheus.relabel",
     "pyroscope.enrich",

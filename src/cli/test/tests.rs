@@ -238,3 +238,38 @@ fn junit_output_escapes_text() {
     );
     assert!(xml.contains("<failure>a &lt; &quot;b&quot; &amp; c</failure>"), "{xml}");
 }
+
+#[test]
+fn aggregation_treats_each_send_as_a_window() {
+    let config = r#"
+prometheus.aggregate "default" {
+	forward_to = [prometheus.remote_write.default.receiver]
+	rule {
+		match    = "requests_total"
+		without  = ["pod"]
+		interval = "1m"
+		outputs  = ["total"]
+	}
+}
+
+prometheus.remote_write "default" {
+	endpoint { url = "http://127.0.0.1:1/api/v1/write" }
+}
+"#;
+    let tests = r#"
+test "total" {
+	send {
+		at      = prometheus.aggregate.default.receiver
+		metrics = `requests_total{pod="a"} 3
+			requests_total{pod="b"} 4
+			other{pod="a"} 1`
+	}
+	expect {
+		at      = prometheus.remote_write.default.receiver
+		metrics = `requests_total:1m_without_pod_total 7
+			other{pod="a"} 1`
+	}
+}
+"#;
+    assert_eq!(outcomes(config, tests, false).0, [None]);
+}

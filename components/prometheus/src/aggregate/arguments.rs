@@ -1,0 +1,129 @@
+//! The arguments and exports of `prometheus.aggregate`.
+
+use std::time::Duration;
+
+use aggregate::{RuleConfig, Rules, Settings};
+use component::MetricsReceiver;
+use syntax::Block;
+
+/// The range of `delay`. The minimum covers several delivery attempts.
+const DELAY_RANGE: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(600);
+/// The default `scrape_timeout` of `prometheus.scrape`, in milliseconds.
+const DEFAULT_SCRAPE_TIMEOUT: i64 = 10_000;
+/// The part of the default delay that covers delivery and a concurrent handover, in milliseconds.
+const DELIVERY_MARGIN: i64 = 5_000;
+/// Partials that wait for their window to be written may use this fraction of the memory limit.
+const PENDING_MEMORY_DIVISOR: usize = 8;
+
+/// Aggregates series across labels and over time, and forwards the results in place of the input. In a
+/// cluster, the results cover the targets of all nodes. Alloy does not have this component.
+#[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "Arguments::validate")]
+pub struct Arguments {
+    /// Receivers to forward the results and the unmatched series to.
+    #[syntax(required)]
+    pub forward_to: Vec<MetricsReceiver>,
+    /// Whether matched series are forwarded in addition to the results.
+    pub keep_input: bool,
+    /// Time between the end of a window and its output, from `"1s"` to `"10m"`. It must exceed the scrape
+    /// timeout. Defaults to the longest `interval` plus 5 s, but at most 15 s.
+    pub delay: Option<Duration>,
+    /// Maximum number of groups of each rule on each node. Samples of further groups are dropped.
+    #[syntax(default = 1_000_000)]
+    pub max_groups: usize,
+    /// An aggregation rule. At least one is required. Each rule receives all input series.
+    #[syntax(block)]
+    pub rule: Vec<Rule>,
+    /// Aggregates across the nodes of the cluster.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
+}
+
+/// Selects series, assigns them to groups and computes outputs for each group.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct Rule {
+    /// Name of the rule in messages and metrics. Defaults to its position, counted from 1.
+    pub name: String,
+    /// PromQL selector of the input series, such as `{__name__=~"http_.*"}`.
+    #[syntax(required, name = "match")]
+    pub selector: String,
+    /// Length of a window, from `"1s"` to `"24h"`. It must not be shorter than the scrape interval. Without
+    /// it, the rule aggregates within each scrape.
+    pub interval: String,
+    /// Labels that identify a group, in addition to the metric name. Cannot be combined with `without`.
+    pub by: Vec<String>,
+    /// Labels to remove. The remaining labels identify a group.
+    pub without: Vec<String>,
+    /// Values to compute: `total`, `increase`, `sum`, `avg`, `min`, `max`, `sum_samples`, `count_samples`,
+    /// `count_series` or `last`.
+    #[syntax(required)]
+    pub outputs: Vec<String>,
+    /// Whether the result keeps the metric name of the input. Requires a single output.
+    pub keep_metric_names: bool,
+}
+
+/// Distributes the groups across the nodes of the cluster.
+#[derive(Block, Clone, Debug, Default, PartialEq)]
+pub struct Clustering {
+    /// Whether each group is written by one node, from the samples of all nodes. Requires
+    /// `--cluster.enabled`; otherwise this node writes all groups.
+    #[syntax(required)]
+    pub enabled: bool,
+}
+
+/// Exports of `prometheus.aggregate`.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct Exports {
+    /// Receiver for the metrics to aggregate.
+    #[syntax(required)]
+    pub receiver: MetricsReceiver,
+}
+
+impl Arguments {
+    fn validate(&self) -> Result<(), String> {
+        if self.rule.is_empty() {
+            return Err("there is nothing to aggregate; add a rule block".to_owned());
+        }
+        if self.max_groups == 0 {
+            return Err("max_groups must be at least 1".to_owned());
+        }
+        if let Some(delay) = self.delay.filter(|delay| !DELAY_RANGE.contains(delay)) {
+            return Err(format!(
+                "delay is {}; use a duration from 1s to 10m",
+                syntax::format_duration(delay)
+            ));
+        }
+        self.rules().map(drop)
+    }
+
+    pub(super) fn rules(&self) -> Result<Rules, String> {
+        let configs: Vec<RuleConfig> = self.rule.iter().map(Rule::config).collect();
+        Rules::new(&configs, self.keep_input)
+    }
+
+    pub(super) fn settings(&self, rules: &Rules, has_cluster: bool) -> Settings {
+        // A scrape timeout is at most the scrape interval, which is at most the rule's interval.
+        let default_delay = rules.longest_interval().min(DEFAULT_SCRAPE_TIMEOUT) + DELIVERY_MARGIN;
+        Settings {
+            delay: self.delay.map_or(default_delay, |delay| delay.as_millis() as i64),
+            max_groups: self.max_groups,
+            max_pending_bytes: memory::budget().share(PENDING_MEMORY_DIVISOR),
+            is_clustered: has_cluster
+                && self.clustering.as_ref().is_some_and(|clustering| clustering.enabled),
+        }
+    }
+}
+
+impl Rule {
+    fn config(&self) -> RuleConfig {
+        RuleConfig {
+            name: self.name.clone(),
+            selector: self.selector.clone(),
+            interval: self.interval.clone(),
+            by: self.by.clone(),
+            without: self.without.clone(),
+            outputs: self.outputs.clone(),
+            keep_metric_names: self.keep_metric_names,
+        }
+    }
+}

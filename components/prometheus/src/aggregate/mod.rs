@@ -1,0 +1,255 @@
+//! `prometheus.aggregate`: streaming aggregation. The `aggregate` crate computes the results. This module
+//! connects it to the pipeline, the clock, the cluster and the disk.
+
+mod arguments;
+mod exchange;
+mod partitions;
+mod shared;
+mod snapshot;
+mod status;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use aggregate::Aggregator;
+use arc_swap::ArcSwap;
+use cluster::{ClaimEvent, Clock, Cluster};
+use component::{
+    BuildError, Component, Context, Event, Fanout, MetricsReceiver, RunError, Setup, Stop, TestDoubles,
+};
+use parking_lot::Mutex;
+use tokio::time::{Instant, Interval, MissedTickBehavior};
+
+pub use arguments::{Arguments, Clustering, Exports, Rule};
+use exchange::{Exchange, PeerResponse};
+use partitions::Partitions;
+use shared::{Input, Shared};
+use status::Status;
+
+/// How often partials are sent and due windows are written.
+const TICK: Duration = Duration::from_millis(250);
+/// Status updates and requests that only poll a peer's progress happen once in this many ticks.
+const SLOW_TICKS: u64 = 4;
+/// How long a node that exits tries to deliver its partials.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a removed component waits for other nodes to take its partitions: 5 s for nodes that still have
+/// the component, plus the time of a handover.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// The component's state.
+pub struct Aggregate {
+    setup: Setup,
+    receiver: MetricsReceiver,
+    shared: Arc<Shared>,
+    partitions: Partitions,
+    exchange: Exchange,
+    status: Status,
+    ticks: Interval,
+    tick_count: u64,
+}
+
+/// An input of the run loop that does not come from the runtime.
+enum Work {
+    Tick,
+    Claim(Option<ClaimEvent>),
+    Response(PeerResponse),
+}
+
+impl Component for Aggregate {
+    const NAME: &'static str = "prometheus.aggregate";
+    type Arguments = Arguments;
+    type Exports = Exports;
+
+    fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
+        let cluster = setup.services().get::<Cluster>().as_deref().cloned();
+        let clock = cluster.as_ref().map_or_else(Clock::system, |cluster| cluster.clock().clone());
+        let rules = arguments.rules().map_err(BuildError::new)?;
+        let settings = arguments.settings(&rules, cluster.is_some());
+        let next = Fanout::new(arguments.forward_to, setup).map_err(BuildError::new)?;
+        let status = Status::new(setup.metrics())?;
+        let now = shared::now_ms(&clock);
+        let mut aggregator = Aggregator::new(setup.id(), rand::random(), rules, settings, now);
+        // This cannot wait for `run`: a batch before it would write totals that start from zero.
+        restore(&mut aggregator, setup, settings.is_clustered, now);
+        let shared = Arc::new(Shared {
+            id: setup.id().to_owned(),
+            aggregator: Mutex::new(aggregator),
+            next: ArcSwap::from_pointee(next),
+            cluster,
+            clock,
+            members: AtomicU64::new(0),
+            is_test: setup.services().get::<TestDoubles>().is_some(),
+        });
+        let partitions = Partitions::new(shared.clone(), settings.is_clustered);
+        let exchange = Exchange::new(shared.clone());
+        let receiver: MetricsReceiver = setup.receiver();
+        receiver.fill(Input(shared.clone()));
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let exports = Exports { receiver: receiver.clone() };
+        let setup = setup.clone();
+        let mut component =
+            Self { setup, receiver, shared, partitions, exchange, status, ticks, tick_count: 0 };
+        component.report();
+        Ok((component, exports))
+    }
+
+    async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
+        let stop = loop {
+            tokio::select! {
+                event = context.next() => match event {
+                    Event::Update(arguments) => {
+                        if let Err(error) = self.update(arguments) {
+                            context.health().reject_update(error);
+                        }
+                    }
+                    Event::Debug(_) => {}
+                    Event::Stop(stop) => break stop,
+                },
+                work = self.next_work() => self.handle(work),
+            }
+        };
+        self.shutdown(stop).await;
+        Ok(())
+    }
+}
+
+/// Restores the state of the last clean stop. With clustering it is only deleted, because other nodes may
+/// have continued its series.
+fn restore(aggregator: &mut Aggregator, setup: &Setup, is_clustered: bool, now: i64) {
+    let error = match snapshot::take(setup.data_path()) {
+        Ok(Some(state)) if !is_clustered => match aggregator.restore(&state, now) {
+            Some(()) => return,
+            None => "the format is not supported".to_owned(),
+        },
+        Ok(_) => return,
+        Err(error) => error.to_string(),
+    };
+    let directory = setup.data_path().display();
+    tracing::warn!(%directory, %error, "failed to restore the aggregation state; totals start from zero");
+}
+
+impl Aggregate {
+    fn update(&mut self, arguments: Arguments) -> Result<(), BuildError> {
+        let rules = arguments.rules().map_err(BuildError::new)?;
+        let settings = arguments.settings(&rules, self.shared.cluster.is_some());
+        let next = Fanout::new(arguments.forward_to, &self.setup).map_err(BuildError::new)?;
+        let markers = self.shared.aggregator.lock().configure(rules, settings, self.shared.now());
+        // The markers belong to the receivers that got the series.
+        self.shared.forward(markers);
+        self.shared.next.store(Arc::new(next));
+        if settings.is_clustered != self.partitions.is_clustered() {
+            self.partitions.discard_all();
+            self.partitions = Partitions::new(self.shared.clone(), settings.is_clustered);
+        }
+        self.report();
+        Ok(())
+    }
+
+    /// Waits for the next work item. Cancel-safe.
+    async fn next_work(&mut self) -> Work {
+        tokio::select! {
+            _ = self.ticks.tick() => Work::Tick,
+            event = self.partitions.next_event() => Work::Claim(event),
+            Some(response) = self.exchange.next_response() => Work::Response(response),
+        }
+    }
+
+    fn handle(&mut self, work: Work) {
+        match work {
+            Work::Tick if self.shared.is_test => {}
+            Work::Tick => self.tick(),
+            Work::Claim(event) => self.partitions.handle_event(event),
+            Work::Response(response) => self.exchange.handle_response(response),
+        }
+    }
+
+    fn tick(&mut self) {
+        self.tick_count += 1;
+        let is_slow_tick = self.tick_count.is_multiple_of(SLOW_TICKS);
+        let now = self.shared.now();
+        self.shared.check_members();
+        let mut aggregator = self.shared.aggregator.lock();
+        aggregator.set_has_memory(memory::budget().admits_state());
+        aggregator.tick(now);
+        let is_delivered = aggregator.is_delivered();
+        drop(aggregator);
+        if self.partitions.is_clustered() && (is_slow_tick || !is_delivered) {
+            self.exchange.send();
+        }
+        self.partitions.write(now);
+        if is_slow_tick {
+            self.report();
+        }
+    }
+
+    /// Updates the metrics and the health.
+    fn report(&mut self) {
+        let now = self.shared.now();
+        let mut aggregator = self.shared.aggregator.lock();
+        let (reports, pending_bytes) = (aggregator.take_reports(), aggregator.pending_bytes());
+        let longest_interval = aggregator.rules().longest_interval();
+        drop(aggregator);
+        self.status.record(reports, now);
+        self.status.pending_bytes.set(pending_bytes as i64);
+        self.status.partitions.set(self.partitions.count() as i64);
+        let has_peers = self.shared.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
+        self.status.report_health(self.setup.health(), longest_interval, has_peers, now);
+    }
+
+    async fn shutdown(mut self, stop: Stop) {
+        self.receiver.close();
+        match stop {
+            // State that a panic may have left inconsistent is dropped, as in a crash.
+            Stop::Restart => {}
+            _ if self.shared.is_test => {}
+            Stop::Exit if self.partitions.is_clustered() => self.leave(EXIT_TIMEOUT, false).await,
+            Stop::Exit => self.save().await,
+            Stop::Removed => {
+                self.setup.release_resources();
+                self.tick();
+                if self.partitions.is_clustered() {
+                    self.partitions.withdraw();
+                    self.leave(REMOVAL_TIMEOUT, true).await;
+                    self.partitions.discard_all();
+                }
+                let markers = self.shared.aggregator.lock().end();
+                self.shared.forward(markers);
+            }
+        }
+        self.partitions.discard_all();
+        self.shared.for_each_queue(|queue| queue.flush());
+    }
+
+    /// Delivers the partials of all windows, including open ones, and optionally waits for the handover of
+    /// all partitions.
+    async fn leave(&mut self, timeout: Duration, waits_for_partitions: bool) {
+        let deadline = Instant::now() + timeout;
+        self.shared.aggregator.lock().flush(self.shared.now());
+        loop {
+            let is_delivered = self.shared.aggregator.lock().is_delivered();
+            if is_delivered && (!waits_for_partitions || self.partitions.count() == 0) {
+                return;
+            }
+            let Ok(work) = tokio::time::timeout_at(deadline, self.next_work()).await else { break };
+            self.handle(work);
+        }
+        tracing::warn!("timed out handing over aggregates to other nodes; their open windows may be too low");
+    }
+
+    /// Writes the due windows, and stores the remaining state for the next start.
+    async fn save(&mut self) {
+        self.tick();
+        let state = self.shared.aggregator.lock().snapshot(self.shared.now());
+        let Some(state) = state else { return };
+        let directory = self.setup.data_path().to_owned();
+        let result = attribution::spawn_blocking(move || snapshot::save(&directory, &state)).await;
+        if let Err(error) = result.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
+            let directory = self.setup.data_path().display();
+            tracing::warn!(%directory, %error, "failed to store the aggregation state; totals will start from zero");
+        }
+    }
+}

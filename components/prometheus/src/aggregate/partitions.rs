@@ -1,0 +1,135 @@
+//! The ownership of partitions: which ones this node writes, and their handover.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use aggregate::PARTITIONS;
+use cluster::ownership::{KeySpec, MAX_STATE_BYTES, StartReason};
+use cluster::{ClaimEvent, Claims, Lease, StartEvent, StopCause, StopEvent};
+
+use super::shared::Shared;
+
+/// The slot length of a partition's key. Slots do not schedule writes, so it is independent of the rules.
+const KEY_INTERVAL_MS: u64 = 1000;
+
+pub(super) struct Partitions {
+    shared: Arc<Shared>,
+    keys: Vec<u64>,
+    is_clustered: bool,
+    /// `None` without clustering, and after the node has left the cluster.
+    claims: Option<Claims>,
+    /// The held partitions. They have no leases without clustering.
+    held: BTreeMap<usize, Option<Lease>>,
+}
+
+impl Partitions {
+    /// Claims the partitions in the cluster, or acquires all of them.
+    pub(super) fn new(shared: Arc<Shared>, is_clustered: bool) -> Self {
+        let keys = shared.aggregator.lock().keys().to_vec();
+        let mut held = BTreeMap::new();
+        let claims =
+            shared.cluster.as_ref().filter(|_| is_clustered).map(|cluster| cluster.claims(&shared.id));
+        if let Some(claims) = &claims {
+            let weak = Arc::downgrade(&shared);
+            claims.set_weigher(move || {
+                let Some(shared) = weak.upgrade() else { return Vec::new() };
+                shared.aggregator.lock().weights()
+            });
+            claims.set_keys(
+                keys.iter().map(|key| KeySpec { key: *key, interval_ms: KEY_INTERVAL_MS }).collect(),
+            );
+        } else {
+            shared.aggregator.lock().acquire_all(shared.now());
+            held.extend((0..PARTITIONS).map(|index| (index, None)));
+        }
+        Self { shared, keys, is_clustered, claims, held }
+    }
+
+    pub(super) fn is_clustered(&self) -> bool {
+        self.is_clustered
+    }
+
+    /// Returns the number of held partitions.
+    pub(super) fn count(&self) -> usize {
+        self.held.len()
+    }
+
+    /// Waits for the next claim event. Never completes without claims.
+    pub(super) async fn next_event(&mut self) -> Option<ClaimEvent> {
+        match &mut self.claims {
+            Some(claims) => claims.next_event().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    pub(super) fn handle_event(&mut self, event: Option<ClaimEvent>) {
+        match event {
+            Some(ClaimEvent::Start(start)) => self.start(start),
+            Some(ClaimEvent::Stop(stop)) => self.stop(stop),
+            None => self.discard_all(),
+        }
+    }
+
+    fn index_of(&self, key: u64) -> Option<usize> {
+        self.keys.iter().position(|candidate| *candidate == key)
+    }
+
+    fn start(&mut self, start: StartEvent) {
+        let StartEvent { key, lease, reason, state, .. } = start;
+        let Some(index) = self.index_of(key) else { return };
+        let was_held = self.held.insert(index, Some(lease)).is_some();
+        if was_held && matches!(reason, StartReason::Rescheduled) {
+            return;
+        }
+        // A pause makes the endpoints order this source's samples after those of its previous owner.
+        self.shared.for_each_queue(|queue| {
+            queue.pause(key);
+            queue.resume(key);
+        });
+        self.shared.aggregator.lock().acquire(index, state.as_deref(), self.shared.now());
+    }
+
+    fn stop(&mut self, stop: StopEvent) {
+        let Some(index) = self.index_of(stop.key) else { return };
+        self.held.remove(&index);
+        if let Some(handover) = stop.handover {
+            let state = self.shared.aggregator.lock().release(index, MAX_STATE_BYTES);
+            if let Some(state) = state {
+                handover.with_state(state.into());
+            }
+            self.shared.for_each_queue(|queue| queue.flush());
+        } else {
+            let markers = self.shared.aggregator.lock().discard(index);
+            // In the other cases, another node may continue the series.
+            if stop.reason == StopCause::Undiscovered {
+                self.shared.forward(markers);
+            }
+        }
+    }
+
+    /// Forwards the windows that are due. Handovers run in the same task, so the next owner starts after the
+    /// last window that is written here.
+    pub(super) fn write(&self, now: i64) {
+        for (index, lease) in &self.held {
+            if lease.as_ref().is_none_or(Lease::is_held) {
+                let batches = self.shared.aggregator.lock().write(*index, now);
+                self.shared.forward(batches);
+            }
+        }
+    }
+
+    /// Offers all partitions to the nodes that still have the component.
+    pub(super) fn withdraw(&self) {
+        if let Some(claims) = &self.claims {
+            claims.set_keys(Vec::new());
+        }
+    }
+
+    /// Gives up all partitions and their state, without staleness markers.
+    pub(super) fn discard_all(&mut self) {
+        self.claims = None;
+        for index in std::mem::take(&mut self.held).into_keys() {
+            self.shared.aggregator.lock().discard(index);
+        }
+    }
+}

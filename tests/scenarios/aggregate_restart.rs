@@ -1,0 +1,98 @@
+//! The total of `prometheus.aggregate` on a single node continues through a reload and a restart.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+
+use model::stale::is_stale;
+use parking_lot::Mutex;
+use prost::Message as _;
+use proto::prometheus::WriteRequest;
+use testkit::server::{Server, build_response};
+use testkit::until;
+
+use crate::logs::start;
+use crate::support::{TIMEOUT, get};
+
+const TOTAL: &str = "requests_total:1s_without_pod_total";
+
+fn config(target: &Server, receiver: &Server, max_groups: usize) -> String {
+    let (address, url) = (target.address(), receiver.url("/write"));
+    format!(
+        r#"
+prometheus.scrape "app" {{
+  targets         = [{{"__address__" = "{address}"}}]
+  scrape_interval = "500ms"
+  scrape_timeout  = "500ms"
+  forward_to      = [prometheus.aggregate.default.receiver]
+}}
+prometheus.aggregate "default" {{
+  forward_to = [prometheus.remote_write.out.receiver]
+  delay      = "1s"
+  max_groups = {max_groups}
+  rule {{
+    match    = "requests_total"
+    without  = ["pod"]
+    interval = "1s"
+    outputs  = ["total"]
+  }}
+}}
+prometheus.remote_write "out" {{
+  endpoint {{
+    url = "{url}"
+    queue_config {{
+      batch_send_deadline = "100ms"
+    }}
+  }}
+}}
+"#
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn total_continues_through_reload_and_restart() {
+    let counter = Arc::new(AtomicU64::new(100));
+    let served = counter.clone();
+    let target = Server::start(move |_| {
+        let value = served.load(SeqCst);
+        let body = format!("requests_total{{pod=\"a\"}} {value}\nrequests_total{{pod=\"b\"}} {value}\n");
+        let mut response = build_response(200, body);
+        response.headers_mut().insert("content-type", http::HeaderValue::from_static("text/plain"));
+        response
+    })
+    .await;
+    let received: Arc<Mutex<Vec<(String, f64)>>> = Arc::default();
+    let store = received.clone();
+    let receiver = Server::start(move |request| {
+        let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
+        for series in WriteRequest::decode(&body[..]).unwrap().timeseries {
+            let name = &series.labels.iter().find(|label| label.name == "__name__").unwrap().value;
+            store.lock().extend(series.samples.iter().map(|sample| (name.clone(), sample.value)));
+        }
+        build_response(204, "")
+    })
+    .await;
+    let values = |metric: &str| -> Vec<f64> {
+        let received = received.lock();
+        received
+            .iter()
+            .filter(|(name, value)| name == metric && !is_stale(*value))
+            .map(|(_, value)| *value)
+            .collect()
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let (process, api) = start(dir.path(), "aggregate", &config(&target, &receiver, 10));
+    until("the total starts", || values(TOTAL).contains(&0.0)).await;
+
+    counter.store(101, SeqCst);
+    let reloaded = config(&target, &receiver, 20);
+    std::fs::write(dir.path().join("aggregate.alloy"), &reloaded).unwrap();
+    assert_eq!(get(&format!("http://{api}/-/reload")).await.0, 200);
+    until("the total includes the first increase", || values(TOTAL).contains(&2.0)).await;
+
+    process.stop(TIMEOUT).await.unwrap();
+    counter.store(111, SeqCst);
+    let _restarted = start(dir.path(), "aggregate", &reloaded);
+    until("the total includes the increase during the restart", || values(TOTAL).contains(&22.0)).await;
+    assert!(values(TOTAL).is_sorted(), "{:?}", values(TOTAL));
+    assert!(values("requests_total").is_empty() && values("up").contains(&1.0));
+}
