@@ -66,7 +66,8 @@ struct Row {
 
 /// The matching series of a chunk.
 struct Plan {
-    chunk: u64,
+    /// The chunk's ID, or `None` if series were skipped and the plan must not be reused.
+    chunk: Option<u64>,
     rows: Box<[Row]>,
     /// Why some rows have no group.
     rejection: Option<Problem>,
@@ -181,7 +182,11 @@ impl Target {
         let should_retry = now >= lane.retry_at;
         let is_valid = |plan: &Plan| plan.rejection.is_none() || !should_retry;
         if lane.plans.len() == chunks.len()
-            && lane.plans.iter().zip(chunks).all(|(plan, chunk)| plan.chunk == chunk.id() && is_valid(plan))
+            && lane
+                .plans
+                .iter()
+                .zip(chunks)
+                .all(|(plan, chunk)| plan.chunk == Some(chunk.id()) && is_valid(plan))
         {
             return;
         }
@@ -190,7 +195,7 @@ impl Target {
             chunks.iter().enumerate().map(|(position, chunk)| (chunk.id(), position)).collect();
         let mut reused: HashMap<usize, Plan> = HashMap::new();
         for plan in std::mem::take(&mut lane.plans) {
-            if let Some(position) = positions.get(&plan.chunk).filter(|_| is_valid(&plan)) {
+            if let Some(position) = plan.chunk.and_then(|id| positions.get(&id)).filter(|_| is_valid(&plan)) {
                 reused.insert(*position, plan);
             } else if has_counters {
                 self.detached.extend(plan.rows.iter().map(|row| (row.hash, (row.baseline, now))));
@@ -321,13 +326,14 @@ fn plan_chunk(
     table: &mut GroupTable,
     admission: &mut Admission,
 ) -> Plan {
-    let (mut rows, mut rejection) = (Vec::new(), None);
+    let (mut rows, mut rejection, mut id) = (Vec::new(), None, Some(chunk.id()));
     for (row, series) in chunk.iter().enumerate() {
         if !input.rule.selector.matches(|name| series.get(name)) {
             continue;
         }
         let hash = series.stable_hash();
         if skipped.contains(&hash) {
+            id = None;
             continue;
         }
         let group = table.resolve(input.rule, series, admission, input.is_taken).unwrap_or_else(|problem| {
@@ -336,7 +342,7 @@ fn plan_chunk(
         });
         rows.push(Row { hash, baseline: f64::NAN, group, row: row as u16 });
     }
-    Plan { chunk: chunk.id(), rows: rows.into(), rejection }
+    Plan { chunk: id, rows: rows.into(), rejection }
 }
 
 /// Stores a counter's value as its baseline, and returns the increase. A lower value is a reset.
