@@ -15,8 +15,8 @@ const DELIVERY_MARGIN: i64 = 5_000;
 /// Partials that wait for their window to be written may use this fraction of the memory limit.
 const PENDING_MEMORY_DIVISOR: usize = 8;
 
-/// Aggregates series across labels and over time, and forwards the results in place of the input. In a
-/// cluster, the results cover the targets of all nodes. Alloy does not have this component.
+/// Aggregates series across labels and over time, and forwards the results in place of the input.
+/// In a cluster, the results cover the targets of all nodes. Alloy does not have this component.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {

@@ -249,7 +249,7 @@ impl Aggregate {
         let result = attribution::spawn_blocking(move || snapshot::save(&directory, &state)).await;
         if let Err(error) = result.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
             let directory = self.setup.data_path().display();
-            tracing::warn!(%directory, %error, "failed to store the aggregation state; totals will start from zero");
+            tracing::warn!(%directory, %error, "failed to store the aggregation state; totals will reset");
         }
     }
 }

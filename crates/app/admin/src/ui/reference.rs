@@ -6,6 +6,9 @@ use super::PageRequest;
 use super::page::{self, Inline, Line, Page, Part, Table, link, text};
 use crate::Api;
 
+/// The components that Alloy does not have.
+const ADDITIONAL_COMPONENTS: &[&str] = &["prometheus.aggregate"];
+
 pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page> {
     let registrations = &api.registrations;
     if name.is_empty() {
@@ -53,7 +56,9 @@ pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page>
         "https://grafana.com/docs/alloy/latest/reference/components/{}/{name}/",
         name.split('.').next()?
     );
-    parts.push(Part::Text(vec![Inline::Muted("Alloy documentation: ".to_owned()), Inline::Code(page)]));
+    if !ADDITIONAL_COMPONENTS.contains(&name) {
+        parts.push(Part::Text(vec![Inline::Muted("Alloy documentation: ".to_owned()), Inline::Code(page)]));
+    }
     Some(Page { title: name.to_owned(), parts: parts.into_iter().chain([back_link()]).collect() })
 }
 
