@@ -34,6 +34,9 @@ pub(super) struct Chaos {
     /// The collector binary to test [default: this program]
     #[arg(long, value_name = "PATH", value_parser = existing_binary)]
     binary: Option<PathBuf>,
+    /// Do not run and verify prometheus.aggregate, for a binary that lacks the component
+    #[arg(long)]
+    no_aggregation: bool,
     /// An additional argument for every node; may be repeated
     #[arg(long = "node-arg", value_name = "ARGUMENT", allow_hyphen_values = true)]
     node_args: Vec<String>,
@@ -62,6 +65,7 @@ impl Chaos {
             arguments: self.node_args,
             dir: self.dir,
             jobs: self.jobs.into(),
+            aggregation: !self.no_aggregation,
         };
         let progress = |report: &SeedReport| match self.output {
             Output::Table => println!("{report}"),

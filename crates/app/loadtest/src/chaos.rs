@@ -69,6 +69,8 @@ pub struct Options {
     pub dir: Option<PathBuf>,
     /// How many seeds run concurrently.
     pub jobs: usize,
+    /// Whether the nodes also run `prometheus.aggregate`, whose outputs are then verified.
+    pub aggregation: bool,
 }
 
 /// A problem that prevents all seeds from running.

@@ -4,6 +4,7 @@
 //! `collector loadtest`, `collector demo`, the end-to-end tests and the benchmarks use this crate. It drives
 //! the collector only through flags and the HTTP API, never as a library.
 
+pub mod aggregation;
 pub mod alloy;
 pub mod chaos;
 pub mod clock;

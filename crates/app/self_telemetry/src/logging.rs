@@ -415,6 +415,7 @@ mod tests {
                 "testkit",
                 "compat",
                 "conformance",
+                "aggregate_verifier",
                 "e2e",
                 "xtask",
             ]

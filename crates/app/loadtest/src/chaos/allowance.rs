@@ -4,6 +4,7 @@
 //! Every rule starts from an observed event, and every time limit is extended by the observed CPU wait.
 
 use super::history::{History, Kill, Stall, TimeRange};
+use crate::aggregation::{Periods, Setup};
 use crate::targets::Scrape;
 
 /// A node writes undelivered samples to disk within about a second. The rest is a margin for disk latency.
@@ -16,6 +17,10 @@ const RAMP_UP_MS: i64 = 10_000;
 const FREEZE_MS: i64 = 2_500;
 /// The cluster has one owner per target again within this time after a freeze.
 const RECOVERY_MS: i64 = 10_000;
+/// The time between the moment at which an aggregate is due and its output.
+const OUTPUT_LAG_MS: i64 = 1_000;
+/// A CPU wait of this length within twice that time can delay partials beyond the output of their window.
+const LATE_PARTIALS_MS: i64 = 1_000;
 
 /// Why a deviation is not a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
@@ -133,6 +138,35 @@ pub(super) fn resent(history: &History, between: TimeRange) -> Option<Allowance>
     let exits = history.kills.iter().map(|kill| kill.span).chain(history.stops.iter().map(|stop| stop.span));
     let aborted = exits.chain(history.aborts.iter().copied()).any(|event| event.overlaps(between));
     aborted.then_some(Allowance::Resent).or_else(|| freeze(history, between.to_ms))
+}
+
+/// Returns the periods in which aggregates may be too low, and those without guarantees.
+pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
+    // An event also affects the windows that have ended but are not delivered yet.
+    let undelivered_ms = setup.delay_ms() + OUTPUT_LAG_MS + UNSYNCED_MS;
+    let mut periods = Periods { verified: history.start_ms..history.end_ms, ..Periods::default() };
+    for kill in &history.kills {
+        // The node may still have held its output back because of an earlier kill.
+        let hold_ms = history.backlog_wait_ms.unwrap_or(0) + TAKEOVER_MS;
+        let kills = history.kills.iter().map(|other| other.span.from_ms);
+        let first_ms =
+            kills.filter(|at_ms| *at_ms >= kill.span.from_ms - hold_ms).fold(kill.span.from_ms, i64::min);
+        let takeover = TimeRange::new(kill.span.from_ms, kill.span.to_ms + TAKEOVER_MS);
+        // The first scrape after the takeover only sets a baseline.
+        let recovered_ms = takeover.to_ms + history.waited_ms(takeover, |_| true) + history.interval_ms;
+        periods.lossy.push(first_ms - undelivered_ms..recovered_ms);
+    }
+    for stall in &history.stalls {
+        let (from_ms, to_ms) = (stall.span.from_ms - undelivered_ms, stall.span.to_ms);
+        let recent = TimeRange::new(to_ms - 2 * LATE_PARTIALS_MS, to_ms);
+        if stall.waited_ms >= FREEZE_MS {
+            periods.excluded.push(from_ms - stall.waited_ms..to_ms + RECOVERY_MS + history.interval_ms);
+        } else if history.waited_ms(recent, |node| stall.node.as_deref() == Some(node)) >= LATE_PARTIALS_MS {
+            // A late increase is added to the next window.
+            periods.lossy.push(from_ms..to_ms + setup.window_ms());
+        }
+    }
+    periods
 }
 
 /// A freeze acts like a network partition, in which the cluster guarantees neither order nor one owner.

@@ -1,17 +1,26 @@
 //! The nodes' configuration, before and after a reload.
 
 use super::schedule::{Change, Schedule};
+use crate::aggregation::{AggregateCheck, RECEIVER};
 use crate::local_cluster::NODE_VARIABLE;
 use crate::targets::NODE_HEADER;
 
 /// Renders the configuration. Each node names itself in a request header, taken from its environment so that
 /// the text is the same on all nodes.
-pub(super) fn render(schedule: &Schedule, sd_url: &str, write_url: &str, change: Option<Change>) -> String {
+pub(super) fn render(
+    schedule: &Schedule,
+    sd_url: &str,
+    write_url: &str,
+    aggregates: Option<&AggregateCheck>,
+    change: Option<Change>,
+) -> String {
     let changed = |expected, before, after| if change == Some(expected) { after } else { before };
     let label = changed(Change::ComponentLabel, "chaos", "renamed");
     let sample_limit = changed(Change::SampleLimit, "1000", "2000");
     let revision = changed(Change::Params, "1", "2");
     let max_samples = changed(Change::QueueConfig, "2000", "50");
+    let aggregate_receiver = aggregates.map(|_| format!(", {RECEIVER}")).unwrap_or_default();
+    let aggregation = aggregates.map(AggregateCheck::components).unwrap_or_default();
     let Schedule { interval_ms, replicas, .. } = schedule;
     format!(
         r#"discovery.http "chaos" {{
@@ -21,7 +30,7 @@ pub(super) fn render(schedule: &Schedule, sd_url: &str, write_url: &str, change:
 
 prometheus.scrape "{label}" {{
 	targets         = discovery.http.chaos.targets
-	forward_to      = [prometheus.remote_write.chaos.receiver]
+	forward_to      = [prometheus.remote_write.chaos.receiver{aggregate_receiver}]
 	job_name        = "chaos"
 	scrape_interval = "{interval_ms}ms"
 	scrape_timeout  = "{interval_ms}ms"
@@ -49,6 +58,7 @@ prometheus.remote_write "chaos" {{
 		}}
 	}}
 }}
-"#
+
+{aggregation}"#
     )
 }

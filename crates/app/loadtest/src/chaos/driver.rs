@@ -15,6 +15,7 @@ use super::report::{self, ObservedAction, SeedReport};
 use super::schedule::{Change, Event, Schedule, Step};
 use super::verify::{Verification, Violation, ViolationKind, verify};
 use super::{Options, config, seed_dir, stalls};
+use crate::aggregation::AggregateCheck;
 use crate::clock::{millis, now_ms};
 use crate::http::Client;
 use crate::local_cluster::{ClusterOptions, LocalCluster, Node, State};
@@ -57,6 +58,7 @@ struct Driver {
     targets: Targets,
     backend: Arc<Backend>,
     receiver: Receiver,
+    aggregates: Option<AggregateCheck>,
     cluster: LocalCluster,
     /// Indexed by node number minus one.
     status: Mutex<Vec<Status>>,
@@ -116,6 +118,9 @@ async fn run_seed(options: &Options, has_backlog_wait: bool, report: &mut SeedRe
     report.observed = std::mem::take(&mut *driver.observed.lock());
     report.observed.iter_mut().for_each(|observed| observed.at_ms -= history.start_ms);
     report.verdict = verify(&history);
+    if let Some(check) = driver.aggregates.as_ref().filter(|_| result.is_ok()) {
+        report.verdict.add_aggregates(&history, check);
+    }
     if result.is_err() {
         // An aborted run lacks the events that were in progress, so only the requests can be verified.
         report.verdict.violations.retain(|violation| violation.kind == ViolationKind::BadRequest);
@@ -138,7 +143,10 @@ impl Driver {
         let targets = Targets::start(targets).await?;
         let backend = Arc::new(Backend::default());
         let receiver = Receiver::start(backend.clone()).await?;
-        let config = config::render(&schedule, &targets.sd_url(), &receiver.url(), None);
+        let interval = Duration::from_millis(schedule.interval_ms);
+        let aggregates =
+            if options.aggregation { Some(AggregateCheck::start(interval).await?) } else { None };
+        let config = config::render(&schedule, &targets.sd_url(), &receiver.url(), aggregates.as_ref(), None);
         let wait = has_backlog_wait.then(|| format!("{BACKLOG_WAIT_FLAG}={}s", BACKLOG_WAIT.as_secs()));
         let cluster = LocalCluster::start(ClusterOptions {
             nodes: 0,
@@ -170,6 +178,7 @@ impl Driver {
             targets,
             backend,
             receiver,
+            aggregates,
             cluster,
             history: Mutex::new(history),
             observed: Mutex::default(),
@@ -184,6 +193,11 @@ impl Driver {
         }
         if !self.delivered_since(0).await {
             return Err(format!("not all targets were delivered within {TIMEOUT:?} of the start").into());
+        }
+        if let Some(check) = &self.aggregates
+            && !check.wait_for_targets(TARGETS, TIMEOUT).await
+        {
+            return Err(format!("prometheus.aggregate did not forward all targets within {TIMEOUT:?}").into());
         }
         self.history.lock().start_ms = now_ms();
         let mut steps = JoinSet::new();
@@ -206,6 +220,9 @@ impl Driver {
         // Once every series has passed the end, an older sample can no longer be stored. After a timeout, the
         // verifier reports the series that are behind.
         self.delivered_since(end_ms).await;
+        if let Some(check) = &self.aggregates {
+            check.wait_for_windows(end_ms, TIMEOUT).await;
+        }
         match self.cluster.nodes().iter().find(|node| node.state() == State::Failed) {
             Some(node) => Err(format!("{} exited unexpectedly:\n{}", node.name(), node.log_tail()).into()),
             None => Ok(()),
@@ -402,7 +419,9 @@ impl Driver {
     }
 
     async fn reload(&self, change: Change, apart: Duration) -> Result<(), Error> {
-        let text = config::render(&self.schedule, &self.targets.sd_url(), &self.receiver.url(), Some(change));
+        let (sd_url, write_url) = (self.targets.sd_url(), self.receiver.url());
+        let text =
+            config::render(&self.schedule, &sd_url, &write_url, self.aggregates.as_ref(), Some(change));
         self.cluster.set_config(&text);
         let client = Client::new(TIMEOUT);
         for number in self.members() {

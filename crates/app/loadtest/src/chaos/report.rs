@@ -63,9 +63,12 @@ fn variant_name(variant: impl Serialize) -> String {
 
 impl fmt::Display for SeedReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Verification { delivered, allowed, violations } = &self.verdict;
+        let Verification { delivered, allowed, aggregates, violations } = &self.verdict;
         let (seed, result) = (self.schedule.seed, if self.passed { "passed" } else { "FAILED" });
         write!(f, "seed {seed} {result} in {}s: {delivered} scrapes delivered", self.seconds)?;
+        if let Some(windows) = aggregates {
+            write!(f, "; aggregate windows: {} exact, {} bounded", windows.exact, windows.bounded)?;
+        }
         let allowed: Vec<_> =
             allowed.iter().map(|(cause, count)| format!("{} {count}", variant_name(cause))).collect();
         if !allowed.is_empty() {

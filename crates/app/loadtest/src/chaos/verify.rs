@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::allowance::{self, Allowance, MissedSlot};
 use super::history::{History, Metric, Outcome, TimeRange, WrittenSample};
+use crate::aggregation::{AggregateCheck, WindowCounts};
 use crate::targets::{Scrape, Targets};
 
 /// The guarantee that a violation breaks.
@@ -26,6 +27,8 @@ pub(super) enum ViolationKind {
     FailedScrape,
     LostScrape,
     MissedScrape,
+    /// An aggregate differs from the value that follows from the raw samples.
+    Aggregate,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -36,12 +39,14 @@ pub(super) struct Violation {
     pub(super) message: String,
 }
 
-/// The result of verification. All counts are scrapes, not samples.
+/// The result of verification. `delivered` and `allowed` count scrapes, not samples.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Verification {
     /// Scrapes that the receiver got completely.
     pub(super) delivered: usize,
     pub(super) allowed: BTreeMap<Allowance, usize>,
+    /// The verified windows, if the nodes aggregated.
+    pub(super) aggregates: Option<WindowCounts>,
     pub(super) violations: Vec<Violation>,
 }
 
@@ -113,6 +118,19 @@ pub(super) fn verify(history: &History) -> Verification {
     }));
     verification.violations.sort();
     verification
+}
+
+impl Verification {
+    /// Adds the results of verifying the aggregates.
+    pub(super) fn add_aggregates(&mut self, history: &History, check: &AggregateCheck) {
+        let verdict = check.verify(&allowance::aggregation_periods(history, check.setup()));
+        self.aggregates = Some(verdict.windows);
+        self.violations.extend(verdict.mismatches.into_iter().map(|mismatch| Violation {
+            kind: ViolationKind::Aggregate,
+            at_ms: mismatch.window_end_ms - history.start_ms,
+            message: mismatch.message,
+        }));
+    }
 }
 
 impl Deviation {
