@@ -5,6 +5,7 @@
 mod access_control;
 mod admission;
 mod aggregate_restart;
+mod aggregation;
 mod browser;
 mod browser_cluster;
 mod chain;

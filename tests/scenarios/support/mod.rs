@@ -175,6 +175,19 @@ impl Prometheus {
         by_instance
     }
 
+    /// Evaluates an expression with at most one result at a time in milliseconds.
+    pub async fn evaluate(&self, expression: &str, at_ms: i64) -> Option<f64> {
+        let query: String = url::form_urlencoded::byte_serialize(expression.as_bytes()).collect();
+        let time = at_ms as f64 / 1000.0;
+        let (status, body) =
+            get(&format!("http://{}/api/v1/query?query={query}&time={time}", self.address)).await;
+        assert_eq!(status, 200, "{body}");
+        let body: Value = serde_json::from_str(&body).unwrap();
+        let results = body["data"]["result"].as_array().unwrap();
+        assert!(results.len() <= 1, "{expression}: {body}");
+        results.first().map(|result| result["value"][1].as_str().unwrap().parse().unwrap())
+    }
+
     /// One of Prometheus' own counters.
     pub async fn counter(&self, name: &str) -> f64 {
         let (_, text) = get(&format!("http://{}/metrics", self.address)).await;
