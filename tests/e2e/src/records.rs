@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use aggregate_verifier::Samples;
 use serde::{Deserialize, Serialize};
 
 /// The counter in which a mock target counts the scrapes of each of its endpoints.
@@ -15,6 +16,8 @@ pub struct Records {
     pub now: i64,
     /// Samples of [`SCRAPE_COUNTER`] by label set, in order of arrival.
     pub series: BTreeMap<String, Vec<Sample>>,
+    /// The samples of [`SCRAPE_COUNTER`] and of its aggregates.
+    pub aggregation: Samples,
     /// Numbered log lines by pod, in order of arrival.
     pub streams: BTreeMap<String, Vec<Line>>,
     /// The label sets of `collector_scale_load_ratio`.

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::records::{Line, Records, Sample};
+use aggregate_verifier::{Periods, Samples, Setup};
+
+use crate::records::{Line, Records, SCRAPE_COUNTER, Sample};
 
 /// The data that an installation must deliver. All times are in milliseconds.
 #[derive(Default)]
@@ -18,6 +20,15 @@ pub struct Expected {
     pub since: i64,
     /// Periods in which a documented procedure stops all scraping.
     pub downtimes: Vec<Range<i64>>,
+    /// The period in which the aggregates must equal those that follow from the raw samples.
+    pub aggregated: Option<Range<i64>>,
+}
+
+impl Expected {
+    /// The input and timing of the verified aggregation rules.
+    pub fn aggregation(&self) -> Setup {
+        Setup { metric: SCRAPE_COUNTER, scrape_interval_ms: self.interval }
+    }
 }
 
 /// Violations, one per line of the report.
@@ -35,6 +46,9 @@ pub fn verify(records: &Records, expected: &Expected, until: i64) -> Findings {
     findings.check_count("series", records.series.keys().collect(), expected.series);
     for (name, samples) in &records.series {
         findings.check_series(name, samples, expected, until);
+    }
+    if let Some(period) = &expected.aggregated {
+        findings.check_aggregates(&records.aggregation, expected.aggregation(), period);
     }
     if expected.streams > 0 {
         findings.check_count("log streams", records.streams.keys().collect(), expected.streams);
@@ -107,6 +121,28 @@ impl Findings {
         }
     }
 
+    /// Does not wait for windows that are not due at the end of the period. The next scenario verifies them.
+    fn check_aggregates(&mut self, samples: &Samples, setup: Setup, period: &Range<i64>) {
+        let due = period.end - setup.delay_ms() - setup.window_ms();
+        let Some(complete) = samples.complete_until().filter(|complete| *complete >= due) else {
+            self.missing
+                .push(format!("missing aggregates: not every series has reached {}", time_of_day(due)));
+            return;
+        };
+        let periods = Periods { verified: period.start..period.end.min(complete), ..Periods::default() };
+        let verdict = aggregate_verifier::verify(samples, setup, &periods);
+        if verdict.windows.exact == 0 && complete < period.end {
+            self.missing.push("missing aggregates: no window is complete".to_owned());
+        }
+        for mismatch in verdict.mismatches {
+            self.invalid.push(format!(
+                "wrong {} at {}",
+                mismatch.message,
+                time_of_day(mismatch.window_end_ms)
+            ));
+        }
+    }
+
     fn check_stream(&mut self, name: &str, lines: &[Line], since: i64, until: i64) {
         let skipped = lines.iter().filter(|line| line.timestamp < since).map(|line| line.number).max();
         let mut previous = skipped.unwrap_or(0);
@@ -141,10 +177,14 @@ impl Findings {
     }
 }
 
-/// Formats a sample with the UTC time of day, for comparison with the pods' logs.
+/// Formats the UTC time of day, for comparison with the pods' logs.
+fn time_of_day(timestamp: i64) -> String {
+    let (seconds, millis) = (timestamp / 1000, timestamp % 1000);
+    format!("{:02}:{:02}:{:02}.{millis:03}", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
+}
+
 fn describe(sample: &Sample) -> String {
-    let (seconds, millis) = (sample.timestamp / 1000, sample.timestamp % 1000);
-    let time = format!("{:02}:{:02}:{:02}.{millis:03}", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+    let time = time_of_day(sample.timestamp);
     let number = sample.number.map_or_else(String::new, |number| format!("#{number} "));
     format!("{number}at {time} from {}", sample.sender)
 }
@@ -206,6 +246,12 @@ mod tests {
         assert_eq!(check_lines(&[2, 3, 4], 0), ["missing lines: p: 1 to 1"]);
         assert_eq!(check_lines(&[1, 2], 0), ["missing lines: p: none after 2"]);
         assert_eq!(check_lines(&[1, 2, 3, 2, 3, 4], 0), ["duplicate lines: p: 2 to 3 from a, a"]);
+    }
+
+    #[test]
+    fn absent_aggregates_are_reported() {
+        let findings = check(&[(3, 1)], &Expected { aggregated: Some(0..9000), ..expected() });
+        assert_eq!(findings, ["missing aggregates: not every series has reached 00:00:04.000"]);
     }
 
     #[test]

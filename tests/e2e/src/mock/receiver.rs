@@ -99,6 +99,12 @@ impl Receiver {
                 let labels: Vec<_> = labels.map(|label| format!("{}={}", label.name, label.value)).collect();
                 format!("{{{}}}", labels.join(","))
             };
+            let instance = series.labels.iter().find(|label| label.name == "instance");
+            let instance = instance.map(|label| label.value.as_str());
+            for sample in &series.samples {
+                let aggregation = &mut self.records.aggregation;
+                aggregation.record(SCRAPE_COUNTER, &name.value, instance, sample.timestamp, sample.value);
+            }
             if name.value == SCRAPE_COUNTER {
                 let samples = series.samples.iter().map(|sample| Sample {
                     timestamp: sample.timestamp,

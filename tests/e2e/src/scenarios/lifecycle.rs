@@ -1,4 +1,4 @@
-//! Installs, scales and upgrades a cluster that scrapes pods and follows their logs.
+//! Installs, scales and upgrades a cluster that scrapes pods, aggregates samples and follows logs.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,10 @@ pub fn setup(env: &mut Installation) -> Result<()> {
     env.expected.streams = TARGET_PODS;
     env.merge_fixture("values.yaml")?;
     env.merge_json(json!({"controller": {"replicas": 3}}))?;
-    env.configure(&["fixtures/write.alloy", "fixtures/scrape.alloy", "fixtures/pod-logs.alloy"])
+    let writer = "prometheus.remote_write.default.receiver";
+    let scrape = env.read("fixtures/scrape.alloy")?.replace(writer, aggregate_verifier::RECEIVER);
+    env.write("aggregate.alloy", &format!("{scrape}\n{}", env.expected.aggregation().component(writer)))?;
+    env.configure(&["fixtures/write.alloy", "aggregate.alloy", "fixtures/pod-logs.alloy"])
 }
 
 /// Brings the release to three pods. A new release is verified only from the time at which it is healthy,
@@ -75,11 +78,13 @@ pub fn scale(env: &mut Installation) -> Result<()> {
 
 pub fn rollout(env: &mut Installation) -> Result<()> {
     let before = start_with_three_pods(env)?;
+    let start = env.now()?;
     env.sh("kubectl rollout restart statefulset $RELEASE --namespace $NAMESPACE")?;
     ensure!(
         count_retained_pods(&before, &env.wait_for_cluster(3)?) == 0,
         "the rollout did not replace every pod"
     );
+    env.expected.aggregated = Some(start..env.now()?);
     Ok(())
 }
 
