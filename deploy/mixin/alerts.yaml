@@ -280,6 +280,47 @@ groups:
           description: '{{ $labels.component_id }} on {{ $labels.instance }} ({{ $labels.job }}) is losing {{ $value | humanize }} samples per second because no component in its forward_to accepts them.'
           runbook_url: docs/operate/alerts.md#collectorscrapedsamplesrefused
 
+  - name: collector_aggregation
+    rules:
+      - alert: CollectorAggregationDropping
+        expr: |
+          sum by (cluster, namespace, job, instance, component_id, rule, reason) (
+            rate(collector_aggregate_problems_total{reason=~"max_groups|memory|conflict"}[5m])
+          ) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: An aggregation rule is dropping groups.
+          description: 'Rule {{ $labels.rule }} of {{ $labels.component_id }} on {{ $labels.instance }} drops the samples of some groups (reason {{ $labels.reason }}).'
+          runbook_url: docs/operate/alerts.md#collectoraggregationdropping
+
+      - alert: CollectorAggregationIncomplete
+        expr: |
+          sum by (cluster, namespace, job, instance, component_id, rule, reason) (
+            rate(collector_aggregate_problems_total{reason!~"max_groups|memory|conflict"}[5m])
+          ) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: An aggregation rule has had incomplete results for 15 minutes.
+          description: 'Rule {{ $labels.rule }} of {{ $labels.component_id }} on {{ $labels.instance }} does not cover all of its input (reason {{ $labels.reason }}).'
+          runbook_url: docs/operate/alerts.md#collectoraggregationincomplete
+
+      - alert: CollectorAggregationRuleUnused
+        expr: |
+          sum by (cluster, namespace, job, component_id, rule) (
+            increase(collector_aggregate_matched_samples_total[1h])
+          ) == 0
+        for: 1h
+        labels:
+          severity: info
+        annotations:
+          summary: An aggregation rule matches no series.
+          description: 'Rule {{ $labels.rule }} of {{ $labels.component_id }} has matched no samples on any node of {{ $labels.job }} for an hour.'
+          runbook_url: docs/operate/alerts.md#collectoraggregationruleunused
+
   - name: collector_delivery
     rules:
       - alert: CollectorRemoteWriteFailing

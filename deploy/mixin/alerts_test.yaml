@@ -591,6 +591,60 @@ tests:
               summary: 'Log lines were dropped.'
               description: 'loki.write.out on a dropped 15 log lines in the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectorlogsdropped'
+  - name: CollectorAggregationDropping
+    interval: 1m
+    input_series:
+      - series: 'collector_aggregate_problems_total{job="cluster",instance="a",component_id="prometheus.aggregate.a",rule="http",reason="max_groups"}'
+        values: '0+60x60'
+      - series: 'collector_aggregate_problems_total{job="cluster",instance="a",component_id="prometheus.aggregate.a",rule="http",reason="late"}'
+        values: '0+60x60'
+      - series: 'collector_aggregate_problems_total{job="cluster",instance="a",component_id="prometheus.aggregate.a",rule="http",reason="undelivered"}'
+        values: '0 0 5x60'
+    alert_rule_test:
+      - alertname: CollectorAggregationDropping
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, instance: a, component_id: prometheus.aggregate.a, rule: http, reason: max_groups, severity: critical}
+            exp_annotations:
+              summary: 'An aggregation rule is dropping groups.'
+              description: 'Rule http of prometheus.aggregate.a on a drops the samples of some groups (reason max_groups).'
+              runbook_url: 'docs/operate/alerts.md#collectoraggregationdropping'
+  - name: CollectorAggregationIncomplete
+    interval: 1m
+    input_series:
+      - series: 'collector_aggregate_problems_total{job="cluster",instance="a",component_id="prometheus.aggregate.a",rule="http",reason="max_groups"}'
+        values: '0+60x60'
+      - series: 'collector_aggregate_problems_total{job="cluster",instance="a",component_id="prometheus.aggregate.a",rule="http",reason="late"}'
+        values: '0+60x60'
+      - series: 'collector_aggregate_problems_total{job="cluster",instance="a",component_id="prometheus.aggregate.a",rule="http",reason="undelivered"}'
+        values: '0 0 5x60'
+    alert_rule_test:
+      - alertname: CollectorAggregationIncomplete
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, instance: a, component_id: prometheus.aggregate.a, rule: http, reason: late, severity: warning}
+            exp_annotations:
+              summary: 'An aggregation rule has had incomplete results for 15 minutes.'
+              description: 'Rule http of prometheus.aggregate.a on a does not cover all of its input (reason late).'
+              runbook_url: 'docs/operate/alerts.md#collectoraggregationincomplete'
+  - name: CollectorAggregationRuleUnused
+    interval: 1m
+    input_series:
+      - series: 'collector_aggregate_matched_samples_total{job="cluster",instance="a",component_id="prometheus.aggregate.a",rule="http"}'
+        values: '0x90'
+      - series: 'collector_aggregate_matched_samples_total{job="cluster",instance="a",component_id="prometheus.aggregate.a",rule="cpu"}'
+        values: '0x90'
+      - series: 'collector_aggregate_matched_samples_total{job="cluster",instance="b",component_id="prometheus.aggregate.a",rule="cpu"}'
+        values: '0+60x90'
+    alert_rule_test:
+      - alertname: CollectorAggregationRuleUnused
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: prometheus.aggregate.a, rule: http, severity: info}
+            exp_annotations:
+              summary: 'An aggregation rule matches no series.'
+              description: 'Rule http of prometheus.aggregate.a has matched no samples on any node of cluster for an hour.'
+              runbook_url: 'docs/operate/alerts.md#collectoraggregationruleunused'
   - name: CollectorLogsDiskFilling
     interval: 1m
     input_series:

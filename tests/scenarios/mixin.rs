@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::support::{debian_program, promql, wait_until};
+use loadtest::aggregation::Setup;
 use loadtest::alloy::Pipeline;
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use loadtest::receiver::Receiver;
@@ -20,7 +21,8 @@ const LOG_QUEUE_REASON: &str =
     "only nodes with loki.write have log queues; its reference page lists the metric";
 
 /// Metrics that the mixin uses but a healthy cluster does not expose, each with the reason.
-const CONDITIONAL_METRICS: [(&str, &str); 7] = [
+const CONDITIONAL_METRICS: [(&str, &str); 8] = [
+    ("collector_aggregate_problems_total", "a rule has to lose part of its input"),
     ("alloy_component_evaluation_slow_seconds", "an evaluation has to take longer than a minute"),
     (
         "collector_cluster_certificate_not_before_timestamp_seconds",
@@ -166,6 +168,7 @@ async fn exposed_metrics() -> BTreeSet<String> {
     let pipeline = Pipeline {
         relabel_rules: 2,
         batch_deadline,
+        extra_blocks: Setup { metric: "up", scrape_interval_ms: 1000 }.component(""),
         ..Pipeline::new(targets.sd_url(), receiver.url(), interval)
     };
     let cluster = LocalCluster::start(ClusterOptions::new(crate::support::collector(), pipeline.to_string()))
