@@ -2,6 +2,7 @@
 //! ([`compare`]).
 
 mod agent;
+mod aggregation;
 mod cases;
 mod compare;
 mod discovery;
@@ -12,6 +13,7 @@ mod pods;
 mod table;
 
 pub use agent::{Agent, Job};
+pub use aggregation::{AggregationLoad, AggregationMeasurement, measure_aggregation};
 pub use cases::{CASES, Case, CaseResult, cases_table};
 pub use compare::{CompareError, CompareOptions, Measurement, compare};
 pub use discovery::{
