@@ -61,6 +61,7 @@ mod engine;
 mod failures;
 pub mod fetch;
 mod handover;
+mod inventory;
 mod journal;
 mod key;
 mod media_type;
@@ -83,6 +84,7 @@ pub use engine::{
 };
 pub use fetch::FailureKind;
 pub use handover::{Handover, HandoverError};
+pub use inventory::Inventory;
 pub use journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 pub use key::{KeyAlias, KeyHint, KeyLabels};
 pub use metrics::{Metrics, Summaries};

@@ -14,6 +14,7 @@ use syntax::Secret;
 use crate::address::{redact_value, redacted_url, url};
 use crate::config::Config;
 use crate::fetch::FailureKind;
+use crate::inventory::Inventory;
 use crate::key::KeyParts;
 use crate::series::{HistogramForms, NameValidation};
 use model::duration;
@@ -128,12 +129,19 @@ pub struct TargetStatus {
     pub is_releasing: bool,
     /// The downstream state, if the queues had no capacity for the last scrape.
     pub backpressure: Option<Capacity>,
+    /// The series and their churn, from the first scrape here until this node stops scraping the target.
+    pub inventory: Option<Arc<Inventory>>,
 }
 
 /// The fixed cost of a scrape (request, response and bookkeeping), expressed in samples.
 const SCRAPE_COST_IN_SAMPLES: u64 = 100;
 
 impl TargetStatus {
+    /// Records that this node no longer scrapes the target, and releases its layouts.
+    pub(crate) fn disown(&mut self) {
+        (self.owned, self.inventory) = (false, None);
+    }
+
     /// The samples per scrape that count towards this node's load. A moving target counts on one node at a
     /// time.
     #[must_use]

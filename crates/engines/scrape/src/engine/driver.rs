@@ -269,7 +269,7 @@ impl Driver {
         }
         self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
-        entry.target.status.lock().owned = false;
+        entry.target.status.lock().disown();
         if entry.has_no_series() {
             self.entries.remove(&id);
             return;
@@ -380,7 +380,7 @@ impl Driver {
     fn stop_scraping(&mut self, id: u64) -> bool {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.owned) else { return false };
         entry.reset();
-        entry.target.status.lock().owned = false;
+        entry.target.status.lock().disown();
         self.shared.deps.metrics.owned.dec();
         self.owned.count -= 1;
         self.shared.deps.metrics.targets_moved.inc();

@@ -87,9 +87,11 @@ impl ScrapeTask {
         let shared = self.shared.clone();
         let metrics = &shared.deps.metrics;
         metrics.record_counts(&counts);
+        let mut churn = Vec::new();
         let (mut batches, dropped_samples, error) = match result {
             Ok(scraped) => {
                 metrics.record_dropped(&scraped.dropped);
+                churn = scraped.churn;
                 (scraped.batches, scraped.dropped_samples, None)
             }
             Err(error) => (self.scrape_state.series.end(self.timestamp), None, Some(error)),
@@ -125,6 +127,7 @@ impl ScrapeTask {
         let backpressure = forward_batches(&shared, batches);
         let warning =
             dropped_samples.map_or(Box::default(), |dropped_samples| dropped_samples.to_string().into());
+        self.update_inventory(error.is_none(), churn);
         self.update_status(&counts, body_size, error, elapsed, (warning, backpressure));
     }
 
@@ -152,6 +155,17 @@ impl ScrapeTask {
             body_size,
         };
         report.batch(self.timestamp, &values)
+    }
+
+    fn update_inventory(&self, is_up: bool, churn: Vec<(Box<str>, u64)>) {
+        let ScrapeState { target, series, report, .. } = &*self.scrape_state;
+        let mut status = target.status.lock();
+        // The target may have moved during the scrape, and its status must not keep the layouts alive.
+        if status.owned {
+            let inventory = Arc::make_mut(status.inventory.get_or_insert_default());
+            inventory.set_series(is_up.then(|| series.layout().clone()), Some(report.layout().clone()));
+            inventory.record_churn(self.timestamp, churn);
+        }
     }
 
     fn update_status(

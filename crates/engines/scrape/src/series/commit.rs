@@ -17,6 +17,7 @@ use super::plan::LayoutPlan;
 use super::session::ScrapeOutput;
 use super::state::Rows;
 use super::timestamps::{self, MAX_AGE_MS, SampleStamp};
+use crate::inventory::count_by_metric;
 
 /// Applies a scrape to the target's state, and returns its batches.
 pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
@@ -25,6 +26,11 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     appender.columns.new_series.finish();
     let is_known = if appender.columns.new_series.is_empty() { Vec::new() } else { appender.reconcile() };
     let added = is_known.iter().filter(|is_known| !**is_known).count();
+    if added > 0 && appender.rows > 0 {
+        let new_series = appender.columns.new_series.chunks().iter().flat_map(|chunk| chunk.iter());
+        let unknown = new_series.zip(&is_known).filter(|(_, is_known)| !**is_known);
+        output.churn = count_by_metric(unknown.map(|(series, _)| series.metric_name()));
+    }
     appender.drop_outdated_implicit();
     output.dropped_samples = appender.dropped_samples();
     appender.update_metadata();

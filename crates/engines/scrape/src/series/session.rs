@@ -56,6 +56,8 @@ pub struct ScrapeOutput {
     pub dropped: DroppedCounts,
     /// The dropped samples, if any.
     pub dropped_samples: Option<DroppedSamples>,
+    /// The number of new series by metric name. Empty for the first scrape of a target on this node.
+    pub churn: Vec<(Box<str>, u64)>,
 }
 
 /// Temporary buffers for a scrape. They can be reused for any target.

@@ -102,3 +102,20 @@ async fn target_load_is_transferred_in_handover() {
         assert_eq!(new_owner.status().load_samples(), samples, "before the first scrape");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn inventory_follows_the_scrapes_and_is_released_with_the_target() {
+    let mut scrapes = 0;
+    let harness = assigned_harness(move |_| {
+        scrapes += 1;
+        respond(if scrapes == 1 { "a 1\nb{id=\"1\"} 1\n" } else { "a 1\nb{id=\"2\"} 1\nb{id=\"3\"} 1\n" })
+    });
+    harness.engine.own(key("t"), slot(0), None);
+    harness.advance_to(25.0).await;
+    let inventory = harness.status().inventory.unwrap();
+    assert_eq!(inventory.layouts().map(|layout| layout.len()).collect::<Vec<_>>(), [3, 5]);
+    assert_eq!(inventory.churn().collect::<Vec<_>>(), [("b", 2)], "the first scrape is not churn");
+    harness.engine.disown(key("t"));
+    harness.advance_to(26.0).await;
+    assert_eq!(harness.status().inventory, None);
+}
