@@ -153,6 +153,7 @@ impl App {
             targets,
             rates: Rates::default(),
             flows: Flows::default(),
+            cardinality: admin::Cardinality::default(),
             node,
             metrics,
             phase: phase.clone(),

@@ -19,6 +19,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde_json::{Value, json};
 
+pub use api::cardinality::Cardinality;
 pub use api::components::call_component;
 pub use api::flows::Flows;
 pub use api::metrics::{Metrics, encode_metrics};
@@ -27,8 +28,8 @@ pub use api::peer_query::PEER_QUERY_TIMEOUT;
 pub use api::rates::Rates;
 use api::support::bundle;
 use api::{
-    components, delivery, dropped, errors, explain, flows, graph, listing, log_level, metrics, moves, nodes,
-    pprof, problems, scale, simulate, targets, watch,
+    cardinality, components, delivery, dropped, errors, explain, flows, graph, listing, log_level, metrics,
+    moves, nodes, pprof, problems, scale, simulate, targets, watch,
 };
 pub use listener::connection_limit::ConnectionLimiter;
 use listener::request_tracing;
@@ -50,6 +51,7 @@ pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
     listing::register_peer_handlers(api, cluster);
     moves::register_peer_handlers(api, cluster);
     nodes::register_peer_handlers(api, cluster);
+    cardinality::register_peer_handlers(api, cluster);
 }
 
 /// The state shared by the routes.
@@ -75,6 +77,8 @@ pub struct Api {
     pub rates: Rates,
     /// The flow history of the last half hour.
     pub flows: Flows,
+    /// The cardinality scans of this node.
+    pub cardinality: Cardinality,
     /// This node's load and capacity.
     pub node: self_telemetry::scale::Node,
     /// The program's own metrics.
@@ -153,6 +157,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/api/v1/problems", get(problems::list))
         .route("/api/v1/targets", get(targets::list))
         .route("/api/v1/dropped", get(dropped::list))
+        .route("/api/v1/cluster/cardinality", get(cardinality::get_report))
         .route("/api/v1/cluster/moves", get(moves::list))
         .route("/api/v1/cluster/nodes", get(nodes::list))
         .route("/api/v1/cluster/explain", get(explain::explain))

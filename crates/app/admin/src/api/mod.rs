@@ -1,5 +1,6 @@
 //! The handlers of the HTTP API, and the peer requests that collect their data from the cluster.
 
+pub(crate) mod cardinality;
 pub(crate) mod components;
 pub(crate) mod delivery;
 pub(crate) mod dropped;

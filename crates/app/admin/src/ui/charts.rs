@@ -21,6 +21,15 @@ pub(super) fn sparkline(values: &[u64]) -> String {
     )
 }
 
+/// Draws a horizontal bar whose length is a fraction from 0 to 1.
+pub(super) fn bar(fraction: f64) -> String {
+    format!(
+        "<svg class=\"bar share\" viewBox=\"0 0 100 8\" preserveAspectRatio=\"none\" aria-hidden=\"true\">\
+         <rect y=\"1\" width=\"{:.1}\" height=\"6\"/></svg>",
+        fraction * 100.0
+    )
+}
+
 /// Draws loads as bars up to twice the mean, which a line marks. One bar is horizontal, several are vertical.
 pub(super) fn load_bars(loads: &[f64]) -> String {
     let length = |load: f64| load.min(2.0) * 50.0;

@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write as _};
 use std::time::{Duration, SystemTime};
 
-use super::charts::{load_bars, sparkline};
+use super::charts::{bar, load_bars, sparkline};
 use super::page::{
     ALL_PROBLEMS, Column, Control, Field, Form, Inline, Line, Page, Part, ProblemView, State, Table, count,
 };
@@ -26,9 +26,10 @@ pub struct PageFrame<'a> {
     pub assets: &'a str,
 }
 
-const PAGES: [(&str, &str); 6] = [
+const PAGES: [(&str, &str); 7] = [
     ("/", "Overview"),
     ("/targets", "Targets"),
+    ("/cardinality", "Cardinality"),
     ("/clustering", "Clustering"),
     ("/graph", "Graph"),
     ("/debug", "Live debugging"),
@@ -223,6 +224,7 @@ impl HtmlWriter<'_> {
                 }
                 Inline::Sparkline(values) => write!(out, "{}", sparkline(values)),
                 Inline::LoadBars(values) => write!(out, "{}", load_bars(values)),
+                Inline::Bar(fraction) => write!(out, "{}", bar(*fraction)),
             };
         }
         out

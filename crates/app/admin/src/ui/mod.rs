@@ -1,6 +1,7 @@
 //! The web UI. Each URL has three representations: HTML for browsers, text for `curl`, and live updates for
 //! an `EventSource` (`docs/development/adr/0019-pages-are-data.md`).
 
+mod cardinality;
 mod charts;
 mod cluster;
 mod component;
@@ -139,6 +140,7 @@ pub(super) fn routes(base: &str) -> Router<Api> {
         .route("/component/{*id}", handler.clone())
         .route("/targets", handler.clone())
         .route("/target/{*id}", handler.clone())
+        .route("/cardinality", handler.clone())
         .route("/clustering", handler.clone())
         .route("/graph", handler.clone())
         .route("/reference", handler.clone())
@@ -249,6 +251,7 @@ async fn page(api: &Api, request: &PageRequest, peer_timeout: Duration) -> Optio
         ("component", id) => component::page(api, id, request).await,
         ("targets", "") => Some(targets::page(api, request).await),
         ("target", location) => target::page(api, location, request).await,
+        ("cardinality", "") => Some(cardinality::page(api, request).await),
         ("clustering", "") => Some(cluster::page(api, request).await),
         ("graph", "") => Some(graph::page(api, request).await),
         ("debug", id) => debug::page(api, id, request),

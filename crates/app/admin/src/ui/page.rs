@@ -27,6 +27,8 @@ pub enum Inline {
     Sparkline(Vec<u64>),
     /// A bar chart of loads, each relative to the mean.
     LoadBars(Vec<f64>),
+    /// A horizontal bar whose length is a fraction from 0 to 1.
+    Bar(f64),
 }
 
 /// A sequence of inline pieces.

@@ -105,6 +105,7 @@ fn member(network: &Network, clock: &Clock, last_octet: u8) -> Member {
         targets,
         rates: Rates::default(),
         flows: Flows::default(),
+        cardinality: crate::Cardinality::default(),
         metrics: Arc::new(Metrics::new("", "", "").unwrap()),
         phase: Phase::default(),
         is_loopback: true,

@@ -30,7 +30,7 @@ fn plain_text(line: &Line) -> String {
             | Inline::Link { text, .. } => {
                 out.push_str(text);
             }
-            Inline::StateIcon(_) | Inline::LoadBars(_) => {}
+            Inline::StateIcon(_) | Inline::LoadBars(_) | Inline::Bar(_) => {}
             Inline::Time(time) => out.push_str(&timestamp(*time)),
             Inline::Sparkline(values) => out.extend(sparkline(values)),
         }

@@ -1,0 +1,157 @@
+//! `/api/v1/cluster/cardinality`: the scraped series of all nodes by job, target, metric and label, and the
+//! rules that reduce them (`docs/development/adr/0043-cardinality-is-counted-on-demand.md`).
+
+mod report;
+mod rules;
+mod scan;
+mod selection;
+mod sketch;
+mod summary;
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::Json;
+use axum::body::Bytes;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use cluster::Cluster;
+use parking_lot::Mutex;
+use scrape::TargetRegistry;
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::api::peer_query;
+use crate::{Api, bad_request, error_response, respond_on_data_runtime, response_memory, success};
+use report::Context;
+pub(crate) use report::{LabelRow, Report, Saving};
+pub(crate) use selection::Selection;
+pub(crate) use summary::Row;
+use summary::{MAX_ROWS, Summary};
+
+/// The kind of the peer request.
+const REQUEST_KIND: &str = "cardinality";
+/// The default length of each list.
+pub(crate) const DEFAULT_LIMIT: usize = 20;
+/// The approximate memory of a large peer response.
+const PEER_RESPONSE_BYTES: usize = 1 << 20;
+/// The number of cached results.
+const MAX_CACHED: usize = 4;
+/// A result is reused for this multiple of the time that it took, which limits the cost of an open page.
+const CACHE_TIME_FACTOR: u32 = 20;
+const MAX_CACHE_TIME: Duration = Duration::from_secs(30);
+/// How long a request waits for other scans to finish.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Runs this node's cardinality scans one at a time, and caches their results. Clones share the cache.
+#[derive(Clone, Default)]
+pub struct Cardinality(Arc<Mutex<VecDeque<Cached>>>);
+
+struct Cached {
+    selection: Selection,
+    summary: Summary,
+    expires: Instant,
+}
+
+impl Cardinality {
+    /// Returns this node's counts. It blocks, so it must not run on an asynchronous worker.
+    fn local(&self, targets: &TargetRegistry, selection: &Selection) -> Result<Summary, String> {
+        let Some(mut cache) = self.0.try_lock_for(QUEUE_TIMEOUT) else {
+            return Err("the node is busy with other cardinality requests; retry later".to_owned());
+        };
+        let start = Instant::now();
+        cache.retain(|cached| cached.expires > start);
+        if let Some(cached) = cache.iter().find(|cached| cached.selection == *selection) {
+            return Ok(cached.summary.clone());
+        }
+        let summary = scan::scan(&targets.pools(), selection, memory::budget())
+            .map_err(|error| format!("{error}; select a job or a metric to count fewer series"))?;
+        let expires = Instant::now() + (start.elapsed() * CACHE_TIME_FACTOR).min(MAX_CACHE_TIME);
+        cache.truncate(MAX_CACHED - 1);
+        cache.push_front(Cached { selection: selection.clone(), summary: summary.clone(), expires });
+        Ok(summary)
+    }
+}
+
+/// Registers the handler for peer requests.
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
+    let (cardinality, targets) = (api.cardinality.clone(), api.targets.clone());
+    let data = api.data_runtime.clone();
+    cluster.on_request(REQUEST_KIND, move |request: Bytes| {
+        let (cardinality, targets, data) = (cardinality.clone(), targets.clone(), data.clone());
+        async move {
+            let respond = move || -> Result<Bytes, String> {
+                let selection: Selection =
+                    serde_json::from_slice(&request).map_err(|error| error.to_string())?;
+                let summary = cardinality.local(&targets, &selection)?;
+                serde_json::to_vec(&summary).map(Bytes::from).map_err(|error| error.to_string())
+            };
+            data.spawn_blocking(respond).await.map_err(|error| error.to_string())?
+        }
+    });
+}
+
+/// The reason why there is no report.
+pub(crate) enum Error {
+    /// The request is invalid.
+    Invalid(String),
+    /// This node is busy or out of memory.
+    Unavailable(String),
+}
+
+/// Returns the report for the cluster, and a warning for each node that it excludes.
+pub(crate) async fn cluster_wide(
+    api: &Api,
+    selection: &Selection,
+    limit: usize,
+) -> Result<(Report, Vec<String>), Error> {
+    selection.validate().map_err(Error::Invalid)?;
+    if !(1..=MAX_ROWS).contains(&limit) {
+        return Err(Error::Invalid(format!("limit must be between 1 and {MAX_ROWS}")));
+    }
+    let peers = api.cluster.as_ref().map_or(0, |cluster| cluster.peers().len().saturating_sub(1));
+    let _reservation = response_memory::reserve(memory::budget(), peers * PEER_RESPONSE_BYTES)
+        .map_err(|error| Error::Unavailable(error.to_string()))?;
+    let body = serde_json::to_vec(selection).map_err(|error| Error::Invalid(error.to_string()))?;
+    // The local scan runs while the peers run theirs.
+    let (cardinality, targets, own) = (api.cardinality.clone(), api.targets.clone(), selection.clone());
+    let local = api.data_runtime.spawn_blocking(move || cardinality.local(&targets, &own));
+    let (responses, warnings) =
+        peer_query::query_others::<Summary>(api, REQUEST_KIND, body.into(), "its series").await;
+    let local = local.await.map_err(|error| Error::Unavailable(error.to_string()))?;
+    let mut summary = local.map_err(Error::Unavailable)?;
+    let context = Context { limit, nodes: responses.len() + 1, is_clustered: api.cluster.is_some() };
+    for (_, response) in responses {
+        summary.merge(response);
+    }
+    Ok((Report::new(summary, selection, &context), warnings))
+}
+
+/// The query parameters that are not part of the selection.
+#[derive(Deserialize)]
+pub(crate) struct Limit {
+    limit: Option<usize>,
+}
+
+/// Handles `/api/v1/cluster/cardinality`.
+pub(crate) async fn get_report(
+    State(api): State<Api>,
+    Query(selection): Query<Selection>,
+    Query(Limit { limit }): Query<Limit>,
+) -> Response {
+    let data = api.data_runtime.clone();
+    let response = async move {
+        match cluster_wide(&api, &selection, limit.unwrap_or(DEFAULT_LIMIT)).await {
+            Ok((report, warnings)) => Json(success(json!(report), warnings)).into_response(),
+            Err(Error::Invalid(error)) => bad_request(&error),
+            Err(Error::Unavailable(error)) => {
+                error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error)
+            }
+        }
+    };
+    respond_on_data_runtime(&data, response).await
+}

@@ -1,0 +1,123 @@
+//! Converts the merged counts into the response of the API, from which the UI page is also built.
+
+use serde::Serialize;
+
+use super::rules;
+use super::selection::{Selection, can_aggregate};
+use super::summary::{LabelSummary, Row, Summary};
+
+/// The cardinality of a selection.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Report {
+    /// The number of nodes whose series are counted.
+    pub nodes: usize,
+    /// All series, selected or not.
+    pub total_series: u64,
+    /// The selected series.
+    pub series: u64,
+    /// The series that appeared in the last hour. Unknown for a selection by label.
+    pub new_series: Option<u64>,
+    pub jobs: Vec<Row>,
+    pub targets: Vec<Row>,
+    pub metrics: Vec<Row>,
+    /// The labels, starting with the one that has the most values.
+    pub labels: Vec<LabelRow>,
+    /// The values of the selected label.
+    pub values: Vec<Row>,
+    /// Whether a node omitted its smallest rows, so that the counts of rows are lower bounds.
+    pub truncated: bool,
+    /// The effect of dropping the selected series.
+    pub drop: Option<Saving>,
+    /// The effect of aggregating them.
+    pub aggregate: Option<Saving>,
+}
+
+/// The series that have a label.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LabelRow {
+    pub name: String,
+    pub series: u64,
+    /// The number of distinct values.
+    pub values: u64,
+    /// The series saved by aggregating this label away, if that is meaningful.
+    pub saved_series: Option<u64>,
+}
+
+/// A rule and its effect.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Saving {
+    pub saved_series: u64,
+    /// The selected series that remain.
+    pub remaining_series: u64,
+    /// Whether the numbers are estimates.
+    pub estimated: bool,
+    /// The labels that an aggregation removes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
+    /// A component in configuration syntax.
+    pub rule: String,
+}
+
+/// The properties of a request that do not affect the counts.
+pub(super) struct Context {
+    /// The maximum length of each list.
+    pub limit: usize,
+    /// The number of nodes that responded, including this one.
+    pub nodes: usize,
+    pub is_clustered: bool,
+}
+
+impl Report {
+    pub(super) fn new(mut summary: Summary, selection: &Selection, context: &Context) -> Self {
+        summary.sort(selection);
+        let mut labels: Vec<LabelRow> = summary.labels.iter().map(label_row).collect();
+        labels.sort_by(|a, b| b.values.cmp(&a.values).then_with(|| a.name.cmp(&b.name)));
+        labels.truncate(context.limit);
+        let has_rules = selection.has_rules() && summary.series > 0;
+        let drop = has_rules.then(|| Saving {
+            saved_series: summary.series,
+            remaining_series: 0,
+            estimated: false,
+            without: Vec::new(),
+            rule: rules::drop_rule(selection),
+        });
+        let without = selection.removed_labels();
+        let aggregate = (has_rules && without.iter().all(|label| can_aggregate(label))).then(|| {
+            let remaining_series = summary.remaining.count(summary.series);
+            Saving {
+                saved_series: summary.series - remaining_series,
+                remaining_series,
+                estimated: !summary.remaining.is_exact(),
+                without: without.iter().map(|label| (*label).to_owned()).collect(),
+                rule: rules::aggregate_rule(selection, &summary, context.is_clustered),
+            }
+        });
+        let first = |rows: &[Row]| rows.iter().take(context.limit).cloned().collect::<Vec<Row>>();
+        Self {
+            nodes: context.nodes,
+            total_series: summary.total_series,
+            series: summary.series,
+            new_series: selection.label.is_empty().then_some(summary.new_series),
+            jobs: first(&summary.jobs),
+            targets: first(&summary.targets),
+            metrics: first(&summary.metrics),
+            labels,
+            values: first(&summary.values),
+            truncated: summary.truncated,
+            drop,
+            aggregate,
+        }
+    }
+}
+
+fn label_row(label: &LabelSummary) -> LabelRow {
+    LabelRow {
+        name: label.name.clone(),
+        series: label.series,
+        values: label.values.count(label.series),
+        saved_series: can_aggregate(&label.name).then(|| label.series - label.remaining.count(label.series)),
+    }
+}

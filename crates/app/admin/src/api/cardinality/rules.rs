@@ -1,0 +1,94 @@
+//! Generates the components that drop or aggregate a selection.
+
+use model::labels::METRIC_NAME;
+use model::relabel::{NameScheme, is_valid_label_name};
+use syntax::quoted;
+
+use super::selection::{QUANTILE, Selection};
+use super::summary::Summary;
+
+/// A placeholder that matches the usual name of the next component.
+const FORWARD_TO: &str = "\tforward_to = [prometheus.remote_write.default.receiver]\n";
+/// By convention, the names of counters end in one of these.
+const COUNTER_SUFFIXES: [&str; 4] = ["_total", "_count", "_sum", "_bucket"];
+
+/// Returns the labels whose values the selection fixes.
+fn fixed_labels(selection: &Selection) -> impl Iterator<Item = (&str, &str)> {
+    let labels =
+        [(METRIC_NAME, &*selection.metric), ("job", &*selection.job), ("instance", &*selection.instance)];
+    labels.into_iter().filter(|(_, value)| !value.is_empty())
+}
+
+/// Returns a `prometheus.relabel` component that drops the selected series.
+pub(super) fn drop_rule(selection: &Selection) -> String {
+    let (mut names, mut patterns): (Vec<&str>, Vec<String>) =
+        fixed_labels(selection).map(|(name, value)| (name, escape_regex(value))).unzip();
+    if !selection.label.is_empty() {
+        names.push(&selection.label);
+        patterns.push(".+".to_owned());
+    }
+    format!(
+        "prometheus.relabel \"drop\" {{\n{FORWARD_TO}\n\trule {{\n\t\tsource_labels = {}\n\
+         \t\tregex         = {}\n\t\taction        = \"drop\"\n\t}}\n}}\n",
+        list(&names),
+        quoted(&patterns.join(";")),
+    )
+}
+
+/// Returns a `prometheus.aggregate` component that aggregates the selected series.
+pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_clustered: bool) -> String {
+    let mut matchers: Vec<String> =
+        fixed_labels(selection).map(|(name, value)| format!("{name}={}", quoted(value))).collect();
+    if is_valid_label_name(&selection.label, NameScheme::Legacy) {
+        matchers.push(format!("{}!=\"\"", selection.label));
+    } else if !selection.label.is_empty() {
+        matchers.push(format!("{}!=\"\"", quoted(&selection.label)));
+    }
+    if summary.has_quantiles {
+        matchers.push(format!("{QUANTILE}=\"\""));
+    }
+    let matchers = matchers.join(", ");
+    // Counters and gauges need different outputs, so a selection of several metrics needs two rules.
+    let rules = if selection.metric.is_empty() {
+        let counters = quoted(&format!(".+({})", COUNTER_SUFFIXES.join("|")));
+        vec![
+            (format!("{{{METRIC_NAME}=~{counters}, {matchers}}}"), "total"),
+            (format!("{{{METRIC_NAME}!~{counters}, {matchers}}}"), "sum"),
+        ]
+    } else {
+        let has_suffix = COUNTER_SUFFIXES.iter().any(|suffix| selection.metric.ends_with(*suffix));
+        let output = if summary.is_counter.unwrap_or(has_suffix) { "total" } else { "sum" };
+        vec![(format!("{{{matchers}}}"), output)]
+    };
+    // A window must not be shorter than the scrape interval.
+    let minutes = summary.interval_ms.div_ceil(60_000).max(1);
+    let without = list(&selection.removed_labels());
+    let mut text = format!("prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
+    for (selector, output) in rules {
+        let selector = if selector.contains('`') { quoted(&selector) } else { format!("`{selector}`") };
+        text.push_str(&format!(
+            "\n\trule {{\n\t\tmatch    = {selector}\n\t\twithout  = {without}\n\
+             \t\tinterval = \"{minutes}m\"\n\t\toutputs  = [\"{output}\"]\n\t}}\n"
+        ));
+    }
+    if is_clustered {
+        text.push_str("\n\tclustering {\n\t\tenabled = true\n\t}\n");
+    }
+    text + "}\n"
+}
+
+fn list(names: &[&str]) -> String {
+    format!("[{}]", names.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", "))
+}
+
+/// Escapes the metacharacters of RE2.
+fn escape_regex(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if r"\.+*?()|[]{}^$".contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
+}

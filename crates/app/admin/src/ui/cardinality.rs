@@ -1,0 +1,199 @@
+//! `/cardinality`: the scraped series of all nodes by job, target, metric and label, with a drill-down.
+
+use std::time::Duration;
+
+use super::page::{Control, Field, Form, Inline, Line, Page, Part, Table, count, link, number, text};
+use super::{PageRequest, partial_data_notes, query};
+use crate::Api;
+use crate::api::cardinality::{self, DEFAULT_LIMIT, Error, LabelRow, Report, Row, Saving, Selection};
+
+/// The minimum timeout for peer requests. A large node needs more time than for other pages.
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+/// The query parameters that select series.
+const FILTERS: [&str; 4] = ["job", "instance", "metric", "label"];
+
+pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
+    let parameter = |name: &str| request.get(name).to_owned();
+    let has_rules = !request.get("metric").is_empty() || !request.get("label").is_empty();
+    let selection = Selection {
+        job: parameter("job"),
+        instance: parameter("instance"),
+        metric: parameter("metric"),
+        label: parameter("label"),
+        // The parameter remains in the URL when the last filter is removed.
+        without: if has_rules { parameter("without") } else { String::new() },
+        sort: parameter("sort"),
+    };
+    let limit = request.get("limit").parse().unwrap_or(DEFAULT_LIMIT);
+    let api = &Api { peer_timeout: api.peer_timeout.max(PEER_TIMEOUT), ..api.clone() };
+    let parts = match cardinality::cluster_wide(api, &selection, limit).await {
+        Ok((report, warnings)) => parts(&report, warnings, request),
+        Err(Error::Invalid(error) | Error::Unavailable(error)) => vec![
+            Part::Summary { title: "Cannot count series".to_owned(), details: vec![text(error)] },
+            Part::Form(form(request)),
+        ],
+    };
+    Page { title: "Cardinality".to_owned(), parts }
+}
+
+fn parts(report: &Report, warnings: Vec<String>, request: &PageRequest) -> Vec<Part> {
+    let mut parts = vec![
+        summary(report, warnings.is_empty(), request),
+        Part::Notes(partial_data_notes(warnings)),
+        Part::Form(form(request)),
+    ];
+    let drop = report.drop.as_ref().map(drop_section);
+    let aggregate = report.aggregate.as_ref().map(aggregate_section);
+    if drop.is_some() {
+        parts.push(Part::Columns(drop.into_iter().chain(aggregate).collect()));
+    }
+    let tables = Tables { report, request };
+    let metrics = tables.rows("metrics", &["Metric", "Series#", "~", "New in 1 h#"], &report.metrics);
+    let jobs = tables.rows("jobs", &["Job", "Series#", "~", "New in 1 h#"], &report.jobs);
+    let targets = tables.rows("instances", &["Target", "Series#", "~", "New in 1 h#"], &report.targets);
+    let mut left =
+        vec![Part::Section("Metrics", vec![metrics]), Part::Section("Labels", vec![tables.labels()])];
+    if !request.get("label").is_empty() {
+        let values = tables.rows("values", &["Value", "Series#", "~"], &report.values);
+        left.insert(0, Part::Section("Label values", vec![values]));
+    }
+    let right = vec![Part::Section("Jobs", vec![jobs]), Part::Section("Targets", vec![targets])];
+    parts.push(Part::Split([left, right]));
+    parts
+}
+
+fn summary(report: &Report, is_complete: bool, request: &PageRequest) -> Part {
+    let mut title = if report.series == report.total_series {
+        format!("{} series", number(report.series))
+    } else {
+        format!("{} of {} series", number(report.series), number(report.total_series))
+    };
+    if !is_complete {
+        title.push_str(", on the nodes that responded");
+    }
+    let mut scope = format!("Scraped by {}, before relabeling and aggregation.", count(report.nodes, "node"));
+    if let Some(new_series) = report.new_series {
+        scope.push_str(&format!(" {} appeared in the last hour.", number(new_series)));
+    }
+    if report.truncated && report.nodes > 1 {
+        scope.push_str(" Each node reports only its largest rows; select a row for its exact count.");
+    }
+    let mut details = vec![text(scope)];
+    for name in FILTERS.into_iter().filter(|name| !request.get(name).is_empty()) {
+        details.push(vec![
+            Inline::Text(format!("{name} ")),
+            Inline::Code(request.get(name).to_owned()),
+            Inline::Text(" · ".to_owned()),
+            link(request.with(name, ""), "Remove filter"),
+        ]);
+    }
+    Part::Summary { title, details }
+}
+
+fn drop_section(saving: &Saving) -> Part {
+    let effect = format!("Dropping these series saves {}.", number(saving.saved_series));
+    Part::Section("Drop", vec![Part::Text(text(effect)), code("drop-rule", &saving.rule)])
+}
+
+fn aggregate_section(saving: &Saving) -> Part {
+    let effect = format!(
+        "Aggregating without {} saves {}{} series and leaves {}.",
+        saving.without.join(", "),
+        if saving.estimated { "about " } else { "" },
+        number(saving.saved_series),
+        number(saving.remaining_series),
+    );
+    Part::Section("Aggregate", vec![Part::Text(text(effect)), code("aggregate-rule", &saving.rule)])
+}
+
+fn code(id: &'static str, rule: &str) -> Part {
+    Part::Code(id, rule.lines().map(text).collect())
+}
+
+/// Builds the tables, whose links narrow the selection.
+struct Tables<'a> {
+    report: &'a Report,
+    request: &'a PageRequest,
+}
+
+impl Tables<'_> {
+    fn rows(&self, id: &'static str, columns: &'static [&'static str], rows: &[Row]) -> Part {
+        let by_churn = self.request.get("sort") == "churn" && self.report.new_series.is_some();
+        let size = |row: &Row| if by_churn { row.new_series } else { row.series };
+        let max = rows.iter().map(size).max().unwrap_or_default();
+        let cells = |row: &Row| {
+            let name = match id {
+                "metrics" => self.drill_down(&row.name, &[("metric", row.name.as_str())]),
+                "jobs" => self.drill_down(&row.name, &[("job", row.name.as_str())]),
+                "instances" => {
+                    let filters = [("job", row.job.as_str()), ("instance", row.name.as_str())];
+                    let mut name = self.drill_down(&row.name, &filters);
+                    name.push(Inline::Muted(format!(" {}", row.job)));
+                    name
+                }
+                _ => vec![Inline::Code(row.name.clone())],
+            };
+            let new_series = self.report.new_series.map(|_| number(row.new_series)).unwrap_or_default();
+            vec![name, text(number(row.series)), bar(size(row), max), text(new_series)]
+        };
+        Part::Table(Table { id, columns, rows: rows.iter().map(cells).collect(), empty: text("None.") })
+    }
+
+    fn labels(&self) -> Part {
+        let max = self.report.labels.iter().map(|label| label.values).max().unwrap_or_default();
+        let cells = |label: &LabelRow| {
+            vec![
+                self.drill_down(&label.name, &[("label", label.name.as_str()), ("without", "")]),
+                text(number(label.values)),
+                bar(label.values, max),
+                text(number(label.series)),
+                text(label.saved_series.map(number).unwrap_or_default()),
+            ]
+        };
+        Part::Table(Table {
+            id: "label-names",
+            columns: &["Label", "Values#", "~", "Series#", "Saved without#"],
+            rows: self.report.labels.iter().map(cells).collect(),
+            empty: text("None."),
+        })
+    }
+
+    /// Links to this page with `changes` applied to its query.
+    fn drill_down(&self, name: &str, changes: &[(&str, &str)]) -> Line {
+        if name.is_empty() {
+            return vec![Inline::Muted("(none)".to_owned())];
+        }
+        let current = self.request.query.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        let kept = current.filter(|(key, _)| changes.iter().all(|(changed, _)| changed != key));
+        let to = query(&self.request.path, kept.chain(changes.iter().copied()));
+        vec![Inline::Link { to, text: name.to_owned(), is_code: true }]
+    }
+}
+
+fn bar(value: u64, max: u64) -> Line {
+    vec![Inline::Bar(value as f64 / max.max(1) as f64)]
+}
+
+fn form(request: &PageRequest) -> Form {
+    let field = |name: &'static str, label: &'static str, control: Control| Field {
+        name,
+        label,
+        value: request.get(name).to_owned(),
+        control,
+    };
+    let orders = [("", "most series"), ("churn", "most new series")];
+    let orders = orders.map(|(value, label)| (value.to_owned(), label.to_owned()));
+    Form {
+        action: None,
+        button: "Show",
+        fields: vec![
+            field("job", "", Control::Hidden),
+            field("instance", "", Control::Hidden),
+            field("label", "", Control::Hidden),
+            field("metric", "Metric name", Control::Search("")),
+            field("without", "Aggregate without", Control::Search("instance, pod")),
+            field("sort", "Sort by", Control::Select(orders.into())),
+            field("limit", "Rows", Control::Number),
+        ],
+    }
+}
