@@ -66,6 +66,8 @@ enum Command {
     Join(join::Join),
     /// Inspect the nodes and targets of a cluster
     Cluster(cluster::Cluster),
+    /// Show series by job, target, metric and label, and print rules that drop or aggregate them
+    Cardinality(cluster::Cardinality),
     /// Run a local demo cluster with targets and a receiver, change its nodes, and verify every sample
     Demo(demo::Demo),
     /// Run a scenario on a local cluster and verify every sample, to size a cluster or measure a change
@@ -150,6 +152,7 @@ pub fn main() -> ExitCode {
         Command::Run(run) => run.execute(),
         Command::Join(join) => join.execute(),
         Command::Cluster(cluster) => cluster.execute(),
+        Command::Cardinality(cardinality) => cardinality.execute(),
         Command::Demo(demo) => demo.execute(),
         Command::Loadtest(loadtest) => loadtest.execute(),
         Command::Fmt(fmt) => fmt.execute(),

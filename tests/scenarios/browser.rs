@@ -94,6 +94,8 @@ async fn every_page_fits_every_viewport_without_errors() {
         "/targets?health=down",
         "/targets?health=dropped",
         &target,
+        "/cardinality",
+        "/cardinality?metric=up",
         "/clustering",
         "/graph",
         "/graph?open=none",

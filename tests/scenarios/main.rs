@@ -8,6 +8,7 @@ mod aggregate_restart;
 mod aggregation;
 mod browser;
 mod browser_cluster;
+mod cardinality;
 mod chain;
 mod chaos;
 mod cli;

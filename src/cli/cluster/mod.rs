@@ -1,5 +1,6 @@
 //! `collector cluster`: inspects a cluster through any of its nodes.
 
+mod cardinality;
 mod client;
 mod delivery;
 mod explain;
@@ -14,6 +15,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
+
+pub use cardinality::Cardinality;
 
 /// Inspect the nodes and targets of a cluster
 #[derive(Args)]
