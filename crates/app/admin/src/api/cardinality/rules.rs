@@ -38,11 +38,11 @@ pub(super) fn drop_rule(selection: &Selection) -> String {
 /// Returns a `prometheus.aggregate` component that aggregates the selected series.
 pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_clustered: bool) -> String {
     let mut matchers: Vec<String> =
-        fixed_labels(selection).map(|(name, value)| format!("{name}={}", quoted(value))).collect();
+        fixed_labels(selection).map(|(name, value)| format!("{name}={}", promql_string(value))).collect();
     if is_valid_label_name(&selection.label, NameScheme::Legacy) {
         matchers.push(format!("{}!=\"\"", selection.label));
     } else if !selection.label.is_empty() {
-        matchers.push(format!("{}!=\"\"", quoted(&selection.label)));
+        matchers.push(format!("{}!=\"\"", promql_string(&selection.label)));
     }
     if summary.has_quantiles {
         matchers.push(format!("{QUANTILE}=\"\""));
@@ -65,7 +65,8 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
     let without = list(&selection.removed_labels());
     let mut text = format!("prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
     for (selector, output) in rules {
-        let selector = if selector.contains('`') { quoted(&selector) } else { format!("`{selector}`") };
+        let needs_escapes = selector.contains(|c: char| c == '`' || c.is_control());
+        let selector = if needs_escapes { quoted(&selector) } else { format!("`{selector}`") };
         text.push_str(&format!(
             "\n\trule {{\n\t\tmatch    = {selector}\n\t\twithout  = {without}\n\
              \t\tinterval = \"{minutes}m\"\n\t\toutputs  = [\"{output}\"]\n\t}}\n"
@@ -75,6 +76,11 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
         text.push_str("\n\tclustering {\n\t\tenabled = true\n\t}\n");
     }
     text + "}\n"
+}
+
+/// Quotes a string for a selector.
+fn promql_string(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
 }
 
 fn list(names: &[&str]) -> String {
