@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use attribution::spawn_blocking;
 use hashbrown::HashMap;
+use memory::Budget;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
@@ -36,8 +37,11 @@ const ISOLATION: &str = "isolated";
 pub(crate) const MAX_TENANTS: usize = 128;
 /// The bytes that the first partition reads ahead while requests succeed; the `n`th gets `1/n` of that.
 const FRONT_BYTES: usize = 16 << 20;
-/// The minimum read-ahead of a partition, which is also its limit while requests fail.
+/// The minimum read-ahead of a partition.
 const MIN_FRONT_BYTES: usize = 1 << 20;
+/// While their requests fail or memory is under pressure, the partitions of an endpoint together read ahead at
+/// most the memory limit of the process divided by this.
+const BUDGET_DIVISOR: usize = 16;
 /// The memory limit of a partition whose disk fails.
 const MEMORY_BYTES: usize = 32 << 20;
 /// How often a shard checks whether the payloads that it has moved are on disk.
@@ -135,7 +139,7 @@ impl<P: Payload> PartitionOpener<P> {
         // The payloads have already waited in the main queue, so they are due and are written at once.
         let limits = Limits {
             front,
-            front_while_failing: MIN_FRONT_BYTES,
+            front_while_failing: front_while_failing(memory::budget()),
             total: MEMORY_BYTES,
             deadline: Duration::ZERO,
             spill_after: Duration::ZERO,
@@ -152,6 +156,11 @@ impl<P: Payload> PartitionOpener<P> {
             self.main.span.in_scope(|| Endpoint::new(&config, self.main.url.clone(), counters, queue));
         Ok(UnstartedQueue { endpoint: Arc::new(endpoint), config: config.queue, log })
     }
+}
+
+/// Returns the read-ahead of a partition while its requests fail or memory is under pressure.
+fn front_while_failing(budget: &Budget) -> usize {
+    budget.share(BUDGET_DIVISOR * MAX_TENANTS).min(MIN_FRONT_BYTES)
 }
 
 /// Returns the partition directories of the queue in `directory`.
@@ -387,5 +396,16 @@ async fn wait_until_written<P: Payload>(partition: &Endpoint<P>, was_on_disk: bo
             return true;
         }
         sleep(if is_usable { POLL_INTERVAL } else { POLL_INTERVAL * 100 }).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failing_partitions_fit_into_a_small_memory_limit() {
+        assert_eq!(MAX_TENANTS * front_while_failing(&Budget::new(128 << 20)), 8 << 20);
+        assert_eq!(front_while_failing(&Budget::new(3 << 30)), MIN_FRONT_BYTES);
     }
 }

@@ -247,6 +247,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Reports a disk error.
     pub(crate) fn report_disk_error(&self, error: &io::Error) {
+        self.with_queue(|queue| queue.set_disk_failing(true));
         self.counters.disk_errors.inc();
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         let message = if is_full {
@@ -288,6 +289,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Records that all due writes have succeeded, and logs the recovery.
     pub(crate) fn report_disk_recovery(&self) {
+        self.with_queue(|queue| queue.set_disk_failing(false));
         let mut health = self.health.lock();
         if health.status.disk.take().is_some() && health.disk_log.mark_recovered() {
             info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "disk queue recovered");

@@ -114,7 +114,7 @@ impl<P: Payload> Queue<P> {
         }
         let used = self.usage().bytes;
         let bytes = payloads.iter().map(P::bytes).sum::<usize>();
-        if used > 0 && used + bytes > self.limits.total {
+        if used > 0 && used + bytes > self.total_limit() {
             return Err(EnqueueError::Full);
         }
         for payload in payloads {

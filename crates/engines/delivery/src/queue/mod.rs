@@ -175,6 +175,8 @@ pub(crate) struct Queue<P: Payload> {
     target_lanes: Option<usize>,
     /// Whether the disk has records that must enter the front before any other batch.
     behind: bool,
+    /// Whether disk operations fail, so that batches cannot leave memory.
+    is_disk_failing: bool,
     /// Whether the spool is sleeping without a write deadline.
     is_spool_sleeping: bool,
     /// Whether a disk write is in progress, during which batches must not leave the back.
@@ -217,6 +219,7 @@ impl<P: Payload> Queue<P> {
             failing: false,
             target_lanes: None,
             behind: limits.disk,
+            is_disk_failing: false,
             is_spool_sleeping: false,
             writing: false,
             acknowledged: Vec::new(),
@@ -235,7 +238,7 @@ impl<P: Payload> Queue<P> {
         }
         let bytes = payload.bytes();
         let used = self.usage().bytes;
-        if used > 0 && used + bytes > self.limits.total {
+        if used > 0 && used + bytes > self.total_limit() {
             return Err(EnqueueError::Full);
         }
         self.record_produced(&payload);
@@ -256,7 +259,23 @@ impl<P: Payload> Queue<P> {
     /// Returns whether sources that support backpressure may send. A fifth of the memory is reserved for
     /// other sources and for concurrent sends.
     pub fn has_capacity(&self) -> bool {
-        !self.closed && self.usage().bytes <= self.limits.total / 5 * 4
+        !self.closed && self.usage().bytes <= self.total_limit() / 5 * 4
+    }
+
+    /// Returns the current byte limit of the queue. The limits of all queues together can exceed the memory
+    /// of the process, so a queue that cannot spill to disk stops growing before that runs out.
+    fn total_limit(&self) -> usize {
+        let can_spill = self.limits.disk && !self.is_disk_failing;
+        if can_spill || self.memory.admits_state() {
+            self.limits.total
+        } else {
+            self.limits.total.min(self.limits.front_while_failing)
+        }
+    }
+
+    /// Records whether disk operations fail.
+    pub fn set_disk_failing(&mut self, is_failing: bool) {
+        self.is_disk_failing = is_failing;
     }
 
     /// Creates the item for a new batch and adds it to the pending counts.

@@ -351,6 +351,22 @@ fn backlog_moves_to_disk_under_memory_pressure() {
 }
 
 #[test]
+fn queue_that_cannot_spill_stops_growing_under_memory_pressure() {
+    static MEMORY: Budget = Budget::new(100);
+    let (now, source) = (Instant::now(), BatchFactory::new(10));
+    let accepted = |disk, is_disk_failing| {
+        let mut queue: Queue<Rows> = Queue::new(limits(2, 10, disk), 1, 100);
+        queue.memory = &MEMORY;
+        queue.set_disk_failing(is_disk_failing);
+        (0..20).filter(|at| queue.enqueue(source.batch(1, *at), now).is_ok()).count()
+    };
+    MEMORY.observe(86);
+    assert_eq!([accepted(true, false), accepted(true, true), accepted(false, false)], [10, 2, 2]);
+    MEMORY.observe(0);
+    assert_eq!([accepted(true, true), accepted(false, false)], [10, 10]);
+}
+
+#[test]
 fn front_limit_shrinks_while_requests_fail() {
     let now = Instant::now();
     let source = BatchFactory::new(10);
