@@ -46,6 +46,7 @@ mod stderr;
 mod support;
 mod support_bundle;
 mod target_moves;
+mod tenant_routing;
 mod untrusted_peers;
 mod upgrade;
 mod zones;

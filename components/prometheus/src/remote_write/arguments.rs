@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use component::{RuleBlock, UnstableFeature};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
-use remote_write::{Compression, Encoding, Message};
+use remote_write::{Compression, Encoding, Message, Retention};
 use sink::DiskQueue;
 use syntax::{Block, Secret};
 
 use super::config;
+use super::tenant::Tenant;
 
 /// The remote-write message of version 1.0.
 const MESSAGE_1_0: &str = "prometheus.WriteRequest";
@@ -80,6 +81,9 @@ pub struct Endpoint {
     /// Disk buffer for samples while the endpoint is unreachable. Not available in Alloy.
     #[syntax(block)]
     pub disk_queue: DiskQueue,
+    /// Sends each series to the tenant that one of its labels names. Not available in Alloy.
+    #[syntax(block)]
+    pub tenant: Option<Tenant>,
 }
 
 /// In-memory queue, batching and retry settings of the endpoint.
@@ -130,16 +134,25 @@ pub struct MetadataConfig {
 /// Retention of unsent samples. The disk queues replace Alloy's write-ahead log.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Wal {
-    /// Samples are removed from the disk queue after delivery, without periodic truncation.
-    #[syntax(default = Duration::from_secs(2 * 3600), ignored)]
+    /// How long a sample stays queued before `max_keepalive_time` can drop it. It has no other effect, because
+    /// samples are removed from the disk queue after delivery.
+    #[syntax(default = Duration::from_secs(2 * 3600))]
     pub truncate_frequency: Duration,
     /// Unsent samples stay in the disk queue until it is full or they exceed `max_keepalive_time`.
     #[syntax(default = Duration::from_secs(5 * 60), ignored)]
     pub min_keepalive_time: Duration,
-    /// Maximum age of an unsent sample, by its timestamp. Older samples are dropped and counted, as with
-    /// `sample_age_limit`; the lower of the two limits applies. If omitted or 0, only the size of the disk
-    /// queue limits retention.
+    /// Maximum age of an unsent sample, by its timestamp. Older samples are dropped and counted once they have
+    /// been queued for `truncate_frequency`. If omitted or 0, only the size of the disk queue limits retention.
     pub max_keepalive_time: Duration,
+}
+
+impl Wal {
+    /// Returns when unsent samples expire, if they do.
+    pub(super) fn retention(&self) -> Option<Retention> {
+        let max_age = self.max_keepalive_time;
+        let min_wait = if self.truncate_frequency.is_zero() { max_age } else { self.truncate_frequency };
+        (!max_age.is_zero()).then_some(Retention { max_age, min_wait })
+    }
 }
 
 impl Arguments {
@@ -160,15 +173,6 @@ impl Arguments {
 }
 
 impl Endpoint {
-    /// Returns a copy whose `sample_age_limit` is at most `limit`. 0 means no limit.
-    pub(super) fn with_age_limit(&self, limit: Duration) -> Self {
-        let limits = [self.queue_config.sample_age_limit, limit];
-        let mut endpoint = self.clone();
-        endpoint.queue_config.sample_age_limit =
-            limits.into_iter().filter(|limit| !limit.is_zero()).min().unwrap_or_default();
-        endpoint
-    }
-
     /// Returns the protocol version and compression.
     ///
     /// # Errors

@@ -8,6 +8,7 @@ mod deduplication;
 mod ordering;
 mod post;
 mod series;
+mod tenant;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +22,7 @@ use model::flow::{Consume, QueueControl, Samples};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
     BufferConfig, Config, Content, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig, QueuedBatch,
-    Status,
+    Retention, Status,
 };
 use sink::{EndpointIdentity, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Writer};
 use syntax::Block;
@@ -58,6 +59,7 @@ pub struct RemoteWrite {
 pub struct EndpointConfig {
     endpoint: Endpoint,
     external_labels: BTreeMap<String, String>,
+    retention: Option<Retention>,
 }
 
 impl EndpointIdentity for EndpointConfig {
@@ -111,8 +113,9 @@ impl Writer for RemoteWrite {
 
     fn endpoints(arguments: &Arguments) -> Vec<EndpointConfig> {
         let endpoint_config = |endpoint: &Endpoint| EndpointConfig {
-            endpoint: endpoint.with_age_limit(arguments.wal.max_keepalive_time),
+            endpoint: endpoint.clone(),
             external_labels: arguments.external_labels.clone(),
+            retention: arguments.wal.retention(),
         };
         arguments.endpoint.iter().map(endpoint_config).collect()
     }
@@ -128,10 +131,11 @@ impl Writer for RemoteWrite {
         dir: &Path,
         setup: &Setup,
     ) -> Result<StartedEndpoint<Self>, BuildError> {
-        let EndpointConfig { endpoint, external_labels } = endpoint_config;
+        let EndpointConfig { endpoint, external_labels, retention } = endpoint_config;
         let poster = Poster::new(endpoint, setup)?;
         let mut config = config(name, endpoint, external_labels, dir).map_err(BuildError::new)?;
         config.is_clustered = self.ordering.is_some();
+        config.retention = *retention;
         let (relabel, external) = (config.relabel.clone(), config.external_labels.clone());
         let delivery =
             Delivery::start(config, poster, &self.metrics, &Handle::current()).map_err(BuildError::new)?;
@@ -206,6 +210,8 @@ fn config(
 ) -> Result<Config, String> {
     let rules = RuleBlock::compile(&endpoint.write_relabel_config)?;
     let (queue, metadata) = (&endpoint.queue_config, &endpoint.metadata_config);
+    let static_headers = endpoint.headers.keys().chain(endpoint.http_client.http_headers.keys());
+    let tenant = endpoint.tenant.as_ref().map(|tenant| tenant.config(static_headers)).transpose()?;
     Ok(Config {
         name: name.into(),
         url: endpoint.url.as_written().into(),
@@ -217,6 +223,7 @@ fn config(
         relabel: (!rules.is_empty()).then(|| {
             Arc::new(move |labels: &mut model::LabelsBuilder| rules.apply(labels)) as remote_write::Relabel
         }),
+        tenant,
         content: Content {
             exemplars: endpoint.send_exemplars,
             native_histograms: endpoint.send_native_histograms,
@@ -243,6 +250,7 @@ fn config(
             ..QueueConfig::default()
         },
         buffer: BufferConfig { disk: Some(endpoint.disk_queue.config(dir)), ..BufferConfig::default() },
+        retention: None,
         is_clustered: false,
     })
 }

@@ -10,7 +10,7 @@ use sink::{HttpResponse, PosterConfig};
 use super::arguments::Endpoint;
 
 /// Headers that are reserved for the protocol (remote write 1.0, "Protocol").
-const RESERVED_HEADERS: [&str; 3] =
+pub(super) const RESERVED_HEADERS: [&str; 3] =
     ["retry-attempt", "x-prometheus-remote-write-version", "x-victoriametrics-remote-write-version"];
 
 /// Sends to one URL.

@@ -29,21 +29,17 @@ fn disk_queue_size_is_explicit_or_from_volume() {
 }
 
 #[test]
-fn explicit_max_keepalive_time_limits_sample_age() {
-    let limit_in_hours = |queue: &str, wal: &str| {
-        let source = format!(
-            "endpoint {{\nurl = \"http://localhost/write\"\nqueue_config {{\n{queue}\n}}\n}}\n\
-             wal {{\n{wal}\n}}"
-        );
+fn explicit_max_keepalive_time_limits_retention() {
+    let retention_in_hours = |wal: &str| {
+        let source = format!("endpoint {{\nurl = \"http://localhost/write\"\n}}\nwal {{\n{wal}\n}}");
         let endpoints = RemoteWrite::endpoints(&arguments(&source));
-        endpoints[0].endpoint.queue_config.sample_age_limit.as_secs() / 3600
+        assert!(endpoints[0].endpoint.queue_config.sample_age_limit.is_zero());
+        let retention = endpoints[0].retention?;
+        Some([retention.max_age, retention.min_wait].map(|duration| duration.as_secs() / 3600))
     };
-    let keepalive = "max_keepalive_time = \"2h\"";
-    assert_eq!(limit_in_hours("", ""), 0);
-    assert_eq!(limit_in_hours("", keepalive), 2);
-    assert_eq!(limit_in_hours("sample_age_limit = \"1h\"", keepalive), 1);
-    assert_eq!(limit_in_hours("sample_age_limit = \"3h\"", keepalive), 2);
-    assert_eq!(limit_in_hours("sample_age_limit = \"3h\"", ""), 3);
+    assert_eq!(retention_in_hours("truncate_frequency = \"1h\""), None);
+    assert_eq!(retention_in_hours("max_keepalive_time = \"8h\""), Some([8, 2]));
+    assert_eq!(retention_in_hours("max_keepalive_time = \"8h\"\ntruncate_frequency = \"1h\""), Some([8, 1]));
 }
 
 #[test]

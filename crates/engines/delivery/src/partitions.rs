@@ -32,7 +32,8 @@ use crate::worker::{DrainResult, UnstartedQueue, Worker};
 
 /// The subdirectory of a queue that contains its partitions.
 pub(crate) const DIRECTORY: &str = "partitions";
-const ISOLATION: &str = "isolated";
+/// The directory name of the isolation queue.
+pub(crate) const ISOLATION: &str = "isolated";
 /// The maximum number of tenant partitions per endpoint. Each has up to three open files.
 pub(crate) const MAX_TENANTS: usize = 128;
 /// The bytes that the first partition reads ahead while requests succeed; the `n`th gets `1/n` of that.

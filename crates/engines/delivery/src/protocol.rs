@@ -43,6 +43,11 @@ pub trait Protocol: Send + Sync + 'static {
         let _ = request;
     }
 
+    /// Returns whether rows can expire while they wait, so that a request must be built again for each retry.
+    fn has_retention_limit(&self) -> bool {
+        false
+    }
+
     /// Called every few seconds, for example to sweep caches.
     fn tick(&self) {}
 }

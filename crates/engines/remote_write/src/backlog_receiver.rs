@@ -8,7 +8,7 @@ use bytes::Bytes;
 use delivery::EnqueueError;
 use tokio::sync::Mutex;
 
-use crate::batch::{QueuedBatch, validate_batch};
+use crate::batch::validate_batch;
 use crate::endpoint::EndpointInput;
 use crate::frame::{self, FrameHeader, MalformedRecord};
 
@@ -68,15 +68,15 @@ impl BacklogReceiver {
             return Ok(ReceiveOutcome::Accepted);
         }
         // Decompression is slow, so it runs on a blocking thread. That fails only at process exit.
-        let batches = spawn_blocking(move || frame::read(&frame))
+        let mut batches = spawn_blocking(move || frame::read(&frame))
             .await
             .map_err(|_| ReceiveError::Closed)?
             .map_err(malformed)?;
-        if batches.iter().any(|batch| validate_batch(batch).is_err()) {
+        if batches.iter().any(|queued| validate_batch(&queued.0).is_err()) {
             return Err(malformed(MalformedRecord));
         }
-        batches.iter().for_each(|batch| input.record_families(batch));
-        match input.endpoint.adopt(batches.into_iter().map(QueuedBatch).collect()) {
+        batches.iter_mut().for_each(|queued| input.record_arrival(queued));
+        match input.endpoint.adopt(batches) {
             Ok(()) => {
                 shipments.record(header);
                 Ok(ReceiveOutcome::Accepted)

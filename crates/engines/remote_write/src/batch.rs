@@ -1,5 +1,6 @@
 //! Batches of samples as queue payloads.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -18,13 +19,28 @@ pub const FIRST_PUSH_SOURCE: u64 = 0x7265_6365_6976_6500;
 
 /// A queued batch.
 #[derive(Clone, Debug)]
-pub struct QueuedBatch(pub Batch);
+pub struct QueuedBatch(pub Batch, pub(crate) Envelope);
+
+/// The properties that an endpoint assigns to a batch on arrival.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Envelope {
+    /// The tenant, if the endpoint routes by tenant. It is a valid header value.
+    pub tenant: Option<Arc<str>>,
+    /// In milliseconds since the epoch. Set only for batches that arrive late; see `retention`.
+    pub arrival_time: Option<i64>,
+}
+
+impl From<Batch> for QueuedBatch {
+    fn from(batch: Batch) -> Self {
+        Self(batch, Envelope::default())
+    }
+}
 
 impl QueuedBatch {
     /// Returns the samples in `rows`.
     pub(crate) fn slice(&self, rows: Range<usize>) -> Self {
         let others: Vec<u32> = (0..rows.start).chain(rows.end..self.0.len()).map(|row| row as u32).collect();
-        Self(self.0.clone().without_rows(&others, self.0.layout.without_rows(&others)))
+        Self(self.0.clone().without_rows(&others, self.0.layout.without_rows(&others)), self.1.clone())
     }
 }
 
@@ -37,8 +53,21 @@ impl Payload for QueuedBatch {
         self.0.source
     }
 
+    fn partition(&self) -> &str {
+        self.1.tenant.as_deref().unwrap_or_default()
+    }
+
+    /// Tenants are groups too, so that a request collects the batches of its tenant from the whole lane.
     fn group(&self) -> u64 {
-        crate::replica::group(&self.0.layout)
+        let replica = crate::replica::group(&self.0.layout);
+        let Some(tenant) = &self.1.tenant else { return replica };
+        let mut hasher = DefaultHasher::new();
+        (replica, tenant).hash(&mut hasher);
+        hasher.finish()
+    }
+
+    fn tenant(&self) -> Option<&str> {
+        self.1.tenant.as_deref()
     }
 
     fn can_move(source: u64) -> bool {
@@ -108,7 +137,7 @@ mod tests {
 
     #[test]
     fn unshared_series_count_against_memory_limit() {
-        let mut queued = QueuedBatch(samples(1, 1, &[0.0; 10]));
+        let mut queued = QueuedBatch::from(samples(1, 1, &[0.0; 10]));
         let pushed = queued.bytes();
         let layout = queued.0.layout.clone();
         assert!(pushed > queued.bytes());
@@ -116,6 +145,6 @@ mod tests {
         assert_eq!(queued.bytes(), OVERHEAD + 160);
         // A batch read from disk has its own layout, made of chunks that the scraper still references.
         let read = Batch::new(1, Arc::new(Layout::new(layout.chunks().to_vec())), 1, vec![0.0; 10]);
-        assert_eq!(QueuedBatch(read).bytes(), OVERHEAD + 80);
+        assert_eq!(QueuedBatch::from(read).bytes(), OVERHEAD + 80);
     }
 }

@@ -8,6 +8,8 @@ use model::Labels;
 
 use crate::encode::{Content, Relabel};
 use crate::negotiation::Encoding;
+use crate::retention::Retention;
+use crate::tenants::TenantConfig;
 
 /// The settings of an endpoint, apart from its HTTP client.
 #[derive(Clone)]
@@ -22,6 +24,8 @@ pub struct Config {
     pub external_labels: Labels,
     /// Write relabeling, applied after the external labels. `None` if there are no rules.
     pub relabel: Option<Relabel>,
+    /// Tenant routing. `None` sends all series without a tenant of their own.
+    pub tenant: Option<TenantConfig>,
     /// The kinds of data to send in addition to float samples.
     pub content: Content,
     /// The preferred message and compression.
@@ -32,6 +36,8 @@ pub struct Config {
     pub remote_timeout: Duration,
     /// Sharding, batching and retry settings.
     pub queue: QueueConfig,
+    /// When unsent samples expire. `None` keeps them while the queue has capacity.
+    pub retention: Option<Retention>,
     /// Memory and disk limits.
     pub buffer: BufferConfig,
     /// Whether the caller orders samples across a cluster; see

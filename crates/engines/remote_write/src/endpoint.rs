@@ -15,13 +15,15 @@ use crate::backlog::Backlog;
 use crate::backlog_receiver::BacklogReceiver;
 use crate::batch::{QueuedBatch, validate_batch};
 use crate::config::Config;
-use crate::encode::{Content, Encoder, Message, Tally};
+use crate::encode::{Content, Encoder, Message, Relabel, Tally};
 use crate::metadata::{self, FamilyTracker};
 use crate::metrics::{EndpointMetrics, Metrics};
 use crate::negotiation::Negotiation;
 use crate::reports::Reporter;
+use crate::retention::{Retention, now_millis};
 use crate::send::{BoxedPost, Post, box_post};
 use crate::sender::{Encoders, Sender};
+use crate::tenants::Router;
 
 /// The queue of an endpoint.
 pub type EndpointQueue = Endpoint<QueuedBatch>;
@@ -86,16 +88,21 @@ impl Delivery {
         let endpoint = opened.endpoint().clone();
         let families = Arc::new(FamilyTracker::default());
         let reporter = Arc::new(Reporter::new(&endpoint, metrics.clone()));
+        let router = config.tenant.clone().map(|tenant| {
+            Arc::new(Router::new(tenant, config.external_labels.clone(), config.relabel.clone()))
+        });
         let input = Arc::new(EndpointInput {
             endpoint,
             reporter: reporter.clone(),
             families: config.metadata.is_some().then(|| families.clone()),
+            router: router.clone(),
+            retention: config.retention,
             content: config.content,
             metrics: metrics.clone(),
         });
         let backlog_receiver = BacklogReceiver::new(input.clone());
         let external_labels = config.external_labels.clone();
-        let sender = Arc::new(sender(config, post, reporter, families));
+        let sender = Arc::new(sender(config, post, reporter, families, router));
         let mut tasks = JoinSet::new();
         if let Some(config) = sender.config.metadata.clone() {
             tasks.spawn_on(attribution::inherit(metadata::run(sender.clone(), config)), handle);
@@ -143,9 +150,10 @@ impl Delivery {
     /// part of the backlog.
     pub async fn shutdown_for_handover(self, deadline: Duration) -> Backlog {
         let endpoint = self.queue.endpoint().clone();
+        let Undelivered { drained, log, partitions } = self.queue.shutdown_for_handover(deadline).await;
         // Isolated samples stay on this node's disk.
-        let Undelivered { drained, log, .. } = self.queue.shutdown_for_handover(deadline).await;
-        Backlog::new(endpoint, self.metrics_guard, self.external_labels, log, drained)
+        let logs = partitions.into_iter().filter(|log| !log.is_isolation_queue()).chain(log).collect();
+        Backlog::new(endpoint, self.metrics_guard, self.external_labels, logs, drained)
     }
 }
 
@@ -157,13 +165,24 @@ fn set_limit_metrics(metrics: &EndpointMetrics, config: &Config) {
     metrics.message_version.set(if config.encoding.message == Message::V2 { 2 } else { 1 });
 }
 
-fn sender(config: Config, post: BoxedPost, reporter: Arc<Reporter>, families: Arc<FamilyTracker>) -> Sender {
-    let encoder = |message| {
-        let (external, relabel) = (config.external_labels.clone(), config.relabel.clone());
-        Encoder::new(external, relabel, config.content, message, config.queue.max_samples_per_send)
+fn sender(
+    config: Config,
+    post: BoxedPost,
+    reporter: Arc<Reporter>,
+    families: Arc<FamilyTracker>,
+    router: Option<Arc<Router>>,
+) -> Sender {
+    let (encoders, tenant_encoders) = match config.tenant.as_ref().filter(|tenant| tenant.drop_label) {
+        Some(tenant) => {
+            let relabel = |is_default| Some(tenant.with_label_removal(config.relabel.clone(), is_default));
+            (new_encoders(&config, relabel(true)), Some(new_encoders(&config, relabel(false))))
+        }
+        None => (new_encoders(&config, config.relabel.clone()), None),
     };
     Sender {
-        encoders: Encoders { v1: encoder(Message::V1), v2: encoder(Message::V2) },
+        encoders,
+        tenant_encoders,
+        router,
         negotiation: Negotiation::new(config.encoding),
         reporter,
         families,
@@ -173,22 +192,72 @@ fn sender(config: Config, post: BoxedPost, reporter: Arc<Reporter>, families: Ar
     }
 }
 
+fn new_encoders(config: &Config, relabel: Option<Relabel>) -> Encoders {
+    let encoder = |message| {
+        let external = config.external_labels.clone();
+        Encoder::new(external, relabel.clone(), config.content, message, config.queue.max_samples_per_send)
+    };
+    Encoders { v1: encoder(Message::V1), v2: encoder(Message::V2) }
+}
+
 /// The input of the queue.
 pub(crate) struct EndpointInput {
     pub endpoint: Arc<Endpoint<QueuedBatch>>,
     /// The metadata of incoming series, if metadata requests are enabled.
     pub families: Option<Arc<FamilyTracker>>,
+    router: Option<Arc<Router>>,
+    retention: Option<Retention>,
     content: Content,
     reporter: Arc<Reporter>,
     pub metrics: EndpointMetrics,
 }
 
 impl EndpointInput {
-    /// Records the metadata of the batch's families.
-    pub fn record_families(&self, batch: &Batch) {
-        if let Some(families) = &self.families {
+    /// Sets the arrival time of a batch, and records its metadata unless it belongs to a tenant.
+    pub fn record_arrival(&self, queued: &mut QueuedBatch) {
+        let QueuedBatch(batch, envelope) = queued;
+        if let Some(retention) = self.retention {
+            envelope.arrival_time = retention.arrival_time(batch, now_millis());
+        }
+        if let Some(families) = &self.families
+            && self.router.is_none()
+            && envelope.tenant.is_none()
+        {
             families.record(&batch.layout);
         }
+    }
+
+    /// Enqueues a batch, and returns its contents.
+    fn enqueue(&self, mut queued: QueuedBatch) -> Tally {
+        let batch = &queued.0;
+        let latest_row_timestamp = batch.timestamps.as_ref().and_then(|all| all.iter().copied().max());
+        let latest = latest_row_timestamp.unwrap_or(batch.timestamp);
+        let tally = Tally::from_batch(batch);
+        if tally.histograms > 0 && !self.content.native_histograms {
+            self.reporter.report_disabled_histograms(tally.histograms);
+        }
+        self.record_arrival(&mut queued);
+        if self.endpoint.enqueue(queued) {
+            self.metrics.count(self.content.filter(tally), |kind| &kind.received);
+            EndpointMetrics::set_max_timestamp(&self.metrics.highest, latest);
+            EndpointMetrics::set_max_timestamp(&self.metrics.highest_in, latest);
+        }
+        tally
+    }
+
+    /// Enqueues one batch per tenant, and counts the series that write relabeling drops.
+    fn enqueue_by_tenant(&self, router: &Router, batch: Batch) {
+        let mut dropped = Tally::from_batch(&batch);
+        let routed = router.route(batch, self.families.is_some());
+        if routed.fallbacks > 0 {
+            self.reporter.report_tenant_fallbacks(routed.fallbacks);
+        }
+        for queued in routed.batches {
+            dropped -= self.enqueue(queued);
+        }
+        let dropped = self.content.filter(dropped);
+        self.metrics.count(dropped, |kind| &kind.received);
+        self.metrics.count(dropped, |kind| &kind.dropped_series);
     }
 }
 
@@ -206,18 +275,9 @@ impl Consume<Samples> for EndpointInput {
         if batch.is_empty() {
             return;
         }
-        let latest_row_timestamp = batch.timestamps.as_ref().and_then(|all| all.iter().copied().max());
-        let latest = latest_row_timestamp.unwrap_or(batch.timestamp);
-        let tally = Tally::from_batch(&batch);
-        if tally.histograms > 0 && !self.content.native_histograms {
-            self.reporter.report_disabled_histograms(tally.histograms);
-        }
-        let received = self.content.filter(tally);
-        self.record_families(&batch);
-        if self.endpoint.enqueue(QueuedBatch(batch)) {
-            self.metrics.count(received, |kind| &kind.received);
-            EndpointMetrics::set_max_timestamp(&self.metrics.highest, latest);
-            EndpointMetrics::set_max_timestamp(&self.metrics.highest_in, latest);
+        match &self.router {
+            Some(router) => self.enqueue_by_tenant(router, batch),
+            None => _ = self.enqueue(batch.into()),
         }
     }
 

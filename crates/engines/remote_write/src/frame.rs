@@ -14,6 +14,7 @@ pub(crate) use delivery::MalformedRecord;
 use hashbrown::HashMap;
 use model::{Batch, Chunk};
 
+use crate::batch::{Envelope, QueuedBatch};
 use crate::codec::input::Input;
 use crate::codec::{self, DecompressionBudget, RecordContent};
 
@@ -45,14 +46,19 @@ impl FrameWriter {
         Self { out, chunks: HashMap::new(), uncompressed_len: 0 }
     }
 
-    /// Appends a batch, and those of its chunks that are not yet in the frame.
-    pub fn add(&mut self, batch: &Batch) {
+    /// Appends a batch, and those of its chunks that are not yet in the frame. The arrival time is omitted,
+    /// because the successor assigns its own.
+    pub fn add(&mut self, batch: &Batch, tenant: Option<Arc<str>>) {
         let numbers: Vec<u32> =
             batch.layout.chunks().iter().map(|chunk| self.write_chunk_ref(chunk)).collect();
         let record = 0; // unused on other nodes
         let columns = size_of::<f64>() * batch.len() * if batch.timestamps.is_some() { 2 } else { 1 };
         self.uncompressed_len += columns + batch.details.as_ref().map_or(0, |details| details.heap_bytes());
-        put(&mut self.out, |out| codec::put_batch(out, record, batch, &numbers));
+        let envelope = Envelope { tenant, arrival_time: None };
+        put(&mut self.out, |out| {
+            codec::put_envelope(out, &envelope);
+            codec::put_batch(out, record, batch, &numbers);
+        });
     }
 
     fn write_chunk_ref(&mut self, chunk: &Arc<Chunk>) -> u32 {
@@ -85,7 +91,7 @@ pub(crate) fn header(frame: &[u8]) -> Result<FrameHeader, MalformedRecord> {
 }
 
 /// Reads a frame's batches.
-pub(crate) fn read(frame: &[u8]) -> Result<Vec<Batch>, MalformedRecord> {
+pub(crate) fn read(frame: &[u8]) -> Result<Vec<QueuedBatch>, MalformedRecord> {
     let mut input = Input(frame);
     read_header(&mut input)?;
     let mut chunks = HashMap::new();
@@ -100,10 +106,9 @@ pub(crate) fn read(frame: &[u8]) -> Result<Vec<Batch>, MalformedRecord> {
             RecordContent::Chunk(..) => return Err(MalformedRecord),
             RecordContent::Batch(compressed) => {
                 let used = compressed.chunks().iter().map(|number| chunks.get(number).cloned());
-                batches.push(
-                    compressed
-                        .decompress(used.collect::<Option<_>>().ok_or(MalformedRecord)?, &mut budget)?,
-                );
+                let used = used.collect::<Option<_>>().ok_or(MalformedRecord)?;
+                let batch = compressed.decompress(used, &mut budget)?;
+                batches.push(QueuedBatch(batch, compressed.envelope));
             }
         }
     }
@@ -160,7 +165,7 @@ mod tests {
 
     fn frame() -> Bytes {
         let mut writer = FrameWriter::new(HEADER);
-        batches().iter().for_each(|batch| writer.add(batch));
+        batches().iter().for_each(|batch| writer.add(batch, None));
         writer.finish()
     }
 
@@ -168,7 +173,7 @@ mod tests {
     fn batches_round_trip_and_chunks_are_written_once() {
         let frame = frame();
         assert_eq!(header(&frame).unwrap(), HEADER);
-        let decoded = read(&frame).unwrap();
+        let decoded: Vec<Batch> = read(&frame).unwrap().into_iter().map(|queued| queued.0).collect();
         let rows = |batch: &Batch| -> Vec<_> {
             batch.iter().map(|(labels, at, value)| (labels.to_labels(), at, value)).collect()
         };
@@ -190,11 +195,22 @@ mod tests {
     }
 
     #[test]
+    fn tenant_round_trips_unless_it_is_invalid() {
+        let round_trip = |tenant: &str| {
+            let mut writer = FrameWriter::new(HEADER);
+            writer.add(&batches()[0], Some(tenant.into()));
+            read(&writer.finish())
+        };
+        assert_eq!(round_trip("team-a").unwrap()[0].1.tenant.as_deref(), Some("team-a"));
+        assert!(round_trip("a\r\nb").is_err());
+    }
+
+    #[test]
     fn unsorted_labels_are_rejected() {
         let mut builder = LayoutBuilder::default();
         builder.push([("job", "test"), ("__name__", "m")].into_iter()).unwrap();
         let mut writer = FrameWriter::new(HEADER);
-        writer.add(&Batch::new(1, Arc::new(builder.finish()), 1, vec![1.0]));
+        writer.add(&Batch::new(1, Arc::new(builder.finish()), 1, vec![1.0]), None);
         assert!(read(&writer.finish()).is_err());
     }
 
@@ -208,7 +224,7 @@ mod tests {
         let batch = Batch::new(1, layout.clone(), 1, vec![0.0; layout.len()]);
         let round_trip = |count| {
             let mut writer = FrameWriter::new(HEADER);
-            (0..count).for_each(|_| writer.add(&batch));
+            (0..count).for_each(|_| writer.add(&batch, None));
             read(&writer.finish())
         };
         assert!(round_trip(7).is_ok() && round_trip(8).is_err());

@@ -20,8 +20,10 @@ mod metrics;
 mod negotiation;
 mod replica;
 mod reports;
+mod retention;
 mod send;
 mod sender;
+mod tenants;
 
 pub use backlog::{Backlog, MAX_FRAME_BYTES, ShipError, ShipResult, Successors};
 pub use backlog_receiver::{BacklogReceiver, ReceiveError, ReceiveOutcome};
@@ -36,6 +38,7 @@ pub use encode::{Content, Message, Relabel, Tally};
 pub use endpoint::{Delivery, EndpointQueue};
 pub use metrics::Metrics;
 pub use negotiation::{Compression, Encoding};
+pub use retention::Retention;
 pub use send::{
     EXCERPT_BYTES, Post, PostError, RETRY_ATTEMPT, Response, VERSION, VICTORIA_METRICS_VERSION,
     WrittenCounts, written,
@@ -43,3 +46,4 @@ pub use send::{
 
 #[doc(hidden)]
 pub use frame::fuzz;
+pub use tenants::{MAX_TENANT_BYTES, TenantConfig, is_valid_tenant};

@@ -28,13 +28,23 @@ pub(crate) struct Reporter {
     metadata_log: Mutex<LogRateLimiter>,
     disabled_log: Mutex<LogRateLimiter>,
     unsupported_log: Mutex<LogRateLimiter>,
+    tenant_log: Mutex<LogRateLimiter>,
 }
 
 impl Reporter {
     pub fn new(endpoint: &Endpoint<QueuedBatch>, metrics: EndpointMetrics) -> Self {
         let (name, url) = (endpoint.name.clone(), endpoint.url.clone());
-        let [metadata_log, disabled_log, unsupported_log] = [(); 3].map(|()| Mutex::default());
-        Self { name, url, metrics, parent: Span::current(), metadata_log, disabled_log, unsupported_log }
+        let [metadata_log, disabled_log, unsupported_log, tenant_log] = [(); 4].map(|()| Mutex::default());
+        Self {
+            name,
+            url,
+            metrics,
+            parent: Span::current(),
+            metadata_log,
+            disabled_log,
+            unsupported_log,
+            tenant_log,
+        }
     }
 
     /// Creates the span of a request, with the name and attributes that Prometheus uses.
@@ -91,6 +101,21 @@ impl Reporter {
                 url = &*self.url,
                 dropped_total = self.metrics.unsupported_histograms.get(),
                 "dropping histograms with custom buckets; they require remote write 2.0 (protobuf_message)"
+            );
+        }
+    }
+
+    /// Reports samples that went to the default tenant although their series name another.
+    pub fn report_tenant_fallbacks(&self, samples: usize) {
+        self.metrics.tenant_fallbacks.inc_by(samples as u64);
+        if self.tenant_log.lock().check(Instant::now(), LOG_INTERVAL).is_some() {
+            warn!(
+                parent: &self.parent,
+                remote_name = &*self.name,
+                url = &*self.url,
+                samples_total = self.metrics.tenant_fallbacks.get(),
+                "sending samples to the default tenant; raise max_tenants, or fix tenant label values that are \
+                 not valid header text"
             );
         }
     }

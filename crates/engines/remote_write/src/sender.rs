@@ -3,11 +3,11 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use delivery::{BuiltRequest, Outcome, Protocol};
-use http::HeaderValue;
+use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
@@ -20,18 +20,23 @@ use crate::metadata::FamilyTracker;
 use crate::metrics::EndpointMetrics;
 use crate::negotiation::{Compression, Encoding, Negotiation, NegotiationAction};
 use crate::reports::Reporter;
+use crate::retention::{millis, now_millis};
 use crate::send::{self, BoxedPost, PostError, Response};
+use crate::tenants::{Router, TenantConfig};
 
 /// The state that all shards of an endpoint share.
 pub(crate) struct Sender {
     pub config: Config,
     pub encoders: Encoders,
+    /// The encoders for all tenants but the default, if the tenant label is removed.
+    pub tenant_encoders: Option<Encoders>,
+    pub router: Option<Arc<Router>>,
     pub negotiation: Negotiation,
     pub reporter: Arc<Reporter>,
     pub families: Arc<FamilyTracker>,
     pub post: BoxedPost,
     /// The template statistics at the last tick.
-    pub templates: Mutex<[TemplateUsage; 2]>,
+    pub templates: Mutex<[TemplateUsage; 4]>,
 }
 
 /// An encoder for each message.
@@ -62,6 +67,7 @@ pub(crate) struct EncodedRequest {
     body: Bytes,
     counts: RowCounts,
     encoding: Encoding,
+    tenant: Option<Arc<str>>,
     /// The series of a request with one sample, for messages.
     series: Option<Box<str>>,
 }
@@ -78,12 +84,15 @@ impl Protocol for Sender {
         shard: &mut ShardState,
     ) -> BuiltRequest<EncodedRequest> {
         let (encoding, _) = self.negotiation.current(Instant::now());
-        let encoder = self.encoders.for_message(encoding.message);
-        let min_timestamp = self.min_timestamp();
+        let mut payloads = payloads.peekable();
+        let tenant = payloads.peek().and_then(|(queued, _)| queued.1.tenant.clone());
+        let encoder = self.encoders_for(tenant.as_deref()).for_message(encoding.message);
+        let now = now_millis();
         let mut request = encoder.new_request(shard.last_bytes + shard.last_bytes / 8, &mut shard.scratch);
         request.limit(max_bytes);
         let (mut rows, mut first) = (0, None);
-        for (QueuedBatch(batch), from) in payloads {
+        for (QueuedBatch(batch, envelope), from) in payloads {
+            let min_timestamp = self.min_timestamp(envelope.arrival_time, now);
             let to = encoder.add(&mut request, &batch, from, min_timestamp, &mut shard.scratch);
             rows += to - from;
             let is_full = to < batch.len();
@@ -108,7 +117,7 @@ impl Protocol for Sender {
             Compression::Zstd => shard.scratch.to_zstd(&body).unwrap_or(body),
         };
         BuiltRequest {
-            request: EncodedRequest { body, counts, encoding, series },
+            request: EncodedRequest { body, counts, encoding, tenant, series },
             rows,
             kept_rows: rows.saturating_sub(counts.dropped.samples + counts.dropped.histograms),
             is_empty: counts.sent.total() == 0,
@@ -147,17 +156,28 @@ impl Protocol for Sender {
         }
     }
 
-    /// Evicts unused templates and updates the template metrics.
+    fn has_retention_limit(&self) -> bool {
+        self.config.retention.is_some()
+    }
+
+    /// Evicts unused templates and tenants, and updates the template metrics.
     fn tick(&self) {
         let (encoding, _) = self.negotiation.current(Instant::now());
-        match encoding.message {
-            Message::V1 => self.encoders.v2.clear(),
-            Message::V2 => self.encoders.v1.clear(),
+        if let Some(router) = &self.router {
+            router.sweep();
         }
-        self.encoders.for_message(encoding.message).sweep();
+        let mut current = [TemplateUsage::default(); 4];
+        for (index, encoders) in std::iter::once(&self.encoders).chain(&self.tenant_encoders).enumerate() {
+            match encoding.message {
+                Message::V1 => encoders.v2.clear(),
+                Message::V2 => encoders.v1.clear(),
+            }
+            encoders.for_message(encoding.message).sweep();
+            current[2 * index] = encoders.v1.template_usage();
+            current[2 * index + 1] = encoders.v2.template_usage();
+        }
         let metrics = &self.reporter.metrics;
         metrics.message_version.set(if encoding.message == Message::V2 { 2 } else { 1 });
-        let current = [self.encoders.v1.template_usage(), self.encoders.v2.template_usage()];
         metrics.template_bytes.set(current.iter().map(|usage| usage.bytes as i64).sum());
         let previous = std::mem::replace(&mut *self.templates.lock(), current);
         for (current, previous) in current.iter().zip(previous) {
@@ -168,15 +188,35 @@ impl Protocol for Sender {
 }
 
 impl Sender {
-    /// The oldest timestamp that is sent, in milliseconds.
-    fn min_timestamp(&self) -> i64 {
-        let limit = self.config.queue.sample_age_limit;
-        if limit.is_zero() {
-            return i64::MIN;
+    /// The oldest timestamp that is sent of a batch with this stored arrival time, in milliseconds.
+    fn min_timestamp(&self, arrival_time: Option<i64>, now: i64) -> i64 {
+        let Config { queue, retention, .. } = &self.config;
+        let retained = retention.map_or(i64::MIN, |retention| retention.min_timestamp(arrival_time, now));
+        if queue.sample_age_limit.is_zero() {
+            retained
+        } else {
+            retained.max(now - millis(queue.sample_age_limit))
         }
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
-            - i64::try_from(limit.as_millis()).unwrap_or(i64::MAX)
+    }
+
+    fn encoders_for(&self, tenant: Option<&str>) -> &Encoders {
+        match (&self.tenant_encoders, &self.config.tenant, tenant) {
+            (Some(encoders), Some(config), Some(tenant)) if tenant != &*config.default => encoders,
+            _ => &self.encoders,
+        }
+    }
+
+    /// Returns the headers of a request. Data that was queued without a tenant goes to the default tenant, and
+    /// data with a tenant keeps it after tenant routing is disabled.
+    pub fn headers(&self, encoding: Encoding, tenant: Option<&str>) -> HeaderMap {
+        let mut headers = send::headers(&self.config.user_agent, encoding);
+        let config = self.config.tenant.as_ref();
+        let tenant = tenant.or(config.map(|config| &*config.default));
+        if let Some(Ok(value)) = tenant.map(HeaderValue::from_str) {
+            let default_name = || HeaderName::from_static(TenantConfig::DEFAULT_HEADER);
+            headers.insert(config.map_or_else(default_name, |config| config.header.clone()), value);
+        }
+        headers
     }
 
     /// Counts a request of which the receiver stored all or part.
@@ -240,7 +280,7 @@ impl Sender {
 
     async fn attempt(&self, encoded: &EncodedRequest, retries: u32) -> Result<Response, PostError> {
         let Self { config, reporter, post, .. } = self;
-        let mut headers = send::headers(&config.user_agent, encoded.encoding);
+        let mut headers = self.headers(encoded.encoding, encoded.tenant.as_deref());
         if retries > 0 {
             headers.insert(send::RETRY_ATTEMPT, HeaderValue::from(retries));
         }

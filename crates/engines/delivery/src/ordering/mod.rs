@@ -41,7 +41,8 @@ pub enum Activity {
     Delivering,
     /// Requests fail, and none has succeeded lately.
     Failing,
-    /// The node sends nothing and its disk fails, so it may be unable to read its backlog.
+    /// The node cannot deliver the reported backlog, regardless of the receiver's availability: it sends
+    /// nothing and its disk fails, or all of that backlog belongs to tenants whose requests fail.
     Stuck,
 }
 
@@ -96,10 +97,24 @@ impl<P: Payload> Endpoint<P> {
         let mut oldest = HashMap::new();
         // Data moves from the main queue to a partition, so this order cannot miss any.
         self.with_queue(|queue| queue.find_oldest(&sources, &mut oldest));
-        for partition in self.partitions.tenants() {
+        let (failing, healthy): (Vec<_>, Vec<_>) = self
+            .partitions
+            .tenants()
+            .into_iter()
+            .partition(|tenant| tenant.with_queue(|queue| queue.is_failing()));
+        for partition in healthy {
             partition.with_queue(|queue| queue.find_oldest(&sources, &mut oldest));
         }
-        BacklogReport { activity: self.activity(), oldest: oldest.into_iter().collect() }
+        let has_deliverable_backlog = !oldest.is_empty();
+        for partition in failing {
+            partition.with_queue(|queue| queue.find_oldest(&sources, &mut oldest));
+        }
+        // A peer holds all tenants of a source, so it must not wait indefinitely for a failing tenant.
+        let activity = match self.activity() {
+            Activity::Delivering if !has_deliverable_backlog && !oldest.is_empty() => Activity::Stuck,
+            activity => activity,
+        };
+        BacklogReport { activity, oldest: oldest.into_iter().collect() }
     }
 
     /// Reports the undelivered data of all sources.

@@ -74,7 +74,9 @@ impl<R: Protocol> Shard<R> {
                 self.back_off(&request, retry_state.delay(&response), |_| false).await;
             }
             // A probe may have resolved some of the rows, and samples may have exceeded their age limit.
-            if is_probe_due || !context.config.sample_age_limit.is_zero() {
+            let may_expire =
+                !context.config.sample_age_limit.is_zero() || context.protocol.has_retention_limit();
+            if is_probe_due || may_expire {
                 let Some(first) = self.next_slice(Position::START, request.end()) else { return };
                 request = self.build(first, request.end());
             }

@@ -36,13 +36,15 @@ impl<R: Protocol> Request<R> {
         let mut payloads = std::iter::from_fn(|| {
             if offered == slices.len() {
                 let mut next = next_slice(slices[offered - 1].end())?;
-                // A payload must not overtake a skipped payload of its own source.
+                // A payload must not overtake a skipped payload of its own source and partition.
                 while next.payload.group() != group || skipped_sources.contains(&next.payload.source()) {
                     if skipped == MAX_SKIPPED {
                         return None;
                     }
                     skipped += 1;
-                    skipped_sources.insert(next.payload.source());
+                    if next.payload.partition() == slices[0].payload.partition() {
+                        skipped_sources.insert(next.payload.source());
+                    }
                     next = next_slice(next.end())?;
                 }
                 if next.payload.partition() != slices[0].payload.partition() {

@@ -20,6 +20,7 @@ use super::directory::LockedDirectory;
 use super::files;
 use super::segment::{Reader, Segment, SegmentEntry, Writer};
 use crate::budget::{Account, Admission, Quota};
+use crate::partitions::ISOLATION;
 use crate::payload::Payload;
 
 /// The maximum segment size. It amortises repeating the layouts of a million series (about 20 MB). The
@@ -149,6 +150,11 @@ impl<P: Payload> Log<P> {
             }
         }
         self.samples.saturating_sub(self.cursor_samples + deleted)
+    }
+
+    /// Returns whether this log of a partition belongs to the isolation queue, and not to a tenant.
+    pub fn is_isolation_queue(&self) -> bool {
+        self.directory.path().ends_with(ISOLATION)
     }
 
     /// Returns the quota that this log counts against.

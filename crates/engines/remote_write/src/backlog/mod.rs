@@ -15,7 +15,7 @@ use bytes::Bytes;
 use delivery::{DrainResult, Endpoint, Log, Losses, with_log_blocking};
 use futures_util::future::join_all;
 use hashbrown::HashMap;
-use model::{Batch, Labels};
+use model::Labels;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
@@ -80,6 +80,9 @@ pub struct Backlog {
     endpoint: Arc<Endpoint<QueuedBatch>>,
     /// Keeps the endpoint's metrics exposed while the backlog exists.
     exposed_metrics: MetricsGuard,
+    /// The logs that remain to be shipped, oldest data first.
+    logs: Vec<Log<QueuedBatch>>,
+    /// The log that is being shipped.
     log: Option<Log<QueuedBatch>>,
     drained: DrainResult,
     labeler: ExternalLabeler,
@@ -92,11 +95,11 @@ impl Backlog {
         endpoint: Arc<Endpoint<QueuedBatch>>,
         exposed_metrics: MetricsGuard,
         external_labels: Labels,
-        log: Option<Log<QueuedBatch>>,
+        logs: Vec<Log<QueuedBatch>>,
         drained: DrainResult,
     ) -> Self {
         let labeler = ExternalLabeler::new(external_labels);
-        Self { endpoint, exposed_metrics, log, drained, labeler, next_headers: HashMap::new() }
+        Self { endpoint, exposed_metrics, logs, log: None, drained, labeler, next_headers: HashMap::new() }
     }
 
     /// Returns the result of the endpoint's shutdown.
@@ -113,11 +116,14 @@ impl Backlog {
         }
         let mut failed = BTreeSet::new();
         let mut samples = 0;
-        loop {
-            let failed_before = failed.len();
-            samples += self.ship_to_all(successors, &mut failed, until).await;
-            if failed.len() == failed_before || Instant::now() >= until {
-                break;
+        for log in std::mem::take(&mut self.logs) {
+            self.log = Some(log);
+            while Instant::now() < until {
+                let failed_before = failed.len();
+                samples += self.ship_to_all(successors, &mut failed, until).await;
+                if failed.len() == failed_before {
+                    break;
+                }
             }
         }
         let shipped = ShipResult { samples, remaining: self.drained.on_disk.saturating_sub(samples) };
@@ -175,15 +181,16 @@ impl Backlog {
         failed: &mut BTreeSet<Arc<str>>,
         until: Instant,
     ) -> u64 {
-        let mut transfers: BTreeMap<Arc<str>, Vec<(u64, Batch)>> = BTreeMap::new();
-        for (record, QueuedBatch(batch)) in batches {
+        let mut transfers: BTreeMap<Arc<str>, Vec<(u64, QueuedBatch)>> = BTreeMap::new();
+        for (record, QueuedBatch(batch, envelope)) in batches {
             if let Some(node) = successors.node_for(batch.source, failed) {
-                transfers.entry(node).or_default().push((record, self.labeler.label(batch)));
+                let labeled = QueuedBatch(self.labeler.label(batch), envelope);
+                transfers.entry(node).or_default().push((record, labeled));
             }
         }
         self.labeler.clear_cache();
         let transfers = transfers.into_iter().map(|(node, mut batches)| {
-            batches.sort_by_key(|(_, batch)| batch.source);
+            batches.sort_by_key(|(_, queued)| queued.0.source);
             let header = *self
                 .next_headers
                 .entry(node.clone())
@@ -231,7 +238,7 @@ impl Backlog {
 struct Transfer {
     node: Arc<str>,
     header: FrameHeader,
-    batches: Vec<(u64, Batch)>,
+    batches: Vec<(u64, QueuedBatch)>,
 }
 
 /// The result of sending batches to one node.
@@ -262,8 +269,10 @@ impl Transfer {
             let has_capacity = |writer: &FrameWriter| {
                 writer.len() < FRAME_BYTES && writer.uncompressed_len() < FRAME_UNCOMPRESSED_BYTES
             };
-            while let Some((record, batch)) = batches.next_if(|_| has_capacity(&writer)) {
-                writer.add(&batch);
+            while let Some((record, QueuedBatch(batch, envelope))) =
+                batches.next_if(|_| has_capacity(&writer))
+            {
+                writer.add(&batch, envelope.tenant);
                 records.push(record);
                 samples += batch.len() as u64;
             }

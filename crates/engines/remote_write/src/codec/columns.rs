@@ -11,7 +11,7 @@ use hashbrown::HashMap;
 use model::Chunk;
 use parking_lot::Mutex;
 
-use super::{DecompressionBudget, RecordContent, chunk_number, put_batch, put_chunk, read};
+use super::{DecompressionBudget, RecordContent, chunk_number, put_batch, put_chunk, put_envelope, read};
 use crate::batch::QueuedBatch;
 
 /// After its second copy, a chunk is repeated once in this many uses. That bounds the loss when corruption
@@ -51,10 +51,13 @@ impl Codec for ColumnCodec {
         Self { live: self.live.clone(), ..Self::default() }
     }
 
-    fn write(&mut self, record: u64, QueuedBatch(batch): &QueuedBatch, out: &mut Records) {
+    fn write(&mut self, record: u64, QueuedBatch(batch, envelope): &QueuedBatch, out: &mut Records) {
         let numbers: Vec<u32> =
             batch.layout.chunks().iter().map(|chunk| self.write_chunk_ref(chunk, out)).collect();
-        out.put(|out| put_batch(out, record, batch, &numbers));
+        out.put(|out| {
+            put_envelope(out, envelope);
+            put_batch(out, record, batch, &numbers);
+        });
     }
 
     fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord> {
@@ -86,8 +89,7 @@ impl Codec for ColumnCodec {
         let mut budget = DecompressionBudget::for_disk();
         let RecordContent::Batch(encoded) = read(content, &mut budget)? else { return Err(MalformedRecord) };
         let chunks = encoded.chunks().iter().map(|number| self.chunks.get(number).cloned());
-        encoded
-            .decompress(chunks.collect::<Option<_>>().ok_or(MalformedRecord)?, &mut budget)
-            .map(QueuedBatch)
+        let batch = encoded.decompress(chunks.collect::<Option<_>>().ok_or(MalformedRecord)?, &mut budget)?;
+        Ok(QueuedBatch(batch, encoded.envelope))
     }
 }

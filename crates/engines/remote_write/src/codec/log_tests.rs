@@ -29,7 +29,12 @@ fn batch(layout: &Arc<Layout>, timestamp: i64) -> QueuedBatch {
     let noise = |i: usize| {
         f64::from_bits((i as u64 + 1).wrapping_mul(timestamp as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
     };
-    QueuedBatch(Batch::new(1, layout.clone(), timestamp, (0..layout.len()).map(noise).collect::<Vec<_>>()))
+    QueuedBatch::from(Batch::new(
+        1,
+        layout.clone(),
+        timestamp,
+        (0..layout.len()).map(noise).collect::<Vec<_>>(),
+    ))
 }
 
 fn open(directory: &Path, max_bytes: u64) -> Log<QueuedBatch> {

@@ -12,6 +12,7 @@
 //!            families varint, (kind u8, length-prefixed name, help and unit)…;
 //!            per series, family index + 1 as u16
 //! batch  4   as 2, with details: … │ length of the columns u32 │ snappy( columns ) │ snappy( details )
+//! batch  8 │ arrival time i64, or 0 │ length-prefixed tenant, or empty │ a batch of kind 2 or 4
 //! ```
 //!
 //! Numbers are little-endian. Data without families or details uses the original kinds 1 and 2, which remain
@@ -33,7 +34,9 @@ use model::{Batch, Chunk, ChunkBuilder, Layout, Metadata, MetricType};
 
 pub use columns::ColumnCodec;
 
+use crate::batch::Envelope;
 use crate::encode::put_varint;
+use crate::tenants::is_valid_tenant;
 use details::put_text;
 use input::Input;
 
@@ -41,6 +44,8 @@ const CHUNK: u8 = 1;
 const BATCH: u8 = 2;
 const CHUNK_WITH_FAMILIES: u8 = 3;
 const BATCH_WITH_DETAILS: u8 = 4;
+/// Other signals use the kinds 5 to 7.
+const BATCH_WITH_ENVELOPE: u8 = 8;
 /// The metric types, indexed by their encoded number.
 const TYPES: [MetricType; 8] = [
     MetricType::Unknown,
@@ -80,6 +85,8 @@ pub(crate) struct CompressedBatch<'a> {
     pub source: u64,
     /// The batch time in milliseconds since the epoch.
     pub timestamp: i64,
+    /// The tenant and the arrival time.
+    pub envelope: Envelope,
     has_row_timestamps: bool,
     chunks: Vec<u32>,
     columns: &'a [u8],
@@ -118,7 +125,12 @@ pub(crate) fn read<'a>(
             read_chunk(&decompress(input.0, budget)?, kind == CHUNK_WITH_FAMILIES)?,
         )),
         kind @ (BATCH | BATCH_WITH_DETAILS) => {
-            read_batch(input, kind == BATCH_WITH_DETAILS).map(RecordContent::Batch)
+            read_batch(input, kind == BATCH_WITH_DETAILS, Envelope::default()).map(RecordContent::Batch)
+        }
+        BATCH_WITH_ENVELOPE => {
+            let envelope = read_envelope(&mut input)?;
+            let kind @ (BATCH | BATCH_WITH_DETAILS) = input.u8()? else { return Err(MalformedRecord) };
+            read_batch(input, kind == BATCH_WITH_DETAILS, envelope).map(RecordContent::Batch)
         }
         _ => Err(MalformedRecord),
     }
@@ -162,6 +174,26 @@ fn put_families(uncompressed: &mut Vec<u8>, chunk: &Chunk) {
             .and_then(|row_family| families.iter().position(|family| Arc::ptr_eq(family, row_family)));
         uncompressed.extend_from_slice(&index.map_or(0, |index| index as u16 + 1).to_le_bytes()); // a chunk has at most 512 families
     }
+}
+
+/// Appends the envelope that precedes a batch in its record. An empty envelope is omitted, so that earlier
+/// releases can read the record.
+pub(crate) fn put_envelope(out: &mut Vec<u8>, envelope: &Envelope) {
+    if *envelope != Envelope::default() {
+        out.push(BATCH_WITH_ENVELOPE);
+        out.extend_from_slice(&envelope.arrival_time.unwrap_or(0).to_le_bytes());
+        put_text(out, envelope.tenant.as_deref().unwrap_or_default());
+    }
+}
+
+fn read_envelope(input: &mut Input<'_>) -> Result<Envelope, MalformedRecord> {
+    let arrival_time = input.u64()? as i64;
+    let tenant = match input.text()? {
+        "" => None,
+        tenant if is_valid_tenant(tenant) => Some(Arc::from(tenant)),
+        _ => return Err(MalformedRecord),
+    };
+    Ok(Envelope { tenant, arrival_time: (arrival_time != 0).then_some(arrival_time) })
 }
 
 /// Appends the content of a batch's record; `chunks` are the numbers of its layout's chunks.
@@ -222,7 +254,11 @@ impl CompressedBatch<'_> {
     }
 }
 
-fn read_batch(mut input: Input<'_>, with_details: bool) -> Result<CompressedBatch<'_>, MalformedRecord> {
+fn read_batch(
+    mut input: Input<'_>,
+    with_details: bool,
+    envelope: Envelope,
+) -> Result<CompressedBatch<'_>, MalformedRecord> {
     let (record, samples, source) = (input.u64()?, input.u32()?, input.u64()?);
     let (timestamp, has_row_timestamps) = (input.u64()? as i64, input.u8()? != 0);
     let count = input.u32()? as usize;
@@ -231,7 +267,17 @@ fn read_batch(mut input: Input<'_>, with_details: bool) -> Result<CompressedBatc
     let len = if with_details { input.u32()? as usize } else { input.0.len() };
     let columns = input.take(len)?;
     let details = with_details.then_some(input.0);
-    Ok(CompressedBatch { record, samples, source, timestamp, has_row_timestamps, chunks, columns, details })
+    Ok(CompressedBatch {
+        record,
+        samples,
+        source,
+        timestamp,
+        envelope,
+        has_row_timestamps,
+        chunks,
+        columns,
+        details,
+    })
 }
 
 fn read_chunk(uncompressed: &[u8], with_families: bool) -> Result<Chunk, MalformedRecord> {

@@ -29,7 +29,7 @@ use model::{Batch, Chunk, Labels, MAX_CHUNK_SERIES, stale};
 pub use cache::TemplateUsage;
 use cache::{Lookup, MIN_SENDS, TemplateCache};
 use extras::Extras;
-use outgoing::OutgoingLabels;
+pub(crate) use outgoing::OutgoingLabels;
 pub use outgoing::Relabel;
 pub(crate) use request::metadata_request;
 pub use request::{Request, RowCounts, Scratch};

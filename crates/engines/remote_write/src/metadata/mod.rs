@@ -2,7 +2,7 @@
 //!
 //! As in Prometheus, all known metadata is sent every interval in sequential requests of bounded size. Each
 //! is retried until the receiver accepts or rejects it. In 2.0 each series carries its metadata, so this
-//! module sends nothing.
+//! module sends nothing. With tenant routing, each tenant receives the metadata of its own series.
 
 mod families;
 
@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use delivery::{Backoff, Outcome};
+use futures_util::future::join_all;
 use http::HeaderMap;
 use model::Metadata;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
@@ -28,21 +29,40 @@ pub(crate) async fn run(sender: Arc<Sender>, config: MetadataConfig) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let (families, dropped) = sender.families.collect();
-        sender.reporter.metrics.metadata_dropped.inc_by(dropped as u64);
-        // Parts are sent in order, and a part that is too large is halved.
-        let mut parts: Vec<&[Arc<Metadata>]> = families.chunks(config.max_per_send).rev().collect();
-        while let Some(part) = parts.pop() {
-            if !send(&sender, part).await {
-                let (first, second) = part.split_at(part.len() / 2);
-                parts.extend([second, first]);
-            }
+        let Some(router) = &sender.router else {
+            send_all(&sender, sender.families.clone(), None, config.max_per_send).await;
+            continue;
+        };
+        let mut sends = Vec::new();
+        for (tenant, families) in router.families() {
+            sends.push(send_all(&sender, families, Some(tenant), config.max_per_send));
+        }
+        // A failing tenant must not hold up the next round, which sends its metadata again.
+        let _completed = timeout(config.interval.max(sender.config.remote_timeout), join_all(sends)).await;
+    }
+}
+
+/// Sends all known metadata of one tenant.
+async fn send_all(
+    sender: &Sender,
+    tracker: Arc<FamilyTracker>,
+    tenant: Option<Arc<str>>,
+    max_per_send: usize,
+) {
+    let (families, dropped) = tracker.collect();
+    sender.reporter.metrics.metadata_dropped.inc_by(dropped as u64);
+    // Parts are sent in order, and a part that is too large is halved.
+    let mut parts: Vec<&[Arc<Metadata>]> = families.chunks(max_per_send).rev().collect();
+    while let Some(part) = parts.pop() {
+        if !send(sender, part, tenant.as_deref()).await {
+            let (first, second) = part.split_at(part.len() / 2);
+            parts.extend([second, first]);
         }
     }
 }
 
 /// Sends one request, with retries. Returns false if it is too large and can be split.
-async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
+async fn send(sender: &Sender, families: &[Arc<Metadata>], tenant: Option<&str>) -> bool {
     let Sender { config, reporter, negotiation, .. } = sender;
     let metrics = &reporter.metrics;
     let mut backoff = Backoff::new(config.queue.min_backoff, config.queue.max_backoff);
@@ -53,7 +73,7 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
             return true; // the series carry the metadata now
         }
         let body = body(families, encoding.compression);
-        let mut headers = send::headers(&config.user_agent, encoding);
+        let mut headers = sender.headers(encoding, tenant);
         if attempts > 0 {
             headers.insert(send::RETRY_ATTEMPT, attempts.into());
         }

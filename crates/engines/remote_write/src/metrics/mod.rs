@@ -90,11 +90,14 @@ const GAUGES: [(&str, &str); 14] = [
         "collector_remote_write_held_samples",
         "Samples held until another node has delivered earlier samples of the same series.",
     ),
-    ("collector_remote_write_partitions", "Number of separate queues; 1 while samples are isolated."),
+    (
+        "collector_remote_write_partitions",
+        "Number of separate queues for failing tenants and isolated samples.",
+    ),
 ];
 
 /// Counters; the order is that of the fields of [`EndpointMetrics`].
-const COUNTERS: [(&str, &str); 22] = [
+const COUNTERS: [(&str, &str); 23] = [
     ("prometheus_remote_storage_bytes_total", "Total compressed bytes sent, excluding metadata."),
     ("prometheus_remote_storage_enqueue_retries_total", "Total batches rejected because the queue was full."),
     ("prometheus_remote_storage_metadata_total", "Total metadata entries sent."),
@@ -153,6 +156,10 @@ const COUNTERS: [(&str, &str); 22] = [
         "collector_remote_write_unsent_histograms_total",
         "Native histograms dropped because send_native_histograms is false.",
     ),
+    (
+        "collector_remote_write_tenant_fallback_samples_total",
+        "Samples routed to the default tenant because their tenant is invalid or exceeds max_tenants.",
+    ),
 ];
 
 /// The values of one endpoint. Dropping the last clone does not unregister them; [`EndpointMetrics::remove`]
@@ -208,6 +215,7 @@ pub(crate) struct EndpointMetrics {
     pub backlog_malformed: IntCounter,
     pub unconfirmed: IntCounter,
     pub isolated: IntCounter,
+    pub tenant_fallbacks: IntCounter,
 }
 
 impl Metrics {
@@ -281,8 +289,8 @@ impl Metrics {
         ] = self.counters.each_ref().map(|family| family.with_label_values(&label_values));
         let [rejected, fallbacks, templates_built, templates_widened, counters @ ..] = counters;
         let [spilled, replayed, corrupt_records, disk_errors, holds_expired, counters @ ..] = counters;
-        let [backlog_shipped, backlog_received, backlog_malformed, unconfirmed, isolated, disabled] =
-            counters;
+        let [backlog_shipped, backlog_received, backlog_malformed, counters @ ..] = counters;
+        let [unconfirmed, isolated, disabled, tenant_fallbacks] = counters;
         let [highest_sent, highest_in] =
             self.timestamp_gauges.each_ref().map(|family| family.with_label_values(&label_values));
         EndpointMetrics {
@@ -333,6 +341,7 @@ impl Metrics {
             backlog_malformed,
             unconfirmed,
             isolated,
+            tenant_fallbacks,
             disabled_histograms: disabled,
         }
     }

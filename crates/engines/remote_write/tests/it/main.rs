@@ -13,3 +13,5 @@ mod protocol;
 mod receiver;
 mod replicas;
 mod responses;
+mod retention;
+mod tenants;

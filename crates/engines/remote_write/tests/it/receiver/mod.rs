@@ -45,6 +45,8 @@ pub enum MockResponse {
     SizeLimit(usize),
     /// 400 if a series with this text is in it, as Prometheus does it, else 200.
     RejectSeries(&'static str),
+    /// 429 to this tenant, else 200.
+    ThrottleTenant(&'static str),
     /// 400 to a message of 2.0, else 200.
     RejectV2AsMalformed,
     /// The connection breaks.
@@ -258,6 +260,9 @@ impl Post for MockReceiver {
                     .any(|(series, ..)| series.contains(rejected_series));
                 (if is_rejected { 400 } else { 200 }, None, "out of bounds\n")
             }
+            MockResponse::ThrottleTenant(tenant) => {
+                (if received.header("x-scope-orgid") == tenant { 429 } else { 200 }, None, "")
+            }
             MockResponse::RejectV2AsMalformed => {
                 (if received.is_v2() { 400 } else { 200 }, None, "proto: wrong wireType")
             }
@@ -381,6 +386,8 @@ pub fn config(change: impl FnOnce(&mut Config)) -> Config {
         user_agent: "collector/0.1.0".into(),
         external_labels: Labels::empty(),
         relabel: None,
+        tenant: None,
+        retention: None,
         content: Content::default(),
         encoding: Encoding::default(),
         metadata: None,
