@@ -130,10 +130,6 @@ differences:
     reason: "Otherwise, anyone who can create a monitor can read the collector's files. Alloy 1.19 has the same requirement."
   - summary: "`max_keepalive_time` in `prometheus.remote_write` has no default. Alloy's default is 8 hours."
     reason: "Long outages lose fewer samples."
-  - summary: "An explicit `max_keepalive_time` is checked before each request, so it also drops samples that are already older when they arrive.
-      Alloy checks it only when it truncates the WAL."
-    reason: "The limit applies to sample timestamps, so it can drop samples that Alloy sends."
-    open: true
   # Logs
   - summary: "The built-in rules of `loki.secretfilter` have Alloy's IDs but their own patterns. In particular, `generic-api-key` ignores values after
       unspecific names such as `key` or `api`, and has no list of stop words."
