@@ -134,15 +134,16 @@ pub struct MetadataConfig {
 /// Retention of unsent samples. The disk queues replace Alloy's write-ahead log.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Wal {
-    /// How long a sample stays queued before `max_keepalive_time` can drop it. It has no other effect, because
-    /// samples are removed from the disk queue after delivery.
+    /// How long a sample stays queued before `max_keepalive_time` can drop it. It has no other effect,
+    /// because samples are removed from the disk queue after delivery.
     #[syntax(default = Duration::from_secs(2 * 3600))]
     pub truncate_frequency: Duration,
     /// Unsent samples stay in the disk queue until it is full or they exceed `max_keepalive_time`.
     #[syntax(default = Duration::from_secs(5 * 60), ignored)]
     pub min_keepalive_time: Duration,
-    /// Maximum age of an unsent sample, by its timestamp. Older samples are dropped and counted once they have
-    /// been queued for `truncate_frequency`. If omitted or 0, only the size of the disk queue limits retention.
+    /// Maximum age of an unsent sample, by its timestamp. Older samples are dropped and counted once they
+    /// have been queued for `truncate_frequency`. If omitted or 0, only the size of the disk queue limits
+    /// retention.
     pub max_keepalive_time: Duration,
 }
 

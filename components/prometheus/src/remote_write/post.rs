@@ -4,7 +4,7 @@ use bytes::Bytes;
 use component::{BuildError, Setup};
 use http::{HeaderMap, header};
 use net::Http2Use;
-use remote_write::{Post, PostError, Response};
+use remote_write::{Post, PostError, Response, TenantConfig};
 use sink::{HttpResponse, PosterConfig};
 
 use super::arguments::Endpoint;
@@ -32,7 +32,9 @@ impl Poster {
             http2: Http2Use::Never, // Alloy's default for remote write: one connection per shard rather than one for all
             round_robin_dns: endpoint.round_robin_dns,
         };
-        sink::Poster::new(poster_config, setup).map(Self)
+        // Queued samples keep their tenant if a static header replaces the `tenant` block.
+        let poster = sink::Poster::new(poster_config, setup)?;
+        Ok(Self(poster.with_overridable([TenantConfig::DEFAULT_HEADER])))
     }
 }
 

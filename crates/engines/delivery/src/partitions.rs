@@ -40,8 +40,8 @@ pub(crate) const MAX_TENANTS: usize = 128;
 const FRONT_BYTES: usize = 16 << 20;
 /// The minimum read-ahead of a partition.
 const MIN_FRONT_BYTES: usize = 1 << 20;
-/// While their requests fail or memory is under pressure, the partitions of an endpoint together read ahead at
-/// most the memory limit of the process divided by this.
+/// While their requests fail or memory is under pressure, the partitions of an endpoint together read ahead
+/// at most the memory limit of the process divided by this.
 const BUDGET_DIVISOR: usize = 16;
 /// The memory limit of a partition whose disk fails.
 const MEMORY_BYTES: usize = 32 << 20;

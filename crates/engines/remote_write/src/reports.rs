@@ -114,8 +114,8 @@ impl Reporter {
                 remote_name = &*self.name,
                 url = &*self.url,
                 samples_total = self.metrics.tenant_fallbacks.get(),
-                "sending samples to the default tenant; raise max_tenants, or fix tenant label values that are \
-                 not valid header text"
+                "sending samples to the default tenant; raise max_tenants, or fix tenant label values that \
+                 are not valid header text"
             );
         }
     }

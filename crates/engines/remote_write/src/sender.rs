@@ -206,8 +206,8 @@ impl Sender {
         }
     }
 
-    /// Returns the headers of a request. Data that was queued without a tenant goes to the default tenant, and
-    /// data with a tenant keeps it after tenant routing is disabled.
+    /// Returns the headers of a request. Data that was queued without a tenant goes to the default tenant,
+    /// and data with a tenant keeps it after tenant routing is disabled.
     pub fn headers(&self, encoding: Encoding, tenant: Option<&str>) -> HeaderMap {
         let mut headers = send::headers(&self.config.user_agent, encoding);
         let config = self.config.tenant.as_ref();
