@@ -56,6 +56,12 @@ pub struct ScrapeDefaults {
     pub default_scrape_timeout: Duration,
     /// Default maximum number of samples per scrape. 0 means no limit.
     pub default_sample_limit: u64,
+    /// Maximum number of series per target, as in `prometheus.scrape`. The target label `__series_limit__`
+    /// overrides it. 0 means no limit. Alloy does not have this argument.
+    pub series_limit: u64,
+    /// Maximum number of series that a target may add per clock hour, as in `prometheus.scrape`. 0 means no
+    /// limit. Alloy does not have this argument.
+    pub new_series_per_hour_limit: u64,
     /// Whether to scrape native histograms.
     pub scrape_native_histograms: bool,
     /// Whether to also scrape the classic form of a histogram that is exposed as a native histogram.

@@ -208,6 +208,8 @@ impl JobBuilder<'_> {
             scrape_timeout: timeout,
             enable_compression: settings.enable_compression.unwrap_or(true),
             sample_limit: nonzero_or(common.sample_limit, defaults.default_sample_limit),
+            series_limit: defaults.series_limit,
+            new_series_per_hour_limit: defaults.new_series_per_hour_limit,
             target_limit: common.target_limit,
             label_limit: common.label_limit,
             label_name_length_limit: common.label_name_length_limit,

@@ -74,6 +74,12 @@ pub struct Arguments {
     pub body_size_limit: ByteSize,
     /// Maximum number of samples per scrape. A scrape with more fails. 0 means no limit.
     pub sample_limit: u64,
+    /// Maximum number of series per target. Known series continue, further series are dropped, and the scrape
+    /// succeeds. 0 means no limit. Alloy does not have this argument.
+    pub series_limit: u64,
+    /// Maximum number of series that a target may add per clock hour, excluding its first scrape. Further
+    /// series are dropped. 0 means no limit. Alloy does not have this argument.
+    pub new_series_per_hour_limit: u64,
     /// If this node has more targets to scrape than this, all of its scrapes fail. In a cluster, only the
     /// node's own share counts. 0 for no limit.
     pub target_limit: u64,

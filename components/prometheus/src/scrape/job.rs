@@ -79,6 +79,8 @@ fn rules(arguments: &Arguments) -> Rules {
         honor_timestamps: arguments.honor_timestamps,
         track_timestamps_staleness: arguments.track_timestamps_staleness,
         sample_limit: arguments.sample_limit as usize,
+        series_limit: arguments.series_limit as usize,
+        new_series_per_hour_limit: arguments.new_series_per_hour_limit as usize,
         label_limit: arguments.label_limit as usize,
         label_name_length_limit: arguments.label_name_length_limit as usize,
         label_value_length_limit: arguments.label_value_length_limit as usize,

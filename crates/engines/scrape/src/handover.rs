@@ -6,13 +6,14 @@
 //! [`EXEMPLARS`], and each further symbol is one exemplar as five hexadecimal numbers separated by spaces.
 //! Releases that do not know this chunk read it as an empty one, so they still accept the rest of the state.
 //! A chunk of the same form with the symbols [`SAMPLES`] and a decimal number holds [`Handover::samples`].
+//! Another one holds [`Handover::limit`]: [`LIMIT`], then the hour, the count and the hashes in hexadecimal.
 
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{Chunk, Labels, Layout, LayoutBuilder};
 
-use crate::series::SentExemplar;
+use crate::series::{LimitState, SentExemplar};
 use crate::target::MAX_LABELS;
 
 /// The format version, which is the first byte. Version 1 held one target without its labels.
@@ -24,6 +25,8 @@ const MAX_EXPANSION: usize = 4096;
 const EXEMPLARS: &str = "exemplars";
 /// The first symbol of the chunk that holds the number of samples.
 const SAMPLES: &str = "samples";
+/// The first symbol of the chunk that holds the state of the series limits.
+const LIMIT: &str = "limit";
 
 /// The state of a target that moves between nodes.
 #[derive(Debug, Clone)]
@@ -41,6 +44,8 @@ pub struct Handover {
     pub exemplars: Vec<SentExemplar>,
     /// The number of samples in the last response. `None` means one for each live series.
     pub samples: Option<usize>,
+    /// The state of the series limits, if the target has any.
+    pub limit: Option<LimitState>,
 }
 
 /// The handover state is malformed.
@@ -71,7 +76,10 @@ impl Handover {
             }
             if !fits {
                 out.truncate(start);
-                let without_series = Self { live: Arc::default(), ..target.clone() };
+                let mut without_series = Self { live: Arc::default(), ..target.clone() };
+                if let Some(limit) = &mut without_series.limit {
+                    limit.admitted.clear();
+                }
                 fits = without_series.encode_series(&[], &mut out, remaining + 1);
             }
             if !fits {
@@ -102,13 +110,17 @@ impl Handover {
         }
         let end_limit = out.len() + max;
         let samples = self.samples.filter(|samples| *samples != self.live.len());
-        let extra_chunks = u64::from(!exemplars.is_empty()) + u64::from(samples.is_some());
+        let extra_chunks =
+            u64::from(!exemplars.is_empty()) + u64::from(samples.is_some()) + u64::from(self.limit.is_some());
         put_varint(out, self.live.chunks().len() as u64 + extra_chunks);
         if let Some(samples) = samples {
             put_varint(out, 2);
             put_str(out, SAMPLES);
             put_str(out, &samples.to_string());
             put_varint(out, 0);
+        }
+        if let Some(limit) = &self.limit {
+            encode_limit(limit, out);
         }
         if !exemplars.is_empty() {
             encode_exemplars(exemplars, out);
@@ -167,6 +179,7 @@ fn decode_head(input: &mut Reader<'_>) -> Result<Handover, HandoverError> {
         last_timestamp,
         exemplars: Vec::new(),
         samples: None,
+        limit: None,
     })
 }
 
@@ -206,6 +219,21 @@ fn encode_exemplars(exemplars: &[SentExemplar], out: &mut BytesMut) {
     put_varint(out, 0);
 }
 
+fn encode_limit(limit: &LimitState, out: &mut BytesMut) {
+    put_varint(out, limit.admitted.len() as u64 + 3);
+    put_str(out, LIMIT);
+    for word in [limit.hour.cast_unsigned(), limit.added as u64].iter().chain(&limit.admitted) {
+        put_str(out, &format!("{word:x}"));
+    }
+    put_varint(out, 0);
+}
+
+fn decode_limit(words: &[&str]) -> Option<LimitState> {
+    let mut words = words.iter().map(|word| u64::from_str_radix(word, 16).ok());
+    let (hour, added) = (words.next()??.cast_signed(), usize::try_from(words.next()??).ok()?);
+    Some(LimitState { hour, added, admitted: words.collect::<Option<_>>()? })
+}
+
 fn decode_exemplar(text: &str) -> Result<SentExemplar, HandoverError> {
     let mut fields = text.split(' ');
     let mut words = [0; 5];
@@ -233,6 +261,9 @@ fn decode_chunk(
     if let (0, [SAMPLES, count]) = (series, &symbols[..]) {
         let count: u32 = count.parse().map_err(|_| HandoverError("malformed sample count"))?;
         target.samples = Some(count as usize);
+    }
+    if let (0, [LIMIT, words @ ..]) = (series, &symbols[..]) {
+        target.limit = Some(decode_limit(words).ok_or(HandoverError("malformed series limit state"))?);
     }
     for _ in 0..series {
         let mut labels: Vec<(&str, &str)> = Vec::new();
@@ -344,6 +375,7 @@ mod tests {
             last_timestamp: 1_700_000_000_123,
             exemplars: Vec::new(),
             samples: None,
+            limit: None,
         }
     }
 
@@ -368,6 +400,15 @@ mod tests {
                 bytes.len()
             );
         }
+    }
+
+    #[test]
+    fn limit_state_round_trips() {
+        let limit = Some(LimitState { hour: 490_000, added: 7, admitted: vec![0, u64::MAX] });
+        let targets = [Handover { limit: limit.clone(), ..handover(1, 3) }];
+        let decoded = Handover::decode(&Handover::encode(&targets, 10_000).unwrap()).unwrap();
+        assert_eq!(summarize(&decoded), summarize(&targets));
+        assert_eq!(decoded[0].limit, limit);
     }
 
     #[test]

@@ -41,6 +41,7 @@ pub struct Metrics {
     pub(crate) out_of_order: IntCounter,
     pub(crate) out_of_bounds: IntCounter,
     pub(crate) invalid: IntCounter,
+    pub(crate) limited: IntCounter,
     pub(crate) duration: Histogram,
     pub(crate) owned: IntGauge,
     pub(crate) targets_moved: IntCounter,
@@ -152,6 +153,10 @@ impl Metrics {
                 "collector_scrape_samples_invalid_total",
                 "Total number of samples dropped due to an invalid name, label or native histogram.",
             )?,
+            limited: registrar.counter(
+                "collector_scrape_series_limit_dropped_samples_total",
+                "Total number of samples dropped because their series exceeded a series limit.",
+            )?,
             duration: registrar
                 .durations("prometheus_target_scrape_duration_seconds", "Total duration of a scrape.")?,
             owned: registrar
@@ -209,6 +214,7 @@ impl Metrics {
             (&self.out_of_order, counts.out_of_order),
             (&self.out_of_bounds, counts.out_of_bounds),
             (&self.invalid, counts.invalid),
+            (&self.limited, counts.limited),
         ]);
     }
 

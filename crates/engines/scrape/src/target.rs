@@ -25,6 +25,7 @@ pub(crate) const METRICS_PATH: &str = "__metrics_path__";
 pub(crate) const PARAM: &str = "__param_";
 pub(crate) const INTERVAL: &str = "__scrape_interval__";
 const TIMEOUT: &str = "__scrape_timeout__";
+const SERIES_LIMIT: &str = "__series_limit__";
 const SCRAPE_NATIVE: &str = "__scrape_native_histograms__";
 const SCRAPE_CLASSIC: &str = "__always_scrape_classic_histograms__";
 const CONVERT_CLASSIC: &str = "__convert_classic_histograms_to_nhcb__";
@@ -61,6 +62,9 @@ pub enum TargetError {
         /// Its value.
         value: Box<str>,
     },
+    /// The series limit is not a number.
+    #[error("{0:?} in label __series_limit__ is not a non-negative integer")]
+    SeriesLimit(Box<str>),
     /// A duration is zero.
     #[error("{0} cannot be 0")]
     Zero(&'static str),
@@ -189,6 +193,8 @@ pub struct Target {
     pub timeout: Duration,
     /// The histogram forms to ingest.
     pub histograms: HistogramForms,
+    /// The maximum number of series; 0 is no limit.
+    pub series_limit: usize,
     /// Shared by the versions of a target.
     pub(crate) status: Arc<Mutex<TargetStatus>>,
 }
@@ -205,6 +211,10 @@ impl Target {
         }
         let ((interval, timeout), histograms) =
             (interval_and_timeout(discovered, config)?, histograms(discovered, config)?);
+        let series_limit = match discovered.get(SERIES_LIMIT) {
+            Some(value) => value.parse().map_err(|_| TargetError::SeriesLimit(value.into()))?,
+            None => config.rules.series_limit,
+        };
         let scheme = discovered.get(SCHEME).unwrap_or(&config.scheme);
         let path = discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path);
         let params = params(discovered, config);
@@ -252,6 +262,7 @@ impl Target {
             interval,
             timeout,
             histograms,
+            series_limit,
             status,
         })
     }
@@ -309,10 +320,12 @@ impl Target {
             interval,
             timeout,
             histograms,
+            series_limit,
             status: _,
         } = self;
         (key, domain, id, interval, timeout, histograms)
             == (&other.key, &other.domain, &other.id, &other.interval, &other.timeout, &other.histograms)
+            && *series_limit == other.series_limit
             && (labels, label_warning, discovered, url, secret_url)
                 == (&other.labels, &other.label_warning, &other.discovered, &other.url, &other.secret_url)
     }
@@ -507,6 +520,18 @@ mod tests {
             forms(false, false, true)
         );
         assert_eq!(parse_label(&[("__always_scrape_classic_histograms__", "T")]), forms(true, true, false));
+    }
+
+    #[test]
+    fn label_overrides_series_limit() {
+        let config = Config { rules: Rules { series_limit: 5, ..Rules::default() }, ..config() };
+        let limit = |label: (&str, &str)| {
+            let labels: Labels = [("__address__", "h"), label].into_iter().collect();
+            Target::new(&labels, &config).map(|target| target.series_limit)
+        };
+        assert_eq!(limit(("team", "a")), Ok(5));
+        assert_eq!(limit(("__series_limit__", "0")), Ok(0));
+        assert_eq!(limit(("__series_limit__", "1k")), Err(TargetError::SeriesLimit("1k".into())));
     }
 
     #[test]

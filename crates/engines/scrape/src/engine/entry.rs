@@ -168,6 +168,7 @@ impl ScrapeState {
             let scraped_until = (!handover.live.is_empty()).then_some(last_timestamp);
             series.inherit_exemplars(handover.exemplars, scraped_until);
             series.inherit(handover.live, last_timestamp);
+            series.inherit_limit_state(handover.limit.unwrap_or_default());
         }
         Self {
             series,
@@ -189,7 +190,9 @@ impl ScrapeState {
         if Arc::ptr_eq(&self.target, target) && Arc::ptr_eq(&self.job, job) {
             return;
         }
-        let same_target = self.target.labels == target.labels && self.target.histograms == target.histograms;
+        let same_target = self.target.labels == target.labels
+            && self.target.histograms == target.histograms
+            && self.target.series_limit == target.series_limit;
         let same_job = Arc::ptr_eq(&self.job, job);
         if same_target && (same_job || self.job.config.preserves_series_state(&job.config)) {
             self.series.set_rules(rules(target, job));
@@ -200,6 +203,9 @@ impl ScrapeState {
             chunks.extend(self.report.removed_in(&report));
             series.inherit(Arc::new(Layout::new(chunks)), self.last_timestamp);
             series.inherit_exemplars(self.series.sent_exemplars(), None);
+            if series.rules().limits_series() {
+                series.inherit_limit_state(self.series.limit_state());
+            }
             (self.series, self.report) = (series, report);
         }
         self.request = request(target, job);
@@ -230,6 +236,7 @@ impl ScrapeState {
             last_timestamp: self.last_timestamp,
             exemplars: self.series.sent_exemplars(),
             samples: Some(self.target.status.lock().samples),
+            limit: self.series.rules().limits_series().then(|| self.series.limit_state()),
         }
     }
 }
@@ -269,6 +276,7 @@ pub(super) fn apply_handovers(
         last_timestamp: i64::MIN,
         exemplars: Vec::new(),
         samples: None,
+        limit: None,
     };
     let own = successor.handover.take().unwrap_or_else(empty);
     successor.handover = Some(orphans.iter().fold(own, |own, orphan| own.with_orphan(orphan, extra_metrics)));
@@ -287,7 +295,8 @@ impl Handover {
 
     /// Adds the series of `orphan` to this state, so that the next scrape marks them as stale.
     fn with_orphan(self, orphan: &Self, extra_metrics: bool) -> Self {
-        let report = ReportSeries::new(0, &orphan.labels, extra_metrics, false);
+        let report =
+            ReportSeries::with_limit(0, &orphan.labels, extra_metrics, false, orphan.limit.is_some());
         let layouts = [&*self.live, &*orphan.live, &**report.layout()];
         let chunks = layouts.into_iter().flat_map(|layout| layout.chunks().iter().cloned()).collect();
         Self {
@@ -298,12 +307,16 @@ impl Handover {
     }
 }
 
-/// Returns the job's rules, with the target's histogram settings.
+/// Returns the job's rules, with the target's histogram settings and series limit.
 fn rules(target: &Target, job: &Job) -> Arc<Rules> {
-    if target.histograms == job.rules.histograms {
+    if target.histograms == job.rules.histograms && target.series_limit == job.rules.series_limit {
         return job.rules.clone();
     }
-    Arc::new(Rules { histograms: target.histograms, ..Rules::clone(&job.rules) })
+    Arc::new(Rules {
+        histograms: target.histograms,
+        series_limit: target.series_limit,
+        ..Rules::clone(&job.rules)
+    })
 }
 
 fn target_series(target: &Target, job: &Job) -> TargetSeries {
@@ -312,7 +325,14 @@ fn target_series(target: &Target, job: &Job) -> TargetSeries {
 }
 
 fn report(target: &Target, job: &Job) -> ReportSeries {
-    ReportSeries::new(target.key, &target.labels, job.config.extra_metrics, job.rules.honor_metadata)
+    let has_limit = rules(target, job).limits_series();
+    ReportSeries::with_limit(
+        target.key,
+        &target.labels,
+        job.config.extra_metrics,
+        job.rules.honor_metadata,
+        has_limit,
+    )
 }
 
 fn request(target: &Target, job: &Job) -> RequestParts {

@@ -140,7 +140,7 @@ impl ScrapeTask {
     ) -> Batch {
         let sample_rejected =
             matches!(error, Some(ScrapeError::Series(error)) if error.is_caused_by_sample());
-        let ScrapeState { report, target, job, .. } = &mut *self.scrape_state;
+        let ScrapeState { report, target, job, series, .. } = &mut *self.scrape_state;
         let values = ReportValues {
             up: error.is_none(),
             duration: elapsed.as_secs_f64(),
@@ -153,6 +153,9 @@ impl ScrapeTask {
             timeout: target.timeout.as_secs_f64(),
             sample_limit: job.config.rules.sample_limit,
             body_size,
+            series_limit: target.series_limit,
+            series: if error.is_none() { series.layout().len() } else { 0 },
+            limited: counts.limited,
         };
         report.batch(self.timestamp, &values)
     }

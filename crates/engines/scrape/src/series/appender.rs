@@ -16,6 +16,7 @@ use super::exemplars;
 use super::format::Format;
 use super::labels::{self, TypeAndUnit};
 use super::layouts::RowFinder;
+use super::limit::Overflow;
 use super::rules::Rules;
 use super::session::{DroppedCounts, SampleCounts};
 use super::state::TargetSeries;
@@ -25,8 +26,10 @@ use super::timestamps;
 const OVER_LIMIT: u32 = u32::MAX;
 /// The pseudo-row of rejected series.
 pub(super) const REJECTED: u32 = OVER_LIMIT - 1;
+/// The pseudo-row of new series beyond a series limit.
+const LIMITED: u32 = REJECTED - 1;
 /// The pseudo-row of series that relabeling drops.
-pub(super) const RELABEL_DROPPED: u32 = REJECTED - 1;
+pub(super) const RELABEL_DROPPED: u32 = LIMITED - 1;
 
 /// The number of rows after the expected one that are checked before a full search. It makes a few vanished
 /// series cheap.
@@ -53,6 +56,8 @@ pub(super) struct Appender<'a> {
     /// The memory limit for new series, histograms and exemplars, in bytes.
     pub(super) max_memory: usize,
     pub(super) admission: Admission,
+    /// Present once the series limits permit no more candidates.
+    pub(super) overflow: Option<Box<Overflow>>,
     /// The first breach of the bucket limit.
     pub(super) bucket_limit_error: Option<SeriesError>,
     /// The row of the first dropped sample, and the reason.
@@ -77,6 +82,7 @@ impl<'a> Appender<'a> {
             dropped: DroppedCounts::default(),
             max_memory: usize::MAX,
             admission: Admission::new(memory::budget()),
+            overflow: None,
             bucket_limit_error: None,
             first_dropped: None,
         }
@@ -154,7 +160,7 @@ impl Visitor for Appender<'_> {
             // Normalize the NaN, so that it is neither a staleness marker nor the unseen marker.
             histogram.sum = f64::from_bits(NORMAL_NAN_BITS);
         }
-        if row == REJECTED || row == RELABEL_DROPPED {
+        if matches!(row, REJECTED | LIMITED | RELABEL_DROPPED) {
             self.put_sample(row, histogram.sum, 0, timestamp);
             return Ok(());
         }
@@ -240,6 +246,11 @@ impl Appender<'_> {
             match row {
                 REJECTED => self.counts.invalid += 1,
                 RELABEL_DROPPED => self.counts.relabel_dropped += 1,
+                LIMITED => {
+                    // The sample limit applies before the series limits.
+                    self.counts.accepted += 1;
+                    self.counts.limited += 1;
+                }
                 _ => self.counts.accepted += 1,
             }
             return;
@@ -361,6 +372,15 @@ impl Appender<'_> {
         let name = merged.get(METRIC_NAME).unwrap_or_default();
         if self.target.generated.contains(name, merged.iter(), &self.target.labels) {
             return Err(SeriesError::Generated { series: labels::describe(merged.iter()) });
+        }
+        if let Some(limiter) = self.target.limiter.as_deref()
+            && new_series.len() >= limiter.max_candidates(rules, self.seen, self.timestamp)
+        {
+            let layout = &self.target.layout;
+            let overflow = self.overflow.get_or_insert_with(|| Box::new(Overflow::new(layout, new_series)));
+            if !overflow.admits(limiter, merged) {
+                return Ok(LIMITED);
+            }
         }
         let metadata_name = if rules.honor_metadata { merged.get(METRIC_NAME) } else { None };
         let metadata = metadata_name.and_then(|name| families.metadata_for(name, &self.target.layout));

@@ -56,12 +56,14 @@ impl Appender<'_> {
 
     /// Summarizes the dropped samples. It must be called before the layout changes.
     pub(super) fn dropped_samples(&mut self) -> Option<DroppedSamples> {
-        let counts = &self.counts;
-        let count = counts.duplicates + counts.out_of_order + counts.out_of_bounds + counts.invalid;
+        let counts = self.counts;
+        let count =
+            counts.duplicates + counts.out_of_order + counts.out_of_bounds + counts.invalid + counts.limited;
         let described = self.first_dropped.take().map(|(row, reason)| {
             let finder = RowFinder::new(&self.target.layout);
             format!("series {}: {reason}", labels::describe(self.series(&finder, row).iter())).into()
         });
+        let described = (counts.limited > 0).then(|| self.series_limit_reason()).or(described);
         let first = described.or_else(|| self.target.rejection_reason.clone()).unwrap_or_default();
         (count > 0).then_some(DroppedSamples { count, first })
     }

@@ -77,7 +77,8 @@ struct Reconciled {
 
 impl Appender<'_> {
     /// Matches new texts with known labels. If the old text is absent, the new text replaces it. If both are
-    /// present, the first one counts. Returns, for each new series, whether it was already known.
+    /// present, the first one counts. Returns, for each new series, whether it was already known or
+    /// exceeds a series limit. Neither kind is added to the layout.
     pub(super) fn reconcile(&mut self) -> Vec<bool> {
         let mut reconciled =
             Reconciled { is_known: vec![false; self.columns.new_series.len()], moved_rows: HashMap::new() };
@@ -95,6 +96,7 @@ impl Appender<'_> {
             }
             reconciled.is_known[number as usize] = true;
         }
+        self.apply_series_limits(&mut reconciled.is_known);
         self.move_details(&reconciled);
         reconciled.is_known
     }
@@ -158,7 +160,7 @@ impl Appender<'_> {
         self.target.comment_runs.clear();
     }
 
-    /// Moves the details of respelled series to their rows, and drops those of duplicates.
+    /// Moves the details of respelled series to their rows, and drops those of duplicates and rejected series.
     fn move_details(&mut self, reconciled: &Reconciled) {
         let rows = self.rows;
         let is_known =

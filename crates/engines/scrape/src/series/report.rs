@@ -26,17 +26,41 @@ const SERIES: [(&str, &str, &str); 8] = [
     ),
 ];
 const BASIC_SERIES: usize = 5;
+/// The additional series of a target with a series limit. The names are those of vmagent.
+const LIMIT_SERIES: [(&str, &str, &str); 3] = [
+    ("scrape_series_limit", "Configured series limit of the target; 0 means no limit.", "series"),
+    ("scrape_series_current", "Number of admitted series in the last scrape.", "series"),
+    (
+        "scrape_series_limit_samples_dropped",
+        "Number of samples that the last scrape dropped because of a series limit.",
+        "samples",
+    ),
+];
+
+/// Returns whether scrapes can generate a series with this metric name.
+#[must_use]
+pub fn is_report_series(name: &str) -> bool {
+    GeneratedSeries::new(true, true).iter().any(|(generated, ..)| generated == name)
+}
 
 /// The generated series of a target, which its exposed series must not duplicate. The default is none.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct GeneratedSeries {
     /// The length of the prefix of [`SERIES`] that is generated.
     count: usize,
+    /// Whether [`LIMIT_SERIES`] are generated.
+    has_limit: bool,
 }
 
 impl GeneratedSeries {
-    pub(super) fn new(extra_metrics: bool) -> Self {
-        Self { count: if extra_metrics { SERIES.len() } else { BASIC_SERIES } }
+    pub(super) fn new(extra_metrics: bool, has_limit: bool) -> Self {
+        Self { count: if extra_metrics { SERIES.len() } else { BASIC_SERIES }, has_limit }
+    }
+
+    /// Iterates over the name, help and unit of each series.
+    fn iter(self) -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+        let (all, limit): (&'static [_], &'static [_]) = (&SERIES, &LIMIT_SERIES);
+        all[..self.count].iter().chain(if self.has_limit { limit } else { &limit[..0] }).copied()
     }
 
     /// Whether the series `name` with `labels`, in name order, is generated for a target with the labels
@@ -48,7 +72,7 @@ impl GeneratedSeries {
         target: &'a Labels,
     ) -> bool {
         let is_not_name = |(label, _): &(&str, &str)| *label != METRIC_NAME;
-        SERIES[..self.count].iter().any(|(generated, ..)| *generated == name)
+        self.iter().any(|(generated, ..)| generated == name)
             && labels.filter(is_not_name).eq(target.iter().filter(is_not_name))
     }
 }
@@ -72,12 +96,19 @@ pub struct ReportValues {
     pub sample_limit: usize,
     /// Decoded bytes of the body; −1 if a size limit was breached, 0 if the scrape failed otherwise.
     pub body_size: i64,
+    /// The series limit, 0 if there is none.
+    pub series_limit: usize,
+    /// The number of admitted series.
+    pub series: usize,
+    /// Samples that the series limits dropped.
+    pub limited: usize,
 }
 
 /// The report series of one target.
 #[derive(Debug)]
 pub struct ReportSeries {
     source: u64,
+    generated: GeneratedSeries,
     layout: Arc<Layout>,
     alive: bool,
 }
@@ -87,8 +118,21 @@ impl ReportSeries {
     /// `metadata`, they carry family metadata.
     #[must_use]
     pub fn new(source: u64, labels: &Labels, extra_metrics: bool, metadata: bool) -> Self {
+        Self::with_limit(source, labels, extra_metrics, metadata, false)
+    }
+
+    /// Like [`ReportSeries::new`]. With `has_limit`, it adds the three series that report on series limits.
+    #[must_use]
+    pub fn with_limit(
+        source: u64,
+        labels: &Labels,
+        extra_metrics: bool,
+        metadata: bool,
+        has_limit: bool,
+    ) -> Self {
+        let generated = GeneratedSeries::new(extra_metrics, has_limit);
         let mut builder = LayoutBuilder::default();
-        for (name, help, unit) in SERIES.into_iter().take(GeneratedSeries::new(extra_metrics).count) {
+        for (name, help, unit) in generated.iter() {
             let mut set = labels.to_builder();
             set.set(METRIC_NAME, name);
             let build_metadata = || {
@@ -104,12 +148,12 @@ impl ReportSeries {
             let pushed = builder.push_with_metadata(set.iter(), metadata.then(build_metadata).as_ref());
             debug_assert!(pushed.is_ok());
         }
-        Self { source, layout: Arc::new(builder.finish()), alive: false }
+        Self { source, generated, layout: Arc::new(builder.finish()), alive: false }
     }
 
     /// Returns the batch for a report.
     pub fn batch(&mut self, timestamp: i64, report: &ReportValues) -> Batch {
-        let all = [
+        let mut all = [
             f64::from(u8::from(report.up)),
             report.duration,
             report.scraped as f64,
@@ -118,7 +162,12 @@ impl ReportSeries {
             report.timeout,
             report.sample_limit as f64,
             report.body_size as f64,
+            report.series_limit as f64,
+            report.series as f64,
+            report.limited as f64,
         ];
+        // The values of the limit series directly follow those of the other generated series.
+        all.copy_within(SERIES.len().., self.generated.count);
         self.alive = true;
         Batch::new(self.source, self.layout.clone(), timestamp, &all[..self.layout.len()])
     }
@@ -160,6 +209,9 @@ mod tests {
         timeout: 10.0,
         sample_limit: 100,
         body_size: -1,
+        series_limit: 50,
+        series: 4,
+        limited: 2,
     };
 
     fn labels() -> Labels {
@@ -180,6 +232,15 @@ mod tests {
             SERIES.iter().zip(values).map(|((name, ..), value)| ((*name).to_owned(), 1000, value)).collect();
         assert_eq!(report_for(true), expected);
         assert_eq!(report_for(false), expected[..5]);
+    }
+
+    #[test]
+    fn limit_series_follow_the_other_series() {
+        for (extra_metrics, first) in [(false, 5), (true, 8)] {
+            let batch = ReportSeries::with_limit(1, &labels(), extra_metrics, false, true).batch(1, &REPORT);
+            assert_eq!(batch.values[first..], [50.0, 4.0, 2.0]);
+            assert_eq!(batch.layout.iter().nth(first).unwrap().metric_name(), "scrape_series_limit");
+        }
     }
 
     #[test]

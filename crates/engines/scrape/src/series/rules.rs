@@ -24,6 +24,10 @@ pub struct Rules {
     pub track_timestamps_staleness: bool,
     /// More samples fail the scrape.
     pub sample_limit: usize,
+    /// New series beyond this number of series are dropped.
+    pub series_limit: usize,
+    /// New series beyond this number per clock hour are dropped.
+    pub new_series_per_hour_limit: usize,
     /// More labels on one series fail the scrape. The metric name and the target's labels count.
     pub label_limit: usize,
     /// A longer label name (in bytes) fails the scrape.
@@ -50,6 +54,11 @@ pub struct Rules {
 }
 
 impl Rules {
+    /// Returns whether the number of series is limited.
+    pub(crate) fn limits_series(&self) -> bool {
+        self.series_limit > 0 || self.new_series_per_hour_limit > 0
+    }
+
     /// Returns whether family metadata is needed.
     pub(super) fn wants_families(&self) -> bool {
         self.honor_metadata || self.type_and_unit_labels
@@ -64,6 +73,8 @@ impl Default for Rules {
             honor_timestamps: true,
             track_timestamps_staleness: false,
             sample_limit: 0,
+            series_limit: 0,
+            new_series_per_hour_limit: 0,
             label_limit: 0,
             label_name_length_limit: 0,
             label_value_length_limit: 0,

@@ -30,6 +30,8 @@ pub struct SampleCounts {
     pub accepted: usize,
     /// Samples that relabeling drops.
     pub relabel_dropped: usize,
+    /// Samples of new series that exceed a series limit.
+    pub limited: usize,
 }
 
 /// The histograms and exemplars that a successful scrape dropped.

@@ -10,6 +10,7 @@ use super::comments::CommentCache;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars, SentExemplar};
 use super::format::Format;
 use super::index::SeriesIndex;
+use super::limit::Limiter;
 use super::new_series;
 use super::report::GeneratedSeries;
 use super::rules::Rules;
@@ -104,6 +105,8 @@ pub struct TargetSeries {
     /// Series from a previous owner, or from this target under other rules. Those that do not reappear get
     /// staleness markers.
     pub(super) inherited: Option<Arc<Layout>>,
+    /// Present only if the rules limit the number of series.
+    pub(super) limiter: Option<Box<Limiter>>,
 }
 
 impl TargetSeries {
@@ -114,6 +117,7 @@ impl TargetSeries {
     pub fn new(source: u64, labels: Labels, rules: Arc<Rules>) -> Self {
         Self {
             source,
+            limiter: rules.limits_series().then(Box::default),
             rules,
             labels,
             generated: GeneratedSeries::default(),
@@ -139,10 +143,10 @@ impl TargetSeries {
     /// `up`. `extra` is as for those.
     #[must_use]
     pub fn with_report(self, extra: bool) -> Self {
-        Self { generated: GeneratedSeries::new(extra), ..self }
+        Self { generated: GeneratedSeries::new(extra, self.limiter.is_some()), ..self }
     }
 
-    /// Replaces the rules. Only the limits may differ.
+    /// Replaces the rules. Only the sample limit may differ.
     pub fn set_rules(&mut self, rules: Arc<Rules>) {
         self.rules = rules;
     }
@@ -158,6 +162,9 @@ impl TargetSeries {
             .map(|(row, _)| row)
             .collect();
         let layout = layout.without_rows(&generated);
+        if let Some(limiter) = &mut self.limiter {
+            limiter.inherit(&layout);
+        }
         self.inherited = if layout.is_empty() { None } else { Some(layout) };
     }
 

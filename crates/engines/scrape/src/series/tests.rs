@@ -6,6 +6,7 @@ mod conversion;
 mod details;
 mod failures;
 mod families;
+mod limits;
 mod open_metrics;
 mod protobuf;
 mod random;

@@ -159,6 +159,7 @@ async fn timestamps_never_precede_previous_owner() {
         last_timestamp: EPOCH + 12_500,
         exemplars: Vec::new(),
         samples: None,
+        limit: None,
     };
     let state = Handover::encode(&[released_state], 1000);
     let harness = assigned_harness(|_| respond("a 1\n"));

@@ -1,0 +1,189 @@
+//! Limits the number of series of a target, and the number of series that it adds per hour.
+//!
+//! The remaining capacity is known only at the end of the body, because known series may have vanished. The
+//! parser therefore stores a bounded number of candidates, and the commit admits those that fit.
+
+use exposition::LabelBuffer;
+use hashbrown::{HashMap, HashSet};
+use model::Layout;
+use model::labels::{METRIC_NAME, hash_pairs};
+
+use super::appender::Appender;
+use super::new_series::NewSeries;
+use super::rules::Rules;
+use super::state::TargetSeries;
+
+const HOUR_MS: i64 = 3_600_000;
+/// The number of candidates per unit of capacity. The surplus replaces histograms that do not fit.
+const CANDIDATE_FACTOR: usize = 2;
+
+/// Returns a hash that all series of one classic histogram or summary share. Limits admit such a group as a
+/// whole, because a part of it gives wrong query results.
+pub fn group_hash<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> u64 {
+    let labels = labels.filter(|(name, _)| !matches!(*name, "le" | "quantile"));
+    hash_pairs(
+        labels.map(|(name, value)| (name, if name == METRIC_NAME { family_name(value) } else { value })),
+    )
+}
+
+fn family_name(name: &str) -> &str {
+    ["_bucket", "_sum", "_count"].into_iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
+}
+
+/// The state of a target's series limits that its next owner needs.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LimitState {
+    /// The hour to which `added` applies, in hours since the epoch.
+    pub(crate) hour: i64,
+    /// The number of series that were admitted in that hour.
+    pub(crate) added: usize,
+    /// The hashes of admitted series that are not live, such as those with explicit timestamps.
+    pub(crate) admitted: Vec<u64>,
+}
+
+/// The state of a target's series limits. The admitted series are those of its layout.
+#[derive(Debug, Default)]
+pub(super) struct Limiter {
+    hour: i64,
+    added: usize,
+    /// The hashes of the series that a predecessor admitted, until the first scrape with series.
+    inherited: HashSet<u64>,
+    /// Whether the target has its initial series, which are exempt from the hourly limit.
+    is_initialized: bool,
+}
+
+impl Limiter {
+    /// Treats the series of a predecessor as admitted.
+    pub(super) fn inherit(&mut self, layout: &Layout) {
+        self.inherited.extend(layout.iter().map(|series| series.stable_hash()));
+    }
+
+    /// Returns the number of candidates that a scrape may store after it has seen `known` known series.
+    pub(super) fn max_candidates(&self, rules: &Rules, known: usize, timestamp: i64) -> usize {
+        self.capacity(rules, known, timestamp).saturating_mul(CANDIDATE_FACTOR)
+    }
+
+    /// Returns the number of new series that fit in addition to `known` series.
+    fn capacity(&self, rules: &Rules, known: usize, timestamp: i64) -> usize {
+        let remaining = |limit: usize, used| if limit == 0 { usize::MAX } else { limit.saturating_sub(used) };
+        let hourly_limit = if self.is_initialized { rules.new_series_per_hour_limit } else { 0 };
+        remaining(rules.series_limit, known).min(remaining(hourly_limit, self.added_in_hour(timestamp)))
+    }
+
+    fn added_in_hour(&self, timestamp: i64) -> usize {
+        if timestamp.div_euclid(HOUR_MS) == self.hour { self.added } else { 0 }
+    }
+
+    fn record_added(&mut self, series: usize, timestamp: i64) {
+        if std::mem::replace(&mut self.is_initialized, true) {
+            self.added = self.added_in_hour(timestamp).saturating_add(series);
+            self.hour = timestamp.div_euclid(HOUR_MS);
+        }
+    }
+}
+
+/// The state of a scrape that has stored the maximum number of candidates.
+pub(super) struct Overflow {
+    /// The hashes of the layout's series. A known series can appear with another text.
+    known: HashSet<u64>,
+    /// The groups of the candidates that have not lost a series.
+    complete_groups: HashSet<u64>,
+}
+
+impl Overflow {
+    pub(super) fn new(layout: &Layout, candidates: &mut NewSeries) -> Self {
+        candidates.finish();
+        let candidates = candidates.chunks().iter().flat_map(|chunk| chunk.iter());
+        Self {
+            known: layout.iter().map(|series| series.stable_hash()).collect(),
+            complete_groups: candidates.map(|series| group_hash(series.iter())).collect(),
+        }
+    }
+
+    /// Returns whether a series was admitted earlier. If not, its group is rejected with it.
+    pub(super) fn admits(&mut self, limiter: &Limiter, labels: &LabelBuffer) -> bool {
+        let hash = hash_pairs(labels.iter());
+        let is_admitted = self.known.contains(&hash) || limiter.inherited.contains(&hash);
+        if !is_admitted && !self.complete_groups.is_empty() {
+            self.complete_groups.remove(&group_hash(labels.iter()));
+        }
+        is_admitted
+    }
+}
+
+impl Appender<'_> {
+    /// Admits the new series that fit, in body order, and sets the flags of the others in `is_excluded`.
+    pub(super) fn apply_series_limits(&mut self, is_excluded: &mut [bool]) {
+        let Some(limiter) = self.target.limiter.as_deref_mut() else { return };
+        let (rules, new_series) = (&*self.target.rules, &self.columns.new_series);
+        let inherited = std::mem::take(&mut limiter.inherited);
+        let (mut continued, mut candidates): (Vec<u32>, Vec<u32>) = (0..is_excluded.len() as u32)
+            .filter(|number| !is_excluded[*number as usize])
+            .partition(|number| inherited.contains(&new_series.series(*number).stable_hash()));
+        if rules.series_limit > 0 && continued.len() > rules.series_limit {
+            // The limit was lowered, so all series are admitted anew.
+            candidates.append(&mut continued);
+            candidates.sort_unstable();
+        }
+        limiter.is_initialized |= !continued.is_empty();
+        let mut capacity = limiter.capacity(rules, self.seen + continued.len(), self.timestamp);
+        let groups: Vec<u64> =
+            candidates.iter().map(|number| group_hash(new_series.series(*number).iter())).collect();
+        let mut sizes: HashMap<u64, usize> = HashMap::new();
+        for group in &groups {
+            *sizes.entry(*group).or_default() += 1;
+        }
+        let mut decisions: HashMap<u64, bool> = HashMap::new();
+        let mut rejected = 0;
+        for (number, group) in candidates.iter().zip(&groups) {
+            let is_admitted = *decisions.entry(*group).or_insert_with(|| {
+                let size = sizes.get(group).copied().unwrap_or(1);
+                let is_complete =
+                    self.overflow.as_ref().is_none_or(|overflow| overflow.complete_groups.contains(group));
+                let fits = is_complete && size <= capacity;
+                if fits {
+                    capacity -= size;
+                }
+                fits
+            });
+            if !is_admitted {
+                is_excluded[*number as usize] = true;
+                rejected += 1;
+            }
+        }
+        limiter.record_added(candidates.len() - rejected, self.timestamp);
+        self.counts.limited += rejected;
+    }
+
+    /// Describes why the scrape dropped new series.
+    pub(super) fn series_limit_reason(&self) -> Box<str> {
+        let limits = match (self.target.rules.series_limit, self.target.rules.new_series_per_hour_limit) {
+            (total, 0) => format!("series_limit ({total})"),
+            (0, hourly) => format!("new_series_per_hour_limit ({hourly})"),
+            (total, hourly) => format!("series_limit ({total}) or new_series_per_hour_limit ({hourly})"),
+        };
+        format!("new series exceed {limits}; reduce the target's series or raise the limit").into()
+    }
+}
+
+impl TargetSeries {
+    /// Returns the state that a successor needs, in addition to [`TargetSeries::live`], to admit the same
+    /// series.
+    #[must_use]
+    pub fn limit_state(&self) -> LimitState {
+        let not_live =
+            self.layout.iter().enumerate().filter(|(row, _)| !self.alive || !self.is_tracked(*row));
+        let mut admitted: Vec<u64> = not_live.map(|(_, series)| series.stable_hash()).collect();
+        let Some(limiter) = &self.limiter else { return LimitState { admitted, ..LimitState::default() } };
+        admitted.extend(limiter.inherited.iter().copied());
+        LimitState { hour: limiter.hour, added: limiter.added, admitted }
+    }
+
+    /// Continues from the [`TargetSeries::limit_state`] of a predecessor.
+    pub fn inherit_limit_state(&mut self, state: LimitState) {
+        if let Some(limiter) = &mut self.limiter {
+            (limiter.hour, limiter.added) = (state.hour, state.added);
+            limiter.inherited.extend(state.admitted);
+        }
+    }
+}

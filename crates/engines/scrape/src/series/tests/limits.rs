@@ -1,0 +1,97 @@
+//! The limits on the number of series of a target.
+
+use super::*;
+
+const HISTOGRAM: &str = "h_bucket{le=\"1\"} 1\nh_bucket{le=\"+Inf\"} 1\nh_sum 1\nh_count 1\n";
+
+fn limited(series_limit: usize, new_series_per_hour_limit: usize) -> Target {
+    Target::new(Rules { series_limit, new_series_per_hour_limit, ..Rules::default() })
+}
+
+/// Returns a target with these limits that continues from `previous`.
+fn successor(previous: &Target, series_limit: usize, new_series_per_hour_limit: usize) -> Target {
+    let mut next = limited(series_limit, new_series_per_hour_limit);
+    next.series.inherit(previous.series.live(), previous.now);
+    next.series.inherit_limit_state(previous.series.limit_state());
+    next.now = previous.now;
+    next
+}
+
+/// Scrapes a body and returns the sorted metric names of the admitted series.
+fn admitted(target: &mut Target, body: &str) -> String {
+    target.scrape(body);
+    let mut names: Vec<&str> = target.series.layout().iter().map(|series| series.metric_name()).collect();
+    names.sort_unstable();
+    names.join(" ")
+}
+
+#[test]
+fn known_series_continue_and_new_series_are_dropped_without_markers() {
+    let mut target = limited(2, 0);
+    target.scrape("a 1\nb 1\n");
+    let output = target.scrape("x 2\na 2\nb 2\ny 2\n");
+    assert_eq!(lines(&output.batches), ["a @2000 2", "b @2000 2"]);
+    assert_eq!((output.counts.scraped, output.counts.limited, output.counts.added), (4, 2, 0));
+    let warning = output.dropped_samples.unwrap().to_string();
+    assert!(warning.starts_with("dropped 2 samples, first: new series exceed series_limit (2)"), "{warning}");
+    assert_eq!(lines(&target.scrape("a 3\nb 3\n").batches), ["a @3000 3", "b @3000 3"]);
+}
+
+#[test]
+fn vanished_series_free_capacity_in_the_same_scrape() {
+    let mut target = limited(2, 0);
+    assert_eq!(admitted(&mut target, "a 1\nb 1\n"), "a b");
+    assert_eq!(admitted(&mut target, "x 1\ny 1\nb 1\n"), "b x");
+    assert_eq!(admitted(&mut target, "c 1\nd 1\n"), "c d");
+}
+
+#[test]
+fn known_series_with_another_text_continues() {
+    let mut target = limited(1, 0);
+    target.scrape("a{x=\"1\",y=\"2\"} 1\n");
+    assert_eq!(admitted(&mut target, "b 1\nc 1\nd 1\na{y=\"2\",x=\"1\"} 1\n"), "a");
+}
+
+#[test]
+fn classic_histogram_is_admitted_as_a_whole() {
+    let body = format!("a 1\n{HISTOGRAM}b 1\n");
+    assert_eq!(admitted(&mut limited(2, 0), &body), "a");
+    assert_eq!(admitted(&mut limited(4, 0), &body), "a b");
+    assert_eq!(admitted(&mut limited(5, 0), &body), "a h_bucket h_bucket h_count h_sum");
+    // Only the first series of the second histogram is stored as a candidate.
+    let body = format!("{HISTOGRAM}a 1\n{}", HISTOGRAM.replace("h_", "g_"));
+    assert_eq!(admitted(&mut limited(3, 0), &body), "a");
+}
+
+#[test]
+fn hourly_limit_exempts_the_first_scrape_and_resets() {
+    let mut target = limited(0, 1);
+    assert_eq!(admitted(&mut target, "a 1\nb 1\n"), "a b");
+    assert_eq!(admitted(&mut target, "a 1\nc 1\nd 1\n"), "a c");
+    assert_eq!(admitted(&mut target, "a 1\nd 1\n"), "a");
+    let mut target = successor(&target, 0, 1);
+    assert_eq!(admitted(&mut target, "a 1\nd 1\n"), "a");
+    target.now += 3_600_000;
+    assert_eq!(admitted(&mut target, "a 1\nd 1\ne 1\n"), "a d");
+}
+
+#[test]
+fn successor_admits_the_same_series() {
+    const BODY: &str = "v 1\nw 1\nx 1\ny 1\nz 1\na 1\nb 1 500\n";
+    let mut previous = limited(2, 0);
+    previous.scrape("a 1\nb 1 500\n");
+    assert_eq!(admitted(&mut successor(&previous, 2, 0), BODY), "a b");
+    // The target is down before and after the move.
+    previous.series.end(previous.now);
+    let mut next = successor(&previous, 2, 0);
+    next.series.end(next.now);
+    assert_eq!(admitted(&mut next, BODY), "a b");
+}
+
+#[test]
+fn lowered_limit_ends_the_excess_series() {
+    let mut previous = limited(0, 0);
+    previous.scrape("a 1\nb 1\n");
+    let output = successor(&previous, 1, 0).scrape("a 2\nb 2\n");
+    assert_eq!(lines(&output.batches), ["a @2000 2", "b @2000 stale"]);
+}
