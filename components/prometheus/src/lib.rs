@@ -4,6 +4,7 @@
 pub mod aggregate;
 pub mod echo;
 pub mod enrich;
+pub mod limit;
 pub mod operator;
 pub mod receive_http;
 pub mod relabel;
@@ -21,6 +22,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<aggregate::Aggregate>(),
     Registration::of::<echo::Echo>(),
     Registration::of::<TransformComponent<enrich::Enrich>>(),
+    Registration::of::<limit::Limit>(),
     Registration::of::<Operator<PodMonitor>>(),
     Registration::of::<Operator<Probe>>(),
     Registration::of::<Operator<ScrapeConfig>>(),

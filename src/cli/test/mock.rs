@@ -15,7 +15,7 @@ use super::line::Line;
 use crate::registry;
 
 /// The components that are not mocked, because they only process their input.
-const UNMOCKED_COMPONENTS: [&str; 14] = [
+const UNMOCKED_COMPONENTS: &[&str] = &[
     "discovery.relabel",
     "loki.enrich",
     "loki.process",
@@ -27,6 +27,7 @@ const UNMOCKED_COMPONENTS: [&str; 14] = [
     "otelcol.receiver.prometheus",
     "prometheus.aggregate",
     "prometheus.enrich",
+    "prometheus.limit",
     "prometheus.relabel",
     "pyroscope.enrich",
     "pyroscope.relabel",

@@ -273,3 +273,33 @@ test "total" {
 "#;
     assert_eq!(outcomes(config, tests, false).0, [None]);
 }
+
+#[test]
+fn series_budgets_are_enforced() {
+    let config = r#"
+prometheus.limit "teams" {
+	label      = "team"
+	max_series = 1
+	forward_to = [prometheus.remote_write.default.receiver]
+	clustering { enabled = true }
+}
+
+prometheus.remote_write "default" {
+	endpoint { url = "http://127.0.0.1:1/api/v1/write" }
+}
+"#;
+    let tests = r#"
+test "budget" {
+	send {
+		at      = prometheus.limit.teams.receiver
+		metrics = `first{team="a"} 1
+			second{team="a"} 2`
+	}
+	expect {
+		at      = prometheus.remote_write.default.receiver
+		metrics = `first{team="a"} 1`
+	}
+}
+"#;
+    assert_eq!(outcomes(config, tests, false).0, [None]);
+}

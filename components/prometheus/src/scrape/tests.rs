@@ -1,5 +1,6 @@
 //! Tests of `prometheus.scrape` over a real target on loopback.
 
+mod limits;
 mod network;
 mod order;
 mod removal;

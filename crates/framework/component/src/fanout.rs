@@ -85,7 +85,8 @@ impl<S: Signal> Fanout<S> {
     }
 
     /// Returns a copy that does not publish to live debugging.
-    pub(crate) fn without_tap(&self) -> Self {
+    #[must_use]
+    pub fn without_tap(&self) -> Self {
         self.with_debug_sink(DebugSink::Disabled)
     }
 

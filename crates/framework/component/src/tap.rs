@@ -201,7 +201,7 @@ impl Tap {
     }
 
     /// Publishes a sample of the items, using `trace` to determine the outcome of each.
-    pub(crate) fn sample<S: Signal>(&self, data: &S::Data<'_>, trace: impl Fn(Item) -> TapEvent) {
+    pub fn sample<S: Signal>(&self, data: &S::Data<'_>, trace: impl Fn(Item) -> TapEvent) {
         if !self.has_viewers() || !self.has_budget() {
             return;
         }

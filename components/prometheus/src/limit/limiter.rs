@@ -1,0 +1,155 @@
+//! The admitted series of all sources, and their handover to other nodes.
+//!
+//! The handover state is `1 │ label │ (value │ hashes)*`. Each field after the version starts with its length
+//! in bytes (u32), and `hashes` is a list of u64. Numbers are big-endian.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::BufMut as _;
+use component::{BuildError, Setup, StateLimit};
+use model::Batch;
+use model::source_state::{SourceId, SourceState};
+use parking_lot::Mutex;
+
+use super::accounts::{AccountMetrics, Accounts, Summary};
+use super::source::{Rejection, Source};
+
+const STATE_VERSION: u8 = 1;
+/// The admitted series may use the memory limit divided by this.
+const MEMORY_DIVISOR: usize = 8;
+
+type SharedSource = Arc<Mutex<Source>>;
+
+/// The state of the component. It persists through reloads that keep the label and the clustering setting.
+pub(super) struct Limiter {
+    component_id: Box<str>,
+    pub(super) label: Box<str>,
+    pub(super) accounts: Accounts,
+    pub(super) state_limit: StateLimit,
+    /// Series that are not scraped share the key `None`, because they can arrive on any connection.
+    sources: Mutex<HashMap<Option<SourceId>, SharedSource>>,
+    started: Instant,
+}
+
+impl Limiter {
+    pub(super) fn new(label: &str, is_shared: bool, setup: &Setup) -> Result<Self, BuildError> {
+        let metrics = AccountMetrics::new(setup.metrics()).map_err(BuildError::new)?;
+        Ok(Self {
+            component_id: setup.id().into(),
+            label: label.into(),
+            accounts: Accounts::new(is_shared, metrics),
+            state_limit: StateLimit::new(setup, "series", MEMORY_DIVISOR)?,
+            sources: Mutex::default(),
+            started: Instant::now(),
+        })
+    }
+
+    /// Returns the milliseconds since the limiter was created.
+    pub(super) fn now(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// See [`Source::admit`].
+    pub(super) fn admit(&self, batch: &Batch, is_enforced: bool, now: u64) -> Option<Rejection> {
+        let id = batch.slot.map(|slot| SourceId { key: batch.source, replica: slot.replica });
+        let new_source = || Arc::new(Mutex::new(Source::new(self.state_limit.charge(0), now)));
+        let source = self.sources.lock().entry(id).or_insert_with(new_source).clone();
+        source.lock().admit(batch, self, is_enforced, now)
+    }
+
+    /// Releases idle series and updates the accounts.
+    pub(super) fn refresh(&self, idle_timeout: u64, now: u64) -> Summary {
+        let sources: Vec<SharedSource> = self.sources.lock().values().cloned().collect();
+        let mut excess = HashMap::new();
+        for source in sources {
+            let mut source = source.lock();
+            source.sweep(idle_timeout, now);
+            source.count_excess(&mut excess, now);
+        }
+        // A source with another reference is about to receive a batch.
+        self.sources.lock().retain(|_, source| Arc::strong_count(source) > 1 || !source.lock().is_empty());
+        self.accounts.refresh(&excess, now)
+    }
+
+    /// Returns whether batches arrived within the idle timeout.
+    pub(super) fn has_input(&self) -> bool {
+        !self.sources.lock().is_empty()
+    }
+
+    /// Returns `None` if the state is malformed or belongs to another label.
+    fn decode(&self, state: &[u8]) -> Option<Source> {
+        let (label, mut rest) = split_field(state.strip_prefix(&[STATE_VERSION])?)?;
+        if label != self.label.as_bytes() {
+            return None;
+        }
+        let now = self.now();
+        let mut source = Source::new(self.state_limit.charge(0), now);
+        while !rest.is_empty() {
+            let (value, after_value) = split_field(rest)?;
+            let (hashes, after_hashes) = split_field(after_value)?;
+            let account = self.accounts.get(std::str::from_utf8(value).ok()?);
+            source.adopt(
+                &account,
+                hashes.as_chunks::<8>().0.iter().map(|hash| u64::from_be_bytes(*hash)),
+                now,
+            );
+            rest = after_hashes;
+        }
+        Some(source)
+    }
+}
+
+impl SourceState for Limiter {
+    fn name(&self) -> &str {
+        &self.component_id
+    }
+
+    fn export(&self, id: SourceId, max_bytes: usize) -> Option<Vec<u8>> {
+        let shared = self.sources.lock().remove(&Some(id))?;
+        let source = shared.lock();
+        let admitted = source.admitted();
+        let mut state = vec![STATE_VERSION];
+        put_field(&mut state, self.label.as_bytes());
+        for (account, hashes) in &admitted {
+            let hashes: Vec<u8> = hashes.iter().flat_map(|hash| hash.to_be_bytes()).collect();
+            put_field(&mut state, account.value.as_bytes());
+            put_field(&mut state, &hashes);
+        }
+        if admitted.is_empty() || state.len() > max_bytes {
+            return None;
+        }
+        for (account, hashes) in &admitted {
+            account.record_move(hashes.len() as u64, self.now());
+        }
+        Some(state)
+    }
+
+    fn import(&self, id: SourceId, state: Option<&[u8]>) {
+        let source = state.and_then(|state| self.decode(state));
+        if state.is_some() && source.is_none() {
+            tracing::warn!(
+                component_id = &*self.component_id,
+                "ignoring the admitted series of a moved target, because its previous owner uses another \
+                 label or format"
+            );
+        }
+        let replaced = match source {
+            Some(source) => self.sources.lock().insert(Some(id), Arc::new(Mutex::new(source))),
+            None => self.sources.lock().remove(&Some(id)),
+        };
+        // Releasing the series takes time, so it happens outside the lock.
+        drop(replaced);
+    }
+}
+
+fn put_field(out: &mut Vec<u8>, field: &[u8]) {
+    out.put_u32(field.len() as u32);
+    out.put_slice(field);
+}
+
+fn split_field(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (len, rest) = bytes.split_first_chunk::<4>()?;
+    rest.split_at_checked(u32::from_be_bytes(*len) as usize)
+}

@@ -1,0 +1,245 @@
+//! `prometheus.limit`: gives each value of a label a series budget, on one node or across a cluster.
+//!
+//! `source` decides which series pass, `accounts` tracks the budgets on this node, and `ledger` and `rounds`
+//! divide them between nodes (ADR 44).
+
+mod accounts;
+mod arguments;
+mod ledger;
+mod limiter;
+mod rounds;
+mod source;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashSet;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use cluster::Cluster;
+use component::{
+    BuildError, Component, Context, Event, Fanout, HealthCell, MetricsReceiver, RunError, Setup, Tap,
+    TapEvent,
+};
+use model::Batch;
+use model::flow::{Consume, QueueControl, Samples};
+use model::source_state::visit_with_state;
+use tokio::time::Instant;
+
+use accounts::{OVERFLOW, Summary};
+pub use arguments::{Arguments, Clustering, Exports};
+use limiter::Limiter;
+
+/// The interval at which idle series, metrics and health are updated.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// The time without a grant after which the component is degraded.
+const GRANT_TIMEOUT_MS: u64 = 30_000;
+/// The maximum number of label values in the health message.
+const MAX_LISTED_VALUES: usize = 5;
+
+/// The node's part in the rounds of the cluster. It never completes.
+type Rounds = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// The `prometheus.limit` component.
+pub struct Limit {
+    receiver: MetricsReceiver,
+    stage: Arc<ArcSwap<Stage>>,
+    rounds: Rounds,
+    health: HealthCell,
+    next_refresh: Instant,
+}
+
+/// The limiter with the settings and outputs of one set of arguments.
+struct Stage {
+    limiter: Arc<Limiter>,
+    /// Does not publish to live debugging, because the input is published with its outcome.
+    next: Fanout,
+    tap: Tap,
+    is_enforced: bool,
+    is_clustered: bool,
+    idle_timeout_ms: u64,
+}
+
+impl Stage {
+    /// Creates a stage, with a new limiter unless one is given.
+    fn new(arguments: &Arguments, limiter: Option<Arc<Limiter>>, setup: &Setup) -> Result<Self, BuildError> {
+        let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
+        let is_shared = arguments.is_clustered() && setup.services().get::<Cluster>().is_some();
+        let limiter = match limiter {
+            Some(limiter) => limiter,
+            None => Arc::new(Limiter::new(&arguments.label, is_shared, setup)?),
+        };
+        limiter.accounts.configure(arguments);
+        Ok(Self {
+            limiter,
+            next: next.without_tap(),
+            tap: setup.tap().clone(),
+            is_enforced: arguments.is_enforced(),
+            is_clustered: arguments.is_clustered(),
+            idle_timeout_ms: u64::try_from(arguments.idle_timeout.as_millis()).unwrap_or(u64::MAX),
+        })
+    }
+
+    fn join_rounds(&self, setup: &Setup) -> Rounds {
+        match setup.services().get::<Cluster>().filter(|_| self.is_clustered) {
+            Some(cluster) => Box::pin(rounds::join(&cluster, setup.id(), self.limiter.clone())),
+            None => Box::pin(std::future::pending::<()>()),
+        }
+    }
+
+    /// Publishes a sample of the batch to live debugging. `rejected` are the rows that are dropped.
+    fn publish(&self, batch: &Batch, rejected: &[u32]) {
+        let is_rejected = |row: usize| rejected.binary_search(&(row as u32)).is_ok();
+        let series = batch.layout.iter().enumerate().filter(|(row, _)| is_rejected(*row));
+        let hashes: HashSet<u64> = series.map(|(_, series)| series.stable_hash()).collect();
+        self.tap.sample::<Samples>(batch, |item| {
+            let is_dropped = hashes.contains(&item.labels.stable_hash());
+            let output = if is_dropped { Vec::new() } else { vec![item.clone()] };
+            let dropped_by = is_dropped.then(|| "max_series".to_owned());
+            TapEvent { input: Some(item), output: Some(output), dropped_by }
+        });
+    }
+
+    /// Releases idle series, and updates the metrics and the health.
+    fn refresh(&self, health: &HealthCell, now: u64) {
+        let summary = self.limiter.refresh(self.idle_timeout_ms, now);
+        let label = &self.limiter.label;
+        let mut problems = Vec::new();
+        if self.is_enforced && !summary.exceeded.is_empty() {
+            problems.push(format!(
+                "dropping new series for {}: reduce the series, or raise max_series or the entry in overrides",
+                self.list_exceeded(&summary)
+            ));
+        }
+        if summary.last_grant.is_some_and(|time| now.saturating_sub(time) > GRANT_TIMEOUT_MS) {
+            problems.push(
+                "this node has received no share of the budgets for 30s and may reject new series: check \
+                 that all nodes are reachable and use the same label"
+                    .to_owned(),
+            );
+        }
+        if summary.has_overflow {
+            problems.push(format!(
+                "some values of {label} share the budget {OVERFLOW}: raise max_label_values, or list values \
+                 longer than 256 bytes in overrides"
+            ));
+        }
+        if summary.values == 0 && summary.exceeded.is_empty() && self.limiter.has_input() {
+            problems.push(format!("no series is limited: check that the input has the label {label}"));
+        }
+        if !problems.is_empty() {
+            health.degraded(problems.join("; "));
+        } else if summary.exceeded.is_empty() {
+            health.healthy(format!("{} series in {} budgets on this node", summary.series, summary.values));
+        } else {
+            health.healthy(format!(
+                "counting only; would drop new series for {}",
+                self.list_exceeded(&summary)
+            ));
+        }
+    }
+
+    fn list_exceeded(&self, summary: &Summary) -> String {
+        let listed = summary.exceeded.iter().take(MAX_LISTED_VALUES);
+        let mut parts: Vec<String> =
+            listed.map(|value| format!("{}={value:?}", self.limiter.label)).collect();
+        if summary.exceeded.len() > MAX_LISTED_VALUES {
+            parts.push(format!("and {} more", summary.exceeded.len() - MAX_LISTED_VALUES));
+        }
+        parts.join(", ")
+    }
+}
+
+impl Component for Limit {
+    const NAME: &'static str = "prometheus.limit";
+    type Arguments = Arguments;
+    type Exports = Exports;
+
+    fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
+        let stage = Stage::new(&arguments, None, setup)?;
+        let rounds = stage.join_rounds(setup);
+        let stage = Arc::new(ArcSwap::from_pointee(stage));
+        let receiver: MetricsReceiver = setup.receiver();
+        receiver.fill(Input(stage.clone()));
+        let exports = Exports { receiver: receiver.clone() };
+        let health = setup.health().clone();
+        Ok((
+            Self { receiver, stage, rounds, health, next_refresh: Instant::now() + REFRESH_INTERVAL },
+            exports,
+        ))
+    }
+
+    async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
+        context.health().healthy("limiting");
+        loop {
+            let event = tokio::select! {
+                biased;
+                event = context.next() => event,
+                () = self.maintain() => continue,
+            };
+            match event {
+                Event::Update(arguments) => {
+                    if let Err(error) = self.update(&arguments, context.setup()) {
+                        context.health().reject_update(error);
+                    }
+                }
+                Event::Debug(_) => {}
+                Event::Stop(_) => break,
+            }
+        }
+        self.receiver.close();
+        Ok(())
+    }
+}
+
+impl Limit {
+    /// Takes part in the rounds until the next refresh is due, and then refreshes. Cancel-safe.
+    pub(crate) async fn maintain(&mut self) {
+        tokio::select! {
+            () = &mut self.rounds => {}
+            () = tokio::time::sleep_until(self.next_refresh) => {}
+        }
+        let stage = self.stage.load_full();
+        stage.refresh(&self.health, stage.limiter.now());
+        self.next_refresh = Instant::now() + REFRESH_INTERVAL;
+    }
+
+    fn update(&mut self, arguments: &Arguments, setup: &Setup) -> Result<(), BuildError> {
+        let previous = self.stage.load_full();
+        let keeps_state =
+            arguments.label == *previous.limiter.label && arguments.is_clustered() == previous.is_clustered;
+        let stage = Stage::new(arguments, keeps_state.then(|| previous.limiter.clone()), setup)?;
+        if !keeps_state {
+            // The previous claim of the leadership must end before the new one begins.
+            drop(std::mem::replace(&mut self.rounds, Box::pin(std::future::pending::<()>())));
+            self.rounds = stage.join_rounds(setup);
+        }
+        self.stage.store(Arc::new(stage));
+        Ok(())
+    }
+}
+
+struct Input(Arc<ArcSwap<Stage>>);
+
+impl Consume<Samples> for Input {
+    fn consume(&self, batch: Batch) {
+        let stage = self.0.load();
+        let rejection = stage.limiter.admit(&batch, stage.is_enforced, stage.limiter.now());
+        if stage.tap.has_viewers() {
+            let rows = rejection.as_ref().map(|rejection| rejection.rows.as_slice());
+            stage.publish(&batch, rows.unwrap_or_default());
+        }
+        match rejection {
+            None => stage.next.consume(batch),
+            Some(rejection) if rejection.layout.is_empty() => {}
+            Some(rejection) => stage.next.consume(batch.without_rows(&rejection.rows, rejection.layout)),
+        }
+    }
+
+    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+        let stage = self.0.load();
+        visit_with_state(&*stage.limiter, &stage.next, visit);
+    }
+}

@@ -1,0 +1,125 @@
+//! Exchanges reports and grants between the nodes. The leader runs one round per second.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::{Cluster, Leadership, RequestError};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use super::ledger::{Grant, Report};
+use super::limiter::Limiter;
+
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A request from the leader, in JSON. Without a grant, the response is the node's report.
+#[derive(Serialize, Deserialize)]
+struct Request {
+    label: String,
+    /// A random ID, which prevents a delayed grant or a second leader from assigning an allowance twice.
+    round: u64,
+    grant: Option<Grant>,
+}
+
+/// This node's part in the rounds of one component. The node responds to requests until this is dropped.
+struct Member {
+    cluster: Cluster,
+    kind: String,
+    limiter: Arc<Limiter>,
+}
+
+/// Joins the rounds of a component. The future runs them while this node is the leader, and never completes.
+pub(super) fn join(
+    cluster: &Cluster,
+    component_id: &str,
+    limiter: Arc<Limiter>,
+) -> impl Future<Output = ()> + Send + use<> {
+    let member =
+        Arc::new(Member { cluster: cluster.clone(), kind: format!("limit.ledger {component_id}"), limiter });
+    let weak = Arc::downgrade(&member);
+    cluster.on_request(&member.kind, move |body: Bytes| std::future::ready(respond(&weak, &body)));
+    let mut leadership = Leadership::new(Some(cluster), component_id);
+    async move {
+        let mut nodes: Vec<String> = Vec::new();
+        loop {
+            let is_leader = leadership.is_leader();
+            let round = async {
+                if is_leader {
+                    member.run_round(&mut nodes).await;
+                }
+                tokio::time::sleep(ROUND_INTERVAL).await;
+            };
+            let is_changed = tokio::select! {
+                () = leadership.changed() => true,
+                () = round => false,
+            };
+            if is_changed {
+                // The previous leader may be leaving, so the first round has no safe list of nodes either.
+                nodes = member.cluster.peers().iter().map(|peer| peer.name.clone()).collect();
+            }
+        }
+    }
+}
+
+fn respond(member: &Weak<Member>, body: &[u8]) -> Result<Bytes, String> {
+    let member = member.upgrade().ok_or("the component does not share its budgets")?;
+    let limiter = &member.limiter;
+    let request: Request = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    if request.label != *limiter.label {
+        return Err(format!("the component limits by the label {:?}", limiter.label));
+    }
+    match &request.grant {
+        Some(grant) => {
+            limiter.accounts.apply(request.round, grant, limiter.now());
+            Ok(Bytes::new())
+        }
+        None => {
+            let report = limiter.accounts.report(request.round);
+            serde_json::to_vec(&report).map(Bytes::from).map_err(|error| error.to_string())
+        }
+    }
+}
+
+impl Member {
+    /// Collects the reports and sends the grants. `nodes` holds the participants of the previous round.
+    async fn run_round(&self, nodes: &mut Vec<String>) {
+        let round: u64 = rand::random();
+        let peers = self.cluster.peers();
+        let responses = join_all(peers.iter().map(|peer| self.request(&peer.name, round, None))).await;
+        let mut names: Vec<String> = Vec::new();
+        let mut reports: Vec<Report> = Vec::new();
+        for (peer, response) in peers.iter().zip(responses) {
+            let report = match response {
+                Ok(body) => serde_json::from_slice::<Report>(&body).map_err(|error| error.to_string()),
+                // The node does not run the component with this label, so it uses none of the budgets.
+                Err(RequestError::Failed(_)) => continue,
+                Err(error) => Err(error.to_string()),
+            };
+            match report {
+                Ok(report) => reports.push(report),
+                Err(error) => {
+                    tracing::debug!(peer = %peer.name, %error, "skipping a round of series budgets");
+                    return;
+                }
+            }
+            names.push(peer.name.clone());
+        }
+        // The series of a node that just left may not have reached their new owners yet.
+        let has_lost_node = nodes.iter().any(|node| !names.contains(node));
+        *nodes = names;
+        if !has_lost_node {
+            let grants = nodes.iter().zip(self.limiter.accounts.allocate(&reports));
+            // A lost grant needs no retry, because the next round starts from new reports.
+            join_all(grants.map(|(node, grant)| self.request(node, round, Some(grant)))).await;
+        }
+    }
+
+    async fn request(&self, node: &str, round: u64, grant: Option<Grant>) -> Result<Bytes, RequestError> {
+        let request = Request { label: self.limiter.label.to_string(), round, grant };
+        let body = serde_json::to_vec(&request).map_err(|error| RequestError::Failed(error.to_string()))?;
+        let response = self.cluster.request(node, &self.kind, body.into());
+        tokio::time::timeout(REQUEST_TIMEOUT, response).await.unwrap_or(Err(RequestError::TimedOut))
+    }
+}

@@ -1,0 +1,358 @@
+//! The admitted series of one source. Decisions are cached per chunk, so that an unchanged layout needs no
+//! work per series. Times are milliseconds on the limiter's clock.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Weak};
+
+use component::StateCharge;
+use model::stale::is_stale;
+use model::{Batch, Chunk, Layout, LayoutBuilder};
+use scrape::series::{group_hash, is_report_series};
+
+use super::accounts::Account;
+use super::limiter::Limiter;
+
+/// The estimated memory of an admitted series: its table entry with spare capacity, and its hash in a plan.
+const SERIES_BYTES: usize = 64;
+/// The minimum number of plans at which those of dropped chunks are removed before the next sweep.
+const MIN_PURGE_PLANS: usize = 64;
+/// The assumed interval of series that are not scraped.
+const DEFAULT_INTERVAL_MS: u64 = 60_000;
+
+struct AdmittedSeries {
+    account: Arc<Account>,
+    /// The time of its last sample, unless a plan that contains the series has a later one.
+    last_seen: u64,
+}
+
+/// The decisions for the series of one chunk.
+#[derive(Default)]
+struct Plan {
+    chunk: Weak<Chunk>,
+    /// The [`Source::generation`] of the decisions, or `None` if there are none yet.
+    generation: Option<u64>,
+    last_seen: u64,
+    /// The hashes of the admitted series.
+    admitted: Vec<u64>,
+    /// The rejected rows in ascending order.
+    rejected: Vec<u16>,
+    excess: Vec<Excess>,
+    /// The chunk without the rejected rows.
+    remaining: Option<Layout>,
+    /// The last output layout whose first rejected row is in this chunk. Receivers cache work per layout.
+    output: Option<Arc<Layout>>,
+}
+
+/// The rejected series of one account in a chunk.
+struct Excess {
+    account: Arc<Account>,
+    series: u64,
+    /// The size of their smallest group, which is the capacity needed to admit any of them.
+    smallest_group: u64,
+}
+
+/// New series that are admitted together, such as those of a classic histogram.
+struct Group {
+    account: Arc<Account>,
+    size: u64,
+    is_admitted: bool,
+}
+
+/// A row whose series is not admitted yet. `plan` and `group` are indexes.
+struct Candidate {
+    plan: usize,
+    row: u16,
+    hash: u64,
+    group: usize,
+}
+
+impl Plan {
+    fn is_outdated(&self, generation: u64) -> bool {
+        let has_capacity = |excess: &Excess| excess.account.available() >= excess.smallest_group;
+        match self.generation {
+            None => true,
+            Some(_) if self.rejected.is_empty() => false,
+            // A rejected series may have been admitted through another chunk.
+            Some(decided) => decided != generation || self.excess.iter().any(has_capacity),
+        }
+    }
+
+    fn add_excess(&mut self, group: &Group) {
+        match self.excess.iter_mut().find(|excess| Arc::ptr_eq(&excess.account, &group.account)) {
+            Some(excess) => {
+                excess.series += 1;
+                excess.smallest_group = excess.smallest_group.min(group.size);
+            }
+            None => {
+                let account = group.account.clone();
+                self.excess.push(Excess { account, series: 1, smallest_group: group.size });
+            }
+        }
+    }
+
+    /// Applies the time of the plan's last use to its series.
+    fn touch(&self, series: &mut HashMap<u64, AdmittedSeries>) {
+        for hash in &self.admitted {
+            if let Some(admitted) = series.get_mut(hash) {
+                admitted.last_seen = admitted.last_seen.max(self.last_seen);
+            }
+        }
+    }
+}
+
+/// The rows to remove from a batch.
+pub(super) struct Rejection {
+    /// The rows in ascending order.
+    pub(super) rows: Vec<u32>,
+    /// The batch's layout without those rows.
+    pub(super) layout: Arc<Layout>,
+}
+
+/// The admitted series of a target, or of all senders that push. Dropping it releases them.
+pub(super) struct Source {
+    series: HashMap<u64, AdmittedSeries>,
+    /// Keyed by chunk ID.
+    plans: HashMap<u64, Plan>,
+    /// Changes whenever series are admitted.
+    generation: u64,
+    /// The scrape interval, if the source is a target.
+    interval: Option<u64>,
+    purge_at: usize,
+    last_sweep: u64,
+    charge: StateCharge,
+}
+
+impl Source {
+    pub(super) fn new(charge: StateCharge, now: u64) -> Self {
+        Self {
+            series: HashMap::new(),
+            plans: HashMap::new(),
+            generation: 0,
+            interval: None,
+            purge_at: MIN_PURGE_PLANS,
+            last_sweep: now,
+            charge,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.series.is_empty() && self.plans.is_empty()
+    }
+
+    /// Admits the new series of a batch that fit. With `is_enforced`, returns the rows to remove, if any.
+    pub(super) fn admit(
+        &mut self,
+        batch: &Batch,
+        limiter: &Limiter,
+        is_enforced: bool,
+        now: u64,
+    ) -> Option<Rejection> {
+        self.interval = batch.slot.map(|slot| slot.interval.unsigned_abs());
+        let chunks = batch.layout.chunks();
+        // The decision for a staleness marker differs from that for a sample, so it is not cached.
+        let is_cacheable = !batch.values.iter().any(|value| is_stale(*value));
+        let mut plans: Vec<Plan> = Vec::with_capacity(chunks.len());
+        for chunk in chunks {
+            let cached = if is_cacheable { self.plans.remove(&chunk.id()) } else { None };
+            plans.push(cached.unwrap_or_else(|| Plan { chunk: Arc::downgrade(chunk), ..Plan::default() }));
+        }
+        if plans.iter().any(|plan| plan.is_outdated(self.generation)) {
+            self.decide(batch, &mut plans, limiter, now);
+        }
+        for excess in plans.iter().flat_map(|plan| &plan.excess) {
+            limiter.accounts.record_excess(&excess.account, excess.series, is_enforced, now);
+        }
+        let rejection = if is_enforced { rejection(chunks, &mut plans) } else { None };
+        if is_cacheable {
+            for (chunk, plan) in chunks.iter().zip(plans) {
+                self.plans.insert(chunk.id(), Plan { last_seen: now, ..plan });
+            }
+            if self.plans.len() >= self.purge_at {
+                self.purge_plans();
+            }
+        }
+        rejection
+    }
+
+    /// Decides on the chunks that are new or have rejected rows. A group can span several chunks.
+    fn decide(&mut self, batch: &Batch, plans: &mut [Plan], limiter: &Limiter, now: u64) {
+        let mut candidates: Vec<Candidate> = Vec::new();
+        let mut groups: Vec<Group> = Vec::new();
+        let mut group_indexes: HashMap<(&str, u64), usize> = HashMap::new();
+        let mut accounts: HashMap<&str, Arc<Account>> = HashMap::new();
+        let mut new_hashes: HashSet<u64> = HashSet::new();
+        let mut previously_rejected: Vec<(usize, Vec<u16>)> = Vec::new();
+        let mut rest: &[f64] = &batch.values;
+        for (index, (chunk, plan)) in batch.layout.chunks().iter().zip(plans.iter_mut()).enumerate() {
+            let (values, after) = rest.split_at(chunk.len());
+            rest = after;
+            if plan.generation.is_some() && plan.rejected.is_empty() {
+                continue;
+            }
+            previously_rejected.push((index, std::mem::take(&mut plan.rejected)));
+            plan.admitted.clear();
+            plan.excess.clear();
+            for (row, series) in chunk.iter().enumerate() {
+                let Some(value) = series.get(&limiter.label) else { continue };
+                if is_report_series(series.metric_name()) {
+                    continue;
+                }
+                let hash = series.stable_hash();
+                if is_stale(values[row]) {
+                    if !self.series.contains_key(&hash) {
+                        plan.rejected.push(row as u16);
+                    }
+                } else if let Some(admitted) = self.series.get_mut(&hash) {
+                    admitted.last_seen = now;
+                    plan.admitted.push(hash);
+                } else {
+                    let group =
+                        *group_indexes.entry((value, group_hash(series.iter()))).or_insert_with(|| {
+                            let account =
+                                accounts.entry(value).or_insert_with(|| limiter.accounts.get(value));
+                            groups.push(Group { account: account.clone(), size: 0, is_admitted: false });
+                            groups.len() - 1
+                        });
+                    // A batch can have several samples of one series.
+                    groups[group].size += u64::from(new_hashes.insert(hash));
+                    candidates.push(Candidate { plan: index, row: row as u16, hash, group });
+                }
+            }
+        }
+        if !groups.is_empty() && limiter.state_limit.allows(SERIES_BYTES) {
+            for group in &mut groups {
+                group.is_admitted = group.account.try_admit(group.size);
+            }
+        }
+        for Candidate { plan, row, hash, group } in candidates {
+            let (plan, group) = (&mut plans[plan], &groups[group]);
+            if group.is_admitted {
+                self.series.insert(hash, AdmittedSeries { account: group.account.clone(), last_seen: now });
+                plan.admitted.push(hash);
+            } else {
+                plan.rejected.push(row);
+                plan.add_excess(group);
+            }
+        }
+        self.generation += u64::from(groups.iter().any(|group| group.is_admitted));
+        for (index, rejected) in previously_rejected {
+            let plan = &mut plans[index];
+            plan.generation = Some(self.generation);
+            plan.rejected.sort_unstable();
+            if plan.rejected != rejected {
+                (plan.remaining, plan.output) = (None, None);
+            }
+        }
+        self.charge.resize(SERIES_BYTES * self.series.len());
+    }
+
+    /// Removes the plans of dropped chunks.
+    fn purge_plans(&mut self) {
+        let series = &mut self.series;
+        self.plans.retain(|_, plan| {
+            let is_dropped = plan.chunk.strong_count() == 0;
+            if is_dropped {
+                plan.touch(series);
+            }
+            !is_dropped
+        });
+        self.purge_at = (2 * self.plans.len()).max(MIN_PURGE_PLANS);
+    }
+
+    /// Releases idle series, at most four times per `idle_timeout`.
+    pub(super) fn sweep(&mut self, idle_timeout: u64, now: u64) {
+        let timeout = idle_timeout.max(self.interval.unwrap_or(0).saturating_mul(2));
+        if now.saturating_sub(self.last_sweep) < timeout / 4 {
+            return;
+        }
+        self.last_sweep = now;
+        let is_idle = |last_seen: u64| now.saturating_sub(last_seen) >= timeout;
+        let series = &mut self.series;
+        self.plans.retain(|_, plan| {
+            plan.touch(series);
+            plan.chunk.strong_count() > 0 && !is_idle(plan.last_seen)
+        });
+        series.retain(|_, admitted| {
+            if is_idle(admitted.last_seen) {
+                admitted.account.release();
+            }
+            !is_idle(admitted.last_seen)
+        });
+        series.shrink_to(2 * series.len());
+        self.charge.resize(SERIES_BYTES * self.series.len());
+    }
+
+    /// Adds the number of series that are currently rejected to `totals`, by label value.
+    pub(super) fn count_excess(&self, totals: &mut HashMap<Arc<str>, u64>, now: u64) {
+        let max_age = self.interval.unwrap_or(DEFAULT_INTERVAL_MS).saturating_mul(2);
+        let is_current =
+            |plan: &&Plan| now.saturating_sub(plan.last_seen) <= max_age && plan.chunk.strong_count() > 0;
+        for excess in self.plans.values().filter(is_current).flat_map(|plan| &plan.excess) {
+            *totals.entry(excess.account.value.clone()).or_default() += excess.series;
+        }
+    }
+
+    /// Returns the hashes of the admitted series by account.
+    pub(super) fn admitted(&self) -> Vec<(&Account, Vec<u64>)> {
+        let mut by_value: HashMap<&str, (&Account, Vec<u64>)> = HashMap::new();
+        for (hash, admitted) in &self.series {
+            let account: &Account = &admitted.account;
+            by_value.entry(&*account.value).or_insert_with(|| (account, Vec::new())).1.push(*hash);
+        }
+        by_value.into_values().collect()
+    }
+
+    /// Adds series that another node admitted.
+    pub(super) fn adopt(&mut self, account: &Arc<Account>, hashes: impl Iterator<Item = u64>, now: u64) {
+        for hash in hashes {
+            self.series.entry(hash).or_insert_with(|| {
+                account.adopt();
+                AdmittedSeries { account: account.clone(), last_seen: now }
+            });
+        }
+        self.charge.resize(SERIES_BYTES * self.series.len());
+    }
+}
+
+impl Drop for Source {
+    fn drop(&mut self) {
+        self.series.values().for_each(|admitted| admitted.account.release());
+    }
+}
+
+/// Combines the plans of a layout's chunks. Returns `None` if they reject nothing.
+fn rejection(chunks: &[Arc<Chunk>], plans: &mut [Plan]) -> Option<Rejection> {
+    let first = plans.iter().position(|plan| !plan.rejected.is_empty())?;
+    let mut rows: Vec<u32> = Vec::new();
+    let mut remaining: Vec<Arc<Chunk>> = Vec::with_capacity(chunks.len());
+    let mut start = 0;
+    for (chunk, plan) in chunks.iter().zip(plans.iter_mut()) {
+        if plan.rejected.is_empty() {
+            remaining.push(chunk.clone());
+        } else {
+            rows.extend(plan.rejected.iter().map(|row| start + u32::from(*row)));
+            let layout = plan.remaining.get_or_insert_with(|| without_rows(chunk, &plan.rejected));
+            remaining.extend_from_slice(layout.chunks());
+        }
+        start += chunk.len() as u32;
+    }
+    let output = &mut plans[first].output;
+    let layout = match output.take() {
+        Some(cached) if cached.chunks().iter().map(Arc::as_ptr).eq(remaining.iter().map(Arc::as_ptr)) => {
+            cached
+        }
+        _ => Arc::new(Layout::new(remaining)),
+    };
+    *output = Some(layout.clone());
+    Some(Rejection { rows, layout })
+}
+
+fn without_rows(chunk: &Chunk, rows: &[u16]) -> Layout {
+    let mut builder = LayoutBuilder::default();
+    for (row, series) in chunk.iter().enumerate() {
+        if rows.binary_search(&(row as u16)).is_err() {
+            builder.push_existing(series);
+        }
+    }
+    builder.finish()
+}

@@ -1,0 +1,215 @@
+//! Tests of `prometheus.limit` on one node. `scrape::tests::limits` covers a cluster.
+
+use std::path::Path;
+
+use component::{Services, TapFilter};
+use model::source_state::{SourceId, SourceState as _};
+use model::{Layout, LayoutBuilder, Slot};
+use syntax::{Scope, ToValue};
+use testkit::MockQueue;
+
+use super::*;
+
+const TARGET: SourceId = SourceId { key: 7, replica: 0 };
+
+struct Harness {
+    limit: Limit,
+    queue: MockQueue,
+    to: MetricsReceiver,
+    setup: Setup,
+}
+
+fn decode(body: &str, to: &MetricsReceiver) -> Result<Arguments, String> {
+    let scope = Scope::new().with("to", to.to_value());
+    syntax::decode_str(&format!("forward_to = [to]\nlabel = \"ns\"\n{body}"), &scope)
+        .map_err(|error| error.to_string())
+}
+
+impl Harness {
+    fn new(body: &str) -> Self {
+        let (to, queue) = (MetricsReceiver::new("to"), MockQueue::default());
+        to.fill(queue.clone());
+        let setup = Setup::detached("prometheus.limit.x", Path::new("/nowhere"), Services::default());
+        let (limit, _) = Limit::build(decode(body, &to).unwrap(), &setup).unwrap();
+        Self { limit, queue, to, setup }
+    }
+
+    fn limiter(&self) -> Arc<Limiter> {
+        self.limit.stage.load().limiter.clone()
+    }
+
+    /// Sends a batch and returns the forwarded metric names.
+    fn send(&self, batch: Batch) -> String {
+        self.limit.receiver.consume(batch);
+        let batches = self.queue.take();
+        let series = batches.iter().flat_map(|batch| batch.layout.iter());
+        series.map(|series| series.metric_name()).collect::<Vec<_>>().join(" ")
+    }
+
+    fn health_at(&self, now: u64) -> String {
+        self.limit.stage.load().refresh(self.setup.health(), now);
+        self.setup.health().get().message
+    }
+}
+
+/// Builds a layout from series of the form `name` or `name/namespace`. Each `|` starts a new chunk.
+fn layout(text: &str) -> Arc<Layout> {
+    let mut builder = LayoutBuilder::default();
+    for series in text.split(' ') {
+        match series.split_once('/') {
+            Some((name, value)) => builder.push([("__name__", name), ("ns", value)].into_iter()).unwrap(),
+            None if series == "|" => builder.finish_chunk(),
+            None => builder.push([("__name__", series)].into_iter()).unwrap(),
+        }
+    }
+    Arc::new(builder.finish())
+}
+
+fn scraped(text: &str) -> Batch {
+    let layout = layout(text);
+    let values: Vec<f64> = (0..layout.len()).map(|row| row as f64).collect();
+    Batch { slot: Some(Slot::default()), ..Batch::new(TARGET.key, layout, 1000, values) }
+}
+
+#[tokio::test]
+async fn each_value_has_its_own_budget() {
+    let harness = Harness::new("max_series = 1\noverrides = {y = 2, z = 0}");
+    let batch = scraped("a/x b/x up/x c/y d/y e/y f/z g/z h");
+    assert_eq!(harness.send(batch.clone()), "a up c d f g h");
+    let message = harness.health_at(0);
+    assert!(message.starts_with("dropping new series for ns=\"x\", ns=\"y\":"), "{message}");
+    let metrics = harness.setup.metrics().text();
+    for expected in
+        ["series{value=\"z\"} 2", "excess_series{value=\"x\"} 1", "dropped_samples_total{value=\"y\"} 1"]
+    {
+        assert!(metrics.contains(&format!("collector_prometheus_limit_{expected}")), "{metrics}");
+    }
+    assert_eq!(harness.send(batch), "a up c d f g h");
+    assert_eq!(harness.send(scraped("b/x a/x")), "a", "the known series continues");
+}
+
+#[tokio::test]
+async fn unchanged_input_yields_the_same_layout_and_the_right_values() {
+    let harness = Harness::new("max_series = 1");
+    let batch = scraped("a/x b/x | c");
+    (0..2).for_each(|_| harness.limit.receiver.consume(batch.clone()));
+    let batches = harness.queue.take();
+    assert!(Arc::ptr_eq(&batches[0].layout, &batches[1].layout));
+    assert_eq!(*batches[1].values, [0.0, 2.0]);
+}
+
+#[tokio::test]
+async fn histogram_across_chunks_is_admitted_as_a_whole() {
+    let mut harness = Harness::new("max_series = 2");
+    let batch = scraped("h_bucket/x h_sum/x | h_count/x a/x");
+    assert_eq!(harness.send(batch.clone()), "a");
+    harness.limit.update(&decode("max_series = 4", &harness.to).unwrap(), &harness.setup).unwrap();
+    assert_eq!(harness.send(batch), "h_bucket h_sum h_count a");
+}
+
+#[tokio::test]
+async fn only_admitted_series_get_staleness_markers() {
+    let harness = Harness::new("max_series = 2");
+    harness.send(scraped("a/x"));
+    let markers =
+        Batch { slot: Some(Slot::default()), ..Batch::markers(TARGET.key, layout("a/x b/x"), 2000) };
+    assert_eq!(harness.send(markers), "a");
+    assert_eq!(harness.send(scraped("c/x d/x a/x")), "c a", "a failed scrape does not release its series");
+}
+
+#[tokio::test]
+async fn idle_series_release_their_budget() {
+    let limiter = Harness::new("max_series = 2").limiter();
+    let (steady, waiting) = (scraped("a/x"), scraped("c/x"));
+    assert!(limiter.admit(&scraped("a/x b/x"), true, 0).is_none());
+    for now in [0, 900] {
+        assert!(limiter.admit(&steady, true, now).is_none());
+        assert!(limiter.admit(&waiting, true, now).is_some());
+    }
+    assert_eq!(limiter.refresh(1000, 1000).series, 1);
+    assert!(limiter.admit(&waiting, true, 1000).is_none());
+    assert_eq!(limiter.refresh(1000, 2000).values, 0);
+    assert!(!limiter.has_input());
+}
+
+#[tokio::test]
+async fn pushed_series_count_once_across_connections() {
+    let harness = Harness::new("max_series = 1");
+    for source in [1, 2] {
+        assert_eq!(harness.send(Batch::new(source, layout("a/x a/x b/x"), 1000, vec![1.0; 3])), "a a");
+    }
+}
+
+#[tokio::test]
+async fn count_mode_forwards_everything() {
+    let harness = Harness::new("max_series = 1\nmode = \"count\"");
+    assert_eq!(harness.send(scraped("a/x b/x")), "a b");
+    assert_eq!(harness.health_at(0), "counting only; would drop new series for ns=\"x\"");
+    assert!(!harness.setup.metrics().text().contains("limit_dropped_samples_total{"));
+}
+
+#[tokio::test]
+async fn health_reports_a_missing_label_and_too_many_values() {
+    let harness = Harness::new("max_series = 1\nmax_label_values = 1");
+    harness.send(scraped("a"));
+    assert!(harness.health_at(0).contains("check that the input has the label ns"));
+    assert_eq!(harness.send(scraped("a/x b/y c/z")), "a b");
+    assert!(harness.health_at(0).contains("raise max_label_values"));
+}
+
+#[tokio::test]
+async fn admitted_series_move_with_their_target() {
+    let (old, new) = (Harness::new("max_series = 1"), Harness::new("max_series = 1"));
+    old.send(scraped("a/x"));
+    let state = old.limiter().export(TARGET, 1000).unwrap();
+    assert_eq!(old.limiter().accounts.report(1).usage["x"].used, 1, "the series is in transit");
+    assert_eq!(old.limiter().refresh(1000, 60_000).series, 0);
+    for len in 0..state.len() {
+        new.limiter().import(TARGET, Some(&state[..len]));
+        assert_eq!(new.limiter().refresh(1000, 0).series, 0);
+    }
+    new.limiter().import(TARGET, Some(&state));
+    assert_eq!(new.send(scraped("b/x a/x")), "a");
+    assert!(new.limiter().export(TARGET, state.len() - 1).is_none());
+}
+
+#[tokio::test]
+async fn shared_budget_is_spent_only_from_the_grant_of_the_latest_round() {
+    let harness = Harness::new("max_series = 4");
+    let limiter = Limiter::new("ns", true, &harness.setup).unwrap();
+    limiter.accounts.configure(&decode("max_series = 4", &harness.to).unwrap());
+    let batch = scraped("a/x b/x c/x");
+    let rejected = || limiter.admit(&batch, true, 0).map_or(0, |rejection| rejection.rows.len());
+    assert_eq!(rejected(), 3);
+    let grant = ledger::Grant { nodes: 2, changes: [("x".to_owned(), 1)].into(), unused: Vec::new() };
+    limiter.accounts.report(2);
+    for (round, expected) in [(1, 3), (2, 2), (2, 2)] {
+        limiter.accounts.apply(round, &grant, 0);
+        assert_eq!(rejected(), expected);
+    }
+    assert_eq!(limiter.accounts.get("new").available(), 2);
+}
+
+#[tokio::test]
+async fn live_debugging_shows_dropped_series() {
+    let harness = Harness::new("max_series = 1");
+    let mut subscription = harness.setup.tap().subscribe(TapFilter::default());
+    harness.send(scraped("a/x b/x"));
+    let events: Vec<_> = std::iter::from_fn(|| subscription.try_recv().ok()).collect();
+    let dropped: Vec<_> = events.iter().filter(|event| event.is_dropped()).collect();
+    assert_eq!((events.len(), dropped.len()), (2, 1));
+    assert_eq!(dropped[0].input.as_ref().unwrap().labels.get("__name__"), Some("b"));
+}
+
+#[test]
+fn invalid_arguments_are_rejected() {
+    for (body, expected) in [
+        ("mode = \"drop\"", "mode must be"),
+        ("idle_timeout = \"0s\"", "idle_timeout must be"),
+        ("max_label_values = 0", "max_label_values must be"),
+        ("overrides = {\"\" = 1}", "empty label value"),
+    ] {
+        let error = decode(&format!("max_series = 1\n{body}"), &MetricsReceiver::new("to")).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
