@@ -56,7 +56,7 @@ pub(super) fn join(
                 () = round => false,
             };
             if is_changed {
-                // The previous leader may be leaving, so the first round has no safe list of nodes either.
+                // A new leader must also notice a member that leaves during its first round.
                 nodes = member.cluster.peers().iter().map(|peer| peer.name.clone()).collect();
             }
         }

@@ -325,7 +325,7 @@ fn rejection(chunks: &[Arc<Chunk>], plans: &mut [Plan]) -> Option<Rejection> {
     let first = plans.iter().position(|plan| !plan.rejected.is_empty())?;
     let mut rows: Vec<u32> = Vec::new();
     let mut remaining: Vec<Arc<Chunk>> = Vec::with_capacity(chunks.len());
-    let mut start = 0;
+    let mut start: u32 = 0;
     for (chunk, plan) in chunks.iter().zip(plans.iter_mut()) {
         if plan.rejected.is_empty() {
             remaining.push(chunk.clone());

@@ -19,7 +19,7 @@ async fn changing_target(body: Arc<Mutex<&'static str>>) -> String {
             tokio::spawn(async move {
                 let mut request = [0; 4096];
                 while stream.read(&mut request).await.is_ok_and(|read| read > 0) {
-                    let text: &str = *body.lock();
+                    let text = *body.lock();
                     let response = format!(
                         "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\r\n{text}",
                         text.len()
