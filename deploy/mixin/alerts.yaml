@@ -270,6 +270,26 @@ groups:
           description: 'Targets of {{ $labels.component_id }} in {{ $labels.job }} have exceeded a limit for 15 minutes. All samples from those scrapes are discarded.'
           runbook_url: docs/operate/alerts.md#collectorscrapelimitsexceeded
 
+      - alert: CollectorSeriesLimitReached
+        expr: sum by (cluster, namespace, job, component_id) (rate(collector_scrape_series_limit_dropped_samples_total[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Targets exceed their series limit.
+          description: 'Targets of {{ $labels.component_id }} in {{ $labels.job }} have exceeded a series limit for 15 minutes. Their new series are dropped.'
+          runbook_url: docs/operate/alerts.md#collectorserieslimitreached
+
+      - alert: CollectorSeriesBudgetExceeded
+        expr: sum by (cluster, namespace, job, component_id, value) (rate(collector_prometheus_limit_dropped_samples_total[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A series budget is exceeded.
+          description: '{{ $labels.component_id }} in {{ $labels.job }} has been dropping new series of "{{ $labels.value }}" for 15 minutes.'
+          runbook_url: docs/operate/alerts.md#collectorseriesbudgetexceeded
+
       - alert: CollectorScrapedSamplesRefused
         expr: sum by (cluster, namespace, job, instance, component_id) (rate(collector_scrape_samples_refused_total[5m])) > 0
         for: 5m

@@ -449,6 +449,38 @@ tests:
               summary: 'Targets exceed the limits of their scrape job.'
               description: 'Targets of prometheus.scrape.x in cluster have exceeded a limit for 15 minutes. All samples from those scrapes are discarded.'
               runbook_url: 'docs/operate/alerts.md#collectorscrapelimitsexceeded'
+  - name: CollectorSeriesLimitReached
+    interval: 1m
+    input_series:
+      - series: 'collector_scrape_series_limit_dropped_samples_total{job="cluster",instance="a",component_id="prometheus.scrape.x"}'
+        values: '0+10x60'
+    alert_rule_test:
+      - alertname: CollectorSeriesLimitReached
+        eval_time: 13m
+      - alertname: CollectorSeriesLimitReached
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: prometheus.scrape.x, severity: warning}
+            exp_annotations:
+              summary: 'Targets exceed their series limit.'
+              description: 'Targets of prometheus.scrape.x in cluster have exceeded a series limit for 15 minutes. Their new series are dropped.'
+              runbook_url: 'docs/operate/alerts.md#collectorserieslimitreached'
+  - name: CollectorSeriesBudgetExceeded
+    interval: 1m
+    input_series:
+      - series: 'collector_prometheus_limit_dropped_samples_total{job="cluster",instance="a",component_id="prometheus.limit.x",value="shop"}'
+        values: '0+10x60'
+    alert_rule_test:
+      - alertname: CollectorSeriesBudgetExceeded
+        eval_time: 13m
+      - alertname: CollectorSeriesBudgetExceeded
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: prometheus.limit.x, value: shop, severity: warning}
+            exp_annotations:
+              summary: 'A series budget is exceeded.'
+              description: 'prometheus.limit.x in cluster has been dropping new series of "shop" for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectorseriesbudgetexceeded'
   - name: CollectorScrapedSamplesRefused
     interval: 1m
     input_series:

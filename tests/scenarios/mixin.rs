@@ -19,9 +19,10 @@ use tokio::process::Command;
 
 const LOG_QUEUE_REASON: &str =
     "only nodes with loki.write have log queues; its reference page lists the metric";
+const LIMIT_REASON: &str = "only nodes with prometheus.limit have series budgets";
 
 /// Metrics that the mixin uses but a healthy cluster does not expose, each with the reason.
-const CONDITIONAL_METRICS: [(&str, &str); 8] = [
+const CONDITIONAL_METRICS: &[(&str, &str)] = &[
     ("collector_aggregate_problems_total", "a rule has to lose part of its input"),
     ("alloy_component_evaluation_slow_seconds", "an evaluation has to take longer than a minute"),
     (
@@ -32,6 +33,10 @@ const CONDITIONAL_METRICS: [(&str, &str); 8] = [
         "collector_cluster_certificate_not_after_timestamp_seconds",
         "only nodes with --cluster.enable-tls have certificates",
     ),
+    ("collector_prometheus_limit_dropped_samples_total", LIMIT_REASON),
+    ("collector_prometheus_limit_excess_series", LIMIT_REASON),
+    ("collector_prometheus_limit_max_series", LIMIT_REASON),
+    ("collector_prometheus_limit_series", LIMIT_REASON),
     ("loki_write_batch_retries_total", LOG_QUEUE_REASON),
     ("loki_write_dropped_entries_total", LOG_QUEUE_REASON),
     ("collector_queue_disk_bytes", LOG_QUEUE_REASON),
