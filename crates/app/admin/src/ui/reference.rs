@@ -7,7 +7,7 @@ use super::page::{self, Inline, Line, Page, Part, Table, link, text};
 use crate::Api;
 
 /// The components that Alloy does not have.
-const ADDITIONAL_COMPONENTS: &[&str] = &["prometheus.aggregate"];
+const ADDITIONAL_COMPONENTS: &[&str] = &["prometheus.aggregate", "prometheus.limit"];
 
 pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page> {
     let registrations = &api.registrations;
