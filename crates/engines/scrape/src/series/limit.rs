@@ -121,7 +121,7 @@ impl Appender<'_> {
             .filter(|number| !is_excluded[*number as usize])
             .partition(|number| inherited.contains(&new_series.series(*number).stable_hash()));
         if rules.series_limit > 0 && continued.len() > rules.series_limit {
-            // The limit was lowered, so all series are admitted anew.
+            // The limit was lowered, so all series are admitted again.
             candidates.append(&mut continued);
             candidates.sort_unstable();
         }

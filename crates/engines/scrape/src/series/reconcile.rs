@@ -160,7 +160,7 @@ impl Appender<'_> {
         self.target.comment_runs.clear();
     }
 
-    /// Moves the details of respelled series to their rows, and drops those of duplicates and rejected series.
+    /// Moves the details of respelled series to their rows, and drops those of other excluded series.
     fn move_details(&mut self, reconciled: &Reconciled) {
         let rows = self.rows;
         let is_known =
