@@ -1,5 +1,5 @@
-//! `cargo bench --bench logs`: log lines read and sent per second and core, the cost of 10,000 lines per
-//! second, and the memory per idle file. Arguments after `--` are passed to the measurement (see `--help`).
+//! `cargo bench --bench logs`: the CPU and memory of tailing log files in the collector, vlagent and Alloy.
+//! Arguments after `--` select the peers and the load (see `--help`).
 
 mod loadtest;
 

@@ -1,5 +1,5 @@
-//! `cargo bench --bench otlp`: spans and log records forwarded per second and core, and the cost of 100,000
-//! per second. Arguments after `--` are passed to the measurement (see `--help`).
+//! `cargo bench --bench otlp`: the CPU and memory of forwarding OTLP in the collector, Alloy and the
+//! OpenTelemetry Collector. Arguments after `--` select the peers and the load (see `--help`).
 
 mod loadtest;
 

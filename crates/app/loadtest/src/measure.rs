@@ -1,5 +1,4 @@
-//! Benchmarks of agents. Each runs against the same targets and sink and is measured after a warm-up
-//! ([`compare`]).
+//! Benchmarks of agents. Each agent gets the same input and its own sink. Comparisons produce a [`Report`].
 
 mod agent;
 mod aggregation;
@@ -10,16 +9,18 @@ mod logs;
 mod otlp;
 mod outage;
 mod pods;
-mod table;
+mod report;
+mod workload;
 
 pub use agent::{Agent, Job};
 pub use aggregation::{AggregationLoad, AggregationMeasurement, measure_aggregation};
 pub use cases::{CASES, Case, CaseResult, cases_table};
-pub use compare::{CompareError, CompareOptions, Measurement, compare};
+pub use compare::{CompareError, CompareOptions, Measurement, measure_scraping};
 pub use discovery::{
     DiscoveryAgent, DiscoveryLoad, DiscoveryMeasurement, DiscoverySource, measure_discovery,
 };
-pub use logs::{LogAgent, LogLoad, LogMeasurement, measure_logs};
-pub use otlp::{OtlpAgent, OtlpCase, OtlpLoad, OtlpMeasurement, measure_otlp};
+pub use logs::{LogAgent, LogLoad, compare_logs};
+pub use otlp::{OtlpAgent, OtlpLoad, compare_otlp};
 pub use outage::{OutageMeasurement, measure_outage};
-pub use table::table;
+pub use report::{Report, ReportOptions};
+pub use workload::Workload;

@@ -9,7 +9,9 @@ use std::time::Duration;
 use clap::Parser;
 use loadtest::clock::parse_duration;
 use loadtest::load::{Load, LoadDefaults};
-use loadtest::measure::{Agent, CASES, Case, CaseResult, CompareError, CompareOptions, cases_table, compare};
+use loadtest::measure::{
+    Agent, CASES, Case, CaseResult, CompareError, CompareOptions, cases_table, measure_scraping,
+};
 use loadtest::process::interrupted;
 
 /// The default load.
@@ -74,9 +76,8 @@ async fn run(options: &Options) -> Result<bool, CompareError> {
         );
         let load = case.load(plain);
         let agent = Agent::collector(&options.collector);
-        for measured in compare(&[agent], &load, |line| eprintln!("  {line}")).await? {
-            outcomes.push(CaseResult { case, measurement: measured, endpoints: load.endpoints });
-        }
+        let measurement = measure_scraping(&agent, &load, |line| eprintln!("  {line}")).await?;
+        outcomes.push(CaseResult { case, measurement, endpoints: load.endpoints });
     }
     print!("{}", cases_table(&outcomes));
     let plain = outcomes.first().map_or(f64::NAN, CaseResult::cpu_us);

@@ -1,14 +1,14 @@
-//! Measures the cost of tailing log files in the collector and in vlagent: `cargo bench --bench logs`. Prints
-//! the results of each as JSON.
+//! Compares the cost of tailing log files in the collector, vlagent and Alloy: `cargo bench --bench logs`.
+//! Prints a Markdown table. Exits with 1 if an agent fails or falls behind.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use loadtest::measure::{LogAgent, LogLoad, measure_logs};
+use loadtest::measure::{LogAgent, LogLoad, ReportOptions, compare_logs};
 use loadtest::process::until_interrupted;
 
-/// Runs each agent in turn to tail log files and send their lines.
+/// Measures the collector and each agent whose path is given, with the same log files.
 #[derive(Debug, Parser)]
 struct Options {
     /// The collector's binary.
@@ -22,17 +22,17 @@ struct Options {
     alloy: Option<PathBuf>,
     #[command(flatten)]
     load: LogLoad,
+    #[command(flatten)]
+    report: ReportOptions,
 }
 
 async fn measure(options: &Options) -> Result<(), String> {
     let mut agents = vec![LogAgent::collector(&options.collector)];
     agents.extend(options.vlagent.as_deref().map(LogAgent::vlagent));
     agents.extend(options.alloy.as_deref().map(LogAgent::alloy));
-    for agent in &agents {
-        let results = measure_logs(agent, &options.load).await?;
-        println!("{}", serde_json::to_string_pretty(&results).map_err(|error| error.to_string())?);
-    }
-    Ok(())
+    let report = compare_logs(&agents, &options.load, &options.report).await?;
+    options.report.publish("logs", &report)?;
+    report.check()
 }
 
 #[tokio::main]

@@ -1,36 +1,38 @@
-//! Measures the cost of forwarding OTLP data in the collector and in the OpenTelemetry Collector: `cargo
-//! bench --bench otlp`. Prints the results of each as JSON.
+//! Compares the cost of forwarding OTLP data in the collector, Alloy and the OpenTelemetry Collector: `cargo
+//! bench --bench otlp`. Prints a Markdown table. Exits with 1 if an agent fails or falls behind.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
-use loadtest::measure::{OtlpAgent, OtlpCase, OtlpLoad, measure_otlp};
+use loadtest::measure::{OtlpAgent, OtlpLoad, ReportOptions, compare_otlp};
 use loadtest::process::until_interrupted;
 
-/// Runs each agent in turn to forward spans and log records.
+/// Measures the collector and each agent whose path is given, with the same spans and log records.
 #[derive(Debug, Parser)]
 struct Options {
     /// The collector's binary.
     #[arg(long)]
     collector: PathBuf,
+    /// The binary of Grafana Alloy, to measure it as well.
+    #[arg(long)]
+    alloy: Option<PathBuf>,
     /// The binary of the OpenTelemetry Collector, to measure it as well.
     #[arg(long)]
     otelcol: Option<PathBuf>,
     #[command(flatten)]
     load: OtlpLoad,
+    #[command(flatten)]
+    report: ReportOptions,
 }
 
 async fn measure(options: &Options) -> Result<(), String> {
     let mut agents = vec![OtlpAgent::collector(&options.collector)];
+    agents.extend(options.alloy.as_deref().map(OtlpAgent::alloy));
     agents.extend(options.otelcol.as_deref().map(OtlpAgent::otelcol));
-    for case in OtlpCase::ALL {
-        for agent in &agents {
-            let results = measure_otlp(agent, case, &options.load).await?;
-            println!("{}", serde_json::to_string(&results).map_err(|error| error.to_string())?);
-        }
-    }
-    Ok(())
+    let report = compare_otlp(&agents, &options.load, &options.report).await;
+    options.report.publish("otlp", &report)?;
+    report.check()
 }
 
 #[tokio::main]

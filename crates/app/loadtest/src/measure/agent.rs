@@ -1,10 +1,13 @@
 //! Configures and starts each compared agent for the same job. Flags and files follow the agents' own
-//! documentation (Debian 12: Prometheus 2.42, vmagent 1.79.5).
+//! documentation (Prometheus 3, vmagent 1.151).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::alloy::Pipeline;
+
+/// The discovery refresh interval of all agents.
+const DISCOVERY_REFRESH: Duration = Duration::from_secs(5);
 
 /// The parameters of a benchmark job.
 #[derive(Clone, Debug)]
@@ -59,6 +62,7 @@ impl Agent {
                 let pipeline = Pipeline::new(sd_url, write_url, job.interval);
                 Pipeline {
                     clustering: false,
+                    refresh: DISCOVERY_REFRESH,
                     endpoints: job.endpoints,
                     relabel_rules: job.relabel_rules,
                     ..pipeline
@@ -83,7 +87,7 @@ impl Agent {
     pub fn alloy(binary: &Path) -> Self {
         // Alloy sends usage reports unless this flag is set.
         let extra_arguments = vec!["--disable-reporting".to_owned()];
-        Self { name: "alloy".to_owned(), extra_arguments, ..Self::collector(binary) }
+        Self { name: "Alloy".to_owned(), extra_arguments, ..Self::collector(binary) }
     }
 
     /// VictoriaMetrics' vmagent.
@@ -97,7 +101,10 @@ impl Agent {
             arguments: |job| {
                 vec![
                     format!("-promscrape.config={}", job.config.display()),
+                    format!("-promscrape.httpSDCheckInterval={}s", DISCOVERY_REFRESH.as_secs()),
                     format!("-remoteWrite.url={}", job.write_url),
+                    // The default is VictoriaMetrics' own protocol, which uses zstd.
+                    "-remoteWrite.forcePromProto".to_owned(),
                     format!("-remoteWrite.tmpDataPath={}", job.dir.join("data").display()),
                     format!("-httpListenAddr=127.0.0.1:{}", job.port),
                 ]
@@ -111,13 +118,16 @@ impl Agent {
     #[must_use]
     pub fn prometheus(binary: &Path) -> Self {
         Self {
-            name: "prometheus-agent".to_owned(),
+            name: "Prometheus agent".to_owned(),
             binary: binary.to_owned(),
             config_file: "prometheus.yml",
-            config: |job| format!("{}remote_write:\n- url: {}\n", scrape_yaml(job), job.write_url),
+            config: |job| {
+                let (scrape, refresh) = (scrape_yaml(job), DISCOVERY_REFRESH.as_secs());
+                format!("{scrape}    refresh_interval: {refresh}s\nremote_write:\n- url: {}\n", job.write_url)
+            },
             arguments: |job| {
                 vec![
-                    "--enable-feature=agent".to_owned(),
+                    "--agent".to_owned(),
                     format!("--config.file={}", job.config.display()),
                     format!("--storage.agent.path={}", job.dir.join("data").display()),
                     format!("--web.listen-address=127.0.0.1:{}", job.port),
@@ -129,7 +139,7 @@ impl Agent {
     }
 }
 
-/// Scraping in Prometheus' configuration format.
+/// Returns the scrape configuration in Prometheus' format. It ends inside the `http_sd_configs` entry.
 fn scrape_yaml(job: &Job) -> String {
     let (interval, timeout) =
         (job.interval.as_millis(), job.interval.min(Duration::from_secs(10)).as_millis());

@@ -166,6 +166,7 @@ mod tests {
             scrapes: 100,
             expected_scrapes: 100,
             samples: 300_000,
+            expected_samples: 300_000,
             samples_per_scrape: 3000.0,
             cpu_seconds: 0.03,
             cpu_us_per_sample: 0.1,

@@ -1,5 +1,4 @@
-//! Runs agents against the same targets and a counting sink, one after the other or side by side, and
-//! measures each after a warm-up.
+//! Runs an agent against synthetic targets and a counting sink, and measures it after a warm-up.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -7,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tokio::process::Command;
-use tokio::task::JoinSet;
 
 use super::agent::{Agent, Job};
 use crate::process::{PortReservation, Process, ProcessError};
@@ -19,6 +17,8 @@ use crate::targets::{TargetOptions, Targets, TargetsError};
 pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for an agent to exit.
 pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+/// The number of samples that an agent adds to each scrape, such as `up`.
+pub(super) const REPORT_SAMPLES: u64 = 5;
 
 /// The load and timing of a comparison.
 #[derive(Clone, Debug)]
@@ -31,8 +31,8 @@ pub struct CompareOptions {
     pub warmup: Duration,
     /// Length of the measurement; best a multiple of the interval.
     pub measure: Duration,
-    /// Whether the agents run side by side instead of one after the other.
-    pub parallel: bool,
+    /// The fraction of the targets that is replaced per minute.
+    pub target_churn: f64,
     /// See [`Job::endpoints`].
     pub endpoints: usize,
     /// See [`Job::relabel_rules`].
@@ -43,7 +43,13 @@ impl CompareOptions {
     /// One endpoint, no relabeling.
     #[must_use]
     pub fn new(targets: TargetOptions, interval: Duration, warmup: Duration, measure: Duration) -> Self {
-        Self { targets, interval, warmup, measure, parallel: false, endpoints: 1, relabel_rules: 0 }
+        Self { targets, interval, warmup, measure, target_churn: 0.0, endpoints: 1, relabel_rules: 0 }
+    }
+
+    /// Returns the number of targets that have been replaced after `elapsed`.
+    fn replaced_targets(&self, elapsed: Duration) -> usize {
+        let minutes = elapsed.min(self.warmup + self.measure).as_secs_f64() / 60.0;
+        (self.targets.targets as f64 * self.target_churn * minutes) as usize
     }
 }
 
@@ -64,12 +70,6 @@ pub enum CompareError {
         /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// A comparison needs an agent.
-    #[error("no agent to measure: pass the path of at least one")]
-    NoAgent,
-    /// A measurement task panicked or was canceled.
-    #[error("a measurement was aborted: {0}")]
-    Task(#[from] tokio::task::JoinError),
 }
 
 /// The work and cost of one agent during the measurement.
@@ -79,12 +79,14 @@ pub struct Measurement {
     pub agent: String,
     /// Length of the measurement in seconds.
     pub seconds: f64,
-    /// Scrapes served by the targets, divided equally if agents run in parallel.
+    /// Scrapes served by the targets.
     pub scrapes: u64,
     /// The expected number of scrapes.
     pub expected_scrapes: u64,
     /// Samples accepted by the sink.
     pub samples: u64,
+    /// The samples that the targets and the interval should produce, excluding staleness markers.
+    pub expected_samples: u64,
     /// Samples per scrape: the series of a target and the agent's own (`up` …); fewer means loss.
     pub samples_per_scrape: f64,
     /// CPU time in seconds.
@@ -103,64 +105,39 @@ pub struct Measurement {
     pub samples_per_request: f64,
 }
 
-/// Measures the agents and reports progress to `progress`.
+/// Starts and measures an agent, then kills it. Each call has its own targets and sink, so calls can run
+/// concurrently. The targets' values depend only on the options.
 ///
 /// # Errors
 ///
-/// Fails if the targets cannot be started, or an agent fails to start or exits early.
-pub async fn compare(
-    agents: &[Agent],
+/// Fails if the targets cannot be started, or the agent fails to start or exits early.
+pub async fn measure_scraping(
+    agent: &Agent,
     options: &CompareOptions,
     progress: fn(&str),
-) -> Result<Vec<Measurement>, CompareError> {
-    if agents.is_empty() {
-        return Err(CompareError::NoAgent);
-    }
-    let targets = Arc::new(Targets::start(options.targets.clone()).await?);
-    let mut tasks = JoinSet::new();
-    let mut measured = Vec::new();
-    for (index, agent) in agents.iter().enumerate() {
-        let concurrent_agents = if options.parallel { agents.len() as u64 } else { 1 };
-        let measurement =
-            measure(agent.clone(), options.clone(), Arc::clone(&targets), concurrent_agents, progress);
-        tasks.spawn(async move { (index, measurement.await) });
-        if !options.parallel {
-            while let Some(done) = tasks.join_next().await {
-                measured.push(done?);
-            }
-        }
-    }
-    while let Some(done) = tasks.join_next().await {
-        measured.push(done?);
-    }
-    measured.sort_by_key(|(index, _)| *index);
-    measured.into_iter().map(|(_, measurement)| measurement).collect()
-}
-
-/// Starts, measures and stops one agent.
-async fn measure(
-    agent: Agent,
-    options: CompareOptions,
-    targets: Arc<Targets>,
-    concurrent_agents: u64,
-    progress: fn(&str),
 ) -> Result<Measurement, CompareError> {
+    let listed = options.targets.targets;
+    let total = listed + options.replaced_targets(Duration::MAX);
+    let targets = Targets::start(TargetOptions { targets: total, ..options.targets.clone() }).await?;
+    targets.list_first(listed);
     let dir = tempfile::tempdir()
         .map_err(|source| system_error("failed to create a temporary directory", source))?;
     let receiver = Receiver::start(Arc::new(Sink))
         .await
         .map_err(|source| system_error("failed to start the sink", source))?;
-    let process = start(&agent, dir.path().to_owned(), &targets, &receiver, &options).await?;
+    let process = start(agent, dir.path().to_owned(), &targets, &receiver, options).await?;
+    let started = Instant::now();
+    let replace_targets = || {
+        let first = options.replaced_targets(started.elapsed());
+        targets.list(first..first + listed);
+    };
     progress(&format!("{}: ready, warming up for {:?}", agent.name, options.warmup));
-    tokio::time::sleep(options.warmup).await;
+    observe(&process, options.warmup, &replace_targets).await?;
     progress(&format!("{}: measuring for {:?}", agent.name, options.measure));
     let before = Counters::take(&process, &receiver, &targets)?;
-    let rss_bytes = mean_rss(&process, options.measure).await?;
+    let rss_bytes = observe(&process, options.measure, &replace_targets).await?;
     let after = Counters::take(&process, &receiver, &targets)?;
-    let results = after.since(&before, &agent.name, &options, concurrent_agents, rss_bytes);
-    let stopped = process.stop(STOP_TIMEOUT).await?;
-    progress(&format!("{}: exited after {:?} with {}", agent.name, stopped.duration, stopped.status));
-    Ok(results)
+    Ok(after.since(&before, &agent.name, options, rss_bytes))
 }
 
 pub(super) fn system_error(operation: &str, source: std::io::Error) -> CompareError {
@@ -201,12 +178,13 @@ pub(super) async fn start(
     Ok(process)
 }
 
-/// Returns the mean resident memory, sampled every second.
-async fn mean_rss(process: &Process, duration: Duration) -> Result<u64, CompareError> {
+/// Calls `tick` and samples the resident memory every second for `duration`. Returns the mean.
+async fn observe(process: &Process, duration: Duration, tick: &impl Fn()) -> Result<u64, CompareError> {
     let end = Instant::now() + duration;
     let (mut sum, mut readings) = (0, 0);
     while Instant::now() < end {
         tokio::time::sleep(Duration::from_secs(1).min(end.saturating_duration_since(Instant::now()))).await;
+        tick();
         sum += stats(process)?.rss_bytes;
         readings += 1;
     }
@@ -232,13 +210,13 @@ struct Counters {
     stats: ProcessStats,
     received: ReceiverTotals,
     served: u64,
-    /// The total number of series of all targets.
+    /// The total number of series of the listed targets.
     series: u64,
 }
 
 impl Counters {
     fn take(process: &Process, receiver: &Receiver, targets: &Targets) -> Result<Self, CompareError> {
-        let series = (0..targets.len()).map(|t| targets.series(t) as u64).sum();
+        let series = targets.listed().map(|t| targets.series(t) as u64).sum();
         Ok(Self {
             at: Instant::now(),
             stats: stats(process)?,
@@ -248,26 +226,21 @@ impl Counters {
         })
     }
 
-    fn since(
-        &self,
-        before: &Self,
-        agent: &str,
-        options: &CompareOptions,
-        concurrent_agents: u64,
-        rss_bytes: u64,
-    ) -> Measurement {
+    fn since(&self, before: &Self, agent: &str, options: &CompareOptions, rss_bytes: u64) -> Measurement {
         let seconds = (self.at - before.at).as_secs_f64();
         let samples = self.received.samples - before.received.samples;
-        let scrapes = (self.served - before.served) / concurrent_agents;
+        let scrapes = self.served - before.served;
+        let (targets, rounds) = (options.targets.targets as u64, seconds / options.interval.as_secs_f64());
+        let samples_per_round = (self.series + REPORT_SAMPLES * targets) * options.endpoints as u64;
         let cpu_seconds = self.stats.cpu_seconds - before.stats.cpu_seconds;
         let ratio = |value: f64, count: u64| if count == 0 { f64::NAN } else { value / count as f64 };
         Measurement {
             agent: agent.to_owned(),
             seconds,
             scrapes,
-            expected_scrapes: (options.targets.targets as f64 * seconds / options.interval.as_secs_f64())
-                .round() as u64,
+            expected_scrapes: (targets as f64 * rounds).round() as u64,
             samples,
+            expected_samples: (samples_per_round as f64 * rounds).round() as u64,
             samples_per_scrape: ratio(samples as f64, scrapes),
             cpu_seconds,
             cpu_us_per_sample: ratio(cpu_seconds * 1e6, samples),

@@ -2,34 +2,40 @@
 
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use futures_util::future::join_all;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 use serde::Serialize;
+use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::sleep;
 
+use super::report::{MIB, Report, ReportOptions};
 use crate::http::{Client, Handler, HttpResponse, LOOPBACK, Server, text};
 use crate::local_cluster::metric_sum;
 use crate::process::{PortReservation, Process};
 use crate::stats::ProcessStats;
 
 /// The timeout for an agent to read the existing lines.
-const READ_TIMEOUT: Duration = Duration::from_secs(300);
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// The idle time after which an agent is considered done. Agents discover new files every second.
 const IDLE_TIME: Duration = Duration::from_secs(4);
+/// The time for an agent to send the last lines of the steady phase.
+const FLUSH_TIME: Duration = Duration::from_secs(3);
 
 /// The log load: a backlog of existing lines, then a steady rate, then many idle files.
 #[derive(Debug, Args)]
 pub struct LogLoad {
     /// The number of existing lines.
-    #[arg(long, default_value_t = 5_000_000)]
+    #[arg(long, default_value_t = 2_000_000)]
     pub lines: usize,
     /// The number of log files.
     #[arg(long, default_value_t = 100)]
@@ -47,20 +53,22 @@ pub struct LogLoad {
 
 /// The measured cost.
 #[derive(Debug, Serialize)]
-pub struct LogMeasurement {
+struct LogMeasurement {
     agent: &'static str,
-    lines_per_second_and_core: f64,
-    peak_rss_mib: u64,
+    /// The CPU time per line of the backlog, including startup.
+    cpu_us_per_line: f64,
+    peak_rss_bytes: u64,
     cores_at_rate: f64,
-    rss_mib_at_rate: u64,
+    rss_bytes_at_rate: u64,
     /// Excludes file-backed pages, such as the executable.
-    anonymous_mib_at_rate: u64,
+    anonymous_bytes_at_rate: u64,
     rss_bytes_per_quiet_file: u64,
+    /// The lowest fraction of a phase's lines that the agent had sent at the end of that phase.
+    delivered: f64,
 }
 
 /// Files with lines of 200 bytes on average.
 struct LogFiles {
-    dir: PathBuf,
     writers: Vec<BufWriter<File>>,
     written: usize,
 }
@@ -186,114 +194,193 @@ impl Handler for Sink {
     }
 }
 
-/// A running agent.
+/// A running agent and its sink. Dropping it kills the agent.
 struct RunningAgent {
     process: Process,
     port: u16,
     sent_metric: &'static str,
+    sink: Arc<Sink>,
+    _server: Server,
+    _dir: TempDir,
 }
 
 impl RunningAgent {
-    async fn start(agent: &LogAgent, dir: &Path, glob: String, sink: String) -> Result<Self, String> {
-        let port = PortReservation::reserve().map_err(|error| error.to_string())?.number();
-        let job = LogJob { dir: dir.to_owned(), glob, port, sink };
+    async fn start(agent: &LogAgent, glob: String) -> Result<Self, String> {
+        let io_error = |error: std::io::Error| error.to_string();
+        let dir = tempfile::tempdir().map_err(io_error)?;
+        let sink = Arc::new(Sink::default());
+        let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io_error)?;
+        let port = PortReservation::reserve().map_err(io_error)?.number();
+        let job =
+            LogJob { dir: dir.path().to_owned(), glob, port, sink: format!("http://{}", server.address()) };
         let mut command = Command::new(&agent.binary);
-        command.args((agent.arguments)(&job).map_err(|error| error.to_string())?);
-        let process = Process::spawn(agent.name, command, &dir.join("output"));
+        command.args((agent.arguments)(&job).map_err(io_error)?);
+        let process = Process::spawn(agent.name, command, &job.dir.join("output"));
         let process = process.map_err(|error| error.to_string())?;
         let ready = format!("http://127.0.0.1:{port}{}", agent.ready_path);
         process.wait_until_ready(&ready, Duration::from_secs(30)).await.map_err(|error| error.to_string())?;
-        Ok(Self { process, port, sent_metric: agent.sent_metric })
+        Ok(Self { process, port, sent_metric: agent.sent_metric, sink, _server: server, _dir: dir })
     }
 
     fn stats(&self) -> Result<ProcessStats, String> {
         ProcessStats::read(self.process.pid()).map_err(|error| error.to_string())
     }
 
-    /// Waits until the sink is idle, and returns the agent's resource usage at the last request. The agent is
-    /// not polled meanwhile, because rendering metrics for 10,000 files costs more than reading them.
-    async fn wait_until_idle(&self, sink: &Sink) -> Result<ProcessStats, String> {
-        let started = Instant::now();
+    /// Waits until the sink has received a request after `started` and is idle. Returns the agent's resource
+    /// usage at the last request. The agent is not polled meanwhile, because rendering metrics for 10,000
+    /// files costs more than reading them.
+    async fn wait_until_idle(&self, started: Instant) -> Result<ProcessStats, String> {
         let (mut last_request, mut stats) = (started, self.stats()?);
         while last_request == started || last_request.elapsed() < IDLE_TIME {
             if started.elapsed() > READ_TIMEOUT {
                 return Err(format!(
-                    "the agent sent nothing or did not finish in time: {}",
+                    "the agent sent nothing or did not finish in time; log tail:\n{}",
                     self.process.log_tail()
                 ));
             }
             sleep(Duration::from_millis(100)).await;
-            if let Some(last) = sink.0.lock().filter(|last| *last > last_request) {
+            if let Some(last) = self.sink.0.lock().filter(|last| *last > last_request) {
                 (last_request, stats) = (last, self.stats()?);
             }
         }
         Ok(stats)
     }
 
-    /// Verifies that the agent has sent at least `lines` lines in total.
-    async fn ensure_sent(&self, lines: usize) -> Result<(), String> {
+    /// Returns the total number of sent lines from the agent's metrics. The sink cannot count them, because
+    /// vlagent uses its own format.
+    async fn sent_lines(&self) -> Result<f64, String> {
         let client = Client::new(Duration::from_secs(10));
         let metrics = client.get(&format!("http://127.0.0.1:{}/metrics", self.port)).await;
         let (_, metrics) = metrics.map_err(|error| error.to_string())?;
-        let sent_metric =
-            metric_sum(&String::from_utf8_lossy(&metrics), self.sent_metric).unwrap_or_default();
-        if sent_metric >= lines as f64 {
-            return Ok(());
-        }
-        Err(format!("only {sent_metric} of {lines} lines were sent: {}", self.process.log_tail()))
+        Ok(metric_sum(&String::from_utf8_lossy(&metrics), self.sent_metric).unwrap_or_default())
     }
 }
 
-/// Measures an agent that tails log files and sends the lines to a sink.
+/// An agent between two phases.
+struct Run {
+    agent: RunningAgent,
+    /// The agent's resource usage at the last reading.
+    stats: ProcessStats,
+    measurement: LogMeasurement,
+}
+
+impl Run {
+    /// Starts an agent and measures it while it reads the existing lines.
+    async fn read_backlog(agent: &LogAgent, glob: String, lines: usize) -> Result<Self, String> {
+        eprintln!("{}: reading {lines} lines", agent.name);
+        let started = Instant::now();
+        let running = RunningAgent::start(agent, glob).await?;
+        let stats = running.wait_until_idle(started).await?;
+        let sent = running.sent_lines().await?;
+        let measurement = LogMeasurement {
+            agent: agent.name,
+            cpu_us_per_line: stats.cpu_seconds * 1e6 / sent,
+            peak_rss_bytes: stats.peak_rss_bytes,
+            cores_at_rate: 0.0,
+            rss_bytes_at_rate: 0,
+            anonymous_bytes_at_rate: 0,
+            rss_bytes_per_quiet_file: 0,
+            delivered: (sent / lines as f64).min(1.0),
+        };
+        Ok(Self { agent: running, stats, measurement })
+    }
+
+    fn with_current_stats(self) -> Result<Self, String> {
+        Ok(Self { stats: self.agent.stats()?, ..self })
+    }
+
+    /// Records the cost of the steady phase, whose lines `phase` have just been written.
+    async fn finish_steady(mut self, seconds: f64, phase: Range<usize>) -> Result<Self, String> {
+        let before = std::mem::replace(&mut self.stats, self.agent.stats()?);
+        self.measurement.cores_at_rate = (self.stats.cpu_seconds - before.cpu_seconds) / seconds;
+        self.measurement.rss_bytes_at_rate = self.stats.rss_bytes;
+        self.measurement.anonymous_bytes_at_rate = self.stats.anonymous_bytes;
+        sleep(FLUSH_TIME).await;
+        self.check_delivery(phase).await?;
+        Ok(self)
+    }
+
+    /// Records the cost of the idle files, which were written after `started` and contain the lines `phase`.
+    async fn finish_quiet(mut self, started: Instant, phase: Range<usize>) -> Result<LogMeasurement, String> {
+        if !phase.is_empty() {
+            self.agent.wait_until_idle(started).await?;
+            let growth = self.agent.stats()?.rss_bytes.saturating_sub(self.stats.rss_bytes);
+            self.measurement.rss_bytes_per_quiet_file = growth / phase.len() as u64;
+            self.check_delivery(phase).await?;
+        }
+        Ok(self.measurement)
+    }
+
+    async fn check_delivery(&mut self, phase: Range<usize>) -> Result<(), String> {
+        let missing = phase.end as f64 - self.agent.sent_lines().await?;
+        let delivered = (1.0 - missing / phase.len().max(1) as f64).max(0.0);
+        self.measurement.delivered = self.measurement.delivered.min(delivered);
+        Ok(())
+    }
+}
+
+/// Measures agents that tail the same log files. They read the backlog one after the other, because that
+/// saturates the CPU, and run the other phases concurrently.
 ///
 /// # Errors
 ///
-/// Fails if the agent does not run or does not send all lines.
-pub async fn measure_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogMeasurement, String> {
-    let io_error = |error: std::io::Error| error.to_string();
+/// Fails if the log files cannot be written. The report lists the agents that failed.
+pub async fn compare_logs(
+    agents: &[LogAgent],
+    load: &LogLoad,
+    options: &ReportOptions,
+) -> Result<Report, String> {
+    let io_error = |error: std::io::Error| format!("failed to write the log files: {error}");
     let dir = tempfile::tempdir().map_err(io_error)?;
-    let logs = dir.path().join("logs");
-    std::fs::create_dir(&logs).map_err(io_error)?;
-    let glob = logs.join("*.log").display().to_string();
-    let open = |file| File::create(logs.join(format!("{file}.log"))).map(BufWriter::new);
-    let open = (0..options.files).map(open).collect::<Result<_, _>>().map_err(io_error)?;
-    let mut files = LogFiles { dir: logs, writers: open, written: 0 };
-    eprintln!("{}: writing {} lines", agent.name, options.lines);
-    files.write(options.lines).map_err(io_error)?;
+    let glob = dir.path().join("*.log").display().to_string();
+    let open = |file| File::create(dir.path().join(format!("{file}.log"))).map(BufWriter::new);
+    let writers = (0..load.files.max(1)).map(open).collect::<Result<_, _>>().map_err(io_error)?;
+    let mut files = LogFiles { writers, written: 0 };
+    files.write(load.lines).map_err(io_error)?;
+    let mut runs = Vec::new();
+    for agent in agents {
+        runs.push(Run::read_backlog(agent, glob.clone(), load.lines).await);
+    }
 
-    let sink = Arc::new(Sink::default());
-    let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io_error)?;
-    let running_agent =
-        RunningAgent::start(agent, dir.path(), glob, format!("http://{}", server.address())).await?;
-    let after_backlog = running_agent.wait_until_idle(&sink).await?;
-
-    eprintln!("{}: {} lines per second for {} s", agent.name, options.rate, options.seconds);
-    let before = running_agent.stats()?;
+    eprintln!("{} lines per second for {} s", load.rate, load.seconds);
+    let runs: Vec<_> = runs.into_iter().map(|run| run.and_then(Run::with_current_stats)).collect();
+    let started = Instant::now();
     // An interval keeps the rate steady regardless of how long writing takes.
     let mut ticks = tokio::time::interval(Duration::from_millis(100));
     ticks.tick().await;
-    for _ in 0..options.seconds * 10 {
-        files.write(options.rate / 10).map_err(io_error)?;
+    for _ in 0..load.seconds * 10 {
+        files.write(load.rate / 10).map_err(io_error)?;
         ticks.tick().await;
     }
-    let after = running_agent.stats()?;
+    let (seconds, written) = (started.elapsed().as_secs_f64(), files.written);
+    let finish_steady =
+        |run: Result<Run, String>| async move { run?.finish_steady(seconds, load.lines..written).await };
+    let runs = join_all(runs.into_iter().map(finish_steady)).await;
 
-    eprintln!("{}: {} more files", agent.name, options.quiet);
-    for file in 0..options.quiet {
-        std::fs::write(files.dir.join(format!("quiet-{file}.log")), "2026-01-02T03:04:05Z stdout F one\n")
+    eprintln!("{} more files", load.quiet);
+    let started = Instant::now();
+    for file in 0..load.quiet {
+        std::fs::write(dir.path().join(format!("quiet-{file}.log")), "2026-01-02T03:04:05Z stdout F one\n")
             .map_err(io_error)?;
     }
-    running_agent.wait_until_idle(&sink).await?;
-    let quiet = running_agent.stats()?;
-    running_agent.ensure_sent(files.written + options.quiet).await?;
-    Ok(LogMeasurement {
-        agent: agent.name,
-        lines_per_second_and_core: (options.lines as f64 / after_backlog.cpu_seconds).round(),
-        peak_rss_mib: after_backlog.peak_rss_bytes >> 20,
-        cores_at_rate: (after.cpu_seconds - before.cpu_seconds) / options.seconds as f64,
-        rss_mib_at_rate: after.rss_bytes >> 20,
-        anonymous_mib_at_rate: after.anonymous_bytes >> 20,
-        rss_bytes_per_quiet_file: quiet.rss_bytes.saturating_sub(after.rss_bytes)
-            / options.quiet.max(1) as u64,
-    })
+    let total = written + load.quiet;
+    let finish_quiet =
+        |run: Result<Run, String>| async move { run?.finish_quiet(started, written..total).await };
+    let results = join_all(runs.into_iter().map(finish_quiet)).await;
+
+    let labels = agents.iter().map(|agent| options.label(agent.name, &agent.binary)).collect();
+    Ok(report(load, labels, &results))
+}
+
+fn report(load: &LogLoad, agents: Vec<String>, results: &[Result<LogMeasurement, String>]) -> Report {
+    let LogLoad { lines, files, rate, quiet, .. } = load;
+    let workload = format!("{lines} lines in {files} files, then {rate} lines/s, then {quiet} idle files");
+    let mut report = Report::new(workload, agents);
+    report.record("logs", results);
+    report.cost("CPU per line of the backlog (µs)", results, |result| result.cpu_us_per_line);
+    report.cost(&format!("Cores at {rate} lines/s"), results, |result| result.cores_at_rate);
+    report.cost("RSS at that rate (MiB)", results, |result| result.rss_bytes_at_rate as f64 / MIB);
+    report.cost("RSS per idle file (bytes)", results, |result| result.rss_bytes_per_quiet_file as f64);
+    report.delivery("Lines delivered", results, 1.0, |result| result.delivered);
+    report
 }

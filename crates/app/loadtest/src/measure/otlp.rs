@@ -1,12 +1,15 @@
-//! Measures the cost of receiving OTLP over HTTP and forwarding it without compression.
+//! Measures the cost of receiving OTLP over HTTP and forwarding it.
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use clap::Args;
+use clap::{Args, ValueEnum};
+use flate2::read::GzDecoder;
+use futures_util::future::join_all;
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -15,9 +18,11 @@ use hyper_util::rt::TokioExecutor;
 use proto::wire::{Reader, Value};
 use proto::write;
 use serde::Serialize;
+use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
+use super::report::{MIB, Report, ReportOptions};
 use crate::http::{Handler, HttpResponse, LOOPBACK, Server, text};
 use crate::process::{PortReservation, Process};
 use crate::stats::ProcessStats;
@@ -25,39 +30,51 @@ use crate::stats::ProcessStats;
 /// Items per request: the default batch size of the SDKs.
 const ITEMS_PER_REQUEST: u64 = 512;
 /// The maximum number of items in flight, so that the pipeline is measured rather than the queue.
-const MAX_IN_FLIGHT: u64 = 200_000;
+const MAX_IN_FLIGHT: u64 = 50_000;
 /// The timeout for items in flight to arrive.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time after the steady phase within which its items must arrive.
+const FLUSH_TIME: Duration = Duration::from_secs(1);
+/// The timeout for an agent to accept its first request.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The load of spans or log records.
 #[derive(Debug, Args)]
 pub struct OtlpLoad {
-    /// The number of items to send at maximum speed.
-    #[arg(long, default_value_t = 20_000_000)]
-    pub items: u64,
+    /// The cases to run.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "batched-logs,logs,edited-logs,spans")]
+    cases: Vec<OtlpCase>,
+    /// The duration of the phase at maximum speed, in seconds.
+    #[arg(long, default_value_t = 5)]
+    burst_seconds: u64,
     /// Items per second in the steady phase that follows.
-    #[arg(long, default_value_t = 100_000)]
-    pub rate: u64,
+    #[arg(long, default_value_t = 20_000)]
+    rate: u64,
     /// The duration of the steady phase, in seconds.
     #[arg(long, default_value_t = 15)]
-    pub seconds: u64,
+    seconds: u64,
 }
 
 /// The measured cost.
 #[derive(Debug, Serialize)]
-pub struct OtlpMeasurement {
-    agent: &'static str,
+struct OtlpMeasurement {
+    agent: String,
     case: &'static str,
-    items_per_second_and_core: f64,
+    /// The CPU time per item at maximum speed.
+    cpu_us_per_item: f64,
     cores_at_rate: f64,
-    rss_mib_at_rate: u64,
+    rss_bytes_at_rate: u64,
     /// Excludes file-backed pages, such as the executable.
-    anonymous_mib_at_rate: u64,
+    anonymous_bytes_at_rate: u64,
+    /// The fraction of the steady phase's items that arrived in time.
+    delivered: f64,
 }
 
 /// The signal and the processing applied to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OtlpCase {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum OtlpCase {
+    /// Log records that are batched and exported with gzip. The other cases export without compression.
+    BatchedLogs,
     /// Log records, unmodified.
     Logs,
     /// Log records that get an attribute.
@@ -67,15 +84,17 @@ pub enum OtlpCase {
 }
 
 impl OtlpCase {
-    /// All of them.
-    pub const ALL: [Self; 3] = [Self::Logs, Self::EditedLogs, Self::Spans];
-
     const fn name(self) -> &'static str {
         match self {
-            Self::Logs => "logs",
-            Self::EditedLogs => "logs, one attribute added",
-            Self::Spans => "spans",
+            Self::BatchedLogs => "Logs, batched with gzip",
+            Self::Logs => "Logs",
+            Self::EditedLogs => "Logs, one attribute added",
+            Self::Spans => "Spans",
         }
+    }
+
+    const fn compression(self) -> &'static str {
+        if matches!(self, Self::BatchedLogs) { "gzip" } else { "none" }
     }
 
     const fn signal(self) -> &'static str {
@@ -138,7 +157,8 @@ pub struct OtlpAgent {
     binary: PathBuf,
     /// Builds the configuration from the case, the listen port and the sink URL.
     configuration: fn(OtlpCase, u16, &str) -> String,
-    arguments: fn(&Path, &str) -> Vec<String>,
+    /// Builds the arguments from the agent's directory, its configuration file and a free port.
+    arguments: fn(&Path, &str, u16) -> Vec<String>,
 }
 
 impl OtlpAgent {
@@ -149,50 +169,80 @@ impl OtlpAgent {
             name: "collector",
             binary: binary.to_owned(),
             configuration: alloy_configuration,
-            arguments: |dir, file| {
-                let storage = format!("--storage.path={}", dir.join("data").display());
-                ["run", "--server.http.listen-addr=127.0.0.1:0", &storage, file].map(str::to_owned).to_vec()
-            },
+            arguments: run_arguments,
         }
     }
 
-    /// OpenTelemetry's collector, with the receiver `otlp`, the exporter `otlphttp` and the processor
-    /// `attributes`.
+    /// Grafana Alloy, with the same configuration.
+    #[must_use]
+    pub fn alloy(binary: &Path) -> Self {
+        Self {
+            name: "Alloy",
+            arguments: |dir, file, port| {
+                [run_arguments(dir, file, port), vec!["--disable-reporting".to_owned()]].concat()
+            },
+            ..Self::collector(binary)
+        }
+    }
+
+    /// The OpenTelemetry Collector, with the receiver `otlp` and the exporter `otlp_http`. Adding an
+    /// attribute also requires the processor `attributes`.
     #[must_use]
     pub fn otelcol(binary: &Path) -> Self {
         Self {
             name: "otelcol",
             binary: binary.to_owned(),
             configuration: otelcol_configuration,
-            arguments: |_, file| vec!["--config".to_owned(), file.to_owned()],
+            arguments: |_, file, _| vec!["--config".to_owned(), file.to_owned()],
         }
     }
 }
 
+fn run_arguments(dir: &Path, file: &str, port: u16) -> Vec<String> {
+    vec![
+        "run".to_owned(),
+        format!("--server.http.listen-addr=127.0.0.1:{port}"),
+        format!("--storage.path={}", dir.join("data").display()),
+        file.to_owned(),
+    ]
+}
+
 fn alloy_configuration(case: OtlpCase, port: u16, sink: &str) -> String {
-    let (signal, is_edited) = (case.signal(), case == OtlpCase::EditedLogs);
-    let first_component =
-        if is_edited { "otelcol.processor.attributes.a" } else { "otelcol.exporter.otlphttp.out" };
-    let processor_block = format!(
-        "otelcol.processor.attributes \"a\" {{\naction {{\nkey = \"env\"\nvalue = \"prod\"\naction = \"upsert\"\n}}\n\
-         output {{\n{signal} = [otelcol.exporter.otlphttp.out.input]\n}}\n}}\n"
-    );
+    let (signal, compression) = (case.signal(), case.compression());
+    let output = |component: &str| format!("output {{\n{signal} = [{component}.input]\n}}\n");
+    let to_exporter = output("otelcol.exporter.otlphttp.out");
+    let processor = |name: &str, body: &str| {
+        let block = format!("otelcol.processor.{name} \"a\" {{\n{body}{to_exporter}}}\n");
+        (block, output(&format!("otelcol.processor.{name}.a")))
+    };
+    let (processor_block, receiver_output) = match case {
+        OtlpCase::BatchedLogs => processor("batch", ""),
+        OtlpCase::EditedLogs => {
+            processor("attributes", "action {\nkey = \"env\"\nvalue = \"prod\"\naction = \"upsert\"\n}\n")
+        }
+        OtlpCase::Logs | OtlpCase::Spans => (String::new(), to_exporter.clone()),
+    };
     format!(
-        "otelcol.receiver.otlp \"in\" {{\nhttp {{\nendpoint = \"127.0.0.1:{port}\"\n}}\noutput {{\n{signal} = [{first_component}.input]\n}}\n}}\n\
-         {}otelcol.exporter.otlphttp \"out\" {{\nclient {{\nendpoint = \"{sink}\"\ncompression = \"none\"\n}}\n}}\n",
-        if is_edited { processor_block } else { String::new() }
+        "otelcol.receiver.otlp \"in\" {{\nhttp {{\nendpoint = \"127.0.0.1:{port}\"\n}}\n{receiver_output}}}\n\
+         {processor_block}otelcol.exporter.otlphttp \"out\" {{\n\
+         client {{\nendpoint = \"{sink}\"\ncompression = \"{compression}\"\n}}\n}}\n"
     )
 }
 
 fn otelcol_configuration(case: OtlpCase, port: u16, sink: &str) -> String {
-    let processors = if case == OtlpCase::EditedLogs { "[attributes]" } else { "[]" };
+    let (signal, compression) = (case.signal(), case.compression());
+    // A distribution rejects the definition of a processor that it lacks, even if no pipeline uses it.
+    let (definitions, processors) = if case == OtlpCase::EditedLogs {
+        ("processors: {attributes: {actions: [{key: env, value: prod, action: upsert}]}}\n", "attributes")
+    } else {
+        ("", "")
+    };
+    let batch = if case == OtlpCase::BatchedLogs { ", sending_queue: {batch: {}}" } else { "" };
     format!(
-        "receivers: {{otlp: {{protocols: {{http: {{endpoint: \"127.0.0.1:{port}\"}}}}}}}}\n\
-         processors: {{attributes: {{actions: [{{key: env, value: prod, action: upsert}}]}}}}\n\
-         exporters: {{otlphttp: {{endpoint: \"{sink}\", compression: none}}}}\n\
+        "receivers: {{otlp: {{protocols: {{http: {{endpoint: \"127.0.0.1:{port}\"}}}}}}}}\n{definitions}\
+         exporters: {{otlp_http: {{endpoint: \"{sink}\", compression: {compression}{batch}}}}}\n\
          service:\n  telemetry: {{metrics: {{level: none}}}}\n  pipelines:\n    \
-         {}: {{receivers: [otlp], processors: {processors}, exporters: [otlphttp]}}\n",
-        case.signal()
+         {signal}: {{receivers: [otlp], processors: [{processors}], exporters: [otlp_http]}}\n"
     )
 }
 
@@ -202,7 +252,15 @@ struct Sink(AtomicU64);
 
 impl Handler for Sink {
     async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
-        let body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
+        let is_gzip = request.headers().get(header::CONTENT_ENCODING).is_some_and(|name| name == "gzip");
+        let mut body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
+        if is_gzip {
+            let mut plain = Vec::new();
+            if GzDecoder::new(&body[..]).read_to_end(&mut plain).is_err() {
+                return text(StatusCode::BAD_REQUEST, "invalid gzip body");
+            }
+            body = plain.into();
+        }
         self.0.fetch_add(count_items(&body, 0), Ordering::Relaxed);
         text(StatusCode::OK, "")
     }
@@ -220,6 +278,7 @@ fn count_items(content: &[u8], depth: usize) -> u64 {
     items
 }
 
+/// A running agent with its client and sink. Dropping it kills the agent.
 struct Driver {
     process: Process,
     client: PooledClient<hyper_util::client::legacy::connect::HttpConnector, Full<Bytes>>,
@@ -227,9 +286,47 @@ struct Driver {
     body: Bytes,
     sink: Arc<Sink>,
     sent: u64,
+    _server: Server,
+    _dir: TempDir,
 }
 
 impl Driver {
+    /// Starts an agent and waits until it has forwarded one request.
+    async fn start(agent: &OtlpAgent, case: OtlpCase) -> Result<Self, String> {
+        let io_error = |error: std::io::Error| error.to_string();
+        let dir = tempfile::tempdir().map_err(io_error)?;
+        let sink = Arc::new(Sink::default());
+        let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io_error)?;
+        let reserve = || PortReservation::reserve().map_err(io_error);
+        let [port, admin_port] = [reserve()?, reserve()?].map(|port| port.number());
+        let file = dir.path().join("configuration");
+        let configuration = (agent.configuration)(case, port, &format!("http://{}", server.address()));
+        std::fs::write(&file, configuration).map_err(io_error)?;
+        let mut command = Command::new(&agent.binary);
+        command.args((agent.arguments)(dir.path(), &file.display().to_string(), admin_port));
+        let process = Process::spawn(agent.name, command, &dir.path().join("output"));
+        let mut driver = Self {
+            process: process.map_err(|error| error.to_string())?,
+            client: PooledClient::builder(TokioExecutor::new()).build_http(),
+            url: format!("http://127.0.0.1:{port}/v1/{}", case.signal()),
+            body: case.request(),
+            sink,
+            sent: 0,
+            _server: server,
+            _dir: dir,
+        };
+        let started = Instant::now();
+        while let Err(error) = driver.post().await {
+            if driver.process.exit_status().is_some() || started.elapsed() > READY_TIMEOUT {
+                let log = driver.process.log_tail();
+                return Err(format!("the agent did not start\n{error}; log tail:\n{log}"));
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+        driver.wait_for_in_flight(0).await?;
+        Ok(driver)
+    }
+
     fn stats(&self) -> Result<ProcessStats, String> {
         ProcessStats::read(self.process.pid()).map_err(|error| error.to_string())
     }
@@ -239,7 +336,7 @@ impl Driver {
         let request = request.body(Full::new(self.body.clone())).map_err(|error| error.to_string())?;
         let response = self.client.request(request).await.map_err(|error| error.to_string())?;
         if response.status() != StatusCode::OK {
-            return Err(format!("status {}: {}", response.status(), self.process.log_tail()));
+            return Err(format!("status {}; log tail:\n{}", response.status(), self.process.log_tail()));
         }
         self.sent += ITEMS_PER_REQUEST;
         Ok(())
@@ -254,7 +351,7 @@ impl Driver {
         while self.in_flight() > max {
             if started.elapsed() > DELIVERY_TIMEOUT {
                 return Err(format!(
-                    "{} items did not arrive: {}",
+                    "{} items did not arrive; log tail:\n{}",
                     self.in_flight(),
                     self.process.log_tail()
                 ));
@@ -265,65 +362,71 @@ impl Driver {
     }
 }
 
-/// Measures an agent that forwards items to a counting sink.
-///
-/// # Errors
-///
-/// Fails if the agent does not run or does not send all items.
-pub async fn measure_otlp(
-    agent: &OtlpAgent,
-    case: OtlpCase,
-    load: &OtlpLoad,
-) -> Result<OtlpMeasurement, String> {
-    let io_error = |error: std::io::Error| error.to_string();
-    let dir = tempfile::tempdir().map_err(io_error)?;
-    let sink = Arc::new(Sink::default());
-    let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io_error)?;
-    let port = PortReservation::reserve().map_err(|error| error.to_string())?.number();
-    let file = dir.path().join("configuration");
-    let configuration = (agent.configuration)(case, port, &format!("http://{}", server.address()));
-    std::fs::write(&file, configuration).map_err(io_error)?;
-    let mut command = Command::new(&agent.binary);
-    command.args((agent.arguments)(dir.path(), &file.display().to_string()));
-    let process = Process::spawn(agent.name, command, &dir.path().join("output"));
-    let process = process.map_err(|error| error.to_string())?;
-    let url = format!("http://127.0.0.1:{port}/v1/{}", case.signal());
-    let client = PooledClient::builder(TokioExecutor::new()).build_http();
-    let mut driver = Driver { process, client, url, body: case.request(), sink, sent: 0 };
-    let started = Instant::now();
-    while let Err(error) = driver.post().await {
-        if started.elapsed() > Duration::from_secs(30) {
-            return Err(format!("{}: {error}: {}", agent.name, driver.process.log_tail()));
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
-
-    eprintln!("{}, {}: {} items", agent.name, case.name(), load.items);
-    let before = driver.stats()?;
-    while driver.sent < load.items {
+/// Starts an agent and sends items at maximum speed. Returns the agent and its CPU microseconds per item.
+async fn measure_burst(agent: &OtlpAgent, case: OtlpCase, load: &OtlpLoad) -> Result<(Driver, f64), String> {
+    eprintln!("{}: {}: maximum speed for {} s", case.name(), agent.name, load.burst_seconds);
+    let mut driver = Driver::start(agent, case).await?;
+    let (before, sent_before, started) = (driver.stats()?, driver.sent, Instant::now());
+    while started.elapsed() < Duration::from_secs(load.burst_seconds) {
         driver.post().await?;
         driver.wait_for_in_flight(MAX_IN_FLIGHT).await?;
     }
     driver.wait_for_in_flight(0).await?;
-    let after_burst = driver.stats()?;
+    let cpu_seconds = driver.stats()?.cpu_seconds - before.cpu_seconds;
+    let cpu_us_per_item = cpu_seconds * 1e6 / (driver.sent - sent_before) as f64;
+    Ok((driver, cpu_us_per_item))
+}
 
-    eprintln!("{}, {}: {} per second for {} s", agent.name, case.name(), load.rate, load.seconds);
-    let requests = load.rate / ITEMS_PER_REQUEST;
-    let mut ticks = interval(Duration::from_secs(1) / requests.max(1) as u32);
+/// Sends items at the steady rate to an agent that has completed [`measure_burst`].
+async fn measure_steady(
+    burst: Result<(Driver, f64), String>,
+    case: OtlpCase,
+    load: &OtlpLoad,
+) -> Result<OtlpMeasurement, String> {
+    let (mut driver, cpu_us_per_item) = burst?;
+    let (before, sent_before) = (driver.stats()?, driver.sent);
+    let expected = (load.rate * load.seconds).div_ceil(ITEMS_PER_REQUEST) * ITEMS_PER_REQUEST;
+    let mut ticks = interval(Duration::from_secs_f64(ITEMS_PER_REQUEST as f64 / load.rate.max(1) as f64));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    for _ in 0..requests * load.seconds {
+    let deadline = Instant::now() + Duration::from_secs(load.seconds) + FLUSH_TIME;
+    while driver.sent - sent_before < expected && Instant::now() < deadline {
         ticks.tick().await;
         driver.post().await?;
     }
-    driver.wait_for_in_flight(0).await?;
+    while driver.in_flight() > 0 && Instant::now() < deadline {
+        sleep(Duration::from_millis(10)).await;
+    }
     let after = driver.stats()?;
+    let delivered = (driver.sent - sent_before).saturating_sub(driver.in_flight());
     Ok(OtlpMeasurement {
-        agent: agent.name,
+        agent: driver.process.name().to_owned(),
         case: case.name(),
-        items_per_second_and_core: (load.items as f64 / (after_burst.cpu_seconds - before.cpu_seconds))
-            .round(),
-        cores_at_rate: (after.cpu_seconds - after_burst.cpu_seconds) / load.seconds as f64,
-        rss_mib_at_rate: after.rss_bytes >> 20,
-        anonymous_mib_at_rate: after.anonymous_bytes >> 20,
+        cpu_us_per_item,
+        cores_at_rate: (after.cpu_seconds - before.cpu_seconds) / load.seconds as f64,
+        rss_bytes_at_rate: after.rss_bytes,
+        anonymous_bytes_at_rate: after.anonymous_bytes,
+        delivered: delivered as f64 / expected as f64,
     })
+}
+
+/// Measures agents that forward items to counting sinks. The phase at maximum speed saturates the CPU, so the
+/// agents run it one after the other. They run the steady phase concurrently.
+pub async fn compare_otlp(agents: &[OtlpAgent], load: &OtlpLoad, options: &ReportOptions) -> Report {
+    let labels = agents.iter().map(|agent| options.label(agent.name, &agent.binary)).collect();
+    let mut report = Report::new(format!("OTLP over HTTP, {ITEMS_PER_REQUEST} items per request"), labels);
+    for &case in &load.cases {
+        let mut bursts = Vec::new();
+        for agent in agents {
+            bursts.push(measure_burst(agent, case, load).await);
+        }
+        let (name, rate) = (case.name(), load.rate);
+        eprintln!("{name}: {rate} items per second for {} s", load.seconds);
+        let results = join_all(bursts.into_iter().map(|burst| measure_steady(burst, case, load))).await;
+        report.record(name, &results);
+        report.cost(&format!("{name}: CPU per item (µs)"), &results, |result| result.cpu_us_per_item);
+        report.cost(&format!("{name}: cores at {rate} items/s"), &results, |result| result.cores_at_rate);
+        report.cost(&format!("{name}: RSS (MiB)"), &results, |result| result.rss_bytes_at_rate as f64 / MIB);
+        report.delivery(&format!("{name}: items delivered"), &results, 1.0, |result| result.delivered);
+    }
+    report
 }

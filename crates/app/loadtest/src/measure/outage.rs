@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::agent::Agent;
-use super::compare::{CompareError, CompareOptions, READY_TIMEOUT, STOP_TIMEOUT, start, stats, system_error};
+use super::compare::{
+    CompareError, CompareOptions, READY_TIMEOUT, REPORT_SAMPLES, STOP_TIMEOUT, start, stats, system_error,
+};
 use crate::receiver::{FaultDuration, InjectedFailure, Receiver, Sink};
 use crate::stats::dir_size;
 use crate::targets::Targets;
 
-/// The number of samples that an agent adds to each scrape, such as `up`.
-const REPORT_SAMPLES: u64 = 5;
 /// The poll interval while waiting for delivery to complete.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -43,8 +43,8 @@ pub struct OutageMeasurement {
 ///
 /// # Errors
 ///
-/// Fails like [`super::compare()`], or if the agent does not catch up within a minute plus ten times the
-/// outage.
+/// Fails like [`super::measure_scraping`], or if the agent does not catch up within a minute plus ten times
+/// the outage.
 pub async fn measure_outage(
     agent: &Agent,
     options: &CompareOptions,

@@ -1,6 +1,5 @@
-//! Compares agents under the same load: `cargo run --release -p loadtest --bin compare -- --collector PATH
-//! --vmagent PATH --prometheus PATH --alloy PATH`. Prints the results as a table and as JSON, with progress
-//! on standard error.
+//! Compares agents under the same scrape load: `cargo bench --bench agents`. Prints a Markdown table per
+//! workload, with progress on standard error. Exits with 1 if an agent fails or falls behind.
 
 mod floor;
 
@@ -9,29 +8,25 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use futures_util::future::join_all;
 use loadtest::clock::parse_duration;
-use loadtest::load::{Load, LoadDefaults};
-use loadtest::measure::{Agent, CompareError, CompareOptions, compare, table};
+use loadtest::load::Load;
+use loadtest::measure::{Agent, CompareOptions, Measurement, ReportOptions, Workload, measure_scraping};
 use loadtest::process::until_interrupted;
 
-/// The default load.
-const LOAD_DEFAULTS: LoadDefaults =
-    LoadDefaults { targets: 500, series: 1000, interval: Duration::from_secs(10) };
-
-/// Runs collector, vmagent, Prometheus agent and Alloy against the same synthetic targets and sink; each
-/// agent whose path is given. Without options: 500 targets of 1000 series every 10 s.
+/// Measures the collector and each agent whose path is given, with identical synthetic targets.
 #[derive(Debug, Parser)]
 struct Options {
     /// The collector's binary.
     #[arg(long)]
-    collector: Option<PathBuf>,
+    collector: PathBuf,
     /// An additional argument for the collector; may be repeated.
     #[arg(long, allow_hyphen_values = true)]
     collector_arg: Vec<String>,
-    /// The binary of vmagent (Debian: package victoria-metrics).
+    /// The binary of vmagent.
     #[arg(long)]
     vmagent: Option<PathBuf>,
-    /// The binary of Prometheus, run in agent mode (Debian: package prometheus).
+    /// The binary of Prometheus 3, which runs in agent mode.
     #[arg(long)]
     prometheus: Option<PathBuf>,
     /// The binary of Grafana Alloy.
@@ -41,20 +36,23 @@ struct Options {
     /// bytes.
     #[arg(long)]
     floor: bool,
+    /// The workloads to run, one after the other. The load options override their settings.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "steady")]
+    workload: Vec<Workload>,
     #[command(flatten)]
     load: Load,
-    /// Time from an agent's start to its measurement.
-    #[arg(long, default_value = "60s", value_parser = parse_duration)]
-    warmup: Duration,
-    /// Length of each measurement.
-    #[arg(long, default_value = "90s", value_parser = parse_duration)]
-    measure: Duration,
-    /// Run the agents side by side instead of one after the other.
+    /// The time from an agent's start to its measurement [default: depends on the workload].
+    #[arg(long, value_parser = parse_duration)]
+    warmup: Option<Duration>,
+    /// The length of each measurement [default: depends on the workload].
+    #[arg(long, value_parser = parse_duration)]
+    measure: Option<Duration>,
+    /// Run the agents one after the other. The workload `large` includes Prometheus and Alloy only with this
+    /// flag, because each needs many GiB of memory.
     #[arg(long)]
-    parallel: bool,
-    /// Write the JSON to this file instead of standard output.
-    #[arg(long)]
-    json: Option<PathBuf>,
+    sequential: bool,
+    #[command(flatten)]
+    report: ReportOptions,
 }
 
 fn main() -> ExitCode {
@@ -73,43 +71,43 @@ async fn measure() -> ExitCode {
     until_interrupted("compare", run(&Options::parse())).await
 }
 
-async fn run(options: &Options) -> Result<(), CompareError> {
-    let mut agents = agents(options);
-    if options.floor {
-        agents.push(floor::agent().map_err(|source| CompareError::System {
-            operation: "failed to locate the baseline program".to_owned(),
-            source,
-        })?);
-    }
-    let measured = compare(&agents, &load(options), |line| eprintln!("{line}")).await?;
-    println!("{}", table(&measured));
-    let json = serde_json::to_string(&measured).unwrap_or_default();
-    match &options.json {
-        Some(path) => {
-            let operation = || format!("failed to write {}", path.display());
-            std::fs::write(path, json)
-                .map_err(|source| CompareError::System { operation: operation(), source })?;
+async fn run(options: &Options) -> Result<(), String> {
+    let mut problems = Vec::new();
+    for &workload in &options.workload {
+        let agents = agents(options, workload)?;
+        let labels = agents.iter().map(|agent| options.report.label(&agent.name, &agent.binary)).collect();
+        let mut load = workload.options(&options.load);
+        load.warmup = options.warmup.unwrap_or(load.warmup);
+        load.measure = options.measure.unwrap_or(load.measure);
+        let mut results = Vec::new();
+        for group in agents.chunks(if options.sequential { 1 } else { agents.len() }) {
+            results.extend(join_all(group.iter().map(|agent| measure_agent(agent, &load))).await);
         }
-        None => println!("{json}"),
+        let report = workload.report(&load, labels, &results);
+        options.report.publish(&format!("scrape-{}", workload.name()), &report)?;
+        problems.extend(report.check().err());
     }
-    Ok(())
+    if problems.is_empty() { Ok(()) } else { Err(problems.join("\n")) }
 }
 
-fn agents(options: &Options) -> Vec<Agent> {
-    let collector = options
-        .collector
-        .as_deref()
-        .map(|path| Agent { extra_arguments: options.collector_arg.clone(), ..Agent::collector(path) });
-    let vmagent = options.vmagent.as_deref().map(Agent::vmagent);
-    let prometheus = options.prometheus.as_deref().map(Agent::prometheus);
-    let alloy = options.alloy.as_deref().map(Agent::alloy);
-    [collector, vmagent, prometheus, alloy].into_iter().flatten().collect()
+async fn measure_agent(agent: &Agent, load: &CompareOptions) -> Result<Measurement, String> {
+    measure_scraping(agent, load, |line| eprintln!("{line}")).await.map_err(|error| error.to_string())
 }
 
-fn load(options: &Options) -> CompareOptions {
-    let (targets, interval) = (options.load.targets(LOAD_DEFAULTS), options.load.interval(LOAD_DEFAULTS));
-    CompareOptions {
-        parallel: options.parallel,
-        ..CompareOptions::new(targets, interval, options.warmup, options.measure)
+/// Returns the agents to measure. The collector is the first.
+fn agents(options: &Options, workload: Workload) -> Result<Vec<Agent>, String> {
+    let extra_arguments = options.collector_arg.clone();
+    let mut agents = vec![Agent { extra_arguments, ..Agent::collector(&options.collector) }];
+    agents.extend(options.vmagent.as_deref().map(Agent::vmagent));
+    if workload != Workload::Large || options.sequential {
+        agents.extend(options.prometheus.as_deref().map(Agent::prometheus));
+        agents.extend(options.alloy.as_deref().map(Agent::alloy));
+    } else if options.prometheus.is_some() || options.alloy.is_some() {
+        eprintln!("large: skipping Prometheus and Alloy to save memory; pass --sequential to include them");
     }
+    if options.floor {
+        let floor = floor::agent();
+        agents.push(floor.map_err(|error| format!("failed to locate the baseline program: {error}"))?);
+    }
+    Ok(agents)
 }
