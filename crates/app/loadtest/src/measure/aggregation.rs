@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::agent::{Agent, Job};
-use super::compare::{CompareOptions, Measurement, compare};
+use super::compare::{CompareOptions, Measurement, measure_scraping};
 use crate::alloy::Pipeline;
 use crate::targets::TargetOptions;
 
@@ -125,6 +125,11 @@ pub async fn measure_aggregation(
         ..TargetOptions::default()
     };
     let options = CompareOptions::new(targets, SCRAPE_INTERVAL, WARMUP, MEASUREMENT);
-    let measured = compare(&agents, &options, progress).await.map_err(|error| error.to_string())?;
-    measured.into_iter().map(|measured| AggregationMeasurement::new(measured, load)).collect()
+    let mut results = Vec::new();
+    for agent in &agents {
+        let measured =
+            measure_scraping(agent, &options, progress).await.map_err(|error| error.to_string())?;
+        results.push(AggregationMeasurement::new(measured, load)?);
+    }
+    Ok(results)
 }
