@@ -55,7 +55,8 @@ impl Selector {
             let operator = ["=~", "!~", "!=", "="].into_iter().find(|operator| after.starts_with(operator));
             let operator = operator.ok_or_else(|| syntax_error(after, "=, !=, =~ or !~"))?;
             let value = skip_space(&after[operator.len()..]);
-            let (value, after) = parse_quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
+            let (value, after) =
+                parse_quoted(value, operator).ok_or_else(|| syntax_error(value, "a quoted string"))?;
             let kind = if operator.ends_with('~') {
                 let regex = re2::translate_anchored(&value).and_then(|translation| translation.compile());
                 MatchKind::Matches(regex.map_err(|error| format!("selector {text:?}: {error}"))?)
@@ -75,7 +76,8 @@ impl Selector {
             let operator = ["|=", "|~", "!=", "!~"].into_iter().find(|operator| rest.starts_with(operator));
             let operator = operator.ok_or_else(|| syntax_error(rest, "|=, |~, !=, !~ or the end"))?;
             let value = skip_space(&rest[operator.len()..]);
-            let (value, after) = parse_quoted(value).ok_or_else(|| syntax_error(value, "a quoted string"))?;
+            let (value, after) =
+                parse_quoted(value, operator).ok_or_else(|| syntax_error(value, "a quoted string"))?;
             let kind = if operator.ends_with('~') {
                 MatchKind::Matches(compile(&value).map_err(|error| format!("selector {text:?}: {error}"))?)
             } else {
@@ -109,8 +111,8 @@ fn skip_space(text: &str) -> &str {
     }
 }
 
-/// Parses a string in double quotes or backquotes, and returns it with the remaining input.
-fn parse_quoted(text: &str) -> Option<(String, &str)> {
+/// Parses the operand of `operator`, in double quotes or backquotes, and returns it with the remaining input.
+fn parse_quoted<'t>(text: &'t str, operator: &str) -> Option<(String, &'t str)> {
     let quote = text.chars().next().filter(|char| "\"`".contains(*char))?;
     let mut escaped = false;
     let end = text.char_indices().skip(1).find(|(_, char)| {
@@ -119,7 +121,26 @@ fn parse_quoted(text: &str) -> Option<(String, &str)> {
         is_closing_quote
     });
     let (literal, rest) = text.split_at(end?.0 + 1);
-    Some((String::from_utf8_lossy(&syntax::string_value(literal)).into_owned(), rest))
+    let bytes = if quote == '"' && operator.ends_with('~') {
+        syntax::string_value(&preserve_regex_escapes(literal))
+    } else {
+        syntax::string_value(literal)
+    };
+    Some((String::from_utf8_lossy(&bytes).into_owned(), rest))
+}
+
+/// Doubles each backslash that does not start a string escape. Otherwise, `"\d"` would match the letter `d`.
+fn preserve_regex_escapes(literal: &str) -> String {
+    let mut output = String::with_capacity(literal.len());
+    let mut escaped = false;
+    for char in literal.chars() {
+        if escaped && !"abfnrtvxuU01234567\\\"".contains(char) {
+            output.push('\\');
+        }
+        output.push(char);
+        escaped = char == '\\' && !escaped;
+    }
+    output
 }
 
 #[cfg(test)]
@@ -139,6 +160,7 @@ mod tests {
             r#" { app = "a" , level =~ "warn.*" , none = "" } |= "quoted" |~ "l.ne$" != "x" !~ "^l" "#,
             r#"{app!="b",level!~"warn"} |= `"quoted"`"#,
             r#"{app="a"} |= "\"quoted\"""#,
+            r#"{level=~"\w+"} |~ "^a\s\"\\w+\"\x20" !~ "\d""#,
         ] {
             assert!(selects(text), "{text}");
         }

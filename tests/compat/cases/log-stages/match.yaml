@@ -491,7 +491,20 @@ cases:
         - plain
         - '{}'
     quiet: 8
+  - name: unknown-escape
+    with:
+      STAGES: |
+        stage.match {
+          selector = `{job="test"} |~ "^a\s+b"`
+          stage.static_labels { values = {matched = "yes"} }
+        }
+      LINES:
+        - a b
+        - asb
 differences:
+  - summary: The selector of `stage.match` passes an escape sequence such as `\s` to the regular expression. Alloy requires a doubled backslash.
+    reason: The meaning is unambiguous, and selectors that earlier releases accepted still load.
+    cases: [unknown-escape]
   - summary: The selector of `stage.match` accepts strings in backquotes. Alloy rejects them.
     reason: They are valid LogQL.
     cases: [syntax-backquotes]
