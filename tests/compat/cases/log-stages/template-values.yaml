@@ -292,6 +292,18 @@ cases:
         - '{"v":"x"}'
         - '{"v":null}'
         - plain
+  - name: edit-json-line
+    with:
+      STAGES: |
+        stage.template {
+          source = "edited"
+          template = `{{ $j := fromJson .Entry }}{{ $_ := unset $j "token" }}{{ $_ := set $j "n" 1 }}{{ toJson $j }}`
+        }
+        stage.output { source = "edited" }
+      LINES:
+        - '{"token":"a","msg":"b"}'
+        - not JSON
+        - '42'
 differences:
   - summary: "`typeOf` yields `int` and `[]interface {}` where Alloy yields `int64` and `[]string`. `duration 95` yields `1m35s`, and `0s` in Alloy."
     reason: Template values do not carry Go types.

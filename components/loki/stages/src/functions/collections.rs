@@ -52,7 +52,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Ok(Value::Map(fields))
     }),
     ("pick", "at", |a| select(a, true)),
-    ("omit unset", "at", |a| select(a, false)),
+    ("omit", "at", |a| select(a, false)),
+    // A missing dictionary stays missing, so that a later `set` fails instead of replacing the line.
+    ("unset", "at", |a| if a.value(0) == Value::Nil { Ok(Value::Nil) } else { select(a, false) }),
     ("pluck", "ta", |a| list(a.rest(1).iter().filter_map(|fields| fields.field(&a.text(0))).cloned())),
     ("keys", "a", |a| {
         let mut keys = Vec::new();
