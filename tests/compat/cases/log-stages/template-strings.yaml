@@ -214,7 +214,32 @@ cases:
         stage.structured_metadata { regex = "^t_" }
       LINES:
         - s="Hello, wörld_x-y HTTPServer2" n=42 f=2.5 e= csv=a,b,,c
+  - name: connector-after-punctuation
+    with:
+      STAGES: |
+        stage.template {
+          source = "t_case"
+          template = `{{ snakecase .Entry }}|{{ kebabcase .Entry }}`
+        }
+        stage.structured_metadata { regex = "^t_" }
+      LINES:
+        - a "-" b
+        - /api/_search.-Old
+        - a-.b_ -c
+  - name: nospace-non-ascii
+    with:
+      STAGES: |
+        stage.template {
+          source = "t_nospace"
+          template = `{{ nospace .Entry }}`
+        }
+        stage.structured_metadata { regex = "^t_" }
+      LINES:
+        - é b
 differences:
+  - summary: The template function `nospace` keeps non-ASCII characters. Alloy converts each of their bytes to a character.
+    reason: The text is not corrupted.
+    cases: [nospace-non-ascii]
   - summary: A template function that cuts inside a character yields U+FFFD. Alloy yields invalid UTF-8.
     reason: The result is valid UTF-8.
     cases: [cut-inside-character]

@@ -60,7 +60,9 @@ fn words(input: &str) -> Vec<(Class, String)> {
     let mut previous = None;
     let mut chars = input.chars().peekable();
     while let Some(char) = chars.next() {
-        let current = class(char);
+        // Hyphens and underscores are also punctuation, so they continue a run of it.
+        let continues_punctuation = previous == Some(Class::Punctuation) && matches!(char, '-' | '_');
+        let current = if continues_punctuation { Class::Punctuation } else { class(char) };
         let is_before_lower = chars.peek().is_some_and(|next| class(*next) == Class::Lower);
         let is_continued = match (previous, current) {
             (Some(Class::Upper), Class::Upper) => !is_before_lower,
