@@ -3,6 +3,7 @@
 //! Labels become attributes, together with a hint that lets `otelcol.exporter.loki` restore them.
 
 use component::{Bridge, BuildError, Fanout, Receiver, Setup};
+use hashbrown::HashMap;
 use model::Labels;
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs, Pairs};
@@ -56,7 +57,7 @@ impl Bridge for Loki {
     }
 
     fn convert(&self, lines: Lines<'_>, next: &Fanout<Otlp>) {
-        let attributes: Vec<Vec<u8>> = lines.streams.iter().map(attributes).collect();
+        let attributes: Vec<Vec<Attribute<'_>>> = lines.streams.iter().map(attributes).collect();
         let now = otlp::now();
         let mut out = Vec::with_capacity(lines.entries.iter().map(|entry| entry.line.len() + 256).sum());
         write::message(1, &mut out, |out| {
@@ -77,31 +78,58 @@ impl Bridge for Loki {
     }
 }
 
-/// Writes a `LogRecord`. `labels` holds already encoded attributes.
-fn record(entry: &Entry<'_>, labels: &[u8], metadata: Pairs<'_>, now: u64, out: &mut Vec<u8>) {
+/// The name of an attribute, and the encoded attribute.
+type Attribute<'a> = (&'a str, Vec<u8>);
+
+/// Writes a `LogRecord`.
+fn record(entry: &Entry<'_>, labels: &[Attribute<'_>], metadata: Pairs<'_>, now: u64, out: &mut Vec<u8>) {
     let time = if entry.time == 0 { now } else { entry.time as u64 };
     write::fixed64(1, time, out);
     write::message(5, out, |out| write::bytes(1, entry.line.as_bytes(), out));
-    out.extend_from_slice(labels);
-    metadata.iter().for_each(|(name, value)| attribute(name, value, out));
+    // OTLP requires unique keys, so the last value of each name replaces the others.
+    let mut remaining: HashMap<&str, &str> = metadata.iter().copied().collect();
+    for (name, encoded) in labels {
+        if !remaining.contains_key(*name) {
+            out.extend_from_slice(encoded);
+        }
+    }
+    for &(name, _) in metadata {
+        if let Some(value) = remaining.remove(name) {
+            attribute(name, value, out);
+        }
+    }
     write::fixed64(11, now, out);
 }
 
 /// Encodes the labels of a stream as log record attributes.
-fn attributes(labels: &Labels) -> Vec<u8> {
-    let mut out = Vec::new();
-    if let Some(path) = labels.get("filename") {
-        attribute("log.file.path", path, &mut out);
-        attribute("log.file.name", path.rsplit('/').next().unwrap_or_default(), &mut out);
-    }
+fn attributes(labels: &Labels) -> Vec<Attribute<'_>> {
     // Labels that start with `__` are internal.
     let public_labels = || labels.iter().filter(|(name, _)| !name.starts_with("__"));
-    let names: Vec<&str> = public_labels().map(|(name, _)| name).collect();
-    if !names.is_empty() {
-        attribute("loki.attribute.labels", &names.join(","), &mut out);
+    let hint = public_labels().map(|(name, _)| name).collect::<Vec<&str>>().join(",");
+    let mut derived: Vec<(&'static str, &str)> = Vec::new();
+    if let Some(path) = labels.get("filename") {
+        derived.push(("log.file.path", path));
+        derived.push(("log.file.name", path.rsplit('/').next().unwrap_or_default()));
     }
-    public_labels().for_each(|(name, value)| attribute(name, value, &mut out));
-    out
+    if !hint.is_empty() {
+        derived.push(("loki.attribute.labels", hint.as_str()));
+    }
+    let mut encoded = Vec::new();
+    for (name, value) in derived {
+        if labels.get(name).is_none() {
+            encoded.push(encode(name, value));
+        }
+    }
+    for (name, value) in public_labels() {
+        encoded.push(encode(name, value));
+    }
+    encoded
+}
+
+fn encode<'a>(name: &'a str, value: &str) -> Attribute<'a> {
+    let mut out = Vec::new();
+    attribute(name, value, &mut out);
+    (name, out)
 }
 
 fn attribute(name: &str, value: &str, out: &mut Vec<u8>) {
@@ -142,5 +170,25 @@ mod tests {
         let actual = ["app", "log.file.name", "loki.attribute.labels", "user", "__b"].map(text);
         let expected = [Some("web"), Some("a.log"), Some("app,filename"), Some("1"), None];
         assert_eq!(actual, expected.map(|text| text.map(str::to_owned)));
+    }
+
+    #[test]
+    fn attribute_keys_are_unique() {
+        let (consumer, collected) = (Consumer::new("to"), CollectedTelemetry::default());
+        consumer.fill(collected.clone());
+        let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
+        let next = Fanout::new(vec![consumer.only(Kind::Logs)], &setup).unwrap();
+        let streams = [[("level", "info"), ("loki.attribute.labels", "level")].into_iter().collect()];
+        let entries = [Entry { time: 5, line: "hello", stream: 0, metadata: 1 }];
+        let receipt = Receipt::default();
+        let metadata: Pairs<'_> = &[("level", "warn"), ("level", "error")];
+        let lines = Lines { entries: &entries, streams: &streams, metadata: &[metadata], receipt: &receipt };
+        Loki.convert(lines, &next);
+        let telemetry = collected.take().remove(0);
+        let scope = telemetry.resources().next().unwrap().scopes().next().unwrap();
+        let record = scope.items().next().unwrap();
+        let actual: Vec<String> =
+            record.attributes(6).iter().map(|(key, value)| format!("{key}={}", value.to_text())).collect();
+        assert_eq!(actual, ["loki.attribute.labels=level", "level=error"]);
     }
 }
