@@ -503,6 +503,15 @@ cases:
         }
       LINES:
         - a 12 b
+  - name: replace-missing-value
+    with:
+      STAGES: |
+        stage.replace {
+          expression = `password=(\S+)`
+          replace = "***{{ .missing | ToLower }}"
+        }
+      LINES:
+        - password=secret
   - name: replace-arguments
     vary: [loki.process]
     vary_except: ['stage\.(logfmt|structured_metadata)']
@@ -530,6 +539,9 @@ cases:
         - m=a1 n=2
         - '3'
 differences:
+  - summary: In `stage.replace`, a missing value that is passed to a template function counts as empty. In Alloy, the template fails and the text is unchanged.
+    reason: The text is still redacted.
+    cases: [replace-missing-value]
   - summary: '`stage.decolorize` removes colors with subparameters, window titles and links completely. Alloy removes only their first bytes.'
     reason: The remainder is not part of the message.
     cases: [decolorize-long-sequences]

@@ -152,6 +152,10 @@ differences:
       result of a time function, not for a time in a variable or collection."
     reason: "The template engine lacks these Go types."
     open: true
+  - summary: "In templates, a field of a JSON `null` yields `<no value>`, and `merge` assigns its result to a variable that has no value. In Alloy, the
+      first fails, and the variable stays empty."
+    reason: "The template engine does not distinguish `null` from a missing value, and has no shared mutable values."
+    open: true
   - summary: "Templates do not enforce the types and number of arguments, and `slice` also accepts strings."
     reason: "Templates that worked in earlier releases keep working."
   - summary: "JMESPath limits nesting to 100 levels, the growth of `replace` and `join` to 4 MiB, and padding to 1 MiB."
