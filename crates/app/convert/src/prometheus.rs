@@ -133,6 +133,13 @@ pub fn jobs(mut config: Section, prefix: &str, receiver: &str, report: &mut Repo
     for job in config.take_list("scrape_configs") {
         scrape(job, &defaults, [prefix, receiver], &mut blocks, report);
     }
+    if let Some(node) = config.take("scrape_config_files") {
+        report.error(format!(
+            "line {}: scrape_config_files cannot be converted; copy the jobs of those files into \
+             scrape_configs",
+            node.line
+        ));
+    }
     omit_server_keys("global ", &mut global, &GLOBAL_SERVER_KEYS, report);
     omit_server_keys("", &mut config, &SERVER_KEYS, report);
     report.unsupported_keys("global", global);

@@ -320,6 +320,54 @@ fn loki_exporter_becomes_a_translator_and_a_writer() {
     assert!(report.is_empty(), "{report:?}");
 }
 
+/// Returns an OpenTelemetry Collector file that sends metrics to one exporter.
+fn with_exporter(id: &str, settings: &str) -> String {
+    format!(
+        "receivers: {{otlp: {{protocols: {{grpc: }}}}}}\nexporters: {{{id}: {{{settings}}}}}\n\
+         service: {{pipelines: {{metrics: {{receivers: [otlp], exporters: [{id}]}}}}}}"
+    )
+}
+
+#[test]
+fn remote_write_exporter_converts_tls_and_omits_queue_settings() {
+    let settings = "endpoint: 'https://m/push', tls: {insecure: true, insecure_skip_verify: true}, \
+                    retry_on_failure: {enabled: true}, target_info: {enabled: false}";
+    let (text, report) = converted(Format::Otelcol, &with_exporter("prometheus_remote_write", settings));
+    assert_contains_all(&text, &["url = \"https://m/push\"", "include_target_info = false"]);
+    assert!(!text.contains("insecure"), "{text}");
+    assert!(report.len() == 2 && report.iter().all(|line| line.starts_with("(Warning)")), "{report:?}");
+
+    let settings = "endpoint: 'https://m/push', \
+                    tls: {insecure: false, server_name_override: backend, min_version: '1.3'}";
+    let (text, report) = converted(Format::Otelcol, &with_exporter("prometheusremotewrite", settings));
+    assert_contains_all(&text, &["server_name = \"backend\"", "min_version = \"TLS13\""]);
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
+fn otlphttp_exporter_needs_only_a_signal_endpoint() {
+    let file = with_exporter("otlphttp", "metrics_endpoint: 'http://m/otlp/v1/metrics'");
+    let (text, report) = converted(Format::Otelcol, &file);
+    assert_contains_all(&text, &["metrics_endpoint = \"http://m/otlp/v1/metrics\""]);
+    assert!(report.is_empty(), "{report:?}");
+}
+
+#[test]
+fn unsupported_settings_name_an_alternative() {
+    let receiver = "receivers: {prometheusremotewrite: {}}\nexporters: {debug: {}}\n\
+                    service: {pipelines: {metrics: {receivers: [prometheusremotewrite], \
+                    exporters: [debug]}}}";
+    for (file, alternative) in [
+        (with_exporter("prometheus", "endpoint: ':8889'"), "--web.enable-remote-write-receiver"),
+        (receiver.to_owned(), "use prometheus.receive_http"),
+        ("scrape_config_files: [jobs.yml]".to_owned(), "into scrape_configs"),
+    ] {
+        let mut report = Report::new(catalog::test_families());
+        convert(&file, None, "", false, &mut report).unwrap();
+        assert!(report.has_errors && report.lines.concat().contains(alternative), "{:?}", report.lines);
+    }
+}
+
 #[test]
 fn omitted_keys_are_reported_with_their_line() {
     for (format, file, expected) in [

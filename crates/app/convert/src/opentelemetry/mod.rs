@@ -1,6 +1,7 @@
 //! Converts OpenTelemetry Collector configurations. Pipelines become references between components. Order and
 //! labels match Alloy's converter.
 
+mod endpoint;
 mod resource;
 mod settings;
 
@@ -43,6 +44,21 @@ const EXTENSIONS: [(&str, &str); 6] = [
 
 /// Extensions that serve pages about the process, or tune Go's memory.
 const PROCESS_EXTENSIONS: [&str; 4] = ["health_check", "memory_ballast", "pprof", "zpages"];
+
+/// Common components without a counterpart: the section, the type, and the alternative.
+const ALTERNATIVES: [(&str, &str, &str); 5] = [
+    // An automatic conversion would rename every metric, and so break dashboards and alerts.
+    ("receivers", "hostmetrics", "use prometheus.exporter.unix, whose metrics have different names"),
+    ("receivers", "filelog", "use loki.source.file and otelcol.receiver.loki"),
+    ("receivers", "prometheusremotewrite", "use prometheus.receive_http and otelcol.receiver.prometheus"),
+    (
+        "exporters",
+        "prometheus",
+        "the collector does not serve pipeline metrics for scraping; replace this exporter with \
+         prometheusremotewrite, and start Prometheus with --web.enable-remote-write-receiver",
+    ),
+    ("extension", "alloyengine", "remove it, and load its Alloy configuration together with the result"),
+];
 
 /// The signals in the order of the block `output`.
 const SIGNALS: [&str; 3] = ["metrics", "logs", "traces"];
@@ -149,7 +165,7 @@ impl Converter {
                         "the collector serves its own endpoints under /-/",
                     );
                 }
-                None => report.unsupported(&format!("extension {id}"), line),
+                None => unsupported("extension", &id, line, report),
             }
         }
         for (id, node) in section_entries.0 {
@@ -265,16 +281,8 @@ impl Converter {
             return report.error(format!("{} {id} is used in a pipeline but is not defined", kind.section));
         };
         let label = self.label(group, id);
-        if kind.section == "receivers" && component_type(id) == "hostmetrics" {
-            // An automatic conversion would rename every metric, and so break dashboards and alerts.
-            return report.error(format!(
-                "line {}: receivers {id} cannot be converted; use prometheus.exporter.unix, whose metrics \
-                 have different names",
-                node.line
-            ));
-        }
         let Some(name) = component_name(self.catalog, kind, id) else {
-            return report.unsupported(&format!("{} {id}", kind.section), node.line);
+            return unsupported(kind.section, id, node.line, report);
         };
         let mut body = Body::default();
         if kind.section != "exporters" {
@@ -293,7 +301,9 @@ impl Converter {
                 let config = resource::to_transform(id, node.section(), &signals, report);
                 self.write(&name, &label, config, body, report);
             }
-            "prometheusremotewrite" => self.remote_write(&name, &label, node.section(), report),
+            "prometheusremotewrite" | "prometheus_remote_write" => {
+                self.remote_write(&name, &label, node.section(), report);
+            }
             "loki" if kind.section == "exporters" => self.loki_write(&name, &label, node.section(), report),
             _ => self.write(&name, &label, node.section(), body, report),
         }
@@ -389,6 +399,9 @@ impl Converter {
         let mut conversion = config.take_section("resource_to_telemetry_conversion");
         exporter_config.insert("resource_to_telemetry_conversion", conversion.take("enabled"));
         report.unsupported_keys("prometheusremotewrite resource_to_telemetry_conversion", conversion);
+        let mut target_info = config.take_section("target_info");
+        exporter_config.insert("include_target_info", target_info.take("enabled"));
+        report.unsupported_keys("prometheusremotewrite target_info", target_info);
         exporter_config
             .0
             .extend(config.take("add_metric_suffixes").map(|node| ("add_metric_suffixes".to_owned(), node)));
@@ -398,7 +411,7 @@ impl Converter {
         if let Some(labels) = labels {
             body.set("external_labels", expression(&labels, "map(string)"));
         }
-        let writer = take_endpoint(&mut config);
+        let writer = endpoint::take(&mut config, "prometheusremotewrite", report);
         report.unsupported_keys("prometheusremotewrite", config);
         self.write("prometheus.remote_write", label, writer, body, report);
     }
@@ -408,21 +421,21 @@ impl Converter {
         let mut body = Body::default();
         body.set("forward_to", format!("[loki.write.{label}.receiver]"));
         self.write(name, label, Section::default(), body, report);
-        let writer = take_endpoint(&mut config);
+        let writer = endpoint::take(&mut config, "exporters loki", report);
         report.unsupported_keys("exporters loki", config);
         self.write("loki.write", label, writer, Body::default(), report);
     }
 }
 
-/// Removes an exporter's HTTP client settings, and returns a section with the equivalent `endpoint` block.
-fn take_endpoint(config: &mut Section) -> Section {
-    let mut endpoint = Section::default();
-    for (from, to) in
-        [("endpoint", "url"), ("headers", "headers"), ("timeout", "remote_timeout"), ("tls", "tls_config")]
-    {
-        endpoint.insert(to, config.take(from));
+/// Reports a component that has no counterpart, with an alternative if there is one.
+fn unsupported(section: &str, id: &str, line: usize, report: &mut Report) {
+    let name = canonical_type(component_type(id));
+    match ALTERNATIVES.iter().find(|entry| entry.0 == section && entry.1 == name) {
+        Some((_, _, alternative)) => {
+            report.error(format!("line {line}: {section} {id} cannot be converted; {alternative}"));
+        }
+        None => report.unsupported(&format!("{section} {id}"), line),
     }
-    Section::from_pairs([("endpoint", Value::Map(endpoint))])
 }
 
 fn component_type(id: &str) -> &str {
@@ -435,11 +448,11 @@ fn extension(id: &str) -> Option<&'static str> {
 
 /// The component of an ID, if there is one.
 fn component_name(catalog: Catalog, kind: ComponentKind, id: &str) -> Option<String> {
-    let name = match component_type(id) {
-        "prometheusremotewrite" => "prometheus",
+    let name = match canonical_type(component_type(id)) {
+        "prometheusremotewrite" if kind.section == "exporters" => "prometheus",
         // The source exporter is not equivalent to the forwarding component of the same name.
         "prometheus" if kind.section == "exporters" => return None,
-        other => canonical_type(other),
+        other => other,
     };
     Some(format!("{}.{name}", kind.family)).filter(|name| catalog.schema(name).is_some())
 }
@@ -455,6 +468,10 @@ fn canonical_type(name: &str) -> &str {
         "k8s_attributes" => "k8sattributes",
         "span_metrics" => "spanmetrics",
         "load_balancing" => "loadbalancing",
+        "prometheus_remote_write" => "prometheusremotewrite",
+        "delta_to_cumulative" => "deltatocumulative",
+        "host_metrics" => "hostmetrics",
+        "file_log" => "filelog",
         "resource_detection" => "resourcedetection",
         other => other,
     }

@@ -34,6 +34,7 @@ pub fn adapt(component: &str, config: &mut Section) {
             repeat_dimensions(config);
         }
         "otelcol.exporter.debug" => capitalize_verbosity(config),
+        "otelcol.exporter.otlphttp" => add_empty_endpoint(config),
         "otelcol.processor.transform" => gather_statements(config),
         _ => {}
     }
@@ -86,6 +87,14 @@ fn add_default_counts(config: &mut Section) {
 fn repeat_dimensions(config: &mut Section) {
     if let Some(dimensions) = config.get("dimensions").filter(|_| !config.has("events")) {
         config.put("events", Value::map([("dimensions", dimensions.value.clone())]));
+    }
+}
+
+/// The client's `endpoint` is required here, whereas the source allows a URL per signal instead.
+fn add_empty_endpoint(config: &mut Section) {
+    let has_signal_url = config.0.iter().any(|(key, _)| key.ends_with("_endpoint"));
+    if has_signal_url && !config.has("endpoint") {
+        config.put("endpoint", Value::Expression("\"\"".to_owned()));
     }
 }
 
