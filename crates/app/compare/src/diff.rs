@@ -45,7 +45,7 @@ pub struct Difference {
     pub fields: Vec<String>,
     /// The number of records.
     pub count: u64,
-    /// Some of the records, with distinct names.
+    /// Some of the records, with as many distinct names as possible.
     pub examples: Vec<Example>,
 }
 
@@ -154,11 +154,27 @@ impl Builder {
             .entry((kind.clone(), status, fields.clone()))
             .or_insert(Difference { kind, status, fields, count: 0, examples: Vec::new() });
         difference.count += count;
-        let repeats_name = |earlier: &Example| {
-            !record.name.is_empty() && earlier.record().is_some_and(|earlier| earlier.name == record.name)
-        };
-        if difference.examples.len() < self.max_examples && !difference.examples.iter().any(repeats_name) {
-            difference.examples.push(example);
+        difference.offer(example, self.max_examples);
+    }
+}
+
+impl Difference {
+    /// Keeps an example if there is room, or if it has a new name and can replace a repeated one.
+    fn offer(&mut self, example: Example, max_examples: usize) {
+        if self.examples.len() < max_examples {
+            self.examples.push(example);
+            return;
+        }
+        let mut names = BTreeSet::new();
+        let mut repeated = None;
+        for (index, kept) in self.examples.iter().enumerate() {
+            if !names.insert(kept.name()) {
+                repeated = Some(index);
+            }
+        }
+        let is_new = !names.contains(example.name());
+        if let Some(index) = repeated.filter(|_| is_new) {
+            self.examples[index] = example;
         }
     }
 }
@@ -168,6 +184,10 @@ impl Example {
     #[must_use]
     pub fn record(&self) -> Option<&Record> {
         self.alloy.as_ref().or(self.collector.as_ref())
+    }
+
+    fn name(&self) -> &str {
+        self.record().map_or("", |record| record.name.as_str())
     }
 }
 
@@ -201,6 +221,15 @@ mod tests {
         let report = Report::new(&alloy, &collector, 3);
         assert_eq!(report.summary["series"], Summary { different: 1, only_alloy: 1, ..Summary::default() });
         assert_eq!(report.summary["log line"], Summary { equal: 1, only_collector: 2, ..Summary::default() });
+    }
+
+    #[test]
+    fn examples_prefer_distinct_names_and_fill_the_limit() {
+        let mut alloy: Counts = (0..5).map(|pod| series("a", pod, "job")).collect();
+        alloy.extend([series("b", 0, "job")]);
+        let report = Report::new(&alloy, &Counts::new(), 3);
+        let names: Vec<_> = report.differences[0].examples.iter().map(Example::name).collect();
+        assert_eq!(names, ["a", "a", "b"]);
     }
 
     #[test]
