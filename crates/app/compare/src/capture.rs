@@ -17,10 +17,14 @@ use crate::transport::{self, Trailers, text_response};
 /// The memory for one agent's distinct records, which is enough for about 700,000 series.
 const MAX_BYTES: usize = 1 << 30;
 
+/// Series whose value is a status. A failure in one agent may change nothing else about its output.
+const STATUS_SERIES: [&str; 2] = ["up", "probe_success"];
+
 /// How closely samples and data points are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Precision {
-    /// Values are ignored, because two agents read a live source at different times.
+    /// Values other than the status of a scrape or probe are ignored, because two agents read a live source
+    /// at different times.
     Identity,
     /// For a fixed input: the latest value of each series, and every value that has its own timestamp.
     Values,
@@ -111,6 +115,13 @@ impl Capture {
     fn insert(&self, observation: Observation, writer: &str, tenant: &str) {
         let (record, latest) = match (observation, self.0.precision) {
             (Observation::Event(record), _) => (record, None),
+            (Observation::State { identity, mut values }, Precision::Identity)
+                if identity.kind == "series" && STATUS_SERIES.contains(&identity.name.as_str()) =>
+            {
+                // Each status is a separate record, so a target that flaps for both agents is equal.
+                let Some(value) = values.remove("value").filter(|value| value != "stale") else { return };
+                (identity.with("value", value), Some(Fields::new()))
+            }
             (Observation::State { identity, .. }, Precision::Identity) => (identity, Some(Fields::new())),
             (Observation::State { mut identity, mut values }, Precision::Values) => {
                 if values.get("timestamp").is_some_and(|time| time != NOW) {
@@ -174,4 +185,27 @@ fn success(protocol: Protocol, request: &HeaderMap, observations: &[Observation]
         Protocol::Loki | Protocol::OtlpHttp(_) | Protocol::Profiles => {}
     }
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn captured(name: &str, samples: &[&str]) -> Counts {
+        let capture = Capture::new(Precision::Identity, Vec::new());
+        for sample in samples {
+            let values = Fields::from([("value".to_owned(), (*sample).to_owned())]);
+            capture.insert(Observation::State { identity: Record::new("series", name), values }, "", "");
+        }
+        capture.snapshot()
+    }
+
+    #[test]
+    fn only_status_values_are_compared() {
+        assert_eq!(captured("requests_total", &["0"]), captured("requests_total", &["1"]));
+        for name in STATUS_SERIES {
+            assert_ne!(captured(name, &["0"]), captured(name, &["1"]));
+            assert_eq!(captured(name, &["0", "1", "stale"]), captured(name, &["1", "1", "0"]));
+        }
+    }
 }
