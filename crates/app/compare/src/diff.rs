@@ -10,6 +10,10 @@ use crate::record::{Counts, Fields, Record};
 /// so the counterpart is usually among the first, and the comparison stays linear.
 const MAX_CANDIDATES: usize = 64;
 
+/// The most fields in which a pair may differ, for each pass. Close pairs come first, so that a record
+/// without a close counterpart does not take that of another record.
+const MAX_DISTANCES: [usize; 4] = [1, 2, 4, usize::MAX];
+
 /// The result of a comparison.
 #[derive(Debug, Serialize)]
 pub struct Report {
@@ -85,8 +89,11 @@ impl Report {
             builder.summary.entry(record.kind.clone()).or_default().equal += equal;
         }
         let (mut alloy, mut collector) = (unmatched(required[0], all[1]), unmatched(required[1], all[0]));
-        builder.pair(&mut alloy, &mut collector, |record| (record.kind.clone(), record.name.clone()));
-        builder.pair(&mut alloy, &mut collector, |record| (record.kind.clone(), record.fields.clone()));
+        for limit in MAX_DISTANCES {
+            builder
+                .pair(&mut alloy, &mut collector, limit, |record| (record.kind.clone(), record.name.clone()));
+        }
+        builder.pair(&mut alloy, &mut collector, 0, |record| (record.kind.clone(), record.fields.clone()));
         for (record, count) in alloy {
             builder.add(Example { alloy: Some(record), collector: None }, count);
         }
@@ -107,9 +114,15 @@ struct Builder {
 }
 
 impl Builder {
-    /// Pairs each of Alloy's records with the collector's most similar one that has the same key, and removes
-    /// both.
-    fn pair<K: Ord>(&mut self, alloy: &mut Counts, collector: &mut Counts, key: impl Fn(&Record) -> K) {
+    /// Pairs each of Alloy's records with the collector's most similar one that has the same key and differs
+    /// in at most `limit` fields, and removes both.
+    fn pair<K: Ord>(
+        &mut self,
+        alloy: &mut Counts,
+        collector: &mut Counts,
+        limit: usize,
+        key: impl Fn(&Record) -> K,
+    ) {
         let mut groups: BTreeMap<K, VecDeque<(Record, u64)>> = BTreeMap::new();
         for (record, count) in std::mem::take(collector) {
             groups.entry(key(&record)).or_default().push_back((record, count));
@@ -120,6 +133,9 @@ impl Builder {
                 let distance =
                     |index: &usize| differing_fields(&record.fields, &group[*index].0.fields).len();
                 let Some(index) = (0..group.len().min(MAX_CANDIDATES)).min_by_key(distance) else { break };
+                if differing_fields(&record.fields, &group[index].0.fields).len() > limit {
+                    break;
+                }
                 let (other, available) = &mut group[index];
                 let count = (*available).min(*remaining);
                 self.add(Example { alloy: Some(record.clone()), collector: Some(other.clone()) }, count);
@@ -230,6 +246,15 @@ mod tests {
         let report = Report::new(&alloy, &Counts::new(), 3);
         let names: Vec<_> = report.differences[0].examples.iter().map(Example::name).collect();
         assert_eq!(names, ["a", "a", "b"]);
+    }
+
+    #[test]
+    fn a_missing_record_does_not_shift_other_pairs() {
+        let alloy: Counts = (0..4).map(|pod| series("up", pod, "a")).collect();
+        let collector: Counts = (1..4).map(|pod| series("up", pod, "b")).collect();
+        let report = Report::new(&alloy, &collector, 3);
+        assert_eq!(report.differences[0].fields, ["labels[job]"]);
+        assert_eq!((report.differences[0].count, report.differences[1].status), (3, "only_alloy"));
     }
 
     #[test]
