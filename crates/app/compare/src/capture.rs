@@ -20,6 +20,9 @@ const MAX_BYTES: usize = 1 << 30;
 /// Series whose value is a status. A failure in one agent may change nothing else about its output.
 const STATUS_SERIES: [&str; 2] = ["up", "probe_success"];
 
+/// The scope of scraped metrics in OTLP. Its version is that of the agent, so it always differs.
+const AGENT_SCOPE: &str = "otelcol/prometheusreceiver";
+
 /// How closely samples and data points are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Precision {
@@ -122,7 +125,12 @@ impl Capture {
                 let Some(value) = values.remove("value").filter(|value| value != "stale") else { return };
                 (identity.with("value", value), Some(Fields::new()))
             }
-            (Observation::State { identity, .. }, Precision::Identity) => (identity, Some(Fields::new())),
+            (Observation::State { mut identity, .. }, Precision::Identity) => {
+                if identity.fields.get("scope.name").is_some_and(|name| name == AGENT_SCOPE) {
+                    identity.fields.remove("scope.version");
+                }
+                (identity, Some(Fields::new()))
+            }
             (Observation::State { mut identity, mut values }, Precision::Values) => {
                 if values.get("timestamp").is_some_and(|time| time != NOW) {
                     identity.fields.append(&mut values);
@@ -198,6 +206,19 @@ mod tests {
             capture.insert(Observation::State { identity: Record::new("series", name), values }, "", "");
         }
         capture.snapshot()
+    }
+
+    #[test]
+    fn the_version_of_the_agent_is_no_difference() {
+        for (scope, expected) in [(AGENT_SCOPE, 1), ("library", 2)] {
+            let capture = Capture::new(Precision::Identity, Vec::new());
+            for version in ["1", "2"] {
+                let identity =
+                    Record::new("data point", "a").with("scope.name", scope).with("scope.version", version);
+                capture.insert(Observation::State { identity, values: Fields::new() }, "", "");
+            }
+            assert_eq!(capture.snapshot().len(), expected, "{scope}");
+        }
     }
 
     #[test]
