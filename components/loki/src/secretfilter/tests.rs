@@ -54,6 +54,26 @@ fn service_keys_are_redacted_and_other_text_is_kept() {
 }
 
 #[test]
+fn unspecific_names_are_redacted_only_before_random_values() {
+    let (filter, _) = filter("redact_with = \"<$SECRET_NAME>\"").unwrap();
+    let random = "aB3dE5gH7kX9".repeat(2);
+    for name in ["key=", "GET /maps?key=", "STRIPE_KEY: ", "api = ", "access=", "password=admin-"] {
+        let line = format!("{name}{random}");
+        let redacted = filter.filter(&line, "").line;
+        assert!(redacted.ends_with("<generic-api-key>"), "{redacted}");
+    }
+    for line in [
+        format!("public_key={random}"),
+        format!("key_id={random}"),
+        "key=default/nginx-7c5ddbdf54-x2v9q".to_owned(),
+        "key=cache_1f75143a9bd0".to_owned(),
+        "api=/v1/1f75143a9bd0c2e8".to_owned(),
+    ] {
+        assert_eq!(filter.filter(&line, "").line, line);
+    }
+}
+
+#[test]
 fn redact_percent_keeps_a_prefix() {
     let line = format!("x=ghp_{}", "aB3d".repeat(9));
     let redact = |arguments| filter(arguments).unwrap().0.filter(&line, "").line.into_owned();
