@@ -3,8 +3,6 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use component::exporter::Families;
 use hickory_proto::op::{Message, MessageType, OpCode, Query};
 use hickory_proto::rr::rdata::SVCB;
@@ -14,7 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UdpSocket;
 
 use super::config::{Dns, RecordRules};
-use super::{Probe, certificate, gauge, resolver};
+use super::{Probe, certificate, dns_fields, gauge, resolver};
 
 /// The response codes by name (<https://www.iana.org/assignments/dns-parameters>, RCODEs).
 const RESPONSE_CODES: &[(&str, u16)] = &[
@@ -184,14 +182,19 @@ fn format_record(record: &Record) -> String {
         RData::SVCB(binding) => format_service_binding(binding),
         RData::HTTPS(binding) => format_service_binding(&binding.0),
         // `Display` decodes Punycode, but blackbox_exporter matches names as they are transmitted.
-        other => format_key_data(other).unwrap_or_else(|| {
+        other => format_wire_data(other).unwrap_or_else(|| {
             domain_names(other)
                 .into_iter()
                 .fold(other.to_string(), |text, name| text.replacen(&name.to_string(), &name.to_ascii(), 1))
         }),
     };
     let name = record.name.to_ascii();
-    format!("{name}\t{}\t{}\t{}\t{data}", record.ttl, record.dns_class, record.record_type())
+    format!(
+        "{name}\t{}\t{}\t{}\t{data}",
+        record.ttl,
+        record.dns_class,
+        type_name(u16::from(record.record_type()))
+    )
 }
 
 /// Formats the data of an SVCB or HTTPS record (RFC 9460, 2.1). Every value is quoted.
@@ -204,27 +207,22 @@ fn format_service_binding(binding: &SVCB) -> String {
     parts.join(" ")
 }
 
-/// Formats the record types that contain a key or its digest (RFC 4034 and RFC 4255).
-fn format_key_data(data: &RData) -> Option<String> {
-    let hex = |bytes: &[u8]| certificate::hex(bytes).to_ascii_uppercase();
-    let bytes = data.to_bytes().ok()?;
-    match (data.record_type(), bytes.as_slice()) {
-        (RecordType::SSHFP, [algorithm, kind, digest @ ..]) => {
-            Some(format!("{algorithm} {kind} {}", hex(digest)))
-        }
-        (RecordType::DS | RecordType::CDS, [high, low, algorithm, kind, digest @ ..]) => {
-            Some(format!("{} {algorithm} {kind} {}", u16::from_be_bytes([*high, *low]), hex(digest)))
-        }
-        (RecordType::DNSKEY | RecordType::CDNSKEY, [high, low, protocol, algorithm, key @ ..]) => {
-            let flags = u16::from_be_bytes([*high, *low]);
-            Some(format!("{flags} {protocol} {algorithm} {}", STANDARD.encode(key)))
-        }
-        _ => None,
+/// Formats the record types that hickory does not parse, or formats differently.
+fn format_wire_data(data: &RData) -> Option<String> {
+    dns_fields::format(u16::from(data.record_type()), &data.to_bytes().ok()?)
+}
+
+/// Returns the name of a record type, or its generic name (RFC 3597, 5).
+pub(super) fn type_name(code: u16) -> String {
+    match (OTHER_TYPES.iter().find(|(_, known)| *known == code), RecordType::from(code)) {
+        (Some((name, _)), _) => (*name).to_owned(),
+        (None, RecordType::Unknown(_)) => format!("TYPE{code}"),
+        (None, known) => known.to_string(),
     }
 }
 
 /// Quotes a character string as in a zone file (RFC 1035, 5.1).
-fn quote(text: &[u8]) -> String {
+pub(super) fn quote(text: &[u8]) -> String {
     let escaped = text.iter().map(|&byte| match byte {
         b'"' | b'\\' => format!("\\{}", char::from(byte)),
         b' '..=b'~' => char::from(byte).to_string(),
@@ -380,6 +378,14 @@ mod tests {
     #[test]
     fn text_is_escaped_as_in_zone_files() {
         assert_eq!(quote("a \"ü".as_bytes()), r#""a \"\195\188""#);
+    }
+
+    #[test]
+    fn unparsed_types_have_their_name_and_text() {
+        let rdata = hickory_proto::rr::rdata::NULL::with(b"\x06v=spf1".to_vec());
+        let data = RData::Unknown { code: RecordType::from(99_u16), rdata };
+        let record = Record::from_rdata(Name::from_ascii("a.test.").unwrap(), 60, data);
+        assert_eq!(format_record(&record), "a.test.\t60\tIN\tSPF\t\"v=spf1\"");
     }
 
     #[test]

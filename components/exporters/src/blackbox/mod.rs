@@ -7,7 +7,9 @@ mod arguments;
 mod certificate;
 mod config;
 mod dns;
+mod dns_fields;
 mod grpc;
+mod help;
 mod http;
 mod icmp;
 mod resolver;
@@ -154,8 +156,7 @@ fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
 
 /// Adds a gauge sample, creating its family if needed.
 fn gauge(out: &mut Families, name: &'static str, labels: &[(&'static str, &str)], value: f64) {
-    let help = name.trim_start_matches("probe_").replace('_', " ");
-    out.get_or_create(name, format!("{help} of the probe."), Kind::Gauge).add(labels, value);
+    out.get_or_create(name, help::text(name), Kind::Gauge).add(labels, value);
 }
 
 #[cfg(test)]
