@@ -93,6 +93,7 @@ pub struct OtlpConfig {
 
 /// gRPC client settings for all backends. They match those of `otelcol.exporter.otlp`, without `endpoint`.
 #[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(warnings = "BackendClientConfig::warnings")]
 pub struct BackendClientConfig {
     /// Request compression: `gzip`, `snappy`, `zstd` or `none`. `zstd` is the fastest algorithm.
     #[syntax(default = Compression::Gzip)]
@@ -106,7 +107,8 @@ pub struct BackendClientConfig {
     #[syntax(ignored)]
     pub wait_for_ready: bool,
     /// Load balancing over the addresses of the server's hostname. `pick_first` uses the first reachable
-    /// address. `round_robin`, like any other value, sends requests to each address in turn.
+    /// address, and `round_robin` sends requests to each address in turn. An unknown name means `pick_first`
+    /// and causes a warning.
     #[syntax(default = "round_robin")]
     pub balancer_name: String,
     /// Overrides the `:authority` header, for proxies that route by it. Defaults to the host and port of the
@@ -164,6 +166,12 @@ impl OtlpExporter for BalancedExporter {
 
     fn routes(arguments: &Backends) -> Option<(RoutingKey, &[String])> {
         Some((arguments.balancing.routing_key, &arguments.addresses))
+    }
+}
+
+impl BackendClientConfig {
+    fn warnings(&self) -> Vec<(&'static str, String)> {
+        super::otlp::balancer_warnings(&self.balancer_name)
     }
 }
 

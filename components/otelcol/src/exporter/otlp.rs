@@ -38,6 +38,7 @@ pub struct Arguments {
 
 /// The server's address and the gRPC client settings.
 #[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(warnings = "Client::warnings")]
 pub struct Client {
     /// Server address as `HOST:PORT`. The port defaults to 443. The prefix `http://` disables TLS and
     /// `https://` enables it; without a prefix, TLS is used unless `tls` sets `insecure`. A Unix socket is
@@ -56,7 +57,8 @@ pub struct Client {
     #[syntax(ignored)]
     pub wait_for_ready: bool,
     /// Load balancing over the addresses of the server's hostname. `pick_first` uses the first reachable
-    /// address. `round_robin`, like any other value, sends requests to each address in turn.
+    /// address, and `round_robin` sends requests to each address in turn. An unknown name means `pick_first`
+    /// and causes a warning.
     #[syntax(default = "round_robin")]
     pub balancer_name: String,
     /// Overrides the `:authority` header, for proxies that route by it. Defaults to the host and port of the
@@ -159,6 +161,26 @@ impl Client {
         self.compression.check_grpc()?;
         self.tls.http_client(self.auth.as_ref(), &self.headers)?.0.check_tls()
     }
+
+    fn warnings(&self) -> Vec<(&'static str, String)> {
+        balancer_warnings(&self.balancer_name)
+    }
+}
+
+/// Returns whether the balancer uses all addresses. grpc-go ignores the case of the name, and falls back to
+/// `pick_first` if the name is unknown.
+fn is_round_robin(balancer: &str) -> bool {
+    matches!(balancer.to_ascii_lowercase().as_str(), "" | "round_robin" | "weighted_round_robin")
+}
+
+pub(super) fn balancer_warnings(balancer: &str) -> Vec<(&'static str, String)> {
+    if is_round_robin(balancer) || balancer.eq_ignore_ascii_case("pick_first") {
+        return Vec::new();
+    }
+    let message = format!(
+        "unknown balancer {balancer:?}, so all requests go to one address; use round_robin or pick_first"
+    );
+    vec![("balancer_name", message)]
 }
 
 pub(super) fn check_authority(authority: &str) -> Result<(), String> {
@@ -200,7 +222,7 @@ pub(super) fn target(
     // This follows grpc-go. gRPC needs a tunnel, and the client requests one from a proxy only for TLS.
     http.proxy.proxy_from_environment = url.starts_with("https://");
     http.further.socket = client.socket().ok()?;
-    http.further.balances_requests = client.balancer_name != "pick_first";
+    http.further.balances_requests = is_round_robin(&client.balancer_name);
     if let Some(keepalive) = &client.keepalive {
         http.further.pings = Some(keepalive.pings());
         http.further.skips_idle_pings = !keepalive.ping_without_stream;
@@ -266,6 +288,14 @@ mod tests {
             let socket = client_options(&format!("endpoint = {endpoint:?}")).map(|options| options.socket);
             assert_eq!(socket, expected.map(|path| Some(PathBuf::from(path))), "{endpoint}");
         }
+    }
+
+    #[test]
+    fn unknown_balancer_warns_and_uses_one_address() {
+        let options = client_options("endpoint = \"a:1\"\nbalancer_name = \"roundrobin\"").unwrap();
+        assert!(!options.balances_requests);
+        assert_eq!(balancer_warnings("roundrobin").len(), 1);
+        assert!(balancer_warnings("pick_first").is_empty() && balancer_warnings("").is_empty());
     }
 
     #[test]
