@@ -1,19 +1,37 @@
 //! Metadata about the client that sent telemetry.
 
+use std::hash::{Hash, Hasher};
 use std::net::IpAddr;
 
 /// A list of name-value pairs.
 pub type NameValuePairs = Vec<(Box<str>, Box<str>)>;
 
 /// The metadata of a request, for components that use it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default)]
 pub struct Origin {
     /// The client's IP address.
     pub peer: Option<IpAddr>,
+    /// The client's port, for gRPC requests. Equality ignores it, so that the requests of one client can be
+    /// merged across its connections.
+    pub grpc_port: Option<u16>,
     /// The request headers, if the receiver is configured to keep them.
     pub headers: NameValuePairs,
     /// The attributes that authentication produced.
     pub attributes: NameValuePairs,
+}
+
+impl PartialEq for Origin {
+    fn eq(&self, other: &Self) -> bool {
+        self.peer == other.peer && self.headers == other.headers && self.attributes == other.attributes
+    }
+}
+
+impl Eq for Origin {}
+
+impl Hash for Origin {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.peer, &self.headers, &self.attributes).hash(state);
+    }
 }
 
 impl Origin {

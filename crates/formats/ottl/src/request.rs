@@ -1,6 +1,7 @@
 //! The read-only `otelcol.*` paths, which describe the request that carried a record.
 
 use std::borrow::Cow;
+use std::net::SocketAddr;
 
 use otlp::Value;
 
@@ -35,7 +36,13 @@ pub(crate) fn read<'v>(
     let origin = eval_context.entry.origin;
     let pairs: &'v [(Box<str>, Box<str>)] = match (field, origin) {
         (RequestField::Address, _) => {
-            return Ok(origin.and_then(|origin| origin.peer).map_or(NIL, |peer| peer.to_string().into()));
+            let Some(peer) = origin.and_then(|origin| origin.peer) else { return Ok(NIL) };
+            // As in Alloy, only the address of a gRPC client includes the port.
+            let address = match origin.and_then(|origin| origin.grpc_port) {
+                Some(port) => SocketAddr::new(peer, port).to_string(),
+                None => peer.to_string(),
+            };
+            return Ok(address.into());
         }
         (RequestField::Authentication, Some(origin)) => &origin.attributes,
         (RequestField::Headers, Some(origin)) => &origin.headers,

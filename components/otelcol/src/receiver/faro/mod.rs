@@ -275,6 +275,7 @@ async fn accept_request(
     let headers = parts.headers;
     let origin = Origin {
         peer,
+        grpc_port: None,
         headers: if *include_metadata { copy_headers(&headers) } else { Vec::new() },
         attributes: Vec::new(),
     };

@@ -11,6 +11,7 @@ fn logs() -> Telemetry {
         br#"{"resourceLogs":[{"schemaUrl":"old","scopeLogs":[{"logRecords":[{"severityText":"a"}]}]}]}"#;
     let origin = Origin {
         peer: Some([127, 0, 0, 1].into()),
+        grpc_port: Some(50000),
         headers: vec![("x-tenant".into(), "blue".into())],
         attributes: vec![("user".into(), "ann".into())],
     };
@@ -37,7 +38,7 @@ fn request_metadata_is_readable() {
         r#"otelcol.client.metadata["other"] == nil"#,
         r#"Len(otelcol.client.metadata) == 1"#,
         r#"otelcol.client.auth.attributes["user"] == "ann""#,
-        r#"otelcol.client.addr == "127.0.0.1""#,
+        r#"otelcol.client.addr == "127.0.0.1:50000""#,
         r#"otelcol.grpc.metadata["x-tenant"] == nil"#,
     ]);
     let statement = r#"set(log.body, otelcol.client.addr)"#;
