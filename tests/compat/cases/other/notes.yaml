@@ -65,12 +65,12 @@ differences:
     reason: "A server name cannot contain a port."
   - summary: "`ip_protocol_fallback` also defaults to `true` in a `grpc` probe module without a `grpc` section."
     reason: "The default does not depend on the presence of the section."
-  - summary: "In DNS probes, the text of records other than A, AAAA, CAA, CNAME, DNSKEY, DS, HINFO, HTTPS, MX, NAPTR, NS, PTR, SOA, SRV, SSHFP,
-      TLSA and TXT may differ from Alloy's."
-    reason: "The format of the other types has not been compared."
+  - summary: "In DNS probes, the text of APL, CERT, HIP, IPSECKEY, LOC and NSEC3 records, and of obsolete or unassigned types, can differ from
+      Alloy's."
+    reason: "Their zone file format is not implemented. Only the regular expressions of `validate_*_rrs` are affected."
     open: true
   - summary: "The help texts of probe metrics are worded differently."
-    reason: "They have not been aligned. Names and values are not affected."
+    reason: "The upstream texts are not copied. Names, types and values are not affected."
     open: true
   # OpenTelemetry
   - summary: "`otelcol` components never negotiate TLS 1.0, TLS 1.1 or CBC suites. A `cipher_suites` list without a supported suite requires TLS
@@ -84,9 +84,8 @@ differences:
   - summary: "`queue_size` in `sending_queue` has no default, and sizes in requests and bytes are estimated from the average request. Data that
       reaches a full queue because another exporter has capacity is kept up to the disk limit. Alloy defaults to 1000 and drops such data."
     reason: "Outages are buffered on disk instead of losing data."
-  - summary: "With `round_robin`, a gRPC exporter sends the share of an unreachable address to another address until that connection closes. An
-      unknown `balancer_name` means `round_robin`."
-    reason: "Delivery continues, but the load can stay uneven after the address recovers, and a misspelled name is not rejected."
+  - summary: "With `round_robin`, a gRPC exporter sends the share of an unreachable address to another address until that connection closes."
+    reason: "Delivery continues, but the load can stay uneven after the address recovers."
     open: true
   - summary: "A gRPC exporter without a `keepalive` block pings its connections after 60 s."
     reason: "The pings detect dead connections."
@@ -119,7 +118,7 @@ differences:
     open: true
   - summary: "`convert_exponential_histogram_to_histogram(\"random\")` spreads the remainder evenly."
     reason: "Its run time does not depend on the count."
-  - summary: "In OTTL, `otelcol.client.addr` has no port, `otelcol.grpc.metadata` needs `include_metadata = true`, and header names are lowercase."
+  - summary: "In OTTL, `otelcol.grpc.metadata` needs `include_metadata = true`, and header names are lowercase."
     reason: "The receivers do not record the missing information."
     open: true
   - summary: "OTTL rejects `ProfileID`."
@@ -131,9 +130,9 @@ differences:
   - summary: "`max_keepalive_time` in `prometheus.remote_write` has no default. Alloy's default is 8 hours."
     reason: "Long outages lose fewer samples."
   # Logs
-  - summary: "The built-in rules of `loki.secretfilter` have Alloy's IDs but their own patterns. In particular, `generic-api-key` ignores values after
-      unspecific names such as `key` or `api`, and has no list of stop words."
-    reason: "Without the stop words, these names would redact many ordinary values. Load the gitleaks configuration with `gitleaks_config`."
+  - summary: "The built-in rules of `loki.secretfilter` have Alloy's IDs but their own patterns. In particular, `generic-api-key` skips values that
+      contain a word after the names `key`, `api` and `access`, instead of using stop words, and ignores names such as `key_1`."
+    reason: "The gitleaks patterns and stop words are not included. Load the gitleaks configuration with `gitleaks_config`."
     open: true
   - summary: "`loki.source.syslog` skips an octet-counted message above `max_message_length`. Alloy stops parsing the connection."
     reason: "Later messages on the connection are not lost."
