@@ -65,8 +65,8 @@ differences:
     reason: "A server name cannot contain a port."
   - summary: "`ip_protocol_fallback` also defaults to `true` in a `grpc` probe module without a `grpc` section."
     reason: "The default does not depend on the presence of the section."
-  - summary: "In DNS probes, the text of APL, CERT, HIP, IPSECKEY, LOC and NSEC3 records, and of obsolete or unassigned types, can differ from
-      Alloy's."
+  - summary: "In DNS probes, the text of APL, CERT, HIP, IPSECKEY, LOC, NSEC3 and long SMIMEA records, and of obsolete or unassigned types,
+      can differ from Alloy's."
     reason: "Their zone file format is not implemented. Only the regular expressions of `validate_*_rrs` are affected."
     open: true
   - summary: "The help texts of probe metrics are worded differently."
