@@ -196,7 +196,7 @@ async fn overload() {
     assert_eq!(metric_sum(&metrics, "collector_memory_limit_bytes"), Some(LIMIT as f64));
 
     let large_push = post(loki, "/loki/api/v1/raw", "text/plain", vec![b'x'; 90_000_000]).await;
-    assert_eq!(large_push, Some(503), "{}", process.log_tail());
+    assert_eq!(large_push, Some(413), "{}", process.log_tail());
     let load = async {
         tokio::join!(
             send_spans(otlp),

@@ -184,7 +184,7 @@ async fn accept_request(
         .map_err(|other| Rejection::Malformed(format!("Content-Encoding {other:?} not supported")))?;
     let (parts, body) = push_state.read(request, MAX_BYTES).await?;
     let processing = push_state.process(body, usize::MAX, move |push_state, body| {
-        let mut working = WorkingMemory::default();
+        let mut working = WorkingMemory::new(body.len());
         let body = working.decompress(encoding, body, MAX_BYTES)?;
         // One owned copy of the body, and one of the decoded profiles.
         working.reserve(2 * body.len())?;

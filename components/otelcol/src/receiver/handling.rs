@@ -324,7 +324,7 @@ impl TransportOptions {
             if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
         let (telemetry, _working) = push_state
             .process(body, size, move |_, body| {
-                let mut working = WorkingMemory::default();
+                let mut working = WorkingMemory::new(body.len());
                 let message = decompress(&parts.headers, &body.bytes(), max, algorithms, &mut working)?;
                 // One copy each for decoding, for processors and for the exporter's queue.
                 working.reserve(message.len().saturating_mul(3))?;

@@ -88,7 +88,7 @@ fn decode_and_forward(
     version: Version,
 ) -> Result<Reply, Rejection> {
     let component = &server.push;
-    let mut working = WorkingMemory::default();
+    let mut working = WorkingMemory::new(body.len());
     working.reserve(decoding_bytes(body, compression))?;
     let mut rejections = Rejections::default();
     let decoded = component.decoder.load().decode(body, compression, version, now_ms(), &mut rejections);

@@ -166,7 +166,15 @@ impl<P: Push> PushState<P> {
         request: Request<RequestBody>,
         limit: usize,
     ) -> Result<(Parts, BufferedBody), Rejection> {
-        Ok(RequestBody::read(request, limit, &self.memory).await?)
+        let declared = request.headers().get(http::header::CONTENT_LENGTH);
+        let declared = declared.and_then(|value| value.to_str().ok()?.parse::<usize>().ok());
+        let effective_limit = crate::working_memory::body_limit(memory::budget(), limit, declared);
+        RequestBody::read(request, effective_limit, &self.memory).await.map_err(|error| match error {
+            net::server::ReadError::TooLarge { .. } if effective_limit < limit => {
+                crate::working_memory::exceeds_budget()
+            }
+            other => Rejection::BodyRead(other),
+        })
     }
 
     /// Runs `process`, on a blocking thread if the body is large. `size` is the number of bytes that may have

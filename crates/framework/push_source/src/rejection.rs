@@ -23,7 +23,7 @@ pub enum Rejection {
     /// The body could not be read.
     #[error(transparent)]
     BodyRead(#[from] ReadError),
-    /// The body is within its limit, but the data that it expands to is not.
+    /// The body is within its configured limit, but it expands too much or can never fit in memory.
     #[error("{0}")]
     ExpansionLimit(String),
     /// There is no downstream capacity for the data.

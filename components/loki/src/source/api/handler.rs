@@ -101,7 +101,7 @@ async fn ingest(
     let (_, body) = state.read(request, options.max_bytes).await?;
     let size = if format.has_content_encoding() { usize::MAX } else { body.len() };
     let result = state.process(body, size, move |state, body| {
-        let mut working = push_source::WorkingMemory::default();
+        let mut working = push_source::WorkingMemory::new(body.len());
         let body = request::decompress(body, format, options.max_bytes, &mut working)?;
         let (streams, error) = request::streams(&body, format)?;
         state.check_capacity(())?;

@@ -460,15 +460,15 @@ mod tests {
     #[test]
     fn oversized_body_is_rejected_before_decompression() {
         let compressed = snap::raw::Encoder::new().compress_vec(&[0; 1000]).unwrap();
-        assert!(decompress(&compressed, PROTOBUF, 1000, &mut WorkingMemory::default()).is_ok());
-        let error = decompress(&compressed, PROTOBUF, 999, &mut WorkingMemory::default()).unwrap_err();
+        assert!(decompress(&compressed, PROTOBUF, 1000, &mut WorkingMemory::new(0)).is_ok());
+        let error = decompress(&compressed, PROTOBUF, 999, &mut WorkingMemory::new(0)).unwrap_err();
         assert!(error.to_string().contains("larger than 999 bytes"), "{error}");
     }
 
     #[test]
     fn lone_surrogates_are_replaced_in_either_case() {
         for body in [r#""\ud83d""#, r#""\uD83D""#] {
-            let repaired = decompress(body.as_bytes(), JSON, 1000, &mut WorkingMemory::default()).unwrap();
+            let repaired = decompress(body.as_bytes(), JSON, 1000, &mut WorkingMemory::new(0)).unwrap();
             assert_eq!(String::from_utf8_lossy(&repaired), r#""\ufffd""#);
         }
     }
@@ -479,7 +479,7 @@ mod tests {
             let _ = decode_protobuf(&body);
             let _ = decode_json(&body);
             let format = Format::Protobuf(BodyEncoding::Http(Encoding::Gzip));
-            let _ = decompress(&body, format, 1000, &mut WorkingMemory::default());
+            let _ = decompress(&body, format, 1000, &mut WorkingMemory::new(0));
         }
     }
 }

@@ -336,7 +336,7 @@ fn copy_headers(headers: &HeaderMap) -> otlp::NameValuePairs {
 fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Rejection> {
     let encoding = BodyEncoding::from_headers(headers)
         .map_err(|other| Rejection::Unsupported(format!("unsupported Content-Encoding {other:?}")))?;
-    let mut working = WorkingMemory::default();
+    let mut working = WorkingMemory::new(body.len());
     let body = working.decompress(encoding, body, max)?;
     // Decoded JSON takes several times the size of its text.
     working.reserve(body.len().saturating_mul(4))?;
