@@ -16,7 +16,11 @@ const BUCKET_BYTES: usize = 16;
 
 /// The number of bytes that a request of `size` bytes may expand to.
 pub(crate) fn limit(size: usize) -> usize {
-    size.saturating_mul(MAX_RATIO).clamp(MIN_LIMIT, MAX_LIMIT)
+    limit_within(memory::budget(), size)
+}
+
+fn limit_within(budget: &memory::Budget, size: usize) -> usize {
+    size.saturating_mul(MAX_RATIO).clamp(MIN_LIMIT, MAX_LIMIT).min(budget.max_reservation())
 }
 
 /// The number of bytes that a connector may derive from the span events in `size` bytes of traces. Events
@@ -84,4 +88,14 @@ fn field_bytes(message: &[u8], field: u32) -> usize {
         true
     });
     bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_is_at_most_half_of_the_memory_limit() {
+        assert_eq!(limit_within(&memory::Budget::new(256 << 20), 4 << 20), 128 << 20);
+    }
 }

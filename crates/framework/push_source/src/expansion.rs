@@ -15,7 +15,7 @@ pub fn check_repeated_labels(
     body_bytes: usize,
     groups: impl Iterator<Item = (usize, usize)>,
 ) -> Result<(), Rejection> {
-    let limit = body_bytes.saturating_mul(MAX_EXPANSION_FACTOR).clamp(LIMIT_BOUNDS.0, LIMIT_BOUNDS.1);
+    let limit = label_limit(memory::budget(), body_bytes);
     let bytes = groups.map(|(labels, items)| labels.saturating_mul(items)).fold(0, usize::saturating_add);
     if bytes > limit {
         return Err(Rejection::ExpansionLimit(format!(
@@ -24,6 +24,11 @@ pub fn check_repeated_labels(
         )));
     }
     Ok(())
+}
+
+fn label_limit(budget: &memory::Budget, body_bytes: usize) -> usize {
+    let limit = body_bytes.saturating_mul(MAX_EXPANSION_FACTOR).clamp(LIMIT_BOUNDS.0, LIMIT_BOUNDS.1);
+    limit.min(budget.max_reservation())
 }
 
 /// Counts the arrays, objects, members and nulls of a JSON text without allocating. Each of them costs memory
@@ -50,5 +55,10 @@ mod tests {
     #[test]
     fn json_items_are_counted_outside_of_strings() {
         assert_eq!(count_json_items(br#"{"a":[null,"[{:n\"[","\\",[]]}"#), 5);
+    }
+
+    #[test]
+    fn label_limit_is_at_most_half_of_the_memory_limit() {
+        assert_eq!(label_limit(&memory::Budget::new(256 << 20), 32 << 20), 128 << 20);
     }
 }

@@ -9,6 +9,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
+use memory::Budget;
 use model::{Chunk, Layout, MAX_CHUNK_SERIES};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -23,6 +24,8 @@ const MIN_SERIES: usize = 32;
 const END_MASK: u128 = 64 - 1;
 /// The cache's capacity in bytes. Chunks that do not fit are rebuilt for each request.
 const MAX_BYTES: usize = 256 << 20;
+/// The capacity is also at most the memory limit divided by this.
+const BUDGET_DIVISOR: usize = 8;
 /// The memory charged per cached chunk for its map entry and headers.
 const OVERHEAD: usize = 160;
 /// Chunks that are unused for this many ticks (minutes) are evicted.
@@ -32,6 +35,7 @@ const MAX_SEEN: usize = 16 << 10;
 
 /// The chunk cache of all sources.
 pub(super) struct ChunkCache {
+    budget: &'static Budget,
     sources: Box<[Mutex<SourceCache>]>,
     bytes: AtomicUsize,
     now: AtomicU32,
@@ -90,6 +94,7 @@ pub(super) fn next_run(rows: &[u32], all_rows: &[Row], series: &[Series], hasher
 impl ChunkCache {
     pub fn new() -> Self {
         Self {
+            budget: memory::budget(),
             sources: (0..SOURCES).map(|_| Mutex::default()).collect(),
             bytes: AtomicUsize::new(0),
             now: AtomicU32::new(0),
@@ -189,7 +194,9 @@ impl SourceGuard<'_> {
         }
         let bytes =
             OVERHEAD + chunks.iter().map(|chunk| size_of::<Chunk>() + chunk.heap_bytes()).sum::<usize>();
-        if self.cache.bytes.load(Relaxed) + bytes > MAX_BYTES {
+        let budget = self.cache.budget;
+        let capacity = MAX_BYTES.min(budget.share(BUDGET_DIVISOR));
+        if self.cache.bytes.load(Relaxed) + bytes > capacity || !budget.admits_state() {
             return;
         }
         self.cache.bytes.fetch_add(bytes, Relaxed);
@@ -252,6 +259,23 @@ mod tests {
         assert_eq!(chunks[2].0.id(), chunks[3].0.id());
         assert_eq!((cache.stats().cached, cache.stats().new), (2, 2));
         assert!(cache.stats().bytes > OVERHEAD);
+    }
+
+    #[test]
+    fn cache_stays_within_the_memory_budget() {
+        static BUDGET: Budget = Budget::new(80_000);
+        let cache = ChunkCache { budget: &BUDGET, ..ChunkCache::new() };
+        let fill = || {
+            for key in 0..400_u128 {
+                lookup(&cache, (key / 2) << 64);
+            }
+        };
+        BUDGET.observe(80_000);
+        fill();
+        assert_eq!(cache.stats().bytes, 0);
+        BUDGET.observe(0);
+        fill();
+        assert!((1..=10_000).contains(&cache.stats().bytes));
     }
 
     #[test]

@@ -245,7 +245,12 @@ impl RequestDecoder {
             Version::V1 => v1::parse(request, &self.hasher, max_timestamp, parsed, rejections)?,
             Version::V2 => {
                 let uses_metadata = self.options != Options::default();
-                let context = v2::ParseContext { hasher: &self.hasher, max_timestamp, uses_metadata };
+                let context = v2::ParseContext {
+                    hasher: &self.hasher,
+                    max_timestamp,
+                    uses_metadata,
+                    max_referenced_bytes: v2::max_referenced_bytes(memory::budget()),
+                };
                 v2::parse(request, &context, parsed, rejections)?;
             }
         }

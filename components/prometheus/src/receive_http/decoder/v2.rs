@@ -23,6 +23,13 @@ pub(super) struct ParseContext<'r> {
     pub max_timestamp: i64,
     /// Whether metadata is used.
     pub uses_metadata: bool,
+    /// See [`max_referenced_bytes`].
+    pub max_referenced_bytes: usize,
+}
+
+/// Returns the limit on the text that a request refers to, which chunks may have to copy.
+pub(super) fn max_referenced_bytes(budget: &memory::Budget) -> usize {
+    MAX_REFERENCED_BYTES.min(budget.share(4))
 }
 
 /// Parses a request. Errors in single series are added to `rejections`.
@@ -118,8 +125,12 @@ fn series<'a>(
     let identified = identify(labels, request, metadata_refs, context, into, &mut text_bytes)?;
     // Further samples of a series reuse its chunk.
     *referenced_bytes += text_bytes * rows.clamp(1, model::MAX_CHUNK_SERIES);
-    if *referenced_bytes > MAX_REFERENCED_BYTES {
-        return Err(Malformed("the request refers to more than 1 GiB of symbols; split the request").into());
+    if *referenced_bytes > context.max_referenced_bytes {
+        return Err(InvalidRequest(format!(
+            "the request refers to more than {} MiB of symbols (a quarter of --memory.limit, at most 1 GiB); \
+             split the request",
+            context.max_referenced_bytes >> 20
+        )));
     }
     if let Ok((_, routing)) = &identified {
         rejections.append_metric_name(rejected_before, routing.name);

@@ -169,7 +169,9 @@ fn references_to_a_long_symbol_are_bounded() {
         ..TimeSeries2::default()
     };
     let bytes = symbols.request(vec![encoded; 300]).encode_to_vec();
-    assert!(decode_plain(&bytes, Version::V2).unwrap_err().0.contains("more than 1 GiB of symbols"));
+    assert!(decode_plain(&bytes, Version::V2).unwrap_err().0.contains("more than 1024 MiB of symbols"));
+    let small = memory::Budget::new(256 << 20);
+    assert_eq!(crate::receive_http::decoder::v2::max_referenced_bytes(&small), 64 << 20);
 }
 
 #[test]
