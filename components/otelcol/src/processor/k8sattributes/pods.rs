@@ -13,6 +13,9 @@ use regex::Regex;
 use super::arguments::{Association, Source};
 use super::attributes::short_id;
 
+/// The estimated memory of a deleted pod and its index keys.
+const DELETED_POD_BYTES: usize = 8 << 10;
+
 /// An index of pods by their identifying values, with one map per association rule.
 #[derive(Default)]
 pub(super) struct PodIndex {
@@ -50,6 +53,7 @@ impl PodMatcher {
                 .map(|(_, pod)| (now, pod)),
         );
         deleted.retain(|(deleted_at, _)| now - *deleted_at < self.grace);
+        evict_oldest(&mut deleted, memory::budget());
         let mut pods =
             PodIndex { by_key: vec![HashMap::new(); self.associations.len().max(1)], by_uid, deleted };
         // Later insertions win: existing pods take precedence over deleted ones, and newer over older.
@@ -89,6 +93,13 @@ impl PodMatcher {
             by_key.get(&key.join("\0")).cloned()
         })
     }
+}
+
+/// Limits deleted pods, which are ordered by deletion time, to 1/16 of the memory limit. Their number
+/// otherwise grows with the churn and the grace period.
+fn evict_oldest<T>(deleted: &mut Vec<T>, budget: &memory::Budget) {
+    let excess = deleted.len().saturating_sub(budget.share(16) / DELETED_POD_BYTES);
+    deleted.drain(..excess);
 }
 
 /// Returns the pod's IP address, unless the pod uses the host network and so shares its address.
@@ -150,4 +161,16 @@ fn peer(entry: &Entry<'_>) -> Option<String> {
 pub(super) fn sender_ip(entry: &Entry<'_>) -> Option<String> {
     let host = || text(entry, "host.name").filter(|host| host.parse::<IpAddr>().is_ok());
     text(entry, "k8s.pod.ip").or_else(|| text(entry, "ip")).or_else(|| peer(entry)).or_else(host)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oldest_deleted_pods_are_evicted_at_the_memory_bound() {
+        let mut deleted = vec![1, 2, 3];
+        evict_oldest(&mut deleted, &memory::Budget::new(16 * 2 * DELETED_POD_BYTES));
+        assert_eq!(deleted, [2, 3]);
+    }
 }
