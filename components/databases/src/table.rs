@@ -9,6 +9,13 @@ pub struct Rows {
     pub rows: Vec<Vec<Option<String>>>,
 }
 
+/// Reserves memory for a row while a result is read. The reservation also covers the metrics made from it.
+pub fn reserve_row(reservation: &mut memory::Reservation, cells: &[Option<String>]) -> Result<(), String> {
+    let text_bytes: usize = cells.iter().flatten().map(String::len).sum();
+    let total = reservation.bytes().saturating_add(2 * (size_of_val(cells) + text_bytes));
+    reservation.resize(total).map_err(|error| format!("failed to read the query result: {error}"))
+}
+
 /// A row with the names of its columns.
 #[derive(Clone, Copy)]
 pub struct Row<'a> {
@@ -137,5 +144,13 @@ mod tests {
         let text = text(&out.0);
         let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(lines, ["db_a_total{user=\"me\"} 1.5", "db_b{user=\"me\",mode=\"x\"} 1"]);
+    }
+
+    #[test]
+    fn rows_beyond_the_memory_budget_are_rejected() {
+        static BUDGET: memory::Budget = memory::Budget::new(10_000);
+        let (mut reservation, row) = (BUDGET.empty_reservation(), [Some("x".repeat(2000))]);
+        reserve_row(&mut reservation, &row).unwrap();
+        assert!(reserve_row(&mut reservation, &row).unwrap_err().contains("--memory.limit"));
     }
 }

@@ -13,6 +13,8 @@ use super::uri::{Address, Uri};
 const OP_MSG: u32 = 2013;
 /// The maximum size of a server message (`maxMessageSizeBytes`).
 const MAX_MESSAGE: usize = 48_000_000;
+/// The estimated memory of a response and its decoded documents, as a multiple of its size.
+const DECODING_FACTOR: usize = 4;
 
 /// The reason why a command failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -34,6 +36,8 @@ pub enum CommandError {
 pub struct Connection {
     stream: BoxedStream,
     request_id: u32,
+    /// The estimated memory of the last response.
+    response_bytes: usize,
     /// The reason why authentication failed, if the server is an arbiter.
     pub arbiter_auth_error: Option<String>,
 }
@@ -87,7 +91,7 @@ impl Connection {
             let tls_result = dialer.start_tls(stream, host, &[], deadline).await;
             stream = tls_result.map_err(|error| error.to_string())?.0;
         }
-        Ok(Self { stream, request_id: 0, arbiter_auth_error: None })
+        Ok(Self { stream, request_id: 0, response_bytes: 0, arbiter_auth_error: None })
     }
 
     /// Authenticates the connection. Users are not replicated to arbiters, so an arbiter remains usable after
@@ -127,6 +131,11 @@ impl Connection {
                 "the peer is not a MongoDB server, or its response is too large".to_owned(),
             ));
         }
+        self.response_bytes = length * DECODING_FACTOR;
+        // The connection is unusable after a failure, because the response remains unread.
+        let _reservation = memory::budget()
+            .reserve(self.response_bytes)
+            .map_err(|error| CommandError::ConnectionLost(error.to_string()))?;
         let mut response = vec![0; length - 4];
         self.stream.read_exact(&mut response).await.map_err(connection_lost)?;
         // Skip the three remaining header fields, the flags and the section kind.
@@ -147,7 +156,10 @@ impl Connection {
     ) -> Result<Vec<Document>, CommandError> {
         let mut response = self.run(database, command).await?;
         let mut documents = Vec::new();
+        let mut reservation = memory::budget().empty_reservation();
         for batch in std::iter::once("firstBatch").chain(std::iter::repeat("nextBatch")) {
+            let total = reservation.bytes().saturating_add(self.response_bytes);
+            reservation.resize(total).map_err(|error| CommandError::ConnectionLost(error.to_string()))?;
             documents
                 .extend(response.get_path(&["cursor", batch]).into_iter().flat_map(Bson::documents).cloned());
             let cursor = response.get_path(&["cursor", "id"]).cloned().unwrap_or(Bson::Long(0));

@@ -21,7 +21,7 @@ use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, DriverError, Error, Opts};
 use source::DataSource;
 
-use crate::table::Rows;
+use crate::table::{Rows, reserve_row};
 
 /// The `prometheus.exporter.mysql` component.
 pub struct Mysql {
@@ -212,16 +212,19 @@ impl Mysql {
 async fn query_rows(connection: &mut Conn, query: &str) -> Result<Rows, String> {
     let mut result = connection.query_iter(query).await.map_err(|error| error.to_string())?;
     let columns = result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
-    let rows: Vec<mysql_async::Row> = result.collect().await.map_err(|error| error.to_string())?;
     let cell = |value: mysql_async::Value| match value {
         mysql_async::Value::NULL => None,
         mysql_async::Value::Bytes(text) => Some(String::from_utf8_lossy(&text).into_owned()),
         other => Some(other.as_sql(true).trim_matches('\'').to_owned()),
     };
-    Ok(Rows {
-        columns,
-        rows: rows.into_iter().map(|row| row.unwrap().into_iter().map(cell).collect()).collect(),
-    })
+    let mut rows = Vec::new();
+    let mut reservation = memory::budget().empty_reservation();
+    while let Some(row) = result.next().await.map_err(|error| error.to_string())? {
+        let cells: Vec<Option<String>> = row.unwrap().into_iter().map(cell).collect();
+        reserve_row(&mut reservation, &cells)?;
+        rows.push(cells);
+    }
+    Ok(Rows { columns, rows })
 }
 
 #[cfg(test)]

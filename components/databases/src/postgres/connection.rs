@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use net::{BoxedStream, Dialer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinHandle;
@@ -15,7 +16,7 @@ use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
 use super::passfile;
 use super::source::{DataSource, SslMode};
-use crate::table::Rows;
+use crate::table::{Rows, reserve_row};
 
 /// The connection timeout if the data source does not set `connect_timeout`.
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -129,32 +130,16 @@ impl Connection {
     /// Runs a query. It may use three quarters of the remaining time, so that later queries can still run.
     pub async fn query(&mut self, query: &str) -> Result<Rows, String> {
         let timeout = self.query_deadline.saturating_duration_since(Instant::now()) * 3 / 4;
-        let mut response = pin!(self.client.simple_query(query));
-        let response = match tokio::time::timeout(timeout, &mut response).await {
-            Ok(response) => response.map_err(|error| format_error(&error))?,
+        let mut response = pin!(read_rows(&self.client, query));
+        match tokio::time::timeout(timeout, &mut response).await {
+            Ok(result) => result,
             Err(_) => {
                 self.cancel();
                 let timed_out =
                     |_| "the query timed out; check for locks, or increase scrape_timeout".to_owned();
-                response.await.map_err(timed_out)?
-            }
-        };
-        let mut rows = Rows::default();
-        for message in response {
-            match message {
-                SimpleQueryMessage::RowDescription(columns) => {
-                    rows.columns = columns.iter().map(|column| column.name().to_owned()).collect();
-                }
-                SimpleQueryMessage::Row(row) => {
-                    // Shared catalogs may hold text in another database's encoding, on which `get` panics.
-                    let cell =
-                        |index: usize| row.try_get(index).unwrap_or(Some("\u{fffd}")).map(str::to_owned);
-                    rows.rows.push((0..row.len()).map(cell).collect());
-                }
-                _ => {}
+                response.await.map_err(timed_out)
             }
         }
-        Ok(rows)
     }
 
     /// Returns the types of a query's columns without running it. Returns `None` if the query cannot be
@@ -181,6 +166,30 @@ impl Connection {
             }
         });
     }
+}
+
+/// Runs a query and reads its result within the memory budget.
+async fn read_rows(client: &Client, query: &str) -> Result<Rows, String> {
+    let messages = client.simple_query_raw(query).await.map_err(|error| format_error(&error))?;
+    let mut messages = pin!(messages);
+    let mut rows = Rows::default();
+    let mut reservation = memory::budget().empty_reservation();
+    while let Some(message) = messages.next().await {
+        match message.map_err(|error| format_error(&error))? {
+            SimpleQueryMessage::RowDescription(columns) => {
+                rows.columns = columns.iter().map(|column| column.name().to_owned()).collect();
+            }
+            SimpleQueryMessage::Row(row) => {
+                // Shared catalogs may hold text in another database's encoding, on which `get` panics.
+                let cell = |index: usize| row.try_get(index).unwrap_or(Some("\u{fffd}")).map(str::to_owned);
+                let cells: Vec<Option<String>> = (0..row.len()).map(cell).collect();
+                reserve_row(&mut reservation, &cells)?;
+                rows.rows.push(cells);
+            }
+            _ => {}
+        }
+    }
+    Ok(rows)
 }
 
 /// Formats an error, using the server's message and code if there is one.

@@ -100,12 +100,14 @@ impl Broker {
             let length = self.stream.read_i32().await?;
             let length = usize::try_from(length).ok().filter(|length| *length <= MAX_RESPONSE_BYTES);
             let length = length.ok_or_else(|| std::io::Error::other("invalid Kafka response length"))?;
+            // The second half is for the decoded response.
+            let reservation = memory::budget().reserve(2 * length).map_err(std::io::Error::other)?;
             let mut response = vec![0; length];
             self.stream.read_exact(&mut response).await?;
-            Ok::<_, std::io::Error>(Bytes::from(response))
+            Ok::<_, std::io::Error>((Bytes::from(response), reservation))
         };
         let response = timeout_at(self.deadline, exchange).await;
-        let mut response = response
+        let (mut response, _reservation) = response
             .map_err(|_| self.broker_error("request timed out"))?
             .map_err(|error| self.broker_error(error))?;
         let decoded = ResponseHeader::decode(&mut response, R::Response::header_version(version))

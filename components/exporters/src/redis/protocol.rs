@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use memory::Reservation;
 use net::BoxedStream;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
@@ -93,7 +94,7 @@ impl Connection {
     /// See [`CommandError`].
     pub async fn command(&mut self, args: &[&str]) -> Result<Reply, CommandError> {
         self.send(std::iter::once(args)).await?;
-        self.read_reply().await
+        self.read_reply(&mut memory::budget().empty_reservation()).await
     }
 
     /// Runs commands in a pipeline.
@@ -108,10 +109,11 @@ impl Connection {
         /// The pipeline depth, which limits the memory that the server needs for pending replies.
         const PIPELINE_DEPTH: usize = 500;
         let mut replies = Vec::with_capacity(commands.len());
+        let mut reservation = memory::budget().empty_reservation();
         for batch in commands.chunks(PIPELINE_DEPTH) {
             self.send(batch.iter().map(Vec::as_slice)).await?;
             for _ in batch {
-                match self.read_reply().await {
+                match self.read_reply(&mut reservation).await {
                     Ok(reply) => replies.push(Ok(reply)),
                     Err(CommandError::Rejected(reason)) => replies.push(Err(reason)),
                     Err(error) => return Err(error),
@@ -134,9 +136,9 @@ impl Connection {
             .map_err(|error| CommandError::Connection(error.to_string()))
     }
 
-    async fn read_reply(&mut self) -> Result<Reply, CommandError> {
+    async fn read_reply(&mut self, reservation: &mut Reservation) -> Result<Reply, CommandError> {
         let timeout = self.timeout;
-        let read = tokio::time::timeout(timeout, read(&mut self.io, 0)).await;
+        let read = tokio::time::timeout(timeout, read(&mut self.io, 0, reservation)).await;
         match read.unwrap_or_else(|_| Err(format!("no reply within {timeout:?}"))) {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(rejection)) => Err(CommandError::Rejected(rejection)),
@@ -146,10 +148,11 @@ impl Connection {
 }
 
 /// Reads a reply. The outer error is a connection failure, and the inner error is an error reply.
-fn read(
-    io: &mut BufReader<BoxedStream>,
+fn read<'a>(
+    io: &'a mut BufReader<BoxedStream>,
     depth: usize,
-) -> BoxFuture<'_, Result<Result<Reply, String>, String>> {
+    reservation: &'a mut Reservation,
+) -> BoxFuture<'a, Result<Result<Reply, String>, String>> {
     Box::pin(async move {
         let mut line = Vec::new();
         (&mut *io).take(MAX_LINE).read_until(b'\n', &mut line).await.map_err(|error| error.to_string())?;
@@ -162,6 +165,7 @@ fn read(
             }
             .into());
         };
+        reserve(reservation, size_of::<Reply>() + line.len())?;
         let protocol_error =
             || format!("invalid Redis protocol data: {:?}", line.chars().take(40).collect::<String>());
         let kind = line.chars().next().ok_or_else(protocol_error)?;
@@ -174,6 +178,7 @@ fn read(
             '$' | '*' if number()? < 0 => Reply::Nil,
             '$' => {
                 let length = check_length(number()?, MAX_BULK_STRING_BYTES)?;
+                reserve(reservation, length)?;
                 let mut text = vec![0; length + 2];
                 io.read_exact(&mut text).await.map_err(|error| error.to_string())?;
                 text.truncate(length);
@@ -186,13 +191,19 @@ fn read(
                 let length = check_length(number()?, MAX_ARRAY_LEN)?;
                 let mut list = Vec::with_capacity(length.min(1024));
                 for _ in 0..length {
-                    list.push(read(io, depth + 1).await?.unwrap_or_else(Reply::Text));
+                    list.push(read(io, depth + 1, reservation).await?.unwrap_or_else(Reply::Text));
                 }
                 Reply::List(list)
             }
             _ => return Err(protocol_error()),
         }))
     })
+}
+
+/// Reserves `bytes` for a part of a reply, and as much again for the copy that parsing makes.
+fn reserve(reservation: &mut Reservation, bytes: usize) -> Result<(), String> {
+    let total = reservation.bytes().saturating_add(2 * bytes);
+    reservation.resize(total).map_err(|error| error.to_string())
 }
 
 fn check_length(length: i64, limit: usize) -> Result<usize, String> {
@@ -208,7 +219,7 @@ fn check_length(length: i64, limit: usize) -> Result<usize, String> {
 pub fn fuzz(data: &[u8]) {
     let stream: BoxedStream = Box::new(std::io::Cursor::new(data.to_vec()));
     let mut io = BufReader::new(stream);
-    drop(futures_util::FutureExt::now_or_never(read(&mut io, 0)));
+    drop(futures_util::FutureExt::now_or_never(read(&mut io, 0, &mut memory::budget().empty_reservation())));
 }
 
 #[cfg(test)]
@@ -222,7 +233,7 @@ mod tests {
         let mut connection = Connection::new(Box::new(client), Duration::from_secs(60));
         let mut replies = Vec::new();
         loop {
-            match connection.read_reply().await {
+            match connection.read_reply(&mut memory::budget().empty_reservation()).await {
                 Ok(reply) => replies.push(Ok(reply)),
                 Err(CommandError::Rejected(reason)) => replies.push(Err(reason)),
                 Err(CommandError::Connection(reason)) => {
@@ -256,5 +267,13 @@ mod tests {
         assert!(replies("HTTP/1.1 400 Bad Request\r\n").await[0].as_ref().unwrap_err().contains("HTTP/1.1"));
         assert!(replies("$99999999999\r\n").await[0].as_ref().unwrap_err().contains("more than"));
         assert!(replies("\u{e4}\r\n").await[0].is_err());
+    }
+
+    #[tokio::test]
+    async fn reply_beyond_the_memory_budget_is_rejected() {
+        static BUDGET: memory::Budget = memory::Budget::new(10_000);
+        let stream: BoxedStream = Box::new(std::io::Cursor::new(b"$5000\r\n".to_vec()));
+        let error = read(&mut BufReader::new(stream), 0, &mut BUDGET.empty_reservation()).await.unwrap_err();
+        assert!(error.contains("--memory.limit"), "{error}");
     }
 }
