@@ -194,10 +194,15 @@ impl CompiledAction {
                 }
                 // If the pattern also matches `key`, the value is hashed twice, so that it equals Alloy's.
                 let Some(pattern) = pattern else { return };
-                for (name, value) in entry.item.attributes(field) {
-                    if pattern.is_match(&name) {
-                        entry.item.set_attribute(field, &name, &hash_value(&value));
-                    }
+                let mut pairs = entry.item.attributes(field);
+                let mut is_changed = false;
+                for (_, value) in pairs.iter_mut().filter(|(name, _)| pattern.is_match(name)) {
+                    *value = hash_value(value);
+                    is_changed = true;
+                }
+                // Setting each attribute separately would search all attributes each time.
+                if is_changed {
+                    entry.item.set_attributes(field, &pairs);
                 }
             }
             Self::Extract(key, ExtractPattern { pattern, names }) => {

@@ -9,6 +9,7 @@ use super::ParameterType::{
 use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, stringify};
 use crate::error::RunError;
+use crate::key_index::KeyIndex;
 use crate::path::{EvalContext, message_mut};
 use crate::scratch::Scratch;
 
@@ -201,10 +202,11 @@ fn merge_maps(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratc
     let source = arguments.value(1, EvalContext { entry, scratch })?.into_map()?;
     let strategy = arguments.text_literal(2);
     arguments.path(0)?.edit_map(entry, scratch, |pairs| {
+        let mut index = KeyIndex::default();
         for (key, value) in source {
-            match pairs.iter_mut().find(|(other, _)| *other == key) {
+            match index.position(pairs.as_slice(), &key) {
                 Some(_) if strategy == Some("insert") => {}
-                Some((_, old)) => *old = value,
+                Some(at) => pairs[at].1 = value,
                 None if strategy == Some("update") => {}
                 None => pairs.push((key, value)),
             }

@@ -1,6 +1,7 @@
 //! `flatten`: moves the values of nested maps and lists to the top level, keyed by their path.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use otlp::{Entry, Value};
 
@@ -8,6 +9,7 @@ use super::ParameterType::{BoolLiteral, IntLiteral, Path, TextLiteral};
 use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
+use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 use crate::scratch::Scratch;
 
@@ -32,7 +34,8 @@ fn flatten(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) 
     let depth = arguments.int_literal(2).unwrap_or(i64::MAX);
     let mut flattener = Flattener {
         pairs: Vec::new(),
-        counts: Vec::new(),
+        index: KeyIndex::default(),
+        counts: BTreeMap::new(),
         resolve_conflicts: arguments.bool_literal(3) == Some(true),
     };
     let prefix = arguments.text_literal(1).filter(|prefix| !prefix.is_empty());
@@ -45,8 +48,9 @@ fn flatten(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) 
 
 struct Flattener<'v> {
     pairs: Pairs<'v>,
+    index: KeyIndex,
     /// The conflicting keys, each with its last suffix.
-    counts: Vec<(String, usize)>,
+    counts: BTreeMap<String, usize>,
     /// Whether conflicting keys get a numeric suffix. Otherwise the last value wins.
     resolve_conflicts: bool,
 }
@@ -79,23 +83,17 @@ impl<'v> Flattener<'v> {
     }
 
     fn add(&mut self, mut key: Cow<'v, str>, value: Value<'v>) {
-        if let Some(at) = self.pairs.iter().position(|(other, _)| *other == key) {
+        if let Some(at) = self.index.position(self.pairs.as_slice(), &key) {
             if !self.resolve_conflicts {
                 self.pairs[at].1 = value;
                 return;
             }
-            let count = match self.counts.iter_mut().find(|(other, _)| *other == key) {
-                Some((_, count)) => {
-                    *count += 1;
-                    *count
-                }
-                None => {
-                    self.counts.push((key.to_string(), 0));
-                    0
-                }
-            };
+            let count = *self.counts.entry(key.to_string()).and_modify(|count| *count += 1).or_insert(0);
             key = format!("{key}.{count}").into();
-            self.pairs.retain(|(other, _)| *other != key);
+            if let Some(at) = self.index.position(self.pairs.as_slice(), &key) {
+                self.pairs.remove(at);
+                self.index = KeyIndex::default();
+            }
         }
         self.pairs.push((key, value));
     }

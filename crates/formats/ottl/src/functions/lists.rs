@@ -9,6 +9,7 @@ use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::compare::Comparison;
 use crate::datum::{Datum, NIL, stringify, type_name};
 use crate::error::RunError;
+use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
@@ -138,6 +139,7 @@ fn slice_to_map<'v>(
     eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
     let mut pairs: crate::datum::Pairs<'v> = Vec::new();
+    let mut index = KeyIndex::default();
     for (at, element) in arguments.value(0, eval_context)?.into_list()?.into_iter().enumerate() {
         let key = match arguments.is_given(1) {
             true => Datum::Plain(value_at_path(&element, arguments.text_literals(1))?).into_text()?,
@@ -148,10 +150,7 @@ fn slice_to_map<'v>(
         } else {
             element
         };
-        match pairs.iter_mut().find(|(other, _)| *other == key) {
-            Some((_, old)) => *old = value,
-            None => pairs.push((key, value)),
-        }
+        index.upsert(&mut pairs, key, value);
     }
     Ok(Datum::Plain(Value::Map(pairs)))
 }

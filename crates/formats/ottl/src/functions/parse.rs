@@ -10,6 +10,7 @@ use super::lists::{check_delimiters, delimiters};
 use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
+use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[
@@ -127,7 +128,8 @@ fn parse_key_value<'v>(
     if text.is_empty() {
         return Err("cannot parse key-value pairs from an empty string".into());
     }
-    let mut pairs = Vec::new();
+    let mut pairs: Pairs<'v> = Vec::new();
+    let mut index = KeyIndex::default();
     for part in parts(&text, pair_delimiter)? {
         let (key, value) = part.split_once(key_delimiter).ok_or_else(|| {
             format!(
@@ -135,7 +137,7 @@ fn parse_key_value<'v>(
                 part = model::Truncated(&part)
             )
         })?;
-        insert(&mut pairs, key.trim(), value.trim().to_owned().into());
+        index.upsert(&mut pairs, key.trim().to_owned().into(), value.trim().to_owned().into());
     }
     Ok(Datum::Plain(Value::Map(pairs)))
 }

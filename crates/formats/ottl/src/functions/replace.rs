@@ -9,6 +9,7 @@ use super::pattern::Pattern as Compiled;
 use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
+use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 use crate::scratch::Scratch;
 
@@ -211,6 +212,7 @@ fn replace_values(pairs: &mut Pairs<'_>, replace: impl Fn(&str) -> Result<Option
 fn replace_keys(pairs: &mut Pairs<'_>, replace: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
     let mut is_changed = false;
     let mut renamed: Pairs<'_> = Vec::with_capacity(pairs.len());
+    let mut index = KeyIndex::default();
     for (key, value) in std::mem::take(pairs) {
         let key = match replace(&key) {
             Ok(None) => key,
@@ -223,10 +225,7 @@ fn replace_keys(pairs: &mut Pairs<'_>, replace: impl Fn(&str) -> Result<Option<S
                 continue;
             }
         };
-        match renamed.iter_mut().find(|(other, _)| *other == key) {
-            Some((_, old)) => *old = value,
-            None => renamed.push((key, value)),
-        }
+        index.upsert(&mut renamed, key, value);
     }
     *pairs = renamed;
     is_changed

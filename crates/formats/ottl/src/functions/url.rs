@@ -10,6 +10,7 @@ use super::parse::insert;
 use super::{Arguments, FunctionDef, converter, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
+use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[converter("URL", &[required("uri", Text)], url)];
@@ -27,11 +28,13 @@ fn url<'v>(arguments: &'v Arguments, eval_context: EvalContext<'_, 'v>) -> Resul
 /// Parses a query string into a list of values per parameter.
 fn parameters(query: &str) -> Result<Value<'static>, RunError> {
     let mut parameters: Pairs<'static> = Vec::new();
+    let mut index = KeyIndex::default();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         let (key, value) =
             (percent_decode(&key.replace('+', " "))?, percent_decode(&value.replace('+', " "))?);
-        match parameters.iter_mut().find(|(other, _)| *other == key) {
+        let position = index.position(parameters.as_slice(), &key);
+        match position.and_then(|at| parameters.get_mut(at)) {
             Some((_, Value::List(values))) => values.push(value.into()),
             _ => parameters.push((key.into(), Value::List(vec![value.into()]))),
         }

@@ -8,6 +8,7 @@ use super::super::Arguments;
 use super::{encode, points_in};
 use crate::context::EntryPart;
 use crate::error::RunError;
+use crate::key_index::KeyIndex;
 use crate::points::{self, data_of, encode_packed, fixed64s, varints};
 use crate::scratch::Scratch;
 use crate::write::write_data;
@@ -65,13 +66,14 @@ fn merge(
     let (Some(shape), mut data) = data_of(EntryPart::Item, entry) else { return Ok(()) };
     let is_delta = points::has_temporality(shape) && data.number(2) == 1;
     let mut groups: Vec<(String, Vec<Message<'static>>)> = Vec::new();
+    let mut index = KeyIndex::default();
     for content in points_in(&data) {
         let mut point = Message::new(&content);
         edit(&mut point, shape.attributes());
         let key = key(&point, shape, is_delta);
         let point = Message::from_cow(encode(&point).into());
-        match groups.iter_mut().find(|(other, _)| *other == key) {
-            Some((_, points)) => points.push(point),
+        match index.position(groups.as_slice(), &key) {
+            Some(at) => groups[at].1.push(point),
             None => groups.push((key, vec![point])),
         }
     }
