@@ -233,8 +233,8 @@ pub(super) fn substring<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
 pub(super) fn stream_key(row: &Row<'_>) -> u64 {
     static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
     let changes = &row.labels.changes;
-    let unchanged =
-        row.labels.base.iter().filter(|(name, _)| !changes.iter().any(|(other, _)| other == name));
+    let is_changed = super::key_index::has_key(changes.as_slice());
+    let unchanged = row.labels.base.iter().filter(|(name, _)| !is_changed(name));
     let changed =
         changes.iter().map(|(name, value)| (&**name, &**value)).filter(|(_, value)| !value.is_empty());
     unchanged.chain(changed).map(|label| HASHER.hash_one(label)).fold(0, u64::wrapping_add)

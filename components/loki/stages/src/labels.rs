@@ -134,11 +134,7 @@ impl LabelKeep {
 
 impl Edit for LabelKeep {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        for (name, _) in row.labels.all() {
-            if !self.values.iter().any(|kept_name| *kept_name == name) {
-                row.labels.remove(name);
-            }
-        }
+        row.labels.retain(|name| self.values.iter().any(|kept_name| kept_name == name));
         true
     }
 }

@@ -11,6 +11,7 @@ mod go_format;
 mod go_strings;
 mod jmespath;
 mod json;
+mod key_index;
 mod labels;
 mod layout;
 mod limit;

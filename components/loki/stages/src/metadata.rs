@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use ::regex::Regex;
 use syntax::Block;
 
+use super::key_index::KeyIndex;
 use super::labels::source;
 use super::regex::compile;
-use super::row::{Row, Text};
+use super::row::Row;
 use super::stage::Edit;
 
 /// Sets structured metadata from extracted values or labels. Labels that are used as a source are removed.
@@ -48,9 +49,10 @@ pub(super) struct MetadataStage {
 
 impl Edit for MetadataStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
+        let mut index = KeyIndex::default();
         for (name, source_name) in &self.values {
             if let Some(value) = row.text(source_name) {
-                set_metadata(row, name.into(), value);
+                index.upsert(&mut row.metadata, name.into(), value);
             }
         }
         let matches = |name: &str| self.regex.as_ref().is_some_and(|regex| regex.is_match(name));
@@ -59,32 +61,25 @@ impl Edit for MetadataStage {
                 if let Some(value) = value.text()
                     && matches(&name)
                 {
-                    set_metadata(row, name, value);
+                    index.upsert(&mut row.metadata, name, value);
                 }
             }
         }
         let mut moved_labels: Vec<&str> = Vec::new();
         for (name, source_name) in &self.values {
             if let Some(value) = row.labels.get(source_name) {
-                set_metadata(row, name.into(), value);
+                index.upsert(&mut row.metadata, name.into(), value);
                 moved_labels.push(source_name);
             }
         }
         moved_labels.into_iter().for_each(|name| row.labels.remove(name));
         if self.regex.is_some() {
             for (name, value) in row.labels.all().into_iter().filter(|(name, _)| matches(name)) {
-                set_metadata(row, name.clone(), value);
-                row.labels.remove(name);
+                index.upsert(&mut row.metadata, name, value);
             }
+            row.labels.retain(|name| !matches(name));
         }
         true
-    }
-}
-
-fn set_metadata<'a>(row: &mut Row<'a>, name: Text<'a>, value: Text<'a>) {
-    match row.metadata.iter_mut().find(|(existing, _)| *existing == name) {
-        Some((_, existing)) => *existing = value,
-        None => row.metadata.push((name, value)),
     }
 }
 
@@ -128,5 +123,14 @@ mod tests {
         let out = run(stages, &[r#"{"trace":"7","pod":"p"}"#]);
         assert_eq!(out.metadata(0), [("trace_id", "7"), ("node", "n1"), ("nodeset", "s")]);
         assert_eq!(out.labels(0), r#"{app="a"}"#);
+    }
+
+    #[test]
+    fn repeated_key_of_a_wide_line_keeps_its_position() {
+        let stages = "stage.logfmt { regex = \"k\" }\nstage.structured_metadata { regex = \"k\" }";
+        let fields: Vec<String> = (0..400).map(|number| format!("k{}={number}", number % 200)).collect();
+        let out = run(stages, &[fields.join(" ").as_str()]);
+        let metadata = out.metadata(0);
+        assert_eq!((metadata.len(), metadata[0], metadata[199]), (200, ("k0", "200"), ("k199", "399")));
     }
 }

@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use model::logs::Pairs;
 use model::{Labels, Receipt};
 
+use super::key_index::{KeyIndex, has_key};
+
 /// A string that is borrowed from the batch or a stage's arguments, or produced by a stage.
 pub(super) type Text<'a> = Cow<'a, str>;
 
@@ -16,6 +18,7 @@ pub(super) struct Row<'a> {
     pub labels: RowLabels<'a>,
     /// The extracted values by name. `None` shadows a label of the same name.
     values: Vec<(Text<'a>, Option<Value<'a>>)>,
+    value_index: KeyIndex,
     pub metadata: Vec<(Text<'a>, Text<'a>)>,
     pub origin: Origin<'a>,
 }
@@ -72,6 +75,7 @@ impl<'a> Row<'a> {
             line: line.into(),
             labels: RowLabels { base: Cow::Borrowed(labels), changes: Vec::new() },
             values: Vec::new(),
+            value_index: KeyIndex::default(),
             metadata,
             origin: Origin::Batch(receipt),
         }
@@ -106,16 +110,13 @@ impl<'a> Row<'a> {
     }
 
     fn set(&mut self, name: Text<'a>, value: Option<Value<'a>>) {
-        match self.values.iter_mut().find(|(existing, _)| *existing == name) {
-            Some((_, existing)) => *existing = value,
-            None => self.values.push((name, value)),
-        }
+        self.value_index.upsert(&mut self.values, name, value);
     }
 
     /// Returns all extracted values, including the original labels that they do not shadow.
     pub fn values(&self) -> Vec<(Text<'a>, Value<'a>)> {
         let extracted = self.values.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
-        let is_shadowed = |name: &str| self.values.iter().any(|(existing, _)| existing == name);
+        let is_shadowed = has_key(self.values.as_slice());
         let labels = self.labels.originals().into_iter().filter(|(name, _)| !is_shadowed(name));
         extracted.chain(labels.map(|(name, value)| (name, Value::Text(value)))).collect()
     }
@@ -127,7 +128,7 @@ impl<'a> Row<'a> {
         }
         for (name, value) in self.labels.all() {
             if self.labels.original(&name).as_ref() != Some(&value)
-                || self.values.iter().any(|(existing, _)| *existing == name)
+                || self.value_index.position(self.values.as_slice(), &name).is_some()
             {
                 self.set(name, Some(Value::Text(value)));
             }
@@ -154,6 +155,7 @@ impl<'a> Row<'a> {
                 .into_iter()
                 .map(|(name, value)| (owned(name), value.map(Value::into_owned)))
                 .collect(),
+            value_index: self.value_index,
             metadata: self.metadata.into_iter().map(|(name, value)| (owned(name), owned(value))).collect(),
             origin: Origin::Held(self.origin.into_held()),
         }
@@ -189,6 +191,7 @@ impl<'a> Row<'a> {
             line,
             labels: self.labels.clone(),
             values: self.values.clone(),
+            value_index: KeyIndex::default(),
             metadata: self.metadata.clone(),
             origin: match &self.origin {
                 Origin::Batch(receipt) => Origin::Batch(receipt),
@@ -255,11 +258,27 @@ impl<'a> RowLabels<'a> {
         }
     }
 
+    /// Removes the labels for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        let unchanged = self.unchanged();
+        for (_, value) in self.changes.iter_mut().filter(|(name, _)| !keep(name)) {
+            *value = Text::Borrowed("");
+        }
+        let removed = unchanged.into_iter().filter(|(name, _)| !keep(name));
+        self.changes.extend(removed.map(|(name, _)| (name, Text::Borrowed(""))));
+    }
+
+    /// Returns the original labels that no change overrides.
+    fn unchanged(&self) -> Vec<(Text<'a>, Text<'a>)> {
+        let is_changed = has_key(self.changes.as_slice());
+        let mut unchanged = self.originals();
+        unchanged.retain(|(name, _)| !is_changed(name));
+        unchanged
+    }
+
     /// Returns all current labels.
     pub fn all(&self) -> Vec<(Text<'a>, Text<'a>)> {
-        let is_changed = |name: &str| self.changes.iter().any(|(existing, _)| existing == name);
-        let mut all = self.originals();
-        all.retain(|(name, _)| !is_changed(name));
+        let mut all = self.unchanged();
         all.extend(self.changes.iter().filter(|(_, value)| !value.is_empty()).cloned());
         all
     }
