@@ -166,6 +166,8 @@ impl<P: Push> PushState<P> {
         request: Request<RequestBody>,
         limit: usize,
     ) -> Result<(Parts, BufferedBody), Rejection> {
+        // A larger body would be rejected as "busy" on every retry.
+        let limit = limit.min(MAX_IN_FLIGHT_BYTES);
         let declared = request.headers().get(http::header::CONTENT_LENGTH);
         let declared = declared.and_then(|value| value.to_str().ok()?.parse::<usize>().ok());
         let effective_limit = crate::working_memory::body_limit(memory::budget(), limit, declared);
