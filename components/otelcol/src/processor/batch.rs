@@ -14,6 +14,9 @@ use crate::output::DebugMetrics;
 use crate::own_metrics::{ITEM_BUCKETS, Identified};
 use crate::{Consumer, Exports, Output, flush};
 
+/// All pending batches are sent when their total size exceeds the memory limit divided by this.
+const PENDING_DIVISOR: usize = 16;
+
 /// Histogram buckets, as in the OpenTelemetry Collector (`processor/batchprocessor/metadata.yaml`).
 const BYTE_BUCKETS: &[f64] = &[
     10.0,
@@ -173,12 +176,15 @@ impl Transform for Batch {
 
     fn release(&self, flush_all: bool, next: &Fanout<Otlp>) {
         let mut pending = self.pending.lock();
+        let bytes: usize = pending.iter().map(|pending_batch| pending_batch.telemetry.len()).sum();
+        let is_over_limit = bytes > memory::budget().share(PENDING_DIVISOR);
+        let trigger = if is_over_limit { &self.metrics.by_size } else { &self.metrics.by_time };
         let is_due = |pending_batch: &mut PendingBatch| {
-            flush_all || pending_batch.created_at.elapsed() >= self.timeout
+            flush_all || is_over_limit || pending_batch.created_at.elapsed() >= self.timeout
         };
         let due: Vec<PendingBatch> = pending.extract_if(.., is_due).collect();
         for pending_batch in due.into_iter().filter(|pending_batch| pending_batch.items > 0) {
-            self.metrics.by_time.inc();
+            trigger.inc();
             pending_batch
                 .telemetry
                 .split(self.max_size, usize::MAX)

@@ -112,6 +112,23 @@ async fn large_batch_waits_for_capacity_while_running() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn batch_is_sent_early_when_it_exceeds_its_share_of_memory() {
+    let collected = testkit::CollectedTelemetry::default();
+    let output = otelcol_components::Consumer::new("output");
+    output.fill(collected.clone());
+    let source = format!("{HUGE_BATCH}\n{OUTPUT}");
+    let batch = RunningComponent::stateless::<TransformComponent<Batch>>(&source, &scope(&output));
+    // The clones share one buffer, so the test itself needs little memory.
+    let span = large_spans().remove(0);
+    let count = memory::budget().share(16) / span.len() + 1;
+    for _ in 0..count {
+        batch.input().consume(span.clone());
+    }
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    assert_eq!(collected.items(), count);
+}
+
+#[tokio::test(start_paused = true)]
 async fn flush_waits_for_slowest_queue_behind_another_processor() {
     let (slow, fast) = (MockQueue::default(), testkit::CollectedTelemetry::default());
     let other = otelcol_components::Consumer::new("other");
