@@ -337,11 +337,13 @@ impl Appender<'_> {
 
     /// Checks that the scrape is within its own memory limit and within the budget of the process.
     pub(super) fn check_memory(&mut self) -> Result<(), SeriesError> {
-        let Columns { new_series, details, .. } = &*self.columns;
+        let Columns { new_series, details, families, .. } = &*self.columns;
         if new_series.bytes() + details.bytes > self.max_memory {
             return Err(SeriesError::Memory { limit: self.max_memory });
         }
-        self.admission.reserve(new_series.len(), new_series.label_bytes(), details.bytes)
+        // Metadata is stored with the series and copied by writers, as labels are.
+        let label_bytes = new_series.label_bytes() + families.new_bytes;
+        self.admission.reserve(new_series.len(), label_bytes, details.bytes)
     }
 
     fn add_series(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {

@@ -46,6 +46,8 @@ pub(super) struct MetadataTracker {
     cursor: RowCursor,
     /// The known series whose metadata has changed.
     pub(super) changed: Vec<(u32, Arc<Metadata>)>,
+    /// The size of the metadata that this scrape allocated. Metadata that was already interned is excluded.
+    pub(super) new_bytes: usize,
 }
 
 impl MetadataTracker {
@@ -56,6 +58,7 @@ impl MetadataTracker {
             (MetadataSource::Unset, false, None, 0);
         self.cursor.reset();
         self.changed.clear();
+        self.new_bytes = 0;
     }
 
     /// Processes a metadata line. `next` is the row expected after it, and `is_first` indicates that it is
@@ -169,10 +172,17 @@ impl MetadataTracker {
     }
 
     fn shared(&mut self) -> Arc<Metadata> {
-        let Self { family, kind, help, unit, shared, .. } = self;
+        let Self { family, kind, help, unit, shared, new_bytes, .. } = self;
         let text = |text: &str| text.into();
-        let metadata = || Metadata { family: text(family), kind: *kind, help: text(help), unit: text(unit) };
-        shared.get_or_insert_with(|| metadata().shared()).clone()
+        let intern = || {
+            let metadata = Metadata { family: text(family), kind: *kind, help: text(help), unit: text(unit) };
+            let metadata = metadata.shared();
+            if Arc::strong_count(&metadata) == 1 {
+                *new_bytes += family.len() + help.len() + unit.len();
+            }
+            metadata
+        };
+        shared.get_or_insert_with(intern).clone()
     }
 
     /// Returns whether the current metadata equals that of `row` and was declared completely since the last

@@ -16,10 +16,14 @@ fn scrape(
 ) -> Result<usize, SeriesError> {
     let padding = "x".repeat(width);
     let lines: Vec<String> = (0..count).map(|number| format!("m{{a=\"{number}{padding}\"}} 1\n")).collect();
+    scrape_body(target, budget, &lines.concat())
+}
+
+fn scrape_body(target: &mut Target, budget: &'static Budget, body: &str) -> Result<usize, SeriesError> {
     target.now += 1000;
     let mut session = target.series.begin(target.now, Format::PrometheusText, &mut target.scratch);
     session.appender().admission = Admission::new(budget);
-    session.feed(lines.concat().as_bytes())?;
+    session.feed(body.as_bytes())?;
     session.finish().map(|output| output.counts.added).map_err(|(error, _)| error)
 }
 
@@ -32,6 +36,22 @@ fn scrape_that_exceeds_the_budget_fails_and_releases_its_reservation() {
     assert!(matches!(error, SeriesError::MemoryExhausted(_)), "{error}");
     assert_eq!(BUDGET.reserved(), 0);
     assert_eq!(scrape(&mut target, &BUDGET, 400, 10), Ok(400));
+}
+
+#[test]
+fn new_and_changed_metadata_counts_against_the_budget() {
+    static BUDGET: Budget = Budget::new(LIMIT);
+    let body = |width: usize| {
+        let help = "x".repeat(width);
+        let lines: Vec<String> = (0..400).map(|n| format!("# HELP m{n} {help}\nm{n} 1\n")).collect();
+        lines.concat()
+    };
+    let mut target = Target::new(Rules { honor_metadata: true, ..Rules::default() });
+    for added in [400, 0] {
+        let error = scrape_body(&mut target, &BUDGET, &body(10_000)).unwrap_err();
+        assert!(matches!(error, SeriesError::MemoryExhausted(_)), "{error}");
+        assert_eq!(scrape_body(&mut target, &BUDGET, &body(10)), Ok(added));
+    }
 }
 
 #[test]
