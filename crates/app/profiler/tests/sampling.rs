@@ -53,6 +53,17 @@ fn reallocation_replaces_the_sample() {
     assert_eq!(account.usage().live_bytes, 64 * MIB);
 }
 
+#[test]
+fn symbolization_does_not_load_the_symbol_table() {
+    let function: fn(usize, usize) -> Vec<Vec<u8>> = allocate_blocks;
+    let stack = Stack { account: Account::named("symbols"), frames: vec![function as usize as u64] };
+    for _ in 0..20 {
+        assert!(stack.account.scope(|| calls(&stack, "allocate_blocks")));
+    }
+    let allocated = stack.account.usage().allocated_bytes;
+    assert!(allocated < 5 * MIB, "{allocated}");
+}
+
 /// Keeps the thread in the allocator, the heap sampler and the unwinder, where a signal is most dangerous.
 #[inline(never)]
 fn allocate_and_unwind(is_done: &AtomicBool) {
