@@ -109,7 +109,7 @@ async fn pyroscope_scrape_reads_the_collectors_own_profiles() {
     let received = received.into_inner();
     assert!(profile_strings(&received["process_cpu"]).iter().any(|text| text == "nanoseconds"));
     let memory = profile_strings(&received["memory"]);
-    for expected in ["inuse_space", "component_id", "local.file.large", "alloc::"] {
+    for expected in ["inuse_space", "component_id", "local.file.large", "core::"] {
         assert!(memory.iter().any(|text| text.contains(expected)), "{expected} is missing from {memory:?}");
     }
     for (request, status) in [

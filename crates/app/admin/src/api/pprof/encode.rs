@@ -64,7 +64,9 @@ impl Samples {
             if let Some(last) = frames.iter().rposition(|(_, name)| name.starts_with("profiler::heap::"))
                 && self.period.0.1 == "bytes"
             {
-                frames.drain(..=last);
+                let callers = frames[last + 1..].iter();
+                let allocator_frames = callers.take_while(|(_, name)| is_allocator_function(name)).count();
+                frames.drain(..=last + allocator_frames);
             }
             if frames.is_empty() {
                 frames.push(NO_STACK);
@@ -214,6 +216,14 @@ struct Function {
     name: u64,
 }
 
+/// Returns whether a function belongs to the allocator or to the collections of the `alloc` crate. Every
+/// allocation passes through them, so heap profiles charge it to their caller.
+fn is_allocator_function(name: &str) -> bool {
+    let path = name.trim_start_matches('<');
+    ["__rust", "alloc::", "profiler::allocator::"].into_iter().any(|prefix| path.starts_with(prefix))
+        || name.contains(" as alloc::")
+}
+
 #[cfg(test)]
 mod tests {
     use attribution::Account;
@@ -230,11 +240,17 @@ mod tests {
             duration: Duration::ZERO,
             comment: None,
             samples: vec![
-                (Stack { account: Account::named("loki.write.a"), frames: vec![1, 2, 3, 4] }, vec![7]),
+                (Stack { account: Account::named("loki.write.a"), frames: vec![1, 5, 6, 2, 3, 4] }, vec![7]),
                 (Stack { account: Account::UNATTRIBUTED, frames: Vec::new() }, vec![9]),
             ],
         };
-        let names = [(1, "profiler::heap::sample"), (2, "parse"), (3, "parse")];
+        let names = [
+            (1, "profiler::heap::sample"),
+            (2, "parse"),
+            (3, "parse"),
+            (5, "__rustc::__rust_alloc"),
+            (6, "<alloc::raw_vec::RawVecInner>::finish_grow"),
+        ];
         let names = BTreeMap::from(names.map(|(address, name)| (address, name.to_owned())));
         let profile = Profile::decode(&samples.encode(&names)[..]).unwrap();
         let text = |index: u64| profile.string_table[index as usize].as_str();
