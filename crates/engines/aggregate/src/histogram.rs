@@ -55,6 +55,11 @@ impl HistogramSum {
         Self { schema: self.schema, zero_threshold: self.zero_threshold, bounds, ..Self::default() }
     }
 
+    /// Replaces a NaN or infinite sum with zero. A total would never recover from such an increase.
+    pub(crate) fn with_finite_sum(self) -> Self {
+        if self.sum.is_finite() { self } else { Self { sum: 0.0, ..self } }
+    }
+
     /// Adds `other`. Exponential and custom buckets cannot be combined; in that case nothing changes and the
     /// result is false.
     pub(crate) fn add(&mut self, other: &Self) -> bool {

@@ -148,6 +148,7 @@ impl Target {
                         None if row.baseline == 0.0 => value.clone(),
                         None => value.cleared(),
                     };
+                    let increase = increase.with_finite_sum();
                     row.baseline = f64::NAN;
                     report.count(Problem::Histogram, u64::from(needs_floats));
                     if row.group != NO_GROUP {

@@ -2,9 +2,10 @@
 
 use model::source_state::SourceId;
 use model::stale::is_stale;
-use model::{Batch, Slot};
+use model::{Batch, Details, ResetHint, Slot};
 
 use super::{SETTINGS, START, new_aggregator, rule, samples, scrape, write_due};
+use crate::histogram::HistogramSum;
 use crate::{Aggregator, Problem, RuleConfig, Rules, Settings};
 
 const TOTAL: &str = "m:2s_without_instance_total";
@@ -176,4 +177,17 @@ fn rule_that_the_owner_lacks_is_reported() {
     assert!(owner.respond(&request[..request.len() - 1], START + 2000).is_none());
     sender.handle_response("owner", owner.respond(&request, START + 2000).as_deref());
     assert!(sender.take_reports()[0].problems.contains_key(&Problem::MissingOnPeer));
+}
+
+#[test]
+fn histogram_total_survives_a_sum_that_is_not_finite() {
+    let mut aggregator = standalone(&[rule(&["total"])]);
+    for (target, offset, sum) in [(1, 0, 1.0), (2, 0, 1.0), (1, 1000, f64::NAN), (2, 1000, 4.0)] {
+        let mut histogram = HistogramSum::default().to_histogram(ResetHint::Unknown);
+        histogram.sum = sum;
+        let details = Details { histograms: vec![(0, histogram)].into(), ..Details::default() };
+        let batch = scrape(target, START + offset, &[("m", sum)]).with_details(details);
+        aggregator.consume(&batch, START + offset);
+    }
+    assert_eq!(series(&write_until(&mut aggregator, 2000), TOTAL), [(2, 0.0), (2000, 3.0)]);
 }
