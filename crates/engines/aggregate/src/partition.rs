@@ -27,6 +27,9 @@ pub(crate) struct Merge<'a> {
     pub(crate) admission: Admission,
     /// The rule's number of groups in all partitions of this node.
     pub(crate) groups: usize,
+    /// Returns whether another rule writes the group with this hash. The first stage only detects conflicts
+    /// between the series of one node.
+    pub(crate) is_taken: &'a dyn Fn(u64) -> bool,
     pub(crate) report: &'a mut RuleReport,
 }
 
@@ -86,6 +89,10 @@ impl Partition {
                 context.report.count(Problem::Late, partial.samples());
             }
             if !self.output.contains(hash) {
+                if (context.is_taken)(hash) {
+                    context.report.count(Problem::Conflict, partial.samples());
+                    continue;
+                }
                 if let Err(problem) = context.admission.admit(family, context.groups) {
                     context.report.count(problem, partial.samples());
                     continue;

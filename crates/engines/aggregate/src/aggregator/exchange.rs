@@ -11,6 +11,7 @@ use super::Aggregator;
 use crate::PARTITIONS;
 use crate::codec::{Reader, Writer};
 use crate::partition::Merge;
+use crate::rule::Rule;
 use crate::stats::Problem;
 
 /// No further frame is added to a request of this size.
@@ -60,14 +61,26 @@ impl Aggregator {
             while input.flag()? {
                 frames.push((input.varint()?, input.time()?, input.bytes()?));
             }
-            let Some(state) = self.states.iter_mut().find(|state| state.rule.hash == hash) else { continue };
+            let Some(position) = self.states.iter().position(|state| state.rule.hash == hash) else {
+                continue;
+            };
+            let (before, rest) = self.states.split_at_mut(position);
+            let Some((state, after)) = rest.split_first_mut() else { continue };
             let groups = state.partition_groups();
             let Some(partition) = state.partitions.get_mut(&index) else { continue };
             // If earlier frames were lost with a previous owner, the response makes the sender repeat them.
             if partition.mark(sender) < presumed_mark {
                 continue;
             }
-            let mut context = Merge { rule: &state.rule, now, admission, groups, report: &mut state.report };
+            let rule: &Rule = &state.rule;
+            let is_taken = |group: u64| {
+                before.iter().chain(after.iter()).any(|other| {
+                    other.rule.shares_output(rule)
+                        && other.partitions.get(&index).is_some_and(|other| other.output.contains(group))
+                })
+            };
+            let mut context =
+                Merge { rule, now, admission, groups, is_taken: &is_taken, report: &mut state.report };
             for (sequence, window, payload) in frames {
                 partition.merge((sender, sequence), window, payload, &mut context)?;
             }

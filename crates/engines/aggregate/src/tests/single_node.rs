@@ -191,3 +191,22 @@ fn histogram_total_survives_a_sum_that_is_not_finite() {
     }
     assert_eq!(series(&write_until(&mut aggregator, 2000), TOTAL), [(2, 0.0), (2000, 3.0)]);
 }
+
+#[test]
+fn rules_that_write_the_same_series_from_different_nodes_are_reported() {
+    let for_instance =
+        |instance: u64| RuleConfig { selector: format!("m{{instance=\"{instance}\"}}"), ..rule(&["max"]) };
+    let configs = [for_instance(1), for_instance(2)];
+    let (mut owner, mut sender) = (standalone(&configs), new_aggregator(&configs, 2, START));
+    feed(&mut owner, 1, 0, &[("m", 1.0)]);
+    feed(&mut sender, 2, 0, &[("m", 2.0)]);
+    owner.tick(START + 2000);
+    sender.tick(START + 2000);
+    // The first request finds the owner, and the second delivers the frame.
+    for _ in 0..2 {
+        let request = sender.request("owner").unwrap();
+        sender.handle_response("owner", owner.respond(&request, START + 2000).as_deref());
+    }
+    assert_eq!(series(&write_until(&mut owner, 2000), "m:2s_without_instance_max"), [(2000, 1.0)]);
+    assert_eq!(owner.take_reports()[1].problems[&Problem::Conflict], 1);
+}
