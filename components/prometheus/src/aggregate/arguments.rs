@@ -54,8 +54,8 @@ pub struct Rule {
     pub by: Vec<String>,
     /// Labels to remove. The remaining labels identify a group.
     pub without: Vec<String>,
-    /// Values to compute: `total`, `increase`, `sum`, `avg`, `min`, `max`, `sum_samples`, `count_samples`,
-    /// `count_series` or `last`.
+    /// Values to compute: `total`, `increase`, `total_prometheus`, `increase_prometheus`, `sum`, `avg`,
+    /// `min`, `max`, `sum_samples`, `count_samples`, `count_series` or `last`.
     #[syntax(required)]
     pub outputs: Vec<String>,
     /// Whether the result keeps the metric name of the input. Requires a single output.

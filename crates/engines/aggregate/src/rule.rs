@@ -50,17 +50,19 @@ pub(crate) enum Output {
     Total,
 }
 
-const OUTPUTS: [(&str, Output); 10] = [
+const OUTPUTS: [(&str, Output); 12] = [
     ("avg", Output::Avg),
     ("count_samples", Output::CountSamples),
     ("count_series", Output::CountSeries),
     ("increase", Output::Increase),
+    ("increase_prometheus", Output::Increase),
     ("last", Output::Last),
     ("max", Output::Max),
     ("min", Output::Min),
     ("sum", Output::Sum),
     ("sum_samples", Output::SumSamples),
     ("total", Output::Total),
+    ("total_prometheus", Output::Total),
 ];
 
 impl Output {
@@ -93,6 +95,8 @@ pub(crate) struct Rule {
     pub(crate) selector: Selector,
     pub(crate) kind: Kind,
     pub(crate) outputs: Vec<Output>,
+    /// Whether the first sample of a counter only sets its baseline, even if the series is new.
+    pub(crate) ignores_first_sample: bool,
     /// The suffix of the metric name for each output.
     suffixes: Vec<String>,
     by: Vec<String>,
@@ -124,6 +128,11 @@ impl Rule {
             );
         }
         let outputs = names.iter().map(|name| parse_output(name)).collect::<Result<Vec<_>, _>>()?;
+        let ignores_first_sample = names.iter().any(|name| name.ends_with("_prometheus"));
+        if ignores_first_sample && names.iter().any(|name| name == "total" || name == "increase") {
+            return Err("total and increase cannot be combined with the _prometheus outputs; use two rules"
+                .to_owned());
+        }
         let kind = parse_kind(config, &outputs)?;
         let mut parts: Vec<&str> = Vec::new();
         if kind != Kind::Scrape {
@@ -152,7 +161,18 @@ impl Rule {
         ];
         let hash = xxh3_64(identity.join("\u{1}").as_bytes());
         let selection = LayoutMapper::new(usize::MAX);
-        Ok(Self { name, hash, selector, kind, outputs, suffixes, by, without, selection })
+        Ok(Self {
+            name,
+            hash,
+            selector,
+            kind,
+            outputs,
+            ignores_first_sample,
+            suffixes,
+            by,
+            without,
+            selection,
+        })
     }
 
     /// Whether a label is part of a series' group.

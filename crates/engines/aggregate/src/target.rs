@@ -241,6 +241,7 @@ impl Target {
             let start = created.or(process_start);
             let counts_from_zero = match (input.uncounted_after, previous) {
                 (None, _) => true,
+                _ if input.rule.ignores_first_sample => false,
                 (_, Some(previous)) if is_renamed => start.is_some_and(|start| start > previous),
                 // One interval of tolerance covers the target's clock skew.
                 (_, Some(previous)) => created.is_none_or(|created| created > previous - self.interval),

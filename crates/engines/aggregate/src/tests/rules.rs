@@ -13,6 +13,7 @@ fn invalid_rules_are_rejected_with_their_name() {
         (rule(&["median"]), "is not supported"),
         (rule(&[]), "at least one output"),
         (rule(&["last"]), "downsamples"),
+        (rule(&["increase", "total_prometheus"]), "use two rules"),
         (RuleConfig { by: vec!["job".to_owned()], ..total() }, "cannot be combined"),
         (RuleConfig { interval: "10ms".to_owned(), ..total() }, "from 1s to 24h"),
         (RuleConfig { interval: String::new(), ..total() }, "keep the labels job and instance"),

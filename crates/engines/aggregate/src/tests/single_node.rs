@@ -210,3 +210,17 @@ fn rules_that_write_the_same_series_from_different_nodes_are_reported() {
     assert_eq!(series(&write_until(&mut owner, 2000), "m:2s_without_instance_max"), [(2000, 1.0)]);
     assert_eq!(owner.take_reports()[1].problems[&Problem::Conflict], 1);
 }
+
+#[test]
+fn prometheus_outputs_ignore_the_first_sample_of_a_new_series() {
+    let outputs = ["increase_prometheus", "total_prometheus"];
+    let mut aggregator = standalone(&[rule(&outputs)]);
+    feed(&mut aggregator, 1, 1000, &[("m", 100.0)]);
+    feed(&mut aggregator, 1, 2000, &[("m", 101.0), ("m db=a", 5000.0)]);
+    feed(&mut aggregator, 1, 3000, &[("m", 102.0), ("m db=a", 5003.0)]);
+    let batches = write_until(&mut aggregator, 4000);
+    for output in outputs {
+        let samples = series(&batches, &format!("m:2s_without_instance_{output} db=a"));
+        assert_eq!(samples.last(), Some(&(4000, 3.0)), "{output}");
+    }
+}
