@@ -35,13 +35,21 @@ impl Selector {
             if label.is_empty() {
                 return Err(expected(rest, "a label name or }"));
             }
-            let operator = ["=~", "!~", "!=", "="].into_iter().find(|text| after_label.starts_with(*text));
-            let operator = operator.ok_or_else(|| expected(after_label, "=, !=, =~ or !~"))?;
-            let quoted = after_label[operator.len()..].trim_start();
-            let (value, after_value) = split_quoted(quoted).ok_or_else(|| {
-                expected(quoted, r"a quoted string, in which a backslash is written as \\,")
-            })?;
-            matchers.push(Matcher::new(&label, operator, value)?);
+            let after_value = if rest.starts_with(['"', '\'', '`']) && after_label.starts_with([',', '}']) {
+                // A quoted string without an operator is a metric name, as in `{"http.requests"}`.
+                matchers.push(Matcher::new(METRIC_NAME, "=", label)?);
+                after_label
+            } else {
+                let operator =
+                    ["=~", "!~", "!=", "="].into_iter().find(|text| after_label.starts_with(*text));
+                let operator = operator.ok_or_else(|| expected(after_label, "=, !=, =~ or !~"))?;
+                let quoted = after_label[operator.len()..].trim_start();
+                let (value, after_value) = split_quoted(quoted).ok_or_else(|| {
+                    expected(quoted, r"a quoted string, in which a backslash is written as \\,")
+                })?;
+                matchers.push(Matcher::new(&label, operator, value)?);
+                after_value
+            };
             rest = match after_value.strip_prefix(',') {
                 Some(after) => after.trim_start(),
                 None if after_value.starts_with('}') => after_value,
@@ -126,6 +134,8 @@ mod tests {
             ("m", true),
             ("other", false),
             ("{}", true),
+            (r#"{"m", code="503"}"#, true),
+            (r#"{"m.n"}"#, false),
             (r#" m { code =~ "5..", missing = "", } "#, true),
             (r#"{code=~"5"}"#, false),
             (r"{code!~`\d+`}", false),
