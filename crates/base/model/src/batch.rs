@@ -40,7 +40,8 @@ pub struct Batch {
     pub slot: Option<Slot>,
 }
 
-/// The place of a scrape in its target's schedule. All batches of a scrape have the same slot.
+/// The place of a scrape in its target's schedule. All batches of a scrape have the same slot, except for
+/// [`Slot::is_start_zeros`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Slot {
     /// The nominal start in milliseconds since the epoch. It is the same on every node, whereas the timestamp
@@ -57,6 +58,10 @@ pub struct Slot {
     pub replica: u32,
     /// Whether the cluster assigns the target to one node. Otherwise, every node that has it scrapes it.
     pub is_assigned: bool,
+    /// Whether the batch holds the zeros that the scraper inserts at start times. They are not observations.
+    pub is_start_zeros: bool,
+    /// The number of series that were not in the target's previous scrape, before relabeling, if known.
+    pub series_added: Option<u32>,
 }
 
 /// The properties of a scraped target that are not labels of its series.

@@ -175,7 +175,9 @@ impl Aggregator {
     /// forward [`Rules::remainder`].
     pub fn consume(&mut self, batch: &Batch, now: i64) -> Vec<Batch> {
         let mut outputs = Vec::new();
-        if batch.is_empty() || batch.is_exemplars_only() || is_start_zeros(batch) {
+        // The zeros at start times would be mistaken for resets.
+        let is_start_zeros = batch.slot.is_some_and(|slot| slot.is_start_zeros);
+        if batch.is_empty() || batch.is_exemplars_only() || is_start_zeros {
             return outputs;
         }
         let (is_report, is_markers) = (target::is_report(batch), target::is_markers(batch));
@@ -227,7 +229,9 @@ impl Aggregator {
                         && let Some(selected) = rule.select(batch, earlier)
                     {
                         report.matched += selected.len() as u64;
-                        let slot = Some(Slot { interval: interval.max(slot.interval), ..slot });
+                        // Series may have been added in a scrape that was not forwarded.
+                        let slot =
+                            Some(Slot { interval: interval.max(slot.interval), series_added: None, ..slot });
                         outputs.push(Batch { slot, ..selected });
                     }
                 }
@@ -367,12 +371,4 @@ fn count_samples(batches: &[Batch]) -> u64 {
 fn is_old(batch: &Batch) -> bool {
     let cutoff = batch.timestamp.saturating_sub(OLD_SAMPLE_AGE);
     batch.timestamps.as_deref().is_some_and(|all| all.iter().all(|time| *time < cutoff))
-}
-
-/// Returns whether a batch holds the zeros that a scrape inserts at the start times of its counters. They
-/// are not observations, and would be mistaken for resets.
-fn is_start_zeros(batch: &Batch) -> bool {
-    batch.slot.is_some()
-        && batch.timestamps.as_deref().is_some_and(|all| all.iter().all(|time| *time < batch.timestamp))
-        && batch.values.iter().all(|value| *value == 0.0)
 }

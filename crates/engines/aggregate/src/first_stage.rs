@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
-use model::Batch;
 use model::source_state::SourceId;
+use model::{Batch, Slot};
 
 use crate::codec::{Reader, Writer};
 use crate::group_table::{GroupKey, GroupTable};
@@ -99,7 +99,7 @@ impl FirstStage {
             }
         }
         for output in &mut batches {
-            output.slot = batch.slot;
+            output.slot = batch.slot.map(|slot| Slot { series_added: None, ..slot });
             output.target.clone_from(&batch.target);
         }
         batches

@@ -224,8 +224,11 @@ impl Target {
             lane.retry_at = now + RETRY_INTERVAL;
         }
         let series: usize = lane.plans.iter().map(|plan| plan.rows.len()).sum();
-        // If no series continues, a relabeling rule has probably renamed them, and they are not new.
-        let is_renamed = std::mem::replace(&mut lane.has_series, series > 0) && new_series.len() == series;
+        // If no series continues, or more are new than the target has added, a component before this one has
+        // probably renamed them or stopped dropping them.
+        let is_replaced = std::mem::replace(&mut lane.has_series, series > 0) && new_series.len() == series;
+        let is_renamed =
+            is_replaced || input.slot.series_added.is_some_and(|added| new_series.len() > added as usize);
         if input.is_report || new_series.is_empty() {
             return;
         }

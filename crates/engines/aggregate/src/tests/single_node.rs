@@ -224,3 +224,29 @@ fn prometheus_outputs_ignore_the_first_sample_of_a_new_series() {
         assert_eq!(samples.last(), Some(&(4000, 3.0)), "{output}");
     }
 }
+
+#[test]
+fn series_that_the_target_did_not_add_only_sets_its_baseline() {
+    let mut aggregator = standalone(&[rule(&["total"])]);
+    feed(&mut aggregator, 1, 0, &[("m", 100.0)]);
+    for (offset, value) in [(1000, 5000.0), (2000, 5003.0)] {
+        let mut batch = scrape(1, START + offset, &[("m", 100.0), ("m code=500", value)]);
+        batch.slot = batch.slot.map(|slot| Slot { series_added: Some(0), ..slot });
+        aggregator.consume(&batch, START + offset);
+    }
+    let totals = series(&write_until(&mut aggregator, 4000), &format!("{TOTAL} code=500"));
+    assert_eq!(totals, [(2, 0.0), (2000, 0.0), (4000, 3.0)]);
+}
+
+#[test]
+fn zeros_with_timestamps_count_unless_the_scraper_inserted_them() {
+    let mut aggregator = standalone(&[rule(&["count_samples"])]);
+    for (target, is_start_zeros) in [(1, true), (2, false)] {
+        let mut batch = scrape(target, START, &[("m", 0.0)]);
+        batch.timestamps = Some(vec![START - 5000].into());
+        batch.slot = batch.slot.map(|slot| Slot { is_start_zeros, ..slot });
+        aggregator.consume(&batch, START);
+    }
+    let batches = write_until(&mut aggregator, 2000);
+    assert_eq!(series(&batches, "m:2s_without_instance_count_samples"), [(2000, 1.0)]);
+}

@@ -129,6 +129,17 @@ fn job_slot(start: i64, target: u64, job: &Job) -> Slot {
         target,
         replica: job.config.replica_rank,
         is_assigned: job.config.ownership == Ownership::Assigned,
+        ..Slot::default()
+    }
+}
+
+/// Completes the slots of a scrape's batches, of which the first `zero_batches` hold start time zeros.
+pub(super) fn describe_scrape(batches: &mut [Batch], zero_batches: usize, series_added: usize) {
+    for (index, batch) in batches.iter_mut().enumerate() {
+        if let Some(slot) = &mut batch.slot {
+            slot.is_start_zeros = index < zero_batches;
+            slot.series_added = u32::try_from(series_added).ok();
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::engine::Shared;
 use crate::engine::deferred::DeferredFailure;
-use crate::engine::entry::{ScrapeState, attach_slot};
+use crate::engine::entry::{ScrapeState, attach_slot, describe_scrape};
 use crate::fetch::{self, FetchOutcome, ScrapeError};
 use crate::metrics::Metrics;
 use crate::series::{ReportValues, SampleCounts, SeriesError};
@@ -88,10 +88,12 @@ impl ScrapeTask {
         let metrics = &shared.deps.metrics;
         metrics.record_counts(&counts);
         let mut churn = Vec::new();
+        let mut zero_batches = 0;
         let (mut batches, dropped_samples, error) = match result {
             Ok(scraped) => {
                 metrics.record_dropped(&scraped.dropped);
                 churn = scraped.churn;
+                zero_batches = scraped.zero_batches;
                 (scraped.batches, scraped.dropped_samples, None)
             }
             Err(error) => (self.scrape_state.series.end(self.timestamp), None, Some(error)),
@@ -112,6 +114,7 @@ impl ScrapeTask {
         }
         attach_live_layouts(&mut batches);
         attach_slot(&mut batches, self.slot_start, &self.scrape_state.target, &self.scrape_state.job);
+        describe_scrape(&mut batches, zero_batches, counts.added);
         if self.scrape_state.job.rules.honor_metadata {
             self.scrape_state.target.attach_to(&mut batches);
         }

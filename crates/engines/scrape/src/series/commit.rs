@@ -54,7 +54,9 @@ pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {
     appender.store_timestamps();
     (appender.target.alive, appender.target.last_time) = (true, appender.timestamp);
     let main = (!main.is_empty()).then_some(main);
-    output.batches.extend([zeros, main, extras].into_iter().flatten().flat_map(timestamps::separate_late));
+    output.batches.extend(zeros.into_iter().flat_map(timestamps::separate_late));
+    output.zero_batches = output.batches.len();
+    output.batches.extend([main, extras].into_iter().flatten().flat_map(timestamps::separate_late));
     let stale = stale.finish();
     if !stale.is_empty() {
         output.batches.push(Batch::markers(appender.target.source, Arc::new(stale), appender.timestamp));

@@ -52,6 +52,8 @@ pub struct ScrapeOutput {
     /// samples of series that repeat with different timestamps, and staleness markers. Samples more than an
     /// hour old precede the rest in separate batches.
     pub batches: Vec<Batch>,
+    /// The number of batches that hold zero samples at start times.
+    pub zero_batches: usize,
     /// The sample counts.
     pub counts: SampleCounts,
     /// The dropped histograms and exemplars.
