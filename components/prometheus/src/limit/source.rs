@@ -13,7 +13,7 @@ use super::accounts::Account;
 use super::limiter::Limiter;
 
 /// The estimated memory of an admitted series: its table entry with spare capacity, and its hash in a plan.
-const SERIES_BYTES: usize = 64;
+const SERIES_BYTES: usize = 72;
 /// The minimum number of plans at which those of dropped chunks are removed before the next sweep.
 const MIN_PURGE_PLANS: usize = 64;
 /// The assumed interval of series that are not scraped.
@@ -23,6 +23,14 @@ struct AdmittedSeries {
     account: Arc<Account>,
     /// The time of its last sample, unless a plan that contains the series has a later one.
     last_seen: u64,
+    /// Whether that sample was a staleness marker.
+    is_stale: bool,
+}
+
+impl AdmittedSeries {
+    fn new(account: &Arc<Account>, now: u64) -> Self {
+        Self { account: account.clone(), last_seen: now, is_stale: false }
+    }
 }
 
 /// The decisions for the series of one chunk.
@@ -93,8 +101,10 @@ impl Plan {
     /// Applies the time of the plan's last use to its series.
     fn touch(&self, series: &mut HashMap<u64, AdmittedSeries>) {
         for hash in &self.admitted {
-            if let Some(admitted) = series.get_mut(hash) {
-                admitted.last_seen = admitted.last_seen.max(self.last_seen);
+            if let Some(admitted) = series.get_mut(hash)
+                && admitted.last_seen < self.last_seen
+            {
+                (admitted.last_seen, admitted.is_stale) = (self.last_seen, false);
             }
         }
     }
@@ -170,8 +180,25 @@ impl Source {
             if self.plans.len() >= self.purge_at {
                 self.purge_plans();
             }
+        } else if ends_target(batch) {
+            self.release_stale();
         }
         rejection
+    }
+
+    /// Releases the series whose last sample was a staleness marker.
+    fn release_stale(&mut self) {
+        // A cached plan would let a released series pass without counting it.
+        for plan in std::mem::take(&mut self.plans).into_values() {
+            plan.touch(&mut self.series);
+        }
+        self.series.retain(|_, admitted| {
+            if admitted.is_stale {
+                admitted.account.release();
+            }
+            !admitted.is_stale
+        });
+        self.charge.resize(SERIES_BYTES * self.series.len());
     }
 
     /// Decides on the chunks that are new or have rejected rows. A group can span several chunks.
@@ -198,13 +225,11 @@ impl Source {
                     continue;
                 }
                 let hash = series.stable_hash();
-                if is_stale(values[row]) {
-                    if !self.series.contains_key(&hash) {
-                        plan.rejected.push(row as u16);
-                    }
-                } else if let Some(admitted) = self.series.get_mut(&hash) {
-                    admitted.last_seen = now;
+                if let Some(admitted) = self.series.get_mut(&hash) {
+                    (admitted.last_seen, admitted.is_stale) = (now, is_stale(values[row]));
                     plan.admitted.push(hash);
+                } else if is_stale(values[row]) {
+                    plan.rejected.push(row as u16);
                 } else {
                     let group =
                         *group_indexes.entry((value, group_hash(series.iter()))).or_insert_with(|| {
@@ -227,7 +252,7 @@ impl Source {
         for Candidate { plan, row, hash, group } in candidates {
             let (plan, group) = (&mut plans[plan], &groups[group]);
             if group.is_admitted {
-                self.series.insert(hash, AdmittedSeries { account: group.account.clone(), last_seen: now });
+                self.series.insert(hash, AdmittedSeries::new(&group.account, now));
                 plan.admitted.push(hash);
             } else {
                 plan.rejected.push(row);
@@ -307,7 +332,7 @@ impl Source {
         for hash in hashes {
             self.series.entry(hash).or_insert_with(|| {
                 account.adopt();
-                AdmittedSeries { account: account.clone(), last_seen: now }
+                AdmittedSeries::new(account, now)
             });
         }
         self.charge.resize(SERIES_BYTES * self.series.len());
@@ -318,6 +343,14 @@ impl Drop for Source {
     fn drop(&mut self) {
         self.series.values().for_each(|admitted| admitted.account.release());
     }
+}
+
+/// Returns whether the batch has the staleness marker for `up` that follows the removal of a target. The
+/// markers of a scrape have live layouts, and can include an `up` series that the target exposed.
+fn ends_target(batch: &Batch) -> bool {
+    batch.slot.is_some()
+        && batch.live_layouts.is_none()
+        && batch.iter().any(|(series, _, value)| is_stale(value) && series.metric_name() == "up")
 }
 
 /// Combines the plans of a layout's chunks. Returns `None` if they reject nothing.

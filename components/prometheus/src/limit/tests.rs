@@ -118,6 +118,25 @@ async fn only_admitted_series_get_staleness_markers() {
 }
 
 #[tokio::test]
+async fn removed_target_releases_its_budget() {
+    let limiter = Harness::new("max_series = 2").limiter();
+    let markers =
+        |text: &str| Batch { slot: Some(Slot::default()), ..Batch::markers(TARGET.key, layout(text), 2000) };
+    let successor = Batch { source: 8, ..scraped("c/x") };
+    // A second target with the same key recovers from a failed scrape, and keeps its series.
+    let sibling = scraped("b/x");
+    let failed = Batch { live_layouts: Some(vec![layout("up")].into()), ..markers("a/x b/x up/x") };
+    for (now, batch) in [(0, &scraped("a/x")), (0, &sibling), (1, &failed), (2, &sibling)] {
+        assert!(limiter.admit(batch, true, now).is_none());
+    }
+    assert!(limiter.admit(&successor, true, 3).is_some());
+    assert!(limiter.admit(&markers("up"), true, 4).is_none());
+    assert_eq!(limiter.refresh(1000, 4).series, 1);
+    assert!(limiter.admit(&successor, true, 5).is_none());
+    assert!(limiter.admit(&sibling, true, 5).is_none());
+}
+
+#[tokio::test]
 async fn idle_series_release_their_budget() {
     let limiter = Harness::new("max_series = 2").limiter();
     let (steady, waiting) = (scraped("a/x"), scraped("c/x"));
