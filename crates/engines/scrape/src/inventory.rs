@@ -60,7 +60,8 @@ impl Inventory {
     }
 
     /// Returns the numbers of series that appeared in the last 50 to 60 minutes, by metric name. A name can
-    /// occur more than once. The name is empty for metrics beyond the per-target limit.
+    /// occur more than once. The name is empty for metrics beyond the per-target limit, and for the first
+    /// scrape of a new target.
     pub fn churn(&self) -> impl Iterator<Item = (&str, u64)> {
         self.churn.iter().map(|churn| (&*churn.metric, churn.series))
     }

@@ -40,6 +40,10 @@ const MAX_LEAVING_MS: i64 = 60_000;
 /// which keeps its series in order. Timestamps further ahead came from a wrong clock and are disregarded.
 const MAX_AHEAD_MS: i64 = 60_000;
 
+/// The time allowed for discovery to deliver a job's initial targets, and for a cluster to assign a new
+/// target. It separates new targets, which count as churn, from those that are only new to this node.
+const DISCOVERY_DELAY_MS: i64 = 60_000;
+
 /// How often the driver tries to resolve deferred failures.
 const RESOLVE_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -61,6 +65,8 @@ pub(super) struct Driver {
     /// The IDs and keys of the targets that are being scraped.
     tasks: HashMap<Id, (u64, u64)>,
     syncs: u64,
+    /// When the first target set was applied, in milliseconds since the epoch.
+    first_sync_at: Option<i64>,
     /// The last generation assigned. Generations are unique, although a target ID can recur.
     generations: u64,
     stopping: Option<StopReason>,
@@ -86,6 +92,7 @@ impl Driver {
             running: JoinSet::new(),
             tasks: HashMap::new(),
             syncs: 0,
+            first_sync_at: None,
             generations: 0,
             stopping: None,
             latest_ms: Cell::new(i64::MIN),
@@ -198,6 +205,9 @@ impl Driver {
 
     fn apply_targets(&mut self, job: Arc<Job>, targets: Arc<[Arc<Target>]>) {
         self.syncs += 1;
+        let now = self.now();
+        let first_sync_at = *self.first_sync_at.get_or_insert(now);
+        let discovered_at = (now - first_sync_at >= DISCOVERY_DELAY_MS).then_some(now);
         let previous = std::mem::replace(&mut self.targets, targets.clone());
         let (mut changed, mut removed) = difference(&previous, &targets);
         if !Arc::ptr_eq(&self.job, &job) {
@@ -207,7 +217,7 @@ impl Driver {
         self.job = job;
         let mut stopped_count = 0;
         for target in changed {
-            stopped_count += usize::from(self.add_target(target));
+            stopped_count += usize::from(self.add_target(target, discovered_at));
         }
         self.flush_if_stopped(stopped_count);
         for key in self.leaving.orphaned_keys() {
@@ -230,10 +240,13 @@ impl Driver {
     }
 
     /// Adds or updates a target. Returns whether this node stopped scraping it as a result.
-    fn add_target(&mut self, target: &Arc<Target>) -> bool {
+    fn add_target(&mut self, target: &Arc<Target>, discovered_at: Option<i64>) -> bool {
         let id = target.id;
         let slots = &*self.shared.deps.slots;
-        let entry = self.entries.entry(id).or_insert_with(|| ScheduleEntry::new(target.clone(), slots));
+        let entry = self
+            .entries
+            .entry(id)
+            .or_insert_with(|| ScheduleEntry { discovered_at, ..ScheduleEntry::new(target.clone(), slots) });
         entry.last_sync = self.syncs;
         let key = entry.target.key;
         let slots_changed = entry.update(target.clone(), slots);
@@ -473,6 +486,9 @@ impl Driver {
         let mut scrape_state = entry.scrape_state.take().unwrap_or_else(|| {
             Box::new(ScrapeState::new(entry.target.clone(), self.job.clone(), entry.handover.take()))
         });
+        if let Some(discovered_at) = entry.discovered_at.take() {
+            scrape_state.is_new = now - discovered_at <= entry.timetable.interval_ms() + DISCOVERY_DELAY_MS;
+        }
         let nominal = entry.timetable.slot_start_ms(slot);
         let tolerance = TOLERANCE_MS.min(entry.timetable.interval_ms() / TOLERANCE_DIVISOR);
         let timestamp = if now - nominal <= tolerance { nominal } else { now };

@@ -42,6 +42,8 @@ pub(super) struct ScheduleEntry {
     pub(super) handover: Option<Handover>,
     /// The last sync that added or changed the target.
     pub(super) last_sync: u64,
+    /// When the target joined a running job, until its first scrape. `None` for the initial targets.
+    pub(super) discovered_at: Option<i64>,
 }
 
 /// The timing of a removed target's staleness markers, in milliseconds since the epoch.
@@ -68,6 +70,7 @@ impl ScheduleEntry {
             delayed_slot: None,
             handover: None,
             last_sync: 0,
+            discovered_at: None,
         }
     }
 
@@ -166,6 +169,8 @@ pub(super) struct ScrapeState {
     pub(super) is_interrupted: bool,
     /// Whether the result of the last scrape may still be deferred.
     pub(super) has_deferred: bool,
+    /// Whether all series of the next successful scrape count as churn.
+    pub(super) is_new: bool,
     /// The formatted interval and the histogram of its actual length. Set from the second scrape on.
     pub(super) interval_length: Option<(Box<str>, Histogram)>,
 }
@@ -189,6 +194,7 @@ impl ScrapeState {
             last_start: None,
             is_interrupted: false,
             has_deferred: false,
+            is_new: false,
             interval_length: None,
             target,
             job,

@@ -163,8 +163,13 @@ impl ScrapeTask {
         report.batch(self.timestamp, &values)
     }
 
-    fn update_inventory(&self, is_up: bool, churn: Vec<(Box<str>, u64)>) {
+    fn update_inventory(&mut self, is_up: bool, mut churn: Vec<(Box<str>, u64)>) {
+        let is_new = is_up && std::mem::take(&mut self.scrape_state.is_new);
         let ScrapeState { target, series, report, .. } = &*self.scrape_state;
+        if is_new {
+            // A target has more metrics than churn can name, and naming only the first ones would mislead.
+            churn = vec![(Box::default(), (series.layout().len() + report.layout().len()) as u64)];
+        }
         let mut status = target.status.lock();
         // The target may have moved during the scrape, and its status must not keep the layouts alive.
         if status.owned {

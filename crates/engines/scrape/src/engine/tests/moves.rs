@@ -119,3 +119,16 @@ async fn inventory_follows_the_scrapes_and_is_released_with_the_target() {
     harness.advance_to(26.0).await;
     assert_eq!(harness.status().inventory, None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn series_of_a_replacement_target_are_churn() {
+    let harness = Harness::with_target("a 1\nb 1\n");
+    let churn = || harness.status().inventory.unwrap().churn().map(|(_, series)| series).sum::<u64>();
+    harness.advance_to(15.0).await;
+    harness.engine.set_targets(vec![target("late")]);
+    harness.advance_to(65.0).await;
+    assert_eq!(churn(), 0, "initial discovery is not churn");
+    harness.engine.set_targets(vec![target("replacement")]);
+    harness.advance_to(95.0).await;
+    assert_eq!(churn(), 7);
+}
