@@ -17,7 +17,7 @@ use crate::classify::{Classification, RequestInfo, classify, describe, unwritten
 use crate::config::Config;
 use crate::encode::{Encoder, Message, RowCounts, Scratch, Tally, TemplateUsage};
 use crate::metadata::FamilyTracker;
-use crate::metrics::EndpointMetrics;
+use crate::metrics::{EndpointMetrics, TenantCounts};
 use crate::negotiation::{Compression, Encoding, Negotiation, NegotiationAction};
 use crate::reports::Reporter;
 use crate::retention::{millis, now_millis};
@@ -143,10 +143,14 @@ impl Protocol for Sender {
 
     fn count_retry(&self, request: &EncodedRequest) {
         self.reporter.metrics.count(request.counts.sent, |kind| &kind.retried);
+        let retried = request.counts.sent.samples + request.counts.sent.histograms;
+        self.count_for_tenant(request, TenantCounts { retried, ..TenantCounts::default() });
     }
 
     fn count_drop(&self, request: &EncodedRequest, _: &delivery::Response) {
         self.reporter.metrics.count(request.counts.sent, |kind| &kind.failed);
+        let failed = request.counts.sent.samples + request.counts.sent.histograms;
+        self.count_for_tenant(request, TenantCounts { failed, ..TenantCounts::default() });
     }
 
     fn on_complete(&self, request: &EncodedRequest) {
@@ -177,6 +181,7 @@ impl Protocol for Sender {
             current[2 * index + 1] = encoders.v2.template_usage();
         }
         let metrics = &self.reporter.metrics;
+        metrics.tenants.expire();
         metrics.message_version.set(if encoding.message == Message::V2 { 2 } else { 1 });
         metrics.template_bytes.set(current.iter().map(|usage| usage.bytes as i64).sum());
         let previous = std::mem::replace(&mut *self.templates.lock(), current);
@@ -219,6 +224,10 @@ impl Sender {
         headers
     }
 
+    fn count_for_tenant(&self, request: &EncodedRequest, counts: TenantCounts) {
+        self.reporter.metrics.tenants.count(request.tenant.as_ref(), counts);
+    }
+
     /// Counts a request of which the receiver stored all or part.
     fn count_stored(&self, request: &EncodedRequest, response: &Response, outcome: Outcome) {
         let (sent, metrics) = (request.counts.sent, &self.reporter.metrics);
@@ -233,7 +242,11 @@ impl Sender {
         let samples = rejected.min(sent.samples);
         let estimate = Tally { samples, histograms: rejected - samples, exemplars: 0 };
         let request_info = RequestInfo { sent, encoding: request.encoding, confirmed: true };
-        metrics.count(unwritten(response, request_info).unwrap_or(estimate), |kind| &kind.failed);
+        let not_stored = unwritten(response, request_info).unwrap_or(estimate);
+        metrics.count(not_stored, |kind| &kind.failed);
+        let failed = not_stored.samples + not_stored.histograms;
+        let accepted = (sent.samples + sent.histograms).saturating_sub(failed);
+        self.count_for_tenant(request, TenantCounts { accepted, retried: 0, failed });
         if outcome == Outcome::Accepted || rejected < sent.samples + sent.histograms {
             EndpointMetrics::set_max_timestamp(&metrics.highest_sent, request.counts.latest);
         }

@@ -5,6 +5,7 @@
 //! with the same name and URL continues from their values.
 
 mod kind;
+mod tenant;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,7 @@ use tokio::time::Instant;
 
 use crate::encode::{Content, RowCounts, Tally};
 use kind::{KindFamilies, KindMetrics};
+pub(crate) use tenant::{TenantCounts, TenantMetrics};
 
 const LABELS: [&str; 2] = ["remote_name", "url"];
 
@@ -42,6 +44,7 @@ pub struct Metrics {
     highest: Gauge,
     gauges: [IntGaugeVec; GAUGES.len()],
     counters: [IntCounterVec; COUNTERS.len()],
+    tenants: IntCounterVec,
     /// The values of stopped endpoints, with the time at which each stopped.
     stopped: Arc<Mutex<Vec<(Instant, CarriedValues)>>>,
 }
@@ -216,6 +219,7 @@ pub(crate) struct EndpointMetrics {
     pub unconfirmed: IntCounter,
     pub isolated: IntCounter,
     pub tenant_fallbacks: IntCounter,
+    pub tenants: Arc<TenantMetrics>,
 }
 
 impl Metrics {
@@ -243,6 +247,7 @@ impl Metrics {
             )?,
             gauges: families(GAUGES, |name, help| IntGaugeVec::new(Opts::new(name, help), &LABELS))?,
             counters: families(COUNTERS, |name, help| IntCounterVec::new(Opts::new(name, help), &LABELS))?,
+            tenants: tenant::family()?,
             stopped: Arc::default(),
         };
         metrics.collectors().into_iter().try_for_each(|collector| registry.register(collector))?;
@@ -250,8 +255,11 @@ impl Metrics {
     }
 
     fn collectors(&self) -> Vec<Box<dyn Collector>> {
-        let mut all: Vec<Box<dyn Collector>> =
-            vec![Box::new(self.duration.clone()), Box::new(self.highest.clone())];
+        let mut all: Vec<Box<dyn Collector>> = vec![
+            Box::new(self.duration.clone()),
+            Box::new(self.highest.clone()),
+            Box::new(self.tenants.clone()),
+        ];
         all.extend(self.kinds().into_iter().flat_map(KindFamilies::collectors));
         all.extend(self.timestamp_gauges.iter().map(|family| Box::new(family.clone()) as Box<dyn Collector>));
         all.extend(self.gauges.iter().map(|family| Box::new(family.clone()) as Box<dyn Collector>));
@@ -342,6 +350,7 @@ impl Metrics {
             unconfirmed,
             isolated,
             tenant_fallbacks,
+            tenants: Arc::new(TenantMetrics::new(self.tenants.clone(), name, url)),
             disabled_histograms: disabled,
         }
     }
@@ -422,6 +431,7 @@ impl EndpointMetrics {
         families.timestamp_gauges.iter().for_each(|family| drop(family.remove_label_values(&label_values)));
         families.kinds().into_iter().for_each(|kind| kind.remove(label_values));
         drop(families.duration.remove_label_values(&label_values));
+        self.tenants.remove_idle(Duration::ZERO);
     }
 
     /// Raises `gauge` to a time in milliseconds.
