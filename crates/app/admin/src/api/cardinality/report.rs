@@ -95,6 +95,9 @@ impl Report {
                 rule: rules::aggregate_rule(selection, &summary, context.is_clustered),
             }
         });
+        // A rule excludes quantiles, so the rule for a summary's quantiles would match no series.
+        let is_summary = summary.has_quantiles && !selection.metric.is_empty();
+        let aggregate = aggregate.filter(|saving| !is_summary || saving.saved_series > 0);
         let first = |rows: &[Row]| rows.iter().take(context.limit).cloned().collect::<Vec<Row>>();
         Self {
             nodes: context.nodes,

@@ -125,8 +125,9 @@ fn metric_gets_savings_and_rules() {
     assert_eq!(aggregated.rule, expected);
     assert_eq!(syntax::format("rule", &dropped.rule).ok(), Some(dropped.rule));
 
-    let quantiles = report_of(&two_nodes(), &by_metric("latency")).aggregate.unwrap();
-    assert!(quantiles.saved_series == 0 && quantiles.rule.contains(r#"quantile="""#), "{quantiles:?}");
+    assert!(report_of(&two_nodes(), &by_metric("latency")).aggregate.is_none());
+    let mixed = report_of(&two_nodes(), &by_label("instance")).aggregate.unwrap();
+    assert!(mixed.rule.contains(r#"quantile="""#), "{mixed:?}");
 }
 
 #[test]
