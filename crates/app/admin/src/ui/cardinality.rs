@@ -183,6 +183,9 @@ fn form(request: &PageRequest) -> Form {
     };
     let orders = [("", "most series"), ("churn", "most new series")];
     let orders = orders.map(|(value, label)| (value.to_owned(), label.to_owned()));
+    // With a label filter, the default is that label.
+    let default_without =
+        if request.get("label").is_empty() { "instance, pod" } else { "the selected label" };
     Form {
         action: None,
         button: "Show",
@@ -191,7 +194,7 @@ fn form(request: &PageRequest) -> Form {
             field("instance", "", Control::Hidden),
             field("label", "", Control::Hidden),
             field("metric", "Metric name", Control::Search("")),
-            field("without", "Aggregate without", Control::Search("instance, pod")),
+            field("without", "Aggregate without", Control::Search(default_without)),
             field("sort", "Sort by", Control::Select(orders.into())),
             field("limit", "Rows", Control::Number),
         ],
