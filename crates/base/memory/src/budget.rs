@@ -217,7 +217,8 @@ pub struct Exhausted {
 
 impl fmt::Display for Exhausted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mib = |bytes: usize| bytes as f64 / f64::from(1 << 20);
+        // Rounding up keeps a small request from being reported as 0.0 MiB.
+        let mib = |bytes: usize| (bytes as f64 * 10.0 / f64::from(1 << 20)).ceil() / 10.0;
         write!(
             f,
             "not enough memory: {:.1} MiB is not available within the limit of {:.0} MiB; reduce the load, \
