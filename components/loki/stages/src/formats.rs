@@ -233,7 +233,7 @@ pub(super) fn substring<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
 pub(super) fn stream_key(row: &Row<'_>) -> u64 {
     static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
     let changes = &row.labels.changes;
-    let is_changed = super::key_index::has_key(changes.as_slice());
+    let is_changed = model::key_index::has_key(changes.as_slice());
     let unchanged = row.labels.base.iter().filter(|(name, _)| !is_changed(name));
     let changed =
         changes.iter().map(|(name, value)| (&**name, &**value)).filter(|(_, value)| !value.is_empty());

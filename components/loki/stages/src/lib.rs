@@ -11,7 +11,6 @@ mod go_format;
 mod go_strings;
 mod jmespath;
 mod json;
-mod key_index;
 mod labels;
 mod layout;
 mod limit;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use ::regex::Regex;
+use model::key_index::KeyIndex;
 use syntax::Block;
 
-use super::key_index::KeyIndex;
 use super::labels::source;
 use super::regex::compile;
 use super::row::Row;

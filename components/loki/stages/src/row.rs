@@ -2,10 +2,9 @@
 
 use std::borrow::Cow;
 
+use model::key_index::{KeyIndex, has_key};
 use model::logs::Pairs;
 use model::{Labels, Receipt};
-
-use super::key_index::{KeyIndex, has_key};
 
 /// A string that is borrowed from the batch or a stage's arguments, or produced by a stage.
 pub(super) type Text<'a> = Cow<'a, str>;

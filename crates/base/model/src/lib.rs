@@ -13,6 +13,7 @@ pub mod flow;
 mod histogram;
 mod item;
 mod json;
+pub mod key_index;
 pub mod labels;
 mod layout;
 pub mod logs;

@@ -33,7 +33,6 @@ mod expression;
 mod fields;
 mod functions;
 mod infer;
-mod key_index;
 mod lexer;
 mod number;
 mod parser;

@@ -1,5 +1,6 @@
 //! Editors that set values or remove keys from maps.
 
+use model::key_index::KeyIndex;
 use otlp::{Entry, FieldValue, Value};
 
 use super::ParameterType::{
@@ -9,7 +10,6 @@ use super::ParameterType::{
 use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, stringify};
 use crate::error::RunError;
-use crate::key_index::KeyIndex;
 use crate::path::{EvalContext, message_mut};
 use crate::scratch::Scratch;
 

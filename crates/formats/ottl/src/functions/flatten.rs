@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use model::key_index::KeyIndex;
 use otlp::{Entry, Value};
 
 use super::ParameterType::{BoolLiteral, IntLiteral, Path, TextLiteral};
 use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 use crate::scratch::Scratch;
 

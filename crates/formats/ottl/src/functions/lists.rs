@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use model::key_index::KeyIndex;
 use otlp::Value;
 
 use super::ParameterType::{Any, AnyList, BoolLiteral, List, Map, TextLiteral, TextLiteralList};
@@ -9,7 +10,6 @@ use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::compare::Comparison;
 use crate::datum::{Datum, NIL, stringify, type_name};
 use crate::error::RunError;
-use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::key_index::KeyIndex;
 use otlp::Value;
 use serde_json::value::RawValue;
 
@@ -10,7 +11,6 @@ use super::lists::{check_delimiters, delimiters};
 use super::{Arguments, FunctionDef, converter, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[

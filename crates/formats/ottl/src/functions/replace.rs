@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use model::key_index::KeyIndex;
 use otlp::{Entry, Value};
 
 use super::ParameterType::{Function, Glob, Path, Pattern, Text, TextLiteral};
@@ -9,7 +10,6 @@ use super::pattern::Pattern as Compiled;
 use super::{Arguments, FunctionDef, editor, optional, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 use crate::scratch::Scratch;
 

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use model::key_index::KeyIndex;
 use otlp::Value;
 
 use super::ParameterType::Text;
@@ -10,7 +11,6 @@ use super::parse::insert;
 use super::{Arguments, FunctionDef, converter, required};
 use crate::datum::{Datum, Pairs};
 use crate::error::RunError;
-use crate::key_index::KeyIndex;
 use crate::path::EvalContext;
 
 pub(super) const FUNCTIONS: &[FunctionDef] = &[converter("URL", &[required("uri", Text)], url)];

@@ -1,5 +1,6 @@
 //! Aggregates data points that have identical attributes after an edit.
 
+use model::key_index::KeyIndex;
 use otlp::{Entry, FieldValue, Message, MetricKind, Value, json_object};
 use proto::wire::signed;
 use proto::write;
@@ -8,7 +9,6 @@ use super::super::Arguments;
 use super::{encode, points_in};
 use crate::context::EntryPart;
 use crate::error::RunError;
-use crate::key_index::KeyIndex;
 use crate::points::{self, data_of, encode_packed, fixed64s, varints};
 use crate::scratch::Scratch;
 use crate::write::write_data;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const MAX_LINEAR: usize = 64;
 
 /// A lazy index of one list. Between calls, pairs may only be appended, and keys must not change.
-#[derive(Default)]
-pub(crate) struct KeyIndex {
+#[derive(Debug, Default)]
+pub struct KeyIndex {
     positions: BTreeMap<String, usize>,
     indexed: usize,
 }
@@ -35,7 +35,7 @@ impl KeyIndex {
 }
 
 /// Returns a predicate that tests whether `pairs` has a key.
-pub(crate) fn has_key<K: AsRef<str>, V>(pairs: &[(K, V)]) -> impl Fn(&str) -> bool {
+pub fn has_key<K: AsRef<str>, V>(pairs: &[(K, V)]) -> impl Fn(&str) -> bool {
     let keys: Option<BTreeSet<&str>> =
         (pairs.len() > MAX_LINEAR).then(|| pairs.iter().map(|(key, _)| key.as_ref()).collect());
     move |key: &str| match &keys {
