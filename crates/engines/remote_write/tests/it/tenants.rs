@@ -117,7 +117,7 @@ async fn label_is_read_after_relabeling_and_dropped_unless_the_series_fell_back(
     assert_eq!(accepted(&receiver), expected);
     assert_eq!(metric(&registry, "collector_remote_write_tenant_fallback_samples_total", ""), 1.0);
     assert_eq!(metric(&registry, "prometheus_remote_storage_samples_dropped_total", ""), 1.0);
-    tokio::time::sleep(SECOND).await; // the sender counts a request after the response
+    sleep(SECOND).await; // the sender counts a request after the response
     for (label, expected) in [("tenant=a", 1.0), ("tenant=shared", 2.0), ("outcome=accepted", 4.0)] {
         assert_eq!(metric(&registry, "collector_remote_write_tenant_samples_total", label), expected);
     }
