@@ -25,8 +25,7 @@ async fn assert_seed_passes(seed: &str) {
         let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
         let report = &summary["seeds"][0];
         assert!(summary["passed"] == true && report["delivered"].as_u64() > Some(36), "{summary:#}");
-        let windows = |kind: &str| report["aggregates"][kind].as_u64().unwrap();
-        assert!(windows("exact") + windows("bounded") > 0, "{summary:#}");
+        assert!(report["aggregates"]["exact"].as_u64().unwrap() > 0, "{summary:#}");
         assert_eq!(report["dir"], Value::Null, "a seed that passes leaves no files");
     })
     .await;

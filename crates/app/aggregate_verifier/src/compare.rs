@@ -1,5 +1,6 @@
 //! Compares the aggregates of each group and window with the expected ones.
 
+use std::fmt;
 use std::ops::Range;
 
 use serde::Serialize;
@@ -18,17 +19,39 @@ pub struct Periods {
     pub verified: Range<i64>,
     /// Windows that overlap one of these periods may be too low or absent, as after a crash.
     pub lossy: Vec<Range<i64>>,
+    /// Windows that overlap one of these periods are compared exactly, but a CPU shortage explains a result
+    /// that is too low or absent.
+    pub overloaded: Vec<Range<i64>>,
     /// Windows that overlap one of these periods are not verified, as in a network partition.
     pub excluded: Vec<Range<i64>>,
+}
+
+impl Periods {
+    /// Returns the end of the first window that follows all lossy and excluded periods. The verified period
+    /// must reach this time to show that the cluster recovers.
+    #[must_use]
+    pub fn recovered_window_end(&self, setup: Setup) -> i64 {
+        let ends = self.lossy.iter().chain(&self.excluded).map(|period| period.end);
+        let (recovered, length) = (ends.fold(self.verified.start, i64::max), setup.window_ms());
+        recovered + (-recovered).rem_euclid(length) + length
+    }
 }
 
 /// The number of verified windows, summed over all groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct WindowCounts {
-    /// The windows that had to equal the expected values.
+    /// The windows that were compared exactly, except for those counted in `overloaded`.
     pub exact: usize,
-    /// The windows that only had to stay at or below them.
+    /// The windows that only had to stay at or below the expected values.
     pub bounded: usize,
+    /// The windows that failed the exact comparison during a CPU shortage, and then had only an upper bound.
+    pub overloaded: usize,
+}
+
+impl fmt::Display for WindowCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} exact, {} bounded, {} overloaded", self.exact, self.bounded, self.overloaded)
+    }
 }
 
 /// An aggregate that violates its guarantee.
@@ -52,6 +75,7 @@ pub struct Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Guarantee {
     Exact,
+    ExactUnlessOverloaded,
     NotHigher,
     None,
 }
@@ -109,6 +133,8 @@ fn windows(points: &[Point], setup: Setup, periods: &Periods) -> Vec<Window> {
             Guarantee::None
         } else if periods.lossy.iter().any(overlaps) || points.iter().any(|point| !point.is_known) {
             Guarantee::NotHigher
+        } else if periods.overloaded.iter().any(overlaps) {
+            Guarantee::ExactUnlessOverloaded
         } else {
             Guarantee::Exact
         };
@@ -123,16 +149,22 @@ impl Verdict {
         let absent = Series::new();
         let mut deficits = [0.0; OUTPUTS.len()];
         for window in windows {
-            let mut faults: Vec<String> = Vec::new();
+            let (mut differences, mut faults) = (Vec::<String>::new(), Vec::<String>::new());
             for (output, deficit) in OUTPUTS.into_iter().zip(&mut deficits) {
-                faults.extend(window.check(output, group.outputs.get(output).unwrap_or(&absent), deficit));
+                let series = group.outputs.get(output).unwrap_or(&absent);
+                differences.extend(window.check_equal(output, series));
+                faults.extend(window.check_limit(output, series, deficit));
             }
+            let anomalies = group.anomalies.iter().filter(|(at, _)| window.span.contains(&(at - 1)));
+            differences.extend(anomalies.map(|(_, description)| description.clone()));
             match window.guarantee {
                 Guarantee::Exact => {
                     self.windows.exact += 1;
-                    let anomalies = group.anomalies.iter().filter(|(at, _)| window.span.contains(&(at - 1)));
-                    faults.extend(anomalies.map(|(_, description)| description.clone()));
+                    deficits.fill(0.0);
+                    faults = differences;
                 }
+                Guarantee::ExactUnlessOverloaded if differences.is_empty() => self.windows.exact += 1,
+                Guarantee::ExactUnlessOverloaded => self.windows.overloaded += 1,
                 Guarantee::NotHigher => self.windows.bounded += 1,
                 Guarantee::None => continue,
             }
@@ -145,23 +177,19 @@ impl Verdict {
 }
 
 impl Window {
-    /// Describes how an output violates the guarantee, if it does. `deficit` is the counter increase that
-    /// earlier windows lack, and which may arrive late in a window that is not exact.
-    fn check(&self, output: &str, series: &Series, deficit: &mut f64) -> Option<String> {
+    /// Describes how an output differs from the expected value, if it does. A reset of the total differs.
+    fn check_equal(&self, output: &str, series: &Series) -> Option<String> {
         let expected = expected::output(output, &self.points, self.last_slots);
-        let subject = if output == "total" { "the increase of total" } else { output };
-        let before = series.range(..=self.span.start).next_back().map_or(0.0, |(_, value)| *value);
-        let value = series.get(&self.span.end).copied();
-        if self.guarantee == Guarantee::Exact {
-            *deficit = 0.0;
-            // A reset of the total is a mismatch here.
-            return match value.map(|value| if output == "total" { value - before } else { value }) {
-                None => Some(format!("{output} is missing")),
-                Some(actual) => {
-                    (actual != expected).then(|| format!("{subject} is {actual}, not {expected}"))
-                }
-            };
-        }
+        let Some(&value) = series.get(&self.span.end) else { return Some(format!("{output} is missing")) };
+        let actual = if output == "total" { value - self.value_before(series) } else { value };
+        (actual != expected).then(|| format!("{} is {actual}, not {expected}", subject(output)))
+    }
+
+    /// Describes how an output exceeds its upper bound, if it does. `deficit` is the counter increase that
+    /// earlier windows lack, and which may arrive late.
+    fn check_limit(&self, output: &str, series: &Series, deficit: &mut f64) -> Option<String> {
+        let expected = expected::output(output, &self.points, self.last_slots);
+        let (before, value) = (self.value_before(series), series.get(&self.span.end).copied());
         let actual = if output == "total" { self.increase_of(series, before) } else { value.unwrap_or(0.0) };
         let limit = match output {
             "increase" | "total" => expected + *deficit,
@@ -170,7 +198,11 @@ impl Window {
             _ => expected,
         };
         *deficit = (limit - actual).max(0.0);
-        (actual > limit).then(|| format!("{subject} is {actual}, above the limit of {limit}"))
+        (actual > limit).then(|| format!("{} is {actual}, above the limit of {limit}", subject(output)))
+    }
+
+    fn value_before(&self, series: &Series) -> f64 {
+        series.range(..=self.span.start).next_back().map_or(0.0, |(_, value)| *value)
     }
 
     /// Returns the increase of a counter within the window as `rate()` reads it: a lower value is a reset.
@@ -182,4 +214,9 @@ impl Window {
         }
         increase
     }
+}
+
+/// Names the quantity that is compared for an output.
+fn subject(output: &str) -> &str {
+    if output == "total" { "the increase of total" } else { output }
 }

@@ -62,7 +62,7 @@ fn edited(output: &str, values: &[Option<f64>]) -> Samples {
 fn verdict(samples: &Samples, has_crash: bool) -> Verdict {
     let lossy = has_crash.then_some(window_end(2) + 1..window_end(4)).into_iter().collect();
     let verified = window_end(0)..window_end(WINDOWS - 1);
-    verify(samples, SETUP, &Periods { verified, lossy, excluded: Vec::new() })
+    verify(samples, SETUP, &Periods { verified, lossy, ..Periods::default() })
 }
 
 fn messages(samples: &Samples, has_crash: bool) -> Vec<String> {
@@ -74,7 +74,7 @@ fn correct_aggregates_are_exact_despite_a_late_scrape() {
     let samples = samples(0..0);
     assert_eq!(samples.complete_until(), Some(window_end(WINDOWS - 1)));
     assert_eq!(messages(&samples, false), [""; 0]);
-    assert_eq!(verdict(&samples, false).windows, WindowCounts { exact: 21, bounded: 0 });
+    assert_eq!(verdict(&samples, false).windows, WindowCounts { exact: 21, bounded: 0, overloaded: 0 });
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn total_may_restart_after_a_crash_but_not_step_back() {
 fn lost_raw_samples_turn_their_windows_into_upper_bounds() {
     let samples = samples(7..10);
     assert_eq!(messages(&samples, false), [""; 0]);
-    assert_eq!(verdict(&samples, false).windows, WindowCounts { exact: 15, bounded: 6 });
+    assert_eq!(verdict(&samples, false).windows, WindowCounts { exact: 15, bounded: 6, overloaded: 0 });
 }
 
 #[test]
@@ -134,5 +134,37 @@ fn markers_and_conflicting_values_are_mismatches() {
         let mut samples = samples(0..0);
         samples.record("m", "m:2000ms_by_instance_max", Some("a"), window_end(3), value);
         assert_eq!(messages(&samples, false).len(), count, "{value}");
+    }
+}
+
+#[test]
+fn windows_before_and_after_a_crash_are_exact() {
+    assert_eq!(verdict(&samples(0..0), true).windows, WindowCounts { exact: 15, bounded: 6, overloaded: 0 });
+    for window in [2, 5] {
+        let mut samples = samples(0..0);
+        samples.groups.get_mut("a").unwrap().outputs.get_mut("sum").unwrap().remove(&window_end(window));
+        assert_eq!(messages(&samples, true), ["aggregate of a: sum is missing"], "{window}");
+    }
+}
+
+#[test]
+fn overload_keeps_the_exact_comparison_and_allows_only_low_outputs() {
+    let verified = window_end(0)..window_end(WINDOWS - 1);
+    let periods = Periods { overloaded: vec![verified.clone()], verified, ..Periods::default() };
+    for (sum, exact, overloaded, mismatches) in [(8.0, 21, 0, 0), (7.0, 20, 1, 0), (9.0, 20, 1, 1)] {
+        let verdict = verify(&edited("sum", &[Some(sum)]), SETUP, &periods);
+        assert_eq!(verdict.windows, WindowCounts { exact, bounded: 0, overloaded }, "{sum}");
+        assert_eq!(verdict.mismatches.len(), mismatches, "{sum}");
+    }
+}
+
+#[test]
+fn recovered_window_is_the_first_exact_one() {
+    for (recovered, window) in [(window_end(3) + 1, 5), (window_end(4), 5), (window_end(4) + 1, 6)] {
+        let mut periods = Periods { verified: START..window_end(0), ..Periods::default() };
+        periods.lossy.push(START..recovered);
+        periods.verified.end = periods.recovered_window_end(SETUP);
+        assert_eq!(periods.verified.end, window_end(window));
+        assert_eq!(verify(&samples(0..0), SETUP, &periods).windows.exact, 3);
     }
 }

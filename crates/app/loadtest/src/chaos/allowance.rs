@@ -153,8 +153,12 @@ pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
             kills.filter(|at_ms| *at_ms >= kill.span.from_ms - hold_ms).fold(kill.span.from_ms, i64::min);
         let takeover = TimeRange::new(kill.span.from_ms, kill.span.to_ms + TAKEOVER_MS);
         // The first scrape after the takeover only sets a baseline.
-        let recovered_ms = takeover.to_ms + history.waited_ms(takeover, |_| true) + history.interval_ms;
+        let recovered_ms = takeover.to_ms + history.interval_ms;
         periods.lossy.push(first_ms - undelivered_ms..recovered_ms);
+        let waited_ms = history.waited_ms(takeover, |_| true);
+        if waited_ms > 0 {
+            periods.overloaded.push(recovered_ms..recovered_ms + waited_ms);
+        }
     }
     for stall in &history.stalls {
         let (from_ms, to_ms) = (stall.span.from_ms - undelivered_ms, stall.span.to_ms);
@@ -163,7 +167,7 @@ pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
             periods.excluded.push(from_ms - stall.waited_ms..to_ms + RECOVERY_MS + history.interval_ms);
         } else if history.waited_ms(recent, |node| stall.node.as_deref() == Some(node)) >= LATE_PARTIALS_MS {
             // A late increase is added to the next window.
-            periods.lossy.push(from_ms..to_ms + setup.window_ms());
+            periods.overloaded.push(from_ms..to_ms + setup.window_ms());
         }
     }
     periods

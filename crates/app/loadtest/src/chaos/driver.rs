@@ -14,8 +14,8 @@ use super::history::{GracefulStop, History, Kill, TimeRange};
 use super::report::{self, ObservedAction, SeedReport};
 use super::schedule::{Change, Event, Schedule, Step};
 use super::verify::{Verification, Violation, ViolationKind, verify};
-use super::{Options, config, seed_dir, stalls};
-use crate::aggregation::AggregateCheck;
+use super::{Options, allowance, config, seed_dir, stalls};
+use crate::aggregation::{AggregateCheck, Setup};
 use crate::clock::{millis, now_ms};
 use crate::http::Client;
 use crate::local_cluster::{ClusterOptions, LocalCluster, Node, State};
@@ -36,6 +36,8 @@ const MIN_READY: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The run continues for this long after the last step, to cover the moves that the step triggers.
 const COOLDOWN: Duration = Duration::from_secs(3);
+/// Limits the wait for an exact aggregation window, which repeated freezes could extend indefinitely.
+const MAX_RECOVERY_WAIT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
@@ -215,6 +217,10 @@ impl Driver {
             }
         }
         sleep(COOLDOWN).await;
+        if let Some(check) = &self.aggregates {
+            // After a timeout, the verifier reports a run without exact windows.
+            let _ = timeout(MAX_RECOVERY_WAIT, self.wait_for_recovered_window(check.setup())).await;
+        }
         let end_ms = self.observe("all steps are complete".to_owned());
         self.history.lock().end_ms = end_ms;
         // Once every series has passed the end, an older sample can no longer be stored. After a timeout, the
@@ -226,6 +232,19 @@ impl Driver {
         match self.cluster.nodes().iter().find(|node| node.state() == State::Failed) {
             Some(node) => Err(format!("{} exited unexpectedly:\n{}", node.name(), node.log_tail()).into()),
             None => Ok(()),
+        }
+    }
+
+    /// Waits until one aggregation window has passed that no kill or freeze affects. A single kill can affect
+    /// all windows of a schedule.
+    async fn wait_for_recovered_window(&self, setup: Setup) {
+        loop {
+            let periods = allowance::aggregation_periods(&self.history.lock(), setup);
+            let remaining_ms = periods.recovered_window_end(setup) - now_ms();
+            if remaining_ms <= 0 {
+                return;
+            }
+            sleep(Duration::from_millis(remaining_ms.unsigned_abs())).await;
         }
     }
 

@@ -67,7 +67,7 @@ impl fmt::Display for SeedReport {
         let (seed, result) = (self.schedule.seed, if self.passed { "passed" } else { "FAILED" });
         write!(f, "seed {seed} {result} in {}s: {delivered} scrapes delivered", self.seconds)?;
         if let Some(windows) = aggregates {
-            write!(f, "; aggregate windows: {} exact, {} bounded", windows.exact, windows.bounded)?;
+            write!(f, "; aggregate windows: {windows}")?;
         }
         let allowed: Vec<_> =
             allowed.iter().map(|(cause, count)| format!("{} {count}", variant_name(cause))).collect();

@@ -27,7 +27,7 @@ pub(super) enum ViolationKind {
     FailedScrape,
     LostScrape,
     MissedScrape,
-    /// An aggregate differs from the value that follows from the raw samples.
+    /// An aggregate differs from the value that follows from the raw samples, or no window was exact.
     Aggregate,
 }
 
@@ -125,6 +125,14 @@ impl Verification {
     pub(super) fn add_aggregates(&mut self, history: &History, check: &AggregateCheck) {
         let verdict = check.verify(&allowance::aggregation_periods(history, check.setup()));
         self.aggregates = Some(verdict.windows);
+        if verdict.windows.exact == 0 {
+            self.violations.push(Violation {
+                kind: ViolationKind::Aggregate,
+                at_ms: history.end_ms - history.start_ms,
+                message: "no window was verified exactly; if trace.txt shows long CPU waits, lower --jobs"
+                    .to_owned(),
+            });
+        }
         self.violations.extend(verdict.mismatches.into_iter().map(|mismatch| Violation {
             kind: ViolationKind::Aggregate,
             at_ms: mismatch.window_end_ms - history.start_ms,

@@ -1,6 +1,7 @@
 //! The verifier on constructed histories: each violation, and the limits of each allowance.
 
 use super::*;
+use crate::aggregation::Setup;
 use crate::chaos::history::{BadRequest, GracefulStop, Kill, Stall};
 
 const INTERVAL: i64 = 1_000;
@@ -254,4 +255,23 @@ fn bad_request_fails() {
         reason: "mixed".into(),
     });
     run.expect(&[ViolationKind::BadRequest], &[]);
+}
+
+#[test]
+fn cpu_waits_do_not_extend_the_bounded_period_of_a_kill() {
+    let setup = Setup { metric: "m", scrape_interval_ms: INTERVAL };
+    let run = HistoryBuilder::new().stall("b", 2, 1_000).kill("a", 15, false).stall("b", 16, 900);
+    let periods = allowance::aggregation_periods(&run.0, setup);
+    let (from_ms, to_ms) = (slot_start_ms(9) - 500, slot_start_ms(21) - 490);
+    assert_eq!((periods.lossy.len(), periods.lossy[0].clone()), (1, from_ms..to_ms));
+    assert_eq!(periods.overloaded, [to_ms..to_ms + 900, slot_start_ms(-4)..slot_start_ms(4) + 500]);
+}
+
+#[tokio::test]
+async fn run_without_exact_windows_fails() {
+    let check = AggregateCheck::start(std::time::Duration::from_secs(1)).await.unwrap();
+    let mut verification = Verification::default();
+    verification.add_aggregates(&HistoryBuilder::new().0, &check);
+    let kinds: Vec<ViolationKind> = verification.violations.iter().map(|violation| violation.kind).collect();
+    assert_eq!(kinds, [ViolationKind::Aggregate]);
 }
