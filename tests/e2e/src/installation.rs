@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, output};
 use crate::guide::CodeBlock;
 use crate::records::Records;
 use crate::repository;
-use crate::verify::{Expected, verify};
+use crate::verify::{Expected, compare_aggregates, verify};
 
 /// The timeout of any condition. Only a failing scenario waits this long.
 const TIMEOUT: Duration = Duration::from_secs(240);
@@ -306,12 +306,16 @@ impl<'a> Installation<'a> {
         }
     }
 
-    /// Counts the verified samples and lines.
+    /// Counts the verified samples, lines and aggregation windows.
     pub fn summary(&self) -> Result<String> {
         let (records, since) = (self.records()?, self.expected.since);
         let samples = records.series.values().flatten().filter(|sample| sample.timestamp >= since).count();
         let lines = records.streams.values().flatten().filter(|line| line.timestamp >= since).count();
-        Ok(format!("{samples} samples and {lines} lines so far"))
+        let windows = self.expected.aggregated.as_ref().map_or_else(String::new, |period| {
+            let verdict = compare_aggregates(&records.aggregation, self.expected.aggregation(), period);
+            format!("; aggregate windows: {}", verdict.windows)
+        });
+        Ok(format!("{samples} samples and {lines} lines so far{windows}"))
     }
 
     /// Describes the pods and the ends of their logs, and saves the receiver's records.

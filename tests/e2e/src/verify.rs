@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use aggregate_verifier::{Periods, Samples, Setup};
+use aggregate_verifier::{Periods, Samples, Setup, Verdict};
 
 use crate::records::{Line, Records, SCRAPE_COUNTER, Sample};
 
@@ -57,6 +57,12 @@ pub fn verify(records: &Records, expected: &Expected, until: i64) -> Findings {
         }
     }
     findings
+}
+
+/// Compares the windows of `period` that are complete so far.
+pub fn compare_aggregates(samples: &Samples, setup: Setup, period: &Range<i64>) -> Verdict {
+    let end = period.end.min(samples.complete_until().unwrap_or(period.start));
+    aggregate_verifier::verify(samples, setup, &Periods { verified: period.start..end, ..Periods::default() })
 }
 
 impl Findings {
@@ -124,15 +130,15 @@ impl Findings {
     /// Does not wait for windows that are not due at the end of the period. The next scenario verifies them.
     fn check_aggregates(&mut self, samples: &Samples, setup: Setup, period: &Range<i64>) {
         let due = period.end - setup.delay_ms() - setup.window_ms();
-        let Some(complete) = samples.complete_until().filter(|complete| *complete >= due) else {
+        if samples.complete_until().is_none_or(|complete| complete < due) {
             self.missing
                 .push(format!("missing aggregates: not every series has reached {}", time_of_day(due)));
             return;
-        };
-        let periods = Periods { verified: period.start..period.end.min(complete), ..Periods::default() };
-        let verdict = aggregate_verifier::verify(samples, setup, &periods);
-        if verdict.windows.exact == 0 && complete < period.end {
-            self.missing.push("missing aggregates: no window is complete".to_owned());
+        }
+        let verdict = compare_aggregates(samples, setup, period);
+        if verdict.windows.exact == 0 {
+            self.missing
+                .push(format!("missing aggregates: no window was compared exactly ({})", verdict.windows));
         }
         for mismatch in verdict.mismatches {
             self.invalid.push(format!(
@@ -252,6 +258,14 @@ mod tests {
     fn absent_aggregates_are_reported() {
         let findings = check(&[(3, 1)], &Expected { aggregated: Some(0..9000), ..expected() });
         assert_eq!(findings, ["missing aggregates: not every series has reached 00:00:04.000"]);
+    }
+
+    #[test]
+    fn complete_aggregates_without_an_exact_window_are_reported() {
+        let (mut samples, mut findings) = (Samples::default(), Findings::default());
+        samples.record("m", "m:2000ms_by_job_sum", None, 10_000, 1.0);
+        findings.check_aggregates(&samples, Setup { metric: "m", scrape_interval_ms: 1000 }, &(0..9000));
+        assert!(findings.missing[0].contains("no window was compared exactly"), "{:?}", findings.missing);
     }
 
     #[test]

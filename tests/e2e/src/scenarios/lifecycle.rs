@@ -84,7 +84,9 @@ pub fn rollout(env: &mut Installation) -> Result<()> {
         count_retained_pods(&before, &env.wait_for_cluster(3)?) == 0,
         "the rollout did not replace every pod"
     );
-    env.expected.aggregated = Some(start..env.now()?);
+    // The period must contain a whole window, even if the rollout is fast.
+    let end = env.now()?.max(start + 2 * env.expected.aggregation().window_ms());
+    env.expected.aggregated = Some(start..end);
     Ok(())
 }
 
