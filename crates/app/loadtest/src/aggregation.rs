@@ -90,6 +90,12 @@ prometheus.remote_write "aggregates" {{
         self.wait(limit, |samples| samples.targets() >= targets).await
     }
 
+    /// Returns the timestamp that all received series have reached, or `None` if there are no aggregates.
+    #[must_use]
+    pub fn complete_until(&self) -> Option<i64> {
+        self.recorder.0.lock().complete_until()
+    }
+
     /// Waits for all windows that end by `end_ms`. Returns `false` after `limit`.
     pub async fn wait_for_windows(&self, end_ms: i64, limit: Duration) -> bool {
         let last_window_ms = end_ms - end_ms.rem_euclid(self.setup.window_ms());

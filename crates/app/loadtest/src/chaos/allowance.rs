@@ -154,7 +154,9 @@ pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
         let takeover = TimeRange::new(kill.span.from_ms, kill.span.to_ms + TAKEOVER_MS);
         // The first scrape after the takeover only sets a baseline.
         let recovered_ms = takeover.to_ms + history.interval_ms;
-        periods.lossy.push(first_ms - undelivered_ms..recovered_ms);
+        // A kill cannot affect the windows that had already arrived.
+        let pending_ms = kill.aggregated_ms.map_or(i64::MIN, |at_ms| at_ms + 1);
+        periods.lossy.push(pending_ms.max(first_ms - undelivered_ms)..recovered_ms);
         let waited_ms = history.waited_ms(takeover, |_| true);
         if waited_ms > 0 {
             periods.overloaded.push(recovered_ms..recovered_ms + waited_ms);

@@ -398,6 +398,7 @@ impl Driver {
         let Some(process) = node.process().filter(|_| node.is_alive()) else {
             return Err(format!("{} exited unexpectedly:\n{}", node.name(), node.log_tail()).into());
         };
+        let aggregated_ms = self.aggregates.as_ref().and_then(AggregateCheck::complete_until);
         let from_ms = self.observe(format!("SIGKILL to {}", node.name()));
         node.kill();
         process.exited().await;
@@ -408,7 +409,15 @@ impl Driver {
             returned_ms = Some(self.restart(number, keep_storage).await?);
         }
         let storage_lost = restart.is_none_or(|(_, keep_storage)| !keep_storage);
-        let kill = Kill { node: node.name().to_owned(), span, ready_ms, targets, storage_lost, returned_ms };
+        let kill = Kill {
+            node: node.name().to_owned(),
+            span,
+            ready_ms,
+            targets,
+            aggregated_ms,
+            storage_lost,
+            returned_ms,
+        };
         self.history.lock().kills.push(kill);
         Ok(())
     }

@@ -43,6 +43,8 @@ pub(super) struct Kill {
     pub(super) ready_ms: i64,
     /// The targets that the node listed just before the signal.
     pub(super) targets: Vec<usize>,
+    /// The aggregates up to this timestamp had arrived before the signal.
+    pub(super) aggregated_ms: Option<i64>,
     /// Whether the node's storage was deleted or never used again.
     pub(super) storage_lost: bool,
     /// When the restarted node became ready.

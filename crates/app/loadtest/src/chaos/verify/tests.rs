@@ -76,6 +76,7 @@ impl HistoryBuilder {
             span: TimeRange::new(slot_start_ms(slot) - 500, slot_start_ms(slot) - 490),
             ready_ms: slot_start_ms(-60),
             targets: Vec::new(),
+            aggregated_ms: None,
             storage_lost,
             returned_ms: Some(slot_start_ms(slot + 3)),
         });
@@ -265,6 +266,14 @@ fn cpu_waits_do_not_extend_the_bounded_period_of_a_kill() {
     let (from_ms, to_ms) = (slot_start_ms(9) - 500, slot_start_ms(21) - 490);
     assert_eq!((periods.lossy.len(), periods.lossy[0].clone()), (1, from_ms..to_ms));
     assert_eq!(periods.overloaded, [to_ms..to_ms + 900, slot_start_ms(-4)..slot_start_ms(4) + 500]);
+}
+
+#[test]
+fn kill_does_not_affect_aggregates_that_had_arrived() {
+    let setup = Setup { metric: "m", scrape_interval_ms: INTERVAL };
+    let mut run = HistoryBuilder::new().kill("a", 15, false);
+    run.0.kills[0].aggregated_ms = Some(slot_start_ms(11));
+    assert_eq!(allowance::aggregation_periods(&run.0, setup).lossy[0].start, slot_start_ms(11) + 1);
 }
 
 #[tokio::test]
