@@ -27,7 +27,6 @@ mod kubernetes_examples;
 mod loadtest;
 mod log_durability;
 mod logs;
-mod memory_limit;
 mod misbehaving_endpoints;
 mod mixin;
 mod modules;

@@ -13,7 +13,7 @@ const SCENARIO_THREADS: &str = "8";
 /// many processes, and Cargo only runs doctests separately.
 const PARTS: [(&str, &[&str]); 4] = [
     ("packages", &["--lib", "--bins", "--test", "it"]),
-    ("scenarios", &["--test", "scenarios"]),
+    ("scenarios", &["--test", "scenarios", "--test", "overload"]),
     ("differential", &["--test", "differential"]),
     ("documentation", &["--doc"]),
 ];

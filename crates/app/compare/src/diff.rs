@@ -175,7 +175,7 @@ impl Builder {
 }
 
 impl Difference {
-    /// Keeps an example if there is room, or if it has a new name and can replace a repeated one.
+    /// Keeps an example below the limit, or if it has a new name and can replace a repeated one.
     fn offer(&mut self, example: Example, max_examples: usize) {
         if self.examples.len() < max_examples {
             self.examples.push(example);

@@ -1,4 +1,12 @@
 //! Overloads a collector that has 256 MiB. It must keep running and keep scraping a small target.
+//!
+//! The test saturates the CPU, so it has its own binary and never runs beside the scenarios.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
+
+#[allow(dead_code)] // only the scenarios use all of it
+#[path = "../scenarios/support/mod.rs"]
+mod support;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -176,7 +184,7 @@ async fn overload() {
     let [admin, loki, syslog, statsd, otlp] = [(); 5].map(|()| free_port());
 
     let (dir, cgroup) = (tempfile::tempdir().unwrap(), Cgroup::create());
-    std::fs::write(dir.path().join("config.alloy"), include_str!("memory_limit.alloy")).unwrap();
+    std::fs::write(dir.path().join("config.alloy"), include_str!("config.alloy")).unwrap();
     let mut command = limited_collector(cgroup.as_ref());
     command.arg(format!("--server.http.listen-addr=127.0.0.1:{admin}")).arg("config.alloy");
     command.current_dir(dir.path()).envs([
