@@ -191,7 +191,7 @@ impl Positions {
         let end = rest.find(|c: char| !c.is_ascii_digit())?;
         let slot = Slot(rest[..end].parse().ok()?);
         self.next_slot = self.next_slot.max(slot.0.checked_add(1)?);
-        let text = unescape(&rest[end + 1..]);
+        let text = unescape(rest.get(end + 1..)?);
         match rest.as_bytes()[end] {
             b'=' => self.entries.insert(slot, PositionEntry { key: text, value: "".into() }),
             b' ' => self.entries.get_mut(slot)?.value = text,
@@ -257,6 +257,15 @@ mod tests {
         positions.save().unwrap();
         let positions = Positions::open(dir.path()).unwrap();
         assert_eq!((&*sorted_entries(&positions)[0].1, positions.corrupt_lines()), ("3", 0));
+    }
+
+    #[test]
+    fn line_with_a_non_ascii_kind_is_corrupt() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut positions = Positions::open(dir.path()).unwrap();
+        let mut text = String::new();
+        line(&mut text, Slot(1), 'ß', "");
+        assert_eq!(positions.apply_line(text.trim_end().as_bytes()), None);
     }
 
     #[test]
