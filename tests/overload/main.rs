@@ -28,8 +28,8 @@ use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 const LIMIT: u64 = 256 << 20;
 /// The duration of the load on the listeners.
 const LOAD_DURATION: Duration = Duration::from_secs(6);
-/// The scrape interval of the small target.
-const INTERVAL_MS: i64 = 2000;
+/// The scrape interval of the small target. The load can delay a scrape of an unoptimized build by 2 s.
+const INTERVAL_MS: i64 = 5000;
 
 /// A child of the test's own memory cgroup, which is removed on drop.
 struct Cgroup(PathBuf);
@@ -224,9 +224,16 @@ async fn overload() {
         post(loki, "/loki/api/v1/push", "application/json", r#"{"streams":[]}"#).await == Some(204)
     })
     .await;
-    let up = small_target_up(&receiver);
-    assert!(up.len() >= 2 && up.iter().all(|(_, value)| *value > 0.0), "{up:?}");
-    assert!(up.windows(2).all(|pair| pair[1].0 - pair[0].0 < INTERVAL_MS * 3 / 2), "{up:?}");
+    let mut up = Vec::new();
+    testkit::until("three scrapes of the small target", || {
+        up.extend(small_target_up(&receiver));
+        up.len() >= 3
+    })
+    .await;
+    assert!(up.iter().all(|(_, value)| *value > 0.0), "{up:?}");
+    // Counting the intervals tolerates a late scrape, but not a missing one.
+    let intervals = (up[up.len() - 1].0 - up[0].0 + INTERVAL_MS / 10) / INTERVAL_MS;
+    assert!(up.len() as i64 > intervals, "{up:?}");
     if cgroup.is_none() {
         // The limit excludes file-backed pages, which are numerous in an unoptimized build.
         let stats = ProcessStats::read(process.pid()).unwrap();
