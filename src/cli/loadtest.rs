@@ -15,9 +15,13 @@ use loadtest::load::Load;
 use loadtest::logs::{self, LogTestOptions};
 use loadtest::scenario::{self, Action, DEFAULT_LOAD, DEFAULT_NODES, Scenario};
 use loadtest::standalone::{self, StandaloneOptions};
+use self_telemetry::budget::MIN_LIMIT;
 
-use super::flags::go_duration;
+use super::flags::{byte_size, go_duration};
 use super::scenario::{engine_options, exit_code, run_scenario, runtime, usage_error};
+
+/// The OTLP log records per second of the endurance test.
+const DEFAULT_OTLP_RATE: u64 = 1_000;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -115,7 +119,7 @@ enum LoadtestCommand {
         #[arg(long, short, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
-    /// Run an hours-long test of metrics and logs on three to five nodes, with every kind of change
+    /// Run an hours-long test of metrics, aggregation, logs and OTLP on three to five nodes, with every kind of change
     Endurance(Endurance),
     /// Combine restarts, kills, outages and reloads at random, and verify every sample
     Chaos(chaos::Chaos),
@@ -150,6 +154,12 @@ struct Endurance {
     /// Log lines to write per second
     #[arg(long, value_name = "COUNT", default_value_t = 5_000)]
     rate: usize,
+    /// OTLP log records to send per second; 0 disables them [default: 1000, or 0 in a build without otelcol]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(..=loadtest::otlp::MAX_RATE))]
+    otlp_rate: Option<u64>,
+    /// Memory limit of each node; the run fails if a node's peak RSS exceeds it
+    #[arg(long, value_name = "SIZE", value_parser = byte_size, default_value = "256MiB")]
+    memory_limit: u64,
     /// Duration of the run; a shorter run has the same steps, closer together
     #[arg(long = "for", value_parser = go_duration, value_name = "DURATION", default_value = "2h")]
     for_: Duration,
@@ -172,13 +182,24 @@ impl Endurance {
                      history limit",
             ));
         }
+        if self.memory_limit < MIN_LIMIT {
+            return Ok(usage_error(&format!("--memory-limit must be at least {}MiB", MIN_LIMIT >> 20)));
+        }
+        let has_otelcol = cfg!(feature = "otelcol");
+        let otlp_rate = self.otlp_rate.unwrap_or(if has_otelcol { DEFAULT_OTLP_RATE } else { 0 });
+        if otlp_rate > 0 && !has_otelcol {
+            return Ok(usage_error(
+                &"--otlp-rate requires a build with the otelcol feature; remove the flag",
+            ));
+        }
         let options = EngineOptions {
             dir: self.dir,
             plain: self.plain,
             json: self.output == Output::Json,
             ..engine_options()?
         };
-        run_scenario(options, Scenario::endurance(self.for_, &self.load, self.rate))
+        let scenario = Scenario::endurance(self.for_, &self.load, self.rate);
+        run_scenario(options, Scenario { otlp_rate, memory_limit: Some(self.memory_limit), ..scenario })
     }
 }
 

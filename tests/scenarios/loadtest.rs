@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::scenario::{guarantee_results, loadtest, run_scenario};
 use crate::support::{collector, free_port, get, wait_until};
+use loadtest::engine::{self, EngineOptions};
 use loadtest::process::{Process, Signal};
 use loadtest::scenario;
 use serde_json::Value;
@@ -45,6 +46,28 @@ async fn killed_node_resumes_reading_logs_at_its_position() {
     .await;
 }
 
+/// The endurance command takes at least 10 minutes, so this test applies its checks to a short scenario.
+#[tokio::test(flavor = "multi_thread")]
+async fn endurance_checks_hold_through_an_outage_and_a_kill() {
+    retry_if_starved(async || {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("short.yaml");
+        let steps = "for: 36s\nsteps:\n- {at: 2s, join: 1}\n- {at: 8s, receiver: {fault: down, for: 2s}}\n\
+                     - {at: 16s, kill: 3}\n- {at: 23s, start_again: 3}\n";
+        std::fs::write(&file, format!("{SMALL_CLUSTER}{steps}")).unwrap();
+        let mut short = scenario::read(&file).unwrap();
+        (short.aggregate, short.otlp_rate, short.memory_limit) = (true, 300, Some(1 << 30));
+        let options = EngineOptions { plain: true, ..EngineOptions::new(collector()) };
+        // Other tests cover sample losses.
+        let report = engine::run(options, short).await.unwrap().report.unwrap().to_json();
+        for check in ["aggregates", "otlp", "memory"] {
+            assert_eq!(report[check]["passed"], true, "{report:#}");
+        }
+        assert!(report["aggregates"]["bounded"].as_u64() > Some(0), "{report:#}");
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_with_zero_gap_allowance_fails_and_exits_with_1() {
     let steps = "steps:\n- {at: 2s, kill: any, detection: 2s, allow: {gaps: 0}}\nfor: 8s\n";
@@ -66,6 +89,8 @@ async fn invalid_usage_exits_with_2_before_startup() {
         (vec!["--mix", "50%:10"], "add up to 50.0%"),
         (vec!["--series", "5", "--mix", "100%:10"], "cannot be used with"),
         (vec!["endurance", "--for", "1m"], "--for must be between 10m"),
+        (vec!["endurance", "--memory-limit", "1MiB"], "--memory-limit must be at least 64MiB"),
+        (vec!["endurance", "--otlp-rate", "100001"], "--otlp-rate"),
         (vec!["--upgrade-from", "/does/not/exist"], "no such file"),
         (vec!["--for", "5s"], "--for must be at least"),
         (vec!["--targets", "0"], "must be 1 to 1000000"),

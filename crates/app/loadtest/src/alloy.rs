@@ -25,6 +25,8 @@ pub struct Pipeline {
     pub endpoints: usize,
     /// The number of metric relabel rules. All are evaluated, but they change few labels.
     pub relabel_rules: usize,
+    /// Additional receivers of the scrape component.
+    pub extra_receivers: Vec<&'static str>,
     /// Additional blocks, appended verbatim.
     pub extra_blocks: String,
 }
@@ -43,6 +45,7 @@ impl Pipeline {
             batch_deadline: None,
             endpoints: 1,
             relabel_rules: 0,
+            extra_receivers: Vec::new(),
             extra_blocks: String::new(),
         }
     }
@@ -78,9 +81,10 @@ impl fmt::Display for Pipeline {
         writeln!(f, "\trefresh_interval = {}\n}}\n", ms(self.refresh))?;
         writeln!(f, "prometheus.scrape \"probe\" {{\n\ttargets         = discovery.http.probe.targets")?;
         let next = if self.relabel_rules > 0 { "relabel" } else { "remote_write" };
+        let extra: String = self.extra_receivers.iter().flat_map(|receiver| [", ", *receiver]).collect();
         writeln!(
             f,
-            "\tforward_to      = [prometheus.{next}.probe.receiver]\n\tjob_name        = {:?}",
+            "\tforward_to      = [prometheus.{next}.probe.receiver{extra}]\n\tjob_name        = {:?}",
             self.job
         )?;
         writeln!(f, "\tscrape_interval = {}", ms(self.interval))?;

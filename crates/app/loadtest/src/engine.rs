@@ -2,6 +2,7 @@
 //! its progress. The `report` module evaluates the results.
 
 mod actions;
+mod aggregates;
 mod config;
 mod environment;
 mod monitor;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 use crate::local_cluster::{ClusterError, Launch};
 use crate::logs::flow::LogFlow;
+use crate::otlp::OtlpFlow;
 use crate::process::interrupted;
 use crate::report::{Report, side_by_side, table};
 use crate::scenario::{NodeSelector, Scenario, ScenarioError, check};
@@ -257,6 +259,9 @@ async fn finish(
         Some(logs) => logs.drain().await.err(),
         None => None,
     };
+    if let Some(otlp) = &env.otlp {
+        otlp.drain().await;
+    }
     for (name, stopped) in env.stop_all().await {
         if let Err(error) = stopped {
             screen.line(&format!("failed to stop {name}: {error}"));
@@ -264,6 +269,8 @@ async fn finish(
     }
     let error = error.or(log_error).map(|error| error.to_string());
     let logs = env.logs.as_ref().map(LogFlow::report);
-    let passed = report.passed && error.is_none() && logs.as_ref().is_none_or(|logs| logs.passed);
-    Outcome { interrupted, report: Some(Report { interrupted, passed, error, logs, ..report }) }
+    let otlp = env.otlp.as_ref().map(OtlpFlow::report);
+    let mut report = Report { interrupted, error, logs, otlp, ..report };
+    report.passed = report.passed && report.error.is_none() && !report.optional_checks().contains(&false);
+    Outcome { interrupted, report: Some(report) }
 }

@@ -13,6 +13,7 @@ pub mod load;
 pub mod local_cluster;
 pub mod logs;
 pub mod measure;
+pub mod otlp;
 pub mod process;
 pub mod receiver;
 pub mod relay;

@@ -42,6 +42,9 @@ pub enum WriteRejection {
     /// The request is not a valid Loki push request.
     #[error("not a Loki push request: {0}")]
     Lines(&'static str),
+    /// The request is not a valid OTLP request.
+    #[error("not an OTLP request: {0}")]
+    Otlp(&'static str),
 }
 
 /// Handles decompressed requests.
@@ -49,6 +52,11 @@ pub trait WriteHandler: Send + Sync + 'static {
     /// Returns the path on which requests are accepted.
     fn path(&self) -> &'static str {
         "/api/v1/write"
+    }
+
+    /// Returns whether requests are uncompressed OTLP instead of Snappy blocks.
+    fn is_otlp(&self) -> bool {
+        false
     }
 
     /// Accepts or rejects a whole request that arrived at `arrival_ms` (Unix milliseconds).
@@ -329,7 +337,7 @@ impl Shared {
     }
 
     async fn respond(&self, request: Request<Incoming>, at_ms: i64) -> HttpResponse {
-        if let Some(rejection) = validate_headers(&request, self.handler.path()) {
+        if let Some(rejection) = validate_headers(&request, self.handler.path(), self.handler.is_otlp()) {
             return rejection;
         }
         let (head, body) = request.into_parts();
@@ -353,6 +361,15 @@ impl Shared {
 
     /// Decompresses a body and passes it to the handler.
     fn decode_and_accept(&self, sender: &str, body: &Bytes, at_ms: i64) -> HttpResponse {
+        if self.handler.is_otlp() {
+            return match self.handler.accept(body, at_ms) {
+                Ok(counts) => {
+                    self.received.accepted(body.len(), body.len(), counts);
+                    text(StatusCode::OK, "")
+                }
+                Err(rejection) => text(StatusCode::BAD_REQUEST, &rejection.to_string()),
+            };
+        }
         // One buffer per worker thread, grown to the largest request.
         thread_local!(static DECOMPRESSED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
         DECOMPRESSED.with_borrow_mut(|buffer| {
@@ -386,7 +403,7 @@ fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
 }
 
 /// Returns an error response if the method, path or headers are invalid.
-fn validate_headers(request: &Request<Incoming>, path: &str) -> Option<HttpResponse> {
+fn validate_headers(request: &Request<Incoming>, path: &str, is_otlp: bool) -> Option<HttpResponse> {
     let headers = request.headers();
     if request.uri().path() != path {
         return Some(text(StatusCode::NOT_FOUND, &format!("not found; the only path is {path}")));
@@ -394,7 +411,7 @@ fn validate_headers(request: &Request<Incoming>, path: &str) -> Option<HttpRespo
     if request.method() != Method::POST {
         return Some(text(StatusCode::METHOD_NOT_ALLOWED, "only POST is allowed"));
     }
-    if !header_is(headers, header::CONTENT_ENCODING, |v| v == "snappy") {
+    if !is_otlp && !header_is(headers, header::CONTENT_ENCODING, |v| v == "snappy") {
         return Some(text(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the content encoding must be snappy"));
     }
     let is_v1 = |v: &str| {

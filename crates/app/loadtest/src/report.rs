@@ -1,6 +1,7 @@
 //! The report of a scenario: expected and received data and guarantee checks per step and in total, and the
 //! cost of each node. It serializes to JSON (see docs/operate/load-tests.md), and `table` renders it as text.
 
+mod checks;
 mod counts;
 mod evaluate;
 mod growth;
@@ -14,6 +15,7 @@ use crate::logs::LogReport;
 use crate::receiver::ReceiverTotals;
 use crate::scenario::Limit;
 use crate::verifier::TargetScore;
+pub use checks::{AggregateReport, MemoryReport, OtlpReport};
 pub use counts::PeriodCounts;
 pub(crate) use evaluate::RunData;
 pub(crate) use growth::Footprints;
@@ -61,6 +63,15 @@ pub struct Report {
     /// The log delivery results, if the scenario writes logs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logs: Option<LogReport>,
+    /// The aggregation results, if the scenario aggregates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub aggregates: Option<AggregateReport>,
+    /// The OTLP delivery results, if the scenario sends OTLP records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub otlp: Option<OtlpReport>,
+    /// The memory check, if the scenario has a memory limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory: Option<MemoryReport>,
     /// The resource growth of each node that ran both at `steady_after` and at the end.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub growth: Vec<Growth>,
@@ -146,6 +157,17 @@ impl StepReport {
 }
 
 impl Report {
+    /// Returns whether each of the optional checks that ran has passed.
+    pub(crate) fn optional_checks(&self) -> Vec<bool> {
+        let checks = [
+            self.logs.as_ref().map(|logs| logs.passed),
+            self.aggregates.as_ref().map(|aggregates| aggregates.passed),
+            self.otlp.as_ref().map(|otlp| otlp.passed),
+            self.memory.as_ref().map(|memory| memory.passed),
+        ];
+        checks.into_iter().flatten().collect()
+    }
+
     /// The report as JSON.
     #[must_use]
     pub fn to_json(&self) -> serde_json::Value {

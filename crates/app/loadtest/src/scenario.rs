@@ -41,6 +41,12 @@ pub struct Scenario {
     pub load: Load,
     /// Log lines that the initial nodes tail during the run, each from its own files.
     pub logs: Option<LogLoad>,
+    /// OTLP log records per second, divided among the initial nodes. 0 disables the OTLP pipeline.
+    pub otlp_rate: u64,
+    /// Whether the nodes aggregate their samples. Requires the generated configuration.
+    pub aggregate: bool,
+    /// The `--memory.limit` of each node in bytes, which its peak RSS must not exceed.
+    pub memory_limit: Option<u64>,
     /// The time of the baseline for memory, descriptor and disk usage, which must not have grown at the end.
     pub steady_after: Option<Duration>,
     /// The time allowed for detecting a fault. Defaults to [`Action::detection`].

@@ -29,10 +29,16 @@ pub(super) fn refresh(scenario: &Scenario) -> Duration {
 }
 
 /// Generates the configuration for a scenario.
-pub(super) fn generate(targets: &Targets, receiver: &Receiver, scenario: &Scenario) -> String {
+pub(super) fn generate(
+    targets: &Targets,
+    receiver: &Receiver,
+    scenario: &Scenario,
+    extra_receivers: &[&'static str],
+) -> String {
     let interval = scenario.interval();
     Pipeline {
         refresh: refresh(scenario),
+        extra_receivers: extra_receivers.to_vec(),
         batch_deadline: Some(BATCH_DEADLINE.min(interval)),
         ..Pipeline::new(targets.sd_url(), receiver.url(), interval)
     }

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::aggregates::{self, AggregateFlow};
 use super::config::{BATCH_DEADLINE, fill, generate, template, templates};
 use super::monitor::{ClusterMonitor, poll_all};
 use super::screen::Screen;
@@ -15,6 +16,7 @@ use super::{EngineError, EngineOptions};
 use crate::clock::{millis, now_ms};
 use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, State};
 use crate::logs::flow::LogFlow;
+use crate::otlp::OtlpFlow;
 use crate::process::Stopped;
 use crate::receiver::Receiver;
 use crate::report::{Footprints, Report, RunData};
@@ -45,6 +47,8 @@ pub(crate) struct TestEnvironment {
     pub(crate) receiver: Receiver,
     pub(crate) cluster: Arc<LocalCluster>,
     pub(crate) logs: Option<LogFlow>,
+    pub(crate) aggregates: Option<AggregateFlow>,
+    pub(crate) otlp: Option<OtlpFlow>,
     /// The resource usage of the nodes at the scenario's `steady_after`.
     baseline: Mutex<Footprints>,
     pub(crate) timeline: Timeline,
@@ -84,10 +88,24 @@ impl TestEnvironment {
             Some(load) => Some(LogFlow::new(load, scenario.length()).await?),
             None => None,
         };
-        let log_blocks = logs.as_ref().map(LogFlow::configuration).unwrap_or_default();
-        let fill = |text: &String| fill(text, &targets, &receiver, &scenario) + &log_blocks;
-        let config =
-            template.as_ref().map_or_else(|| generate(&targets, &receiver, &scenario) + &log_blocks, fill);
+        let aggregates = if scenario.aggregate { AggregateFlow::start(&scenario).await? } else { None };
+        if scenario.aggregate && aggregates.is_none() {
+            screen.line(
+                "aggregation is skipped: it needs a permanent target and an interval from 500ms to 30s",
+            );
+        }
+        let otlp = if scenario.otlp_rate > 0 { Some(OtlpFlow::new(&scenario).await?) } else { None };
+        let blocks = [
+            logs.as_ref().map(LogFlow::configuration),
+            aggregates.as_ref().map(AggregateFlow::configuration),
+            otlp.as_ref().map(OtlpFlow::configuration),
+        ];
+        let blocks: String = blocks.into_iter().flatten().collect();
+        let extra_receivers: &[&str] = if aggregates.is_some() { &aggregates::RECEIVERS } else { &[] };
+        let fill = |text: &String| fill(text, &targets, &receiver, &scenario) + &blocks;
+        let config = template
+            .as_ref()
+            .map_or_else(|| generate(&targets, &receiver, &scenario, extra_receivers) + &blocks, fill);
         let templates = templates.iter().map(|template| template.as_ref().map(fill)).collect();
         let cluster = Arc::new(LocalCluster::start(cluster(options, &scenario, config.clone())).await?);
         screen.line(&format!(
@@ -111,6 +129,8 @@ impl TestEnvironment {
             receiver,
             cluster,
             logs,
+            aggregates,
+            otlp,
             baseline,
             timeline,
             config,
@@ -127,6 +147,7 @@ impl TestEnvironment {
         self.mark(CheckpointKind::Start);
         let mut running_steps: JoinSet<Result<(), EngineError>> = JoinSet::new();
         self.logs.iter().for_each(|logs| logs.begin(&self.cluster.nodes()));
+        self.otlp.iter().for_each(|otlp| otlp.begin(&self.cluster.nodes()));
         if let Some(at) = self.scenario.steady_after {
             let env = Arc::clone(self);
             running_steps.spawn(async move {
@@ -217,7 +238,7 @@ impl TestEnvironment {
             let monitor = self.monitor.lock();
             (monitor.costs(&self.cluster), monitor.longest_stall())
         };
-        Report::evaluate(&RunData {
+        let mut report = Report::evaluate(&RunData {
             scenario: &self.scenario,
             verifier: &self.verifier,
             targets: &self.targets,
@@ -229,12 +250,18 @@ impl TestEnvironment {
             nodes,
             growth,
             longest_stall_ms: u64::try_from(longest_stall.as_millis()).unwrap_or(u64::MAX),
-        })
+        });
+        if let Some(aggregates) = &self.aggregates {
+            report.aggregates = Some(aggregates.report(self.timeline.start_time().started_ms..end_ms).await);
+        }
+        report
     }
 
-    /// Returns the sample receiver and, if there is one, the log receiver.
+    /// Returns the receivers that share the injected faults: those of samples, log lines and OTLP records.
     pub(super) fn receivers(&self) -> Vec<&Receiver> {
-        [&self.receiver].into_iter().chain(self.logs.as_ref().map(LogFlow::receiver)).collect()
+        let logs = self.logs.as_ref().map(LogFlow::receiver);
+        let otlp = self.otlp.as_ref().map(OtlpFlow::receiver);
+        [&self.receiver].into_iter().chain(logs).chain(otlp).collect()
     }
 
     /// Clears the faults that interrupted steps left active.
@@ -329,6 +356,7 @@ fn verifier_options(scenario: &Scenario, targets: &Targets) -> VerifierOptions {
 }
 
 fn cluster(options: EngineOptions, scenario: &Scenario, config: String) -> ClusterOptions {
+    let memory_limit = scenario.memory_limit.iter().map(|bytes| format!("--memory.limit={bytes}")).collect();
     ClusterOptions {
         nodes: scenario.nodes(),
         cluster_name: options.cluster_name,
@@ -336,7 +364,7 @@ fn cluster(options: EngineOptions, scenario: &Scenario, config: String) -> Clust
         runner: options.runner,
         launch: options.launch,
         relays: scenario.has_partitions(),
-        arguments: [options.arguments, scenario.cluster.arguments.clone()].concat(),
+        arguments: [options.arguments, memory_limit, scenario.cluster.arguments.clone()].concat(),
         environment: scenario.cluster.environment.clone(),
         dir: options.dir,
         ..ClusterOptions::new(options.binary, config)

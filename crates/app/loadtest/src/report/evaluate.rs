@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use super::{Growth, GuaranteeCheck, NodeCost, PeriodCounts, Report, StepReport};
+use super::{Growth, GuaranteeCheck, MemoryReport, NodeCost, PeriodCounts, Report, StepReport};
 use crate::clock::millis;
 use crate::engine::{Checkpoint, CheckpointKind, Event, StepResult};
 use crate::receiver::ReceiverTotals;
@@ -73,6 +73,9 @@ impl Report {
             worst: worst_targets(run.scores(run.started_ms, end_ms)),
             events: run.events.clone(),
             logs: None,
+            aggregates: None,
+            otlp: None,
+            memory: run.scenario.memory_limit.map(|limit| MemoryReport::new(limit, &run.nodes)),
             growth: run.growth.clone(),
             alloy: None,
         }

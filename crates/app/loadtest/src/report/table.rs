@@ -18,6 +18,9 @@ pub fn table(report: &Report) -> String {
     lines.extend(nodes(&report.nodes));
     lines.extend(growth(&report.growth));
     lines.extend(report.logs.iter().map(|logs| format!("\nlog lines\n{}", logs.table())));
+    lines.extend(report.aggregates.iter().map(ToString::to_string));
+    lines.extend(report.otlp.iter().map(ToString::to_string));
+    lines.extend(report.memory.iter().map(ToString::to_string));
     if report.unjudged_samples > 0 {
         lines.push(format!(
             "{} samples were not verified: the series limit was exceeded; lower --churn",
@@ -184,8 +187,7 @@ fn worst_target_line(score: &TargetScore) -> String {
 
 fn result_line(report: &Report) -> String {
     let checks = report.steps.iter().flat_map(|step| &step.promises);
-    let others =
-        report.growth.iter().map(|node| node.steady).chain(report.logs.iter().map(|logs| logs.passed));
+    let others = report.growth.iter().map(|node| node.steady).chain(report.optional_checks());
     let checks = checks.map(|check| check.kept).chain(others);
     let (total, held) = (checks.clone().count(), checks.filter(|held| *held).count());
     let suffix = if report.interrupted { " (interrupted)" } else { "" };

@@ -17,8 +17,8 @@ const UNITS_PER_ROUND: u32 = 20;
 const TARGETS: usize = 2_000;
 
 impl Scenario {
-    /// Returns a scenario of three to five nodes with metrics and logs. `load` overrides its defaults. The
-    /// scrape interval is a quarter of a time unit, up to 15 s, which a two-hour run reaches.
+    /// Returns a scenario of three to five nodes with metrics, aggregation and logs. `load` overrides its
+    /// defaults. The scrape interval is a quarter of a time unit, up to 15 s, which a two-hour run reaches.
     #[must_use]
     pub fn endurance(length: Duration, load: &Load, log_rate: usize) -> Self {
         let time_unit = length / ROUNDS / UNITS_PER_ROUND;
@@ -52,6 +52,7 @@ impl Scenario {
                 rotate: time_unit.max(Duration::from_secs(5)),
                 ..LogLoad::default()
             }),
+            aggregate: true,
             steady_after: Some(length / ROUNDS),
             length: Some(length),
             steps: steps.collect(),

@@ -258,7 +258,17 @@ impl ScenarioFile {
             ClusterSpec { nodes, arguments, environment: environment.into_iter().collect(), config };
         let Self { name, targets: load, logs, steady_after, detection, length, .. } = self;
         if problems.is_empty() {
-            Ok(Scenario { name, cluster, load, logs, steady_after, detection, length, steps })
+            Ok(Scenario {
+                name,
+                cluster,
+                load,
+                logs,
+                steady_after,
+                detection,
+                length,
+                steps,
+                ..Scenario::default()
+            })
         } else {
             Err(problems)
         }

@@ -1,0 +1,156 @@
+//! The aggregation branch of a run. All series are aggregated, and the aggregates of some targets are
+//! verified.
+
+use std::ops::{Range, RangeInclusive};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::EngineError;
+use crate::aggregation::{AggregateCheck, Periods, RECEIVER};
+use crate::clock::{millis, now_ms};
+use crate::report::AggregateReport;
+use crate::scenario::{Action, DEFAULT_LOAD, Scenario, TargetChange};
+use crate::targets::{PROBE_SEQ, Targets};
+
+/// The receivers to which the scrape component must also forward.
+pub(super) const RECEIVERS: [&str; 2] =
+    ["prometheus.aggregate.all.receiver", "prometheus.relabel.verified.receiver"];
+
+/// The scrape intervals that the verifier supports.
+const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(30);
+/// The maximum number of verified targets.
+const MAX_TARGETS: usize = 32;
+/// The number of slots, summed over all groups, that the verifier can store. Each takes ten samples of its
+/// one million, and the rest is a margin.
+const MAX_SLOTS: i64 = 80_000;
+/// The time for which due output and unsynced samples can be lost with a killed node.
+const UNDELIVERED_MS: i64 = 3_000;
+/// The time until peers have taken over from a killed node, with a margin for CPU waits.
+const TAKEOVER_MS: i64 = 10_000;
+/// The timeout for the last window, in addition to the component's delay.
+const LAST_WINDOW_TIMEOUT: Duration = Duration::from_secs(60);
+/// The maximum number of mismatches listed in the report.
+const MAX_LISTED_MISMATCHES: usize = 10;
+
+/// The receiver and verifier of the aggregates.
+pub(crate) struct AggregateFlow {
+    check: AggregateCheck,
+    targets: Range<usize>,
+    /// The periods in which a kill may lower the results.
+    lossy: Mutex<Vec<Range<i64>>>,
+}
+
+impl AggregateFlow {
+    /// Starts the receiver. Returns `None` if the scenario has no target that can be verified.
+    pub(super) async fn start(scenario: &Scenario) -> Result<Option<Self>, EngineError> {
+        let targets = verified_targets(scenario);
+        if targets.is_empty() {
+            return Ok(None);
+        }
+        let check = AggregateCheck::start(scenario.interval()).await.map_err(EngineError::Receiver)?;
+        Ok(Some(Self { check, targets, lossy: Mutex::default() }))
+    }
+
+    /// Renders the components. The results of `all` are not verified; its additional grouping label keeps
+    /// their names distinct from the verified ones.
+    pub(super) fn configuration(&self) -> String {
+        let instances = self.targets.clone().map(Targets::instance).collect::<Vec<_>>().join("|");
+        let (window_ms, delay_ms) = (self.check.setup().window_ms(), self.check.setup().delay_ms());
+        let verified = self.check.components();
+        format!(
+            r#"
+prometheus.aggregate "all" {{
+	forward_to = [prometheus.remote_write.aggregates.receiver]
+	delay      = "{delay_ms}ms"
+
+	rule {{
+		match    = `{{__name__=~".+"}}`
+		by       = ["cluster", "job"]
+		interval = "{window_ms}ms"
+		outputs  = ["total"]
+	}}
+
+	clustering {{
+		enabled = true
+	}}
+}}
+
+prometheus.relabel "verified" {{
+	forward_to = [{RECEIVER}]
+
+	rule {{
+		source_labels = ["__name__", "instance"]
+		regex         = "{PROBE_SEQ};({instances})"
+		action        = "keep"
+	}}
+}}
+
+{verified}"#
+        )
+    }
+
+    /// Records that a node is killed now.
+    pub(super) fn before_kill(&self) {
+        let (setup, now) = (self.check.setup(), now_ms());
+        // The first scrape after the takeover only sets a baseline.
+        let recovered_ms = now + TAKEOVER_MS + setup.scrape_interval_ms;
+        self.lossy.lock().push(now - setup.delay_ms() - UNDELIVERED_MS..recovered_ms);
+    }
+
+    /// Waits for the last window of a period, and verifies all of its windows.
+    pub(super) async fn report(&self, period: Range<i64>) -> AggregateReport {
+        let delay = Duration::from_millis(self.check.setup().delay_ms().unsigned_abs());
+        let complete = self.check.wait_for_windows(period.end, delay + LAST_WINDOW_TIMEOUT).await;
+        let (started_ms, lossy) = (period.start, self.lossy.lock().clone());
+        let verdict = self.check.verify(&Periods { verified: period, lossy, ..Periods::default() });
+        let listed = verdict.mismatches.iter().take(MAX_LISTED_MISMATCHES).map(|mismatch| {
+            format!("at {} s: {}", (mismatch.window_end_ms - started_ms) / 1000, mismatch.message)
+        });
+        AggregateReport {
+            passed: complete && verdict.windows.exact > 0 && verdict.mismatches.is_empty(),
+            complete,
+            targets: self.targets.len(),
+            exact: verdict.windows.exact,
+            bounded: verdict.windows.bounded,
+            mismatches: verdict.mismatches.len(),
+            first_mismatches: listed.collect(),
+        }
+    }
+}
+
+/// Selects targets that are listed during the whole run, as many as the verifier can store.
+fn verified_targets(scenario: &Scenario) -> Range<usize> {
+    if !INTERVALS.contains(&scenario.interval()) {
+        return 0..0;
+    }
+    let (mut start, mut end) = (0, scenario.load.targets.unwrap_or(DEFAULT_LOAD.targets));
+    for step in &scenario.steps {
+        match step.action {
+            Action::Targets(TargetChange::Replace(count)) => start += count,
+            Action::Targets(TargetChange::Remove(count)) => end = end.saturating_sub(count),
+            _ => {}
+        }
+    }
+    let slots = (millis(scenario.length()) / millis(scenario.interval())).max(1);
+    // The group of all targets takes as much space as a target.
+    let capacity = usize::try_from(MAX_SLOTS / slots - 1).unwrap_or(0);
+    start..end.min(start + capacity.min(MAX_TARGETS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::load::Load;
+
+    #[test]
+    fn verified_targets_are_never_replaced_and_fit_the_verifier() {
+        let select = |hours: u64, targets| {
+            let load = Load { targets: Some(targets), ..Load::default() };
+            verified_targets(&Scenario::endurance(Duration::from_secs(hours * 3600), &load, 1))
+        };
+        assert_eq!(select(2, 2_000), 1_200..1_232);
+        assert_eq!(select(12, 2_000), 1_200..1_226);
+        assert!(select(2, 10).is_empty());
+    }
+}
