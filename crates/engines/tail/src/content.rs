@@ -5,12 +5,12 @@ use std::io::{self, BufReader, Read};
 use std::ops::Deref;
 #[cfg(target_os = "linux")]
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 
 use bzip2::read::MultiBzDecoder;
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use lzma_rust2::XzReader;
+use platform::fs::{FileExt as _, fstat};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The number of leading bytes that identify a file.
@@ -183,7 +183,7 @@ impl FileContent {
             Self::Plain(file) => file,
             Self::Compressed(compressed) => &compressed.file,
         };
-        Ok(file.metadata()?.ino())
+        Ok(fstat(file)?.ino())
     }
 
     /// The first bytes.

@@ -3,7 +3,6 @@
 use std::fs;
 use std::hash::BuildHasher as _;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -296,7 +295,7 @@ impl TailedFiles {
             let Some(acknowledged) = follower.acknowledged_file() else { continue };
             let path = &*follower.path;
             // The file may have grown or been replaced since the last poll.
-            if fs::metadata(path).is_ok_and(|metadata| (metadata.ino(), metadata.size()) == acknowledged)
+            if platform::fs::stat(path).is_ok_and(|metadata| (metadata.ino(), metadata.len()) == acknowledged)
                 && let Err(error) = fs::remove_file(path)
             {
                 errors.push(format!("failed to delete {path}: {error}"));

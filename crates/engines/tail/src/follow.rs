@@ -2,14 +2,13 @@
 //! that were created and rotated between two polls.
 
 use std::collections::VecDeque;
-use std::fs::{self, Metadata};
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use model::Labels;
+use platform::fs::Stat;
 
 use crate::content::{Buffer, FileContent, Fingerprint, Format, SIGNATURE_LEN, unsupported_format};
 use crate::generations::{self, FileId};
@@ -133,7 +132,7 @@ impl Follower {
 
     /// Polls the path.
     pub fn poll(&mut self, index: &mut PositionIndex, options: &Options, now: Instant) {
-        let result = match fs::metadata(&*self.path) {
+        let result = match platform::fs::stat(&*self.path) {
             Ok(metadata) if metadata.is_file() => match self.check_file(&metadata, index, options, now) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                     self.interrupted_polls = self.interrupted_polls.saturating_add(1);
@@ -176,7 +175,7 @@ impl Follower {
     }
 
     /// Opens the file at the path, which must still be the one that `metadata` describes.
-    fn open(&self, metadata: &Metadata, format: Option<Format>) -> io::Result<FileContent> {
+    fn open(&self, metadata: &Stat, format: Option<Format>) -> io::Result<FileContent> {
         let content = FileContent::open(Path::new(&*self.path), format);
         self.ensure_consistent(
             !content.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound),
@@ -189,7 +188,7 @@ impl Follower {
     /// Looks up rotated files with unread lines; see [`recover`].
     fn recover(
         &self,
-        metadata: &Metadata,
+        metadata: &Stat,
         unfinished: &[&Mark],
         index: &mut PositionIndex,
     ) -> io::Result<Recovery> {
@@ -208,7 +207,7 @@ impl Follower {
 
     fn check_file(
         &mut self,
-        metadata: &Metadata,
+        metadata: &Stat,
         index: &mut PositionIndex,
         options: &Options,
         now: Instant,
@@ -216,7 +215,7 @@ impl Follower {
         if self
             .skipped
             .as_ref()
-            .is_some_and(|skipped| (skipped.inode, skipped.size) == (metadata.ino(), metadata.size()))
+            .is_some_and(|skipped| (skipped.inode, skipped.size) == (metadata.ino(), metadata.len()))
         {
             return Ok(());
         }
@@ -228,11 +227,11 @@ impl Follower {
             return self.handle_replacement(metadata, index, options, now);
         }
         last.rotated_at = None;
-        let current_stat = (metadata.size(), modified(metadata));
+        let current_stat = (metadata.len(), modified(metadata));
         if options.format.is_some() || last.last_stat == current_stat {
             return Ok(());
         }
-        let is_shorter = metadata.size() < last.offset.max(last.last_stat.0);
+        let is_shorter = metadata.len() < last.offset.max(last.last_stat.0);
         self.last_growth = now;
         if is_shorter || !last.is_unchanged()? {
             let edited = if is_shorter { None } else { last.edited_checkpoint()? };
@@ -242,7 +241,7 @@ impl Follower {
         let old_head = last.mark.head;
         if old_head.length > 0 {
             last.extend_head()?;
-        } else if last.mark.modified != current_stat.1 || metadata.size() > 0 {
+        } else if last.mark.modified != current_stat.1 || metadata.len() > 0 {
             self.read_unseen_copies(metadata, index, options, now)?;
         }
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
@@ -260,7 +259,7 @@ impl Follower {
     /// No hash can detect that such a file was written, copied and truncated.
     fn read_unseen_copies(
         &mut self,
-        metadata: &Metadata,
+        metadata: &Stat,
         index: &mut PositionIndex,
         options: &Options,
         now: Instant,
@@ -287,7 +286,7 @@ impl Follower {
     /// Handles a path that refers to a different file than before.
     fn handle_replacement(
         &mut self,
-        metadata: &Metadata,
+        metadata: &Stat,
         index: &mut PositionIndex,
         options: &Options,
         now: Instant,
@@ -321,7 +320,7 @@ impl Follower {
     /// first.
     fn open_current(
         &mut self,
-        metadata: &Metadata,
+        metadata: &Stat,
         index: &mut PositionIndex,
         options: &Options,
         now: Instant,
@@ -335,7 +334,7 @@ impl Follower {
         let path = self.path.clone();
         let is_recent = |mtime: SystemTime| mtime.elapsed().is_ok_and(|age| age < options.initial_delay);
         // A compressor creates its file before it writes the signature.
-        let is_incomplete = metadata.size() < SIGNATURE_LEN && generations::has_compressed_name(&path);
+        let is_incomplete = metadata.len() < SIGNATURE_LEN && generations::has_compressed_name(&path);
         if is_incomplete || metadata.modified().is_ok_and(is_recent) {
             return Ok(());
         }
@@ -374,7 +373,7 @@ impl Follower {
             PositionLookup::Idle(claim, mut mark) => {
                 if options.format.is_none() {
                     // A copy can end before the offset that was read in its original.
-                    mark.acknowledged = mark.acknowledged.min(metadata.size());
+                    mark.acknowledged = mark.acknowledged.min(metadata.len());
                     mark.is_done &= claim.path != path;
                 }
                 self.add_reader(content, claim, mark, options);
@@ -386,7 +385,7 @@ impl Follower {
                     if is_first { self.start_position(metadata, options) } else { StartPosition::At(0) };
                 let start_offset = match start_position {
                     StartPosition::At(offset) => offset,
-                    StartPosition::End => last_line_offset(&mut content, metadata.size(), &head, options)?,
+                    StartPosition::End => last_line_offset(&mut content, metadata.len(), &head, options)?,
                     StartPosition::Skip => {
                         self.skip(
                             metadata,
@@ -404,15 +403,15 @@ impl Follower {
             && let Some(reader) = self.readers.back_mut()
             && reader.mark.inode == metadata.ino()
         {
-            reader.last_stat.0 = metadata.size();
+            reader.last_stat.0 = metadata.len();
         }
         Ok(())
     }
 
-    fn skip(&mut self, metadata: &Metadata, problem: Option<ReadProblem>) {
+    fn skip(&mut self, metadata: &Stat, problem: Option<ReadProblem>) {
         self.skipped = Some(Box::new(SkippedFile {
             inode: metadata.ino(),
-            size: metadata.size(),
+            size: metadata.len(),
             problem,
             is_read: false,
         }));
@@ -441,7 +440,7 @@ impl Follower {
     }
 
     /// Returns the start offset for a file that has no stored position.
-    fn start_position(&self, metadata: &Metadata, options: &Options) -> StartPosition {
+    fn start_position(&self, metadata: &Stat, options: &Options) -> StartPosition {
         // A file that is younger than the component has no old lines.
         let is_new = metadata.created().is_ok_and(|created| created >= options.started_at);
         if is_new {
@@ -449,7 +448,7 @@ impl Follower {
         }
         let is_plain = options.format.is_none();
         match (options.legacy_positions)(&self.path, &self.target_labels.key) {
-            Some(StartPosition::At(offset)) if is_plain && offset > metadata.size() => StartPosition::At(0),
+            Some(StartPosition::At(offset)) if is_plain && offset > metadata.len() => StartPosition::At(0),
             Some(start_position) if is_plain || start_position != StartPosition::End => start_position,
             None if is_plain && options.from_end => StartPosition::End,
             _ => StartPosition::At(0),
@@ -461,7 +460,7 @@ impl Follower {
     fn catch_up(
         &mut self,
         unfinished: Vec<(PositionClaim, Mark)>,
-        metadata: &Metadata,
+        metadata: &Stat,
         index: &mut PositionIndex,
         options: &Options,
         now: Instant,
@@ -509,7 +508,7 @@ impl Follower {
     /// several times since the last poll, the later copies are read too.
     fn handle_truncation(
         &mut self,
-        metadata: &Metadata,
+        metadata: &Stat,
         edited: Option<Checkpoint>,
         index: &mut PositionIndex,
         options: &Options,
@@ -534,7 +533,7 @@ impl Follower {
             // append overwrites. Reading it again would repeat all of it.
             None if let Some(checkpoint) = edited => {
                 (last.mark.checkpoint, last.mark.modified) = (checkpoint, modified(metadata));
-                (last.last_stat, last.at_end) = ((metadata.size(), modified(metadata)), false);
+                (last.last_stat, last.at_end) = ((metadata.len(), modified(metadata)), false);
                 last.update_position(&mut index.positions);
                 self.readers.push_back(last);
                 return Ok(());
@@ -632,12 +631,12 @@ fn move_to_copy(mark: &mut Mark, copy: &mut FileContent, id: FileId, match_kind:
     }
 }
 
-fn modified(metadata: &Metadata) -> i64 {
+fn modified(metadata: &Stat) -> i64 {
     metadata.modified().map_or(0, unix_nanos)
 }
 
 /// Returns whether a file was created recently.
-fn is_recently_created(metadata: &Metadata) -> bool {
+fn is_recently_created(metadata: &Stat) -> bool {
     metadata.created().is_ok_and(|created| created.elapsed().is_ok_and(|age| age < ROTATION_GRACE))
 }
 

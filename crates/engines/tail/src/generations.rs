@@ -3,9 +3,10 @@
 
 use std::collections::HashSet;
 use std::fs;
-use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+
+use platform::fs::{Stat, entry_ino, stat};
 
 use crate::content::{FileContent, Format};
 use crate::follow::unix_nanos;
@@ -25,9 +26,16 @@ pub(crate) struct FileId {
 }
 
 impl FileId {
-    pub fn from_metadata(metadata: &fs::Metadata) -> Self {
+    pub fn from_metadata(metadata: &Stat) -> Self {
         Self { device: metadata.dev(), inode: metadata.ino() }
     }
+}
+
+/// Returns the creation time in nanoseconds since the epoch, if it is reliable across rotations. It is not on
+/// Windows, where a file inherits the creation time of a file that had the same name a few seconds earlier
+/// ("file system tunneling").
+pub(crate) fn creation_time(metadata: &Stat) -> Option<i64> {
+    if cfg!(windows) { None } else { metadata.created().ok().map(unix_nanos) }
 }
 
 /// Resolves symbolic links, because rotated files are next to the real file and not next to the link.
@@ -83,14 +91,14 @@ const MAX_ATTEMPTS: usize = 5;
 /// The names of the rotated files of a log, and the files that they referred to when they were listed.
 pub(crate) struct Snapshot {
     log: PathBuf,
-    entries: Vec<(PathBuf, fs::Metadata)>,
+    entries: Vec<(PathBuf, Stat)>,
 }
 
 impl Snapshot {
     /// Whether no rotated file has been created, renamed or removed since the listing.
     pub fn is_current(&self) -> bool {
         // The creation time distinguishes files with a reused inode.
-        fn key((path, metadata): &(PathBuf, fs::Metadata)) -> (&Path, FileId, Option<SystemTime>) {
+        fn key((path, metadata): &(PathBuf, Stat)) -> (&Path, FileId, Option<SystemTime>) {
             (path, FileId::from_metadata(metadata), metadata.created().ok())
         }
         entries(&self.log, &is_generation_name).iter().map(key).eq(self.entries.iter().map(key))
@@ -155,7 +163,7 @@ pub(crate) fn find_by_mark(path: &Path, mark: &Mark) -> Option<Generation> {
 pub(crate) fn is_renamed(path: &Path, mark: &Mark) -> bool {
     // The directory entries rule most cases out without opening each file.
     let entries = resolve_links(path).parent().and_then(|directory| fs::read_dir(directory).ok());
-    entries.into_iter().flatten().flatten().any(|entry| entry.ino() == mark.inode)
+    entries.into_iter().flatten().flatten().any(|entry| entry_ino(&entry) == Some(mark.inode))
         && find_by_mark(path, mark).is_some()
 }
 
@@ -174,7 +182,7 @@ fn name_rank(path: &Path) -> i128 {
 }
 
 /// The regular files next to `log` whose names `is_wanted` accepts, sorted by name.
-fn entries(log: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> Vec<(PathBuf, fs::Metadata)> {
+fn entries(log: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> Vec<(PathBuf, Stat)> {
     #[cfg(test)]
     crate::races::before_fs_access();
     let (Some(directory), Some(name)) = (log.parent(), log.file_name().and_then(|name| name.to_str())) else {
@@ -186,14 +194,14 @@ fn entries(log: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> Vec<(PathBuf, 
     names.sort_unstable();
     let entry = |name: String| {
         let path = directory.join(name);
-        let metadata = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?;
+        let metadata = stat(&path).ok().filter(|metadata| metadata.is_file())?;
         Some((path, metadata))
     };
     names.into_iter().filter_map(entry).collect()
 }
 
 /// Returns `None` if the file cannot be read, or is an archive whose start has not been written yet.
-fn open(path: &Path, metadata: &fs::Metadata, log: &Path) -> Option<Generation> {
+fn open(path: &Path, metadata: &Stat, log: &Path) -> Option<Generation> {
     let (name, log) = (path.file_name()?.to_str()?, log.file_name()?.to_str()?);
     let head = |format| FileContent::open(path, format).and_then(|mut content| content.head()).ok();
     let start = head(None)?;
@@ -205,7 +213,7 @@ fn open(path: &Path, metadata: &fs::Metadata, log: &Path) -> Option<Generation> 
         path: path.to_owned(),
         id: FileId::from_metadata(metadata),
         modified: unix_nanos(metadata.modified().ok()?),
-        created: metadata.created().ok().map(unix_nanos),
+        created: creation_time(metadata),
         has_rotated_name: is_rotated_name(log, name),
         format,
         head: if format.is_some() { head(format)? } else { start },

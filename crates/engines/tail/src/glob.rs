@@ -1,11 +1,12 @@
 //! Finds files by pattern, compatible with Alloy's use of Go's doublestar: `*`, `?`, `[a-z]`, `{a,b}`, and
 //! `**` for any number of directories (<https://github.com/bmatcuk/doublestar#patterns>).
+//!
+//! On Windows, both `/` and `\` are separators, so `\` does not escape characters.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Component, MAIN_SEPARATOR_STR, Path, PathBuf, PrefixComponent};
 use std::time::Duration;
 
 use model::wildcard::Wildcard;
@@ -23,6 +24,8 @@ struct Glob(Vec<Vec<PathSegment>>);
 /// One path component of a pattern.
 #[derive(Debug)]
 enum PathSegment {
+    /// A Windows drive or share, such as `C:` or `\\server\share`. It is always the first segment.
+    Volume(String),
     Name(String),
     Wildcard(Wildcard),
     /// `**`
@@ -84,7 +87,7 @@ impl FileSearch {
     pub fn for_each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
         let mut walk = Walk { search: self, visit, match_count: 0, errors: Vec::new() };
         for parts in &self.pattern.0 {
-            walk.walk(Path::new("/"), parts, &mut Vec::new());
+            walk.walk(Path::new(MAIN_SEPARATOR_STR), parts, &mut Vec::new());
         }
         walk.errors
     }
@@ -109,7 +112,7 @@ impl Glob {
     fn parse(pattern: &str, from_root: bool) -> Result<Self, String> {
         let invalid = |error: &str| format!("pattern {pattern:?}: {error}");
         let mut patterns = Vec::new();
-        expand(pattern, &mut patterns).map_err(invalid)?;
+        expand(&normalize(pattern), &mut patterns).map_err(invalid)?;
         for expanded in &mut patterns {
             if from_root && Path::new(expanded.as_str()).starts_with("**") {
                 expanded.insert(0, '/');
@@ -121,15 +124,33 @@ impl Glob {
 
     /// Returns whether a path matches.
     fn matches(&self, path: &Path) -> bool {
-        let names: Vec<&str> = path.iter().skip(1).filter_map(|name| name.to_str()).collect();
+        let names: Vec<&str> = path
+            .components()
+            .filter(|component| *component != Component::RootDir)
+            .filter_map(|component| component.as_os_str().to_str())
+            .collect();
         self.0.iter().any(|parts| parts_match(parts, &names))
+    }
+}
+
+/// Converts a pattern to the syntax that the parser expects: `/` separates and `\` escapes.
+fn normalize(pattern: &str) -> String {
+    if cfg!(windows) { normalize_windows(pattern) } else { pattern.to_owned() }
+}
+
+/// Replaces backslashes, and removes the verbatim prefix `\\?\`, which is not valid with slashes.
+fn normalize_windows(pattern: &str) -> String {
+    let pattern = pattern.replace('\\', "/");
+    match pattern.strip_prefix("//?/") {
+        Some(rest) => rest.strip_prefix("UNC/").map_or_else(|| rest.to_owned(), |share| format!("//{share}")),
+        None => pattern,
     }
 }
 
 /// Returns whether a pattern can match files outside the working directory.
 fn leaves_working_directory(pattern: &str) -> bool {
     let mut patterns = Vec::new();
-    expand(pattern, &mut patterns).is_ok()
+    expand(&normalize(pattern), &mut patterns).is_ok()
         && patterns.iter().any(|pattern| {
             Path::new(pattern)
                 .components()
@@ -141,17 +162,20 @@ fn leaves_working_directory(pattern: &str) -> bool {
 /// `filepath.Abs`.
 fn parts(pattern: &str) -> Result<Vec<PathSegment>, String> {
     let mut parts = Vec::new();
-    if Path::new(pattern).is_relative() {
+    if !Path::new(pattern).has_root() {
         // The names in the working directory's path are literal, even if they contain pattern characters.
         let current = std::env::current_dir().map_err(|error| error.to_string())?;
-        parts.extend(
-            current.iter().skip(1).map(|name| PathSegment::Name(name.to_string_lossy().into_owned())),
-        );
+        parts.extend(current.components().filter_map(|component| match component {
+            Component::Prefix(prefix) => Some(PathSegment::volume(prefix)),
+            Component::Normal(name) => Some(PathSegment::Name(name.to_string_lossy().into_owned())),
+            _ => None,
+        }));
     }
     for component in Path::new(pattern).components() {
         match component {
             Component::Normal(name) => parts.push(PathSegment::new(&name.to_string_lossy())?),
-            Component::ParentDir => drop(parts.pop()),
+            Component::Prefix(prefix) => parts = vec![PathSegment::volume(prefix)],
+            Component::ParentDir => drop(parts.pop_if(|last| !matches!(last, PathSegment::Volume(_)))),
             _ => {}
         }
     }
@@ -169,8 +193,13 @@ impl PathSegment {
         Wildcard::new(text).map(Self::Wildcard).map_err(str::to_owned)
     }
 
+    fn volume(prefix: PrefixComponent<'_>) -> Self {
+        Self::Volume(prefix.as_os_str().to_string_lossy().replace('/', "\\"))
+    }
+
     fn matches_name(&self, name: &str) -> bool {
         match self {
+            Self::Volume(expected) => expected.eq_ignore_ascii_case(name),
             Self::Name(expected) => expected == name,
             Self::Wildcard(pattern) => pattern.is_match(name),
             Self::Recursive => true,
@@ -250,6 +279,9 @@ impl Walk<'_> {
     fn walk(&mut self, dir: &Path, parts: &[PathSegment], ancestors: &mut Vec<(u64, u64)>) {
         let Some((part, rest)) = parts.split_first() else { return };
         match part {
+            PathSegment::Volume(volume) => {
+                self.enter(Path::new(&format!("{volume}{MAIN_SEPARATOR_STR}")), false, rest, ancestors);
+            }
             PathSegment::Name(name) => self.enter(&dir.join(name), false, rest, ancestors),
             PathSegment::Wildcard(pattern) => self.entries(dir, &mut |walk, name, is_file| {
                 if pattern.is_match(name) {
@@ -257,7 +289,7 @@ impl Walk<'_> {
                 }
             }),
             PathSegment::Recursive => {
-                let Ok(metadata) = fs::metadata(dir) else { return };
+                let Ok(metadata) = platform::fs::stat(dir) else { return };
                 let current = (metadata.dev(), metadata.ino());
                 if ancestors.contains(&current) {
                     return;
@@ -407,6 +439,18 @@ mod tests {
             FileSearch::new("Cargo.toml", exclude, Duration::ZERO).unwrap().find().files.len()
         };
         assert_eq!([count(&exclude), count("**/*.toml")], [1, 0]);
+    }
+
+    #[test]
+    fn windows_patterns_are_converted_to_slashes() {
+        for (pattern, expected) in [
+            (r"C:\logs\{a,b}\*.log", "C:/logs/{a,b}/*.log"),
+            (r"\\server\share/**\*.log", "//server/share/**/*.log"),
+            (r"\\?\C:\logs\?.log", "C:/logs/?.log"),
+            (r"\\?\UNC\server\share\a.log", "//server/share/a.log"),
+        ] {
+            assert_eq!(normalize_windows(pattern), expected);
+        }
     }
 
     #[test]

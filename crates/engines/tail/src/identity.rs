@@ -6,15 +6,14 @@
 //! They only select among files that pass it, and identify rotated files that have no position yet.
 
 use std::cell::RefCell;
-use std::fs::Metadata;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use platform::fs::Stat;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::content::{Buffer, FileContent};
-use crate::follow::unix_nanos;
 use crate::generations::{self, FileId, Generation};
 use crate::mark::Mark;
 use crate::position_index::{PositionClaim, PositionIndex, PositionLookup};
@@ -136,10 +135,10 @@ pub(crate) struct CurrentFile {
 }
 
 impl CurrentFile {
-    pub fn new(metadata: &Metadata, head: Vec<u8>, content: FileContent) -> Self {
+    pub fn new(metadata: &Stat, head: Vec<u8>, content: FileContent) -> Self {
         Self {
             id: FileId::from_metadata(metadata),
-            created: metadata.created().ok().map(unix_nanos),
+            created: generations::creation_time(metadata),
             head,
             content,
         }

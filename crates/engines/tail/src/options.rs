@@ -61,7 +61,7 @@ pub struct Options {
 /// connections, queues and configuration.
 #[must_use]
 pub fn max_open_files() -> usize {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    let limit = platform::process::open_files_limit();
     limit.map_or(usize::MAX, |limit| usize::try_from(limit / 4 * 3).unwrap_or(usize::MAX))
 }
 

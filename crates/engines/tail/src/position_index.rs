@@ -1,10 +1,8 @@
 //! The file positions of a component, indexed by inode and by path.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -233,7 +231,7 @@ impl PositionIndex {
 }
 
 fn has_inode(path: &str, inode: u64) -> bool {
-    fs::metadata(path).is_ok_and(|metadata| metadata.ino() == inode)
+    platform::fs::stat(path).is_ok_and(|metadata| metadata.ino() == inode)
 }
 
 #[cfg(test)]

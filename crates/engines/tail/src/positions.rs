@@ -175,8 +175,9 @@ impl Positions {
         let mut file = File::create(&temp_path)?;
         file.write_all(text.as_bytes())?;
         file.sync_data()?;
-        fs::rename(temp_path, self.dir.join(FILE_NAME))?;
+        // Some Windows file systems cannot replace an open file.
         self.file = None;
+        fs::rename(temp_path, self.dir.join(FILE_NAME))?;
         self.file_size = text.len() as u64;
         self.changes.clear();
         Ok(())

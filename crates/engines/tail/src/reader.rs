@@ -1,7 +1,6 @@
 //! Reads one file from its position, in pieces that each have a receipt.
 
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
@@ -353,7 +352,7 @@ impl FileReader {
     /// Returns whether the file has no links left. A compressed file always counts as deleted.
     pub fn is_deleted(&self) -> bool {
         match &self.content {
-            FileContent::Plain(file) => file.metadata().is_ok_and(|metadata| metadata.nlink() == 0),
+            FileContent::Plain(file) => platform::fs::fstat(file).is_ok_and(|metadata| metadata.nlink() == 0),
             FileContent::Compressed(_) => true,
         }
     }

@@ -4,8 +4,6 @@
 //! changes no position, and opens every file that it returns. The caller uses the result if the names still
 //! referred to the same files at the end, and otherwise repeats the lookup.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use crate::content::{FileContent, Fingerprint};
@@ -82,7 +80,7 @@ pub(crate) fn recover(
                 .and_then(|mut original| is_prefix(&mut newest.content, &mut original))
                 .unwrap_or(false)
     });
-    let is_consistent =
-        snapshot.is_current() && fs::metadata(log).is_ok_and(|metadata| metadata.ino() == current_inode);
+    let is_consistent = snapshot.is_current()
+        && platform::fs::stat(log).is_ok_and(|metadata| metadata.ino() == current_inode);
     Recovery { located, missed, is_consistent }
 }
