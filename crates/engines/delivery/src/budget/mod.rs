@@ -11,9 +11,7 @@ mod ledger;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -49,7 +47,7 @@ impl Volume {
 
     /// Returns the volume that contains `directory`.
     fn containing(directory: &Path) -> io::Result<Arc<Self>> {
-        let (device, space) = (fs::metadata(directory)?.dev(), measure(directory)?);
+        let (device, space) = (platform::fs::stat(directory)?.dev(), measure(directory)?);
         let mut volumes = VOLUMES.lock();
         volumes.retain(|_, volume| volume.strong_count() > 0);
         if let Some(volume) = volumes.get(&device).and_then(Weak::upgrade) {
@@ -71,9 +69,8 @@ impl Volume {
 }
 
 fn measure(directory: &Path) -> io::Result<VolumeSpace> {
-    let volume = rustix::fs::statvfs(directory)?;
-    let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
-    Ok(VolumeSpace { size: bytes(volume.f_blocks), available: bytes(volume.f_bavail) })
+    let volume = platform::fs::space(directory)?;
+    Ok(VolumeSpace { size: volume.total, available: volume.available })
 }
 
 /// The disk space of one endpoint. Clones refer to the same quota, and any number of logs can share it.

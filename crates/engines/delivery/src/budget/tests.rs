@@ -1,5 +1,6 @@
 //! Logs that share a quota or a simulated volume.
 
+use std::fs;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use tempfile::TempDir;

@@ -1,10 +1,10 @@
 //! The directory of a log: created private, locked while in use, and recreated if it is deleted.
 
-use std::fs::{Metadata, TryLockError};
+use std::fs::TryLockError;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use platform::fs::{Stat, fstat};
 use tracing::warn;
 
 use super::files::{self, File};
@@ -34,7 +34,7 @@ impl LockedDirectory {
             ),
             TryLockError::Error(error) => error,
         })?;
-        let identity = identity(&lock.inner()?.metadata()?);
+        let identity = identity(&fstat(lock.inner()?)?);
         Ok(Self { path: path.to_owned(), _lock: lock, identity })
     }
 
@@ -74,7 +74,7 @@ impl LockedDirectory {
 
     /// Makes the names of new files survive a power loss.
     pub fn sync(&self) -> io::Result<()> {
-        match File::open(&self.path)?.inner()?.sync_all() {
+        match files::sync_directory(&self.path) {
             // Some file systems cannot synchronize directories.
             Err(error)
                 if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported) =>
@@ -86,6 +86,6 @@ impl LockedDirectory {
     }
 }
 
-fn identity(metadata: &Metadata) -> (u64, u64) {
+fn identity(metadata: &Stat) -> (u64, u64) {
     (metadata.dev(), metadata.ino())
 }

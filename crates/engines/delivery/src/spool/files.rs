@@ -1,10 +1,11 @@
 //! The file operations of the disk queue. Queue files can contain credentials, so only their owner may
 //! access them. Tests inject I/O errors here.
 
-use std::fs::{self, DirBuilder, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+
+use platform::fs::{DirBuilderExt as _, OpenOptionsExt as _, Stat};
 
 #[cfg(test)]
 use super::tests::faults::{inject, write_len};
@@ -36,21 +37,27 @@ pub fn create_private_directory(path: &Path) -> io::Result<()> {
 /// Removes the permissions of the group and of other users.
 pub(super) fn make_private(path: &Path) -> io::Result<()> {
     let Some(metadata) = metadata(path)? else { return Ok(()) };
-    match metadata.permissions().mode() {
-        mode if mode & NOT_OWNER == 0 => Ok(()),
-        mode => fs::set_permissions(path, Permissions::from_mode(mode & !NOT_OWNER)),
+    match platform::fs::mode(&metadata) {
+        Some(mode) if mode & NOT_OWNER != 0 => platform::fs::set_mode(path, mode & !NOT_OWNER),
+        _ => Ok(()),
     }
 }
 
-/// Returns the metadata of a file, or `None` if the file does not exist.
-pub(super) fn metadata(path: &Path) -> io::Result<Option<fs::Metadata>> {
+/// Flushes the entries of a directory to disk.
+pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     inject(path)?;
-    if_found(fs::metadata(path))
+    platform::fs::sync_directory(path)
+}
+
+/// Returns the metadata of a file, or `None` if the file does not exist.
+pub(super) fn metadata(path: &Path) -> io::Result<Option<Stat>> {
+    inject(path)?;
+    if_found(platform::fs::stat(path))
 }
 
 /// Returns the size of a regular file, or `None` if there is no such file.
 pub(super) fn size(path: &Path) -> io::Result<Option<u64>> {
-    Ok(metadata(path)?.filter(fs::Metadata::is_file).map(|metadata| metadata.len()))
+    Ok(metadata(path)?.filter(|metadata| metadata.is_file()).map(|metadata| metadata.len()))
 }
 
 /// Returns the content of a file, or `None` if the file does not exist.

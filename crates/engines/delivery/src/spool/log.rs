@@ -284,7 +284,7 @@ impl<P: Payload> Log<P> {
             match self.account.reserve(bytes) {
                 Admission::Granted => return Ok(()),
                 Admission::Evict if !self.segments.is_empty() => self.drop_oldest(losses)?,
-                Admission::Evict | Admission::Full => return Err(rustix::io::Errno::NOSPC.into()),
+                Admission::Evict | Admission::Full => return Err(platform::fs::storage_full_error()),
             }
         }
     }
