@@ -12,10 +12,14 @@ type Lookup = dyn Fn(&str) -> Option<String> + Send + Sync;
 pub struct Environment(Arc<Lookup>);
 
 impl Environment {
-    /// Returns the process environment, which is read on each lookup.
+    /// Returns the process environment, which is read on each lookup. On Windows, `HOME` defaults to
+    /// `USERPROFILE`.
     #[must_use]
     pub fn from_process() -> Self {
-        Self(Arc::new(|name| std::env::var(name).ok()))
+        Self(Arc::new(|name| match std::env::var(name) {
+            Err(_) if cfg!(windows) && name == "HOME" => std::env::var("USERPROFILE").ok(),
+            value => value.ok(),
+        }))
     }
 
     /// Returns an environment that contains only these variables.

@@ -25,6 +25,7 @@ pub mod server;
 #[allow(dead_code, reason = "unit tests use only some helpers")]
 mod support;
 mod tls;
+pub mod unix;
 mod url;
 pub mod xml;
 

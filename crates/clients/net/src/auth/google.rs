@@ -176,8 +176,10 @@ impl GoogleTokens {
         if let Some(path) = self.environment.get("GOOGLE_APPLICATION_CREDENTIALS") {
             return Some(("GOOGLE_APPLICATION_CREDENTIALS", path.into()));
         }
-        let home = self.environment.get("HOME")?;
-        let path = Path::new(&home).join(".config/gcloud/application_default_credentials.json");
+        let (variable, directory) =
+            if cfg!(windows) { ("APPDATA", "gcloud") } else { ("HOME", ".config/gcloud") };
+        let base = self.environment.get(variable)?;
+        let path = Path::new(&base).join(directory).join("application_default_credentials.json");
         path.exists().then_some(("application default credentials", path))
     }
 

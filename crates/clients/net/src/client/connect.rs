@@ -13,7 +13,7 @@ use http::Uri;
 use rand::seq::IndexedRandom;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
-use tokio::net::{TcpSocket, TcpStream, UnixStream};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -26,6 +26,7 @@ use crate::client::resolve::Resolver;
 use crate::client::stream::{Io, OpenConnections, Stream};
 use crate::error::{Step, StepError};
 use crate::tls::{TlsSource, describe_handshake_error};
+use crate::unix::UnixStream;
 
 /// How long a preferred address may take to accept a connection before the other addresses are tried.
 const PREFERRED_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls_pki_types::CertificateDer;
-use tokio::net::UnixStream;
 use tokio::time::Instant;
 
 use crate::client::connect::{ConnectorState, dial_from, without_zone};
@@ -16,6 +15,7 @@ use crate::client::stream::{Io, OpenConnections};
 use crate::config::{HttpClientConfig, TlsConfig};
 use crate::error::{ConfigError, Error, Step, StepError};
 use crate::tls::TlsSource;
+use crate::unix::UnixStream;
 
 /// A bidirectional byte stream.
 pub type BoxedStream = Box<dyn Io>;

@@ -3,11 +3,12 @@
 use std::io;
 use std::time::Duration;
 
-use rustix::net::sockopt;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
-/// Unanswered TCP keepalive probes after which the kernel closes a connection.
-const PROBES: u32 = 3;
+/// Unanswered TCP keepalive probes after which the kernel closes a connection. Windows uses its default,
+/// because older versions cannot change the number.
+const PROBES: u32 = if cfg!(windows) { 10 } else { 3 };
 
 /// When a silent connection is probed, and when it is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,10 +25,15 @@ impl Liveness {
 
     /// Enables TCP keepalive, which also covers HTTP/1.1. The kernel counts in whole seconds.
     pub(crate) fn apply(self, socket: &TcpStream) -> io::Result<()> {
-        let second = Duration::from_secs(1);
-        sockopt::set_tcp_keepidle(socket, self.idle.max(second))?;
-        sockopt::set_tcp_keepintvl(socket, (self.timeout / PROBES).max(second))?;
-        sockopt::set_tcp_keepcnt(socket, PROBES)?;
-        Ok(sockopt::set_socket_keepalive(socket, true)?)
+        let keepalive =
+            TcpKeepalive::new().with_time(round_up(self.idle)).with_interval(round_up(self.timeout / PROBES));
+        #[cfg(not(windows))]
+        let keepalive = keepalive.with_retries(PROBES);
+        SockRef::from(socket).set_tcp_keepalive(&keepalive)
     }
+}
+
+/// Rounds up to a positive number of whole seconds.
+fn round_up(duration: Duration) -> Duration {
+    Duration::from_secs(duration.as_secs().saturating_add(u64::from(duration.subsec_nanos() > 0)).max(1))
 }

@@ -17,8 +17,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustix::io::Errno;
-use rustix::process::{Resource, getrlimit};
+use platform::process::{is_open_files_error, open_files_limit};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
@@ -42,7 +41,7 @@ static SHARED_BUDGET: LazyLock<Arc<Budget>> =
     LazyLock::new(|| Budget::new(|| component_share(descriptor_limit())));
 
 fn descriptor_limit() -> usize {
-    getrlimit(Resource::Nofile).current.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
+    open_files_limit().and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX)
 }
 
 fn admin_share(descriptors: usize) -> usize {
@@ -173,7 +172,7 @@ impl Acceptor {
             tracing::warn!(address = self.address(), %error, "failed to accept a connection");
         }
         // Files and outgoing connections can use more than their reserve.
-        if matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)) {
+        if is_open_files_error(error) {
             self.budget.evict(None);
         }
     }

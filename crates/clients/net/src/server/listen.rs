@@ -4,9 +4,8 @@ use std::io;
 use std::net::{
     IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, TcpListener, ToSocketAddrs as _, UdpSocket,
 };
-use std::os::fd::OwnedFd;
 
-use rustix::net::{AddressFamily, SocketType, sockopt};
+use socket2::{Domain, SockRef, Socket, Type};
 
 /// The size of the kernel's accept queue, large enough for a thousand clients that connect at once.
 const BACKLOG: i32 = 4096;
@@ -20,10 +19,10 @@ const BACKLOG: i32 = 4096;
 /// Fails if the address is invalid, cannot be resolved, is in use or is not local.
 pub fn listen(address: &str) -> io::Result<TcpListener> {
     let listener: TcpListener =
-        bind_address(address, SocketType::STREAM, |addresses| TcpListener::bind(addresses))?;
+        bind_address(address, Type::STREAM, |addresses| TcpListener::bind(addresses))?;
     listener.set_nonblocking(true)?;
     // Raise the backlog above the standard library's default.
-    rustix::net::listen(&listener, BACKLOG)?;
+    SockRef::from(&listener).listen(BACKLOG)?;
     Ok(listener)
 }
 
@@ -33,15 +32,15 @@ pub fn listen(address: &str) -> io::Result<TcpListener> {
 /// # Errors
 /// Fails if the address is invalid, cannot be resolved, is in use or is not local.
 pub fn bind_udp(address: &str, buffer: usize) -> io::Result<UdpSocket> {
-    let socket: UdpSocket = bind_address(address, SocketType::DGRAM, |addresses| UdpSocket::bind(addresses))?;
+    let socket: UdpSocket = bind_address(address, Type::DGRAM, |addresses| UdpSocket::bind(addresses))?;
     socket.set_nonblocking(true)?;
-    sockopt::set_socket_recv_buffer_size(&socket, buffer)?;
+    SockRef::from(&socket).set_recv_buffer_size(buffer)?;
     Ok(socket)
 }
 
-fn bind_address<S: From<OwnedFd>>(
+fn bind_address<S: From<Socket>>(
     address: &str,
-    kind: SocketType,
+    kind: Type,
     bind: impl Fn(&[SocketAddr]) -> io::Result<S>,
 ) -> io::Result<S> {
     let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "expected HOST:PORT");
@@ -72,14 +71,13 @@ pub fn canonical(peer_address: SocketAddr) -> SocketAddr {
 }
 
 /// Binds a dual-stack socket, regardless of `net.ipv6.bindv6only`.
-fn bind_dual_stack(port: u16, kind: SocketType) -> io::Result<OwnedFd> {
-    let socket = rustix::net::socket(AddressFamily::INET6, kind, None)?;
-    rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::CLOEXEC)?;
-    sockopt::set_ipv6_v6only(&socket, false)?;
+fn bind_dual_stack(port: u16, kind: Type) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV6, kind, None)?;
+    socket.set_only_v6(false)?;
     // Like the standard library, set SO_REUSEADDR so that a restart need not wait for old TCP connections.
-    // For UDP, the option is not needed and would let two sockets share a port.
-    sockopt::set_socket_reuseaddr(&socket, kind == SocketType::STREAM)?;
-    rustix::net::bind(&socket, &SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, port, 0, 0))?;
+    // For UDP and on Windows, the option is not needed and would let two sockets share a port.
+    socket.set_reuse_address(cfg!(unix) && kind == Type::STREAM)?;
+    socket.bind(&SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, port, 0, 0).into())?;
     Ok(socket)
 }
 

@@ -2,11 +2,12 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::fs::FileTypeExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::TcpListener;
+
+use crate::unix::{UnixListener, remove_stale_socket};
 
 /// The address that is reported for both ends of a Unix socket.
 pub(super) const NO_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
@@ -33,12 +34,7 @@ impl Socket {
         if let Some(name) = path.strip_prefix('@') {
             return Ok(Self::Unix(UnixListener::bind(format!("\0{name}"))?, None));
         }
-        let is_stale = std::fs::symlink_metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket())
-            && std::os::unix::net::UnixStream::connect(path)
-                .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
-        if is_stale {
-            std::fs::remove_file(path)?;
-        }
+        remove_stale_socket(Path::new(path))?;
         Ok(Self::Unix(UnixListener::bind(path)?, Some(PathBuf::from(path))))
     }
 
