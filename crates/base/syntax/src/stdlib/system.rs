@@ -11,7 +11,7 @@ pub(super) fn constants(version: &str) -> Object {
     let text = |text: &str| Value::String(text.into());
     Object::from_iter([
         ("arch", text(go_arch(consts::ARCH))),
-        ("hostname", text(&hostname())),
+        ("hostname", text(&platform::host::name().unwrap_or_default())),
         ("os", text(go_os(consts::OS))),
         ("version", text(&normalize_version(version))),
     ])
@@ -42,17 +42,6 @@ fn go_arch(arch: &str) -> &str {
         "loongarch64" => "loong64",
         other => other,
     }
-}
-
-/// Reads the hostname without a direct system call: from `/proc` on Linux, or from the environment that
-/// shells and Windows set.
-fn hostname() -> String {
-    std::fs::read_to_string("/proc/sys/kernel/hostname")
-        .ok()
-        .or_else(|| std::env::var("HOSTNAME").ok())
-        .or_else(|| std::env::var("COMPUTERNAME").ok())
-        .map(|name| name.trim().to_owned())
-        .unwrap_or_default()
 }
 
 /// An environment variable; empty if it is not set.

@@ -6,10 +6,10 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use component::{ErasedArguments, ModuleSourceData};
+use platform::fs::OpenOptionsExt as _;
 use serde_json::{Value as Json, json};
 
 /// The name of the cache file in the import component's data directory.
