@@ -59,6 +59,7 @@ mod tests {
     use component::Services;
     use component::exporter::SelfMetrics;
     use conformance::{Suite, Writer};
+    use syntax::{Diagnostic, Stability};
 
     use super::*;
 
@@ -153,6 +154,38 @@ mod tests {
             .output()
             .unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    }
+
+    #[test]
+    fn validate_warns_about_linux_only_components_on_other_platforms() {
+        let text =
+            "discovery.relabel \"r\" { targets = discovery.process.p.targets }\ndiscovery.process \"p\" { }";
+        let warnings = |os: &'static str| -> Vec<Diagnostic> {
+            let family: &[Registration] =
+                all().iter().map(|found| found.on_os(os)).collect::<Vec<_>>().leak();
+            let source = runtime::Source::text("c.alloy", text);
+            let results = runtime::validate(&source, vec![family].leak(), Stability::GenerallyAvailable, "");
+            results
+                .diagnostics
+                .iter()
+                .filter(|found| found.message.contains("not available on"))
+                .cloned()
+                .collect()
+        };
+        assert!(warnings("linux").is_empty());
+        let found = warnings("windows");
+        assert_eq!(found.len(), 1);
+        assert_eq!((found[0].severity.as_str(), found[0].start().line), ("warning", 2));
+        assert!(found[0].message.contains("\"discovery.process\" is not available on Windows"));
+        assert!(found[0].help.is_some());
+    }
+
+    #[test]
+    fn linux_only_components_export_only_targets() {
+        for registration in all().into_iter().filter(|registration| registration.linux_only.is_some()) {
+            let fields = &(registration.exports)().fields;
+            assert!(fields.iter().all(|field| field.name == "targets"), "{}", registration.name);
+        }
     }
 
     #[test]

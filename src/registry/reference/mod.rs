@@ -71,6 +71,12 @@ fn page(
         ),
         None => writeln!(page, "Stability: {}.\n\n{}", registration.stability, tables::prose(arguments.doc)),
     };
+    if let Some(remedy) = registration.linux_only {
+        let _ = writeln!(
+            page,
+            "\n**Linux only.** On other platforms, the component loads with a warning and has no effect: {remedy}."
+        );
+    }
     let _ = write!(page, "\n## Example\n\n```alloy\n{example}```\n");
     if let Some(table) = tables::arguments(arguments) {
         let _ = write!(page, "\n## Arguments\n\n{table}");
@@ -102,7 +108,8 @@ fn index(registrations: &[&Registration]) -> String {
         .to_owned();
     for registration in registrations.iter().filter(|registration| registration.alternative.is_none()) {
         let summary = tables::first_sentence((registration.arguments)().doc);
-        let _ = writeln!(index, "| [{0}]({0}.md) | {summary} |", registration.name);
+        let platforms = if registration.linux_only.is_some() { " **Linux only.**" } else { "" };
+        let _ = writeln!(index, "| [{0}]({0}.md) | {summary}{platforms} |", registration.name);
     }
     index.push_str(
         "\n## Missing components\n\nThe collector rejects a configuration that uses one of these components of \

@@ -7,6 +7,7 @@
 //! [`Component::run`]. Updates, debug requests and the stop signal arrive as a single stream of [`Event`]s,
 //! so that state needs no locks.
 
+mod availability;
 mod backlog;
 mod bridge;
 mod component;
@@ -37,6 +38,7 @@ mod transform;
 mod unsupported;
 mod updates;
 
+pub use availability::Unavailable;
 pub use bridge::{Bridge, BridgeComponent};
 pub use component::{BuildError, Component, NoExports, RunError, UnstableFeature};
 pub use context::{Context, DebugReply, Event, Setup, Stop, WorkOutcome};

@@ -13,6 +13,7 @@ use syntax::{Block, Diagnostic, Diagnostics, FromValue as _, Schema, Scope, Stab
 use tokio::sync::{mpsc, watch};
 use tracing::Instrument as _;
 
+use crate::availability::Unavailable;
 use crate::component::{BuildError, Component, UnstableFeature};
 use crate::context::{Context, ResourceHold, Setup};
 use crate::health::HealthCell;
@@ -58,10 +59,13 @@ pub struct Registration {
     pub stability: Stability,
     /// See [`Component::ALTERNATIVE`].
     pub alternative: Option<&'static str>,
+    /// If the component requires Linux, the alternative to use on other platforms.
+    pub linux_only: Option<&'static str>,
     /// Returns the schema of the arguments.
     pub arguments: fn() -> &'static Schema,
     /// Returns the schema of the exports.
     pub exports: fn() -> &'static Schema,
+    os: &'static str,
     decode: Decode,
     unstable_features: fn(&dyn ErasedArguments) -> Vec<UnstableFeature>,
     permissions: fn(Option<&dyn ErasedArguments>) -> Vec<Permission>,
@@ -76,13 +80,56 @@ impl Registration {
             name: C::NAME,
             stability: C::STABILITY,
             alternative: C::ALTERNATIVE,
+            linux_only: None,
             arguments: C::Arguments::schema,
             exports: C::Exports::schema,
-            decode: decode::<C>,
+            os: std::env::consts::OS,
+            decode: decode::<C::Arguments>,
             unstable_features: unstable_features::<C>,
             permissions: permissions::<C>,
             build: build::<C>,
         }
+    }
+
+    /// Creates the registration of a component with arguments `A` and exports `E` whose implementation
+    /// does not compile on this platform. Combine it with [`Registration::requires_linux`].
+    #[must_use]
+    pub const fn without_implementation<A: Block + PartialEq + Send + Sync + 'static, E: Block>(
+        name: &'static str,
+    ) -> Self {
+        Self {
+            name,
+            stability: Stability::GenerallyAvailable,
+            alternative: None,
+            linux_only: None,
+            arguments: A::schema,
+            exports: E::schema,
+            os: std::env::consts::OS,
+            decode: decode::<A>,
+            unstable_features: |_| Vec::new(),
+            permissions: |_| Vec::new(),
+            build: |_, _, _| Err(BuildError::new("this build has no implementation of the component")),
+        }
+    }
+
+    /// Marks the component as Linux-only. Elsewhere it does nothing, and its warning suggests `remedy`.
+    /// Its exports must be lists, which are empty there.
+    #[must_use]
+    pub const fn requires_linux(self, remedy: &'static str) -> Self {
+        Self { linux_only: Some(remedy), ..self }
+    }
+
+    /// Returns the registration as it behaves on `os`, a value of [`std::env::consts::OS`]. For tests.
+    #[must_use]
+    pub const fn on_os(self, os: &'static str) -> Self {
+        Self { os, ..self }
+    }
+
+    /// Returns the reason if the component is not available on this platform.
+    #[must_use]
+    pub fn unavailable(&self) -> Option<Unavailable> {
+        let remedy = self.linux_only.filter(|_| self.os != "linux")?;
+        Some(Unavailable { component: self.name, os: self.os, remedy })
     }
 
     /// Evaluates a block to arguments, rejecting features below the stability level `minimum`.
@@ -107,7 +154,7 @@ impl Registration {
     /// [`TestDoubles`] service.
     #[must_use]
     pub fn test_double(&self) -> Self {
-        Self { build: build_test_double, ..*self }
+        Self { build: build_test_double, linux_only: None, ..*self }
     }
 
     /// Whether the component exports a [`ModuleSource`], which is meant for the runtime and cannot be
@@ -129,7 +176,7 @@ impl Registration {
     /// # Errors
     /// Fails if the component's `build` fails or the arguments have the wrong type.
     pub fn build(&self, arguments: &Arc<dyn ErasedArguments>, host: Host) -> Result<Instance, BuildError> {
-        (self.build)(arguments, host, Supervisor::default())
+        self.build_supervised(arguments, host, Supervisor::default())
     }
 
     /// Builds an instance that replaces `predecessor`, whose run loop has ended, and inherits its receivers.
@@ -142,7 +189,21 @@ impl Registration {
         host: Host,
         predecessor: &InstanceControl,
     ) -> Result<Instance, BuildError> {
-        (self.build)(arguments, host, predecessor.setup.supervisor.successor())
+        self.build_supervised(arguments, host, predecessor.setup.supervisor.successor())
+    }
+
+    fn build_supervised(
+        &self,
+        arguments: &Arc<dyn ErasedArguments>,
+        host: Host,
+        supervisor: Supervisor,
+    ) -> Result<Instance, BuildError> {
+        let Some(unavailable) = self.unavailable() else { return (self.build)(arguments, host, supervisor) };
+        let setup = setup(&host, supervisor)?;
+        setup.health.degraded(format!("{unavailable}; {}", unavailable.remedy));
+        let fields = (self.exports)().fields.iter();
+        let exports = fields.map(|field| (field.name.as_str(), Value::array(Vec::new()))).collect();
+        Ok(idle_instance(setup, Value::object(exports)))
     }
 }
 
@@ -159,7 +220,11 @@ fn build_test_double(
         .services
         .get::<TestDoubles>()
         .ok_or_else(|| BuildError::new("no test double is registered for this component"))?;
-    let setup = setup(&host, supervisor)?;
+    Ok(idle_instance(setup(&host, supervisor)?, (doubles.0)(&host.id)))
+}
+
+/// Returns an instance with constant exports that accepts every update and does no work.
+fn idle_instance(setup: Setup, exports: Value) -> Instance {
     let (stop, mut stopped) = watch::channel(None);
     let (debug, _) = mpsc::channel(1);
     let run = async move {
@@ -167,12 +232,14 @@ fn build_test_double(
         Ok(())
     };
     let control = InstanceControl { setup, update: |_, _| true, updates: Updates::default(), debug, stop };
-    Ok(Instance { run: Box::pin(run), exports: Some((doubles.0)(&host.id)), control })
+    Instance { run: Box::pin(run), exports: Some(exports), control }
 }
 
-fn decode<C: Component>(block: &ast::Block, scope: &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
-    C::Arguments::decode_component(block, scope)
-        .map(|arguments| Arc::new(arguments) as Arc<dyn ErasedArguments>)
+fn decode<A: Block + PartialEq + Send + Sync + 'static>(
+    block: &ast::Block,
+    scope: &Scope,
+) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
+    A::decode_component(block, scope).map(|arguments| Arc::new(arguments) as Arc<dyn ErasedArguments>)
 }
 
 fn unstable_features<C: Component>(arguments: &dyn ErasedArguments) -> Vec<UnstableFeature> {

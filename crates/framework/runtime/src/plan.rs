@@ -119,6 +119,12 @@ impl Kind {
     /// nothing yields one warning, regardless of its arguments.
     pub fn check_effects(self, block: &ast::Block) -> Diagnostics {
         if let Self::Component(registration) = self
+            && let Some(unavailable) = registration.unavailable()
+        {
+            let warning = Diagnostic::warning(block.file(), block.header_span(), unavailable.to_string());
+            return warning.with_help(Some(unavailable.remedy)).into();
+        }
+        if let Self::Component(registration) = self
             && registration.alternative.is_some()
         {
             let message = format!("component {:?} is not supported and has no effect", registration.name);
