@@ -3,6 +3,7 @@
 pub mod apache;
 pub mod azure;
 pub mod blackbox;
+#[cfg(target_os = "linux")]
 pub mod cadvisor;
 mod cloud_api;
 pub mod cloudwatch;
@@ -14,9 +15,13 @@ pub mod gcp;
 pub mod github;
 pub mod kafka;
 mod lenient;
+#[cfg_attr(not(target_os = "linux"), path = "linux_only_stubs.rs")]
+mod linux_only;
 pub mod memcached;
+#[cfg(target_os = "linux")]
 mod mounts;
 mod multi_target;
+#[cfg(target_os = "linux")]
 pub mod process;
 pub mod redis;
 pub mod self_metrics;
@@ -24,6 +29,7 @@ pub mod snmp;
 pub mod squid;
 pub mod statsd;
 pub mod text;
+#[cfg(target_os = "linux")]
 pub mod unix;
 pub mod unsupported;
 pub mod windows;
@@ -41,7 +47,8 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<ExporterComponent<apache::Apache>>(),
     Registration::of::<ExporterComponent<lenient::Lenient<azure::Azure>>>(),
     Registration::of::<ExporterComponent<blackbox::Blackbox>>(),
-    Registration::of::<ExporterComponent<cadvisor::Cadvisor>>(),
+    linux_only::CADVISOR
+        .requires_linux("run the collector on the Linux host or virtual machine of the containers"),
     Registration::of::<ExporterComponent<cloudwatch::CloudWatch>>(),
     Registration::of::<ExporterComponent<consul::Consul>>(),
     Registration::of::<ExporterComponent<dnsmasq::Dnsmasq>>(),
@@ -50,13 +57,15 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<ExporterComponent<github::Github>>(),
     Registration::of::<ExporterComponent<kafka::Kafka>>(),
     Registration::of::<ExporterComponent<memcached::Memcached>>(),
-    Registration::of::<ExporterComponent<process::Processes>>(),
+    linux_only::PROCESS
+        .requires_linux("scrape a process exporter for this platform, such as windows_exporter"),
     Registration::of::<ExporterComponent<redis::Redis>>(),
     Registration::of::<ExporterComponent<snmp::Snmp>>(),
     Registration::of::<ExporterComponent<squid::Squid>>(),
     Registration::of::<ExporterComponent<statsd::Statsd>>(),
     Registration::of::<ExporterComponent<text::ExporterStatic>>(),
-    Registration::of::<ExporterComponent<unix::Unix>>(),
+    linux_only::UNIX
+        .requires_linux("run node_exporter on macOS or windows_exporter on Windows, and scrape it"),
     Registration::of::<ExporterComponent<Placeholder<unsupported::Catchpoint>>>(),
     Registration::of::<ExporterComponent<Placeholder<unsupported::Databricks>>>(),
     Registration::of::<ExporterComponent<Placeholder<unsupported::MsSql>>>(),
@@ -67,9 +76,7 @@ pub static COMPONENTS: &[Registration] = &[
 
 /// Returns `HOSTNAME` if it is set, and the kernel's hostname otherwise, as Alloy does.
 fn hostname() -> String {
-    let kernel_hostname =
-        || std::fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned());
-    std::env::var("HOSTNAME").or_else(|_| kernel_hostname()).unwrap_or_else(|_| "localhost".to_owned())
+    std::env::var("HOSTNAME").ok().or_else(platform::host::name).unwrap_or_else(|| "localhost".to_owned())
 }
 
 /// Removes the username and password from an address, so that it can be used in a label.

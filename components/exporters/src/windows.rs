@@ -7,7 +7,7 @@ use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
 use syntax::Block;
 
-/// Not implemented: the collector has no Windows build, so the component loads but its target has no metrics.
+/// Not implemented: the component loads, but its target has no metrics, even on Windows.
 /// Run windows_exporter on Windows machines and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Arguments {
@@ -273,7 +273,7 @@ impl Exporter for Windows {
 
     fn degradation(&self) -> Option<String> {
         Self::ALTERNATIVE.map(|alternative| {
-            format!("this host does not run Windows; the target has no metrics; {alternative}")
+            format!("this exporter is not implemented and its target has no metrics; {alternative}")
         })
     }
 

@@ -1,6 +1,8 @@
 //! Reads the kernel's clock synchronization state with `adjtimex(2)`, without changing it
 //! (<https://man7.org/linux/man-pages/man2/adjtimex.2.html>).
 
+#![cfg(target_os = "linux")]
+
 use std::io;
 
 /// The return value for an unsynchronized clock.

@@ -265,6 +265,7 @@ pub struct QueryResponse {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))] // The prober requires Linux.
 pub struct Icmp {
     pub preferred_ip_protocol: String,
     pub ip_protocol_fallback: bool,

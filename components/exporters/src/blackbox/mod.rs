@@ -11,6 +11,7 @@ mod dns_fields;
 mod grpc;
 mod help;
 mod http;
+#[cfg_attr(not(target_os = "linux"), path = "icmp_stub.rs")]
 mod icmp;
 mod resolver;
 mod tcp;

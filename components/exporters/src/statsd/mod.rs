@@ -10,6 +10,8 @@ mod sockets;
 mod stats;
 mod store;
 mod summary;
+#[cfg_attr(not(unix), path = "unixgram_stub.rs")]
+mod unixgram;
 
 use std::sync::Arc;
 use std::time::Duration;

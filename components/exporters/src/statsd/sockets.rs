@@ -1,17 +1,16 @@
 //! The listening sockets.
 
-use std::fs;
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use net::server::{Acceptor, AdmittedStream, Traffic, bind_udp, listen};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
-use tokio::net::{TcpListener, UdpSocket, UnixDatagram};
+use tokio::net::{TcpListener, UdpSocket};
 
 use super::Arguments;
+use super::unixgram::OwnedUnixSocket;
 
 /// The default size of the kernel's receive buffer.
 const DEFAULT_RECV_BUFFER: usize = 1 << 20;
@@ -88,7 +87,7 @@ impl Sockets {
         let Some(socket) = &self.unix else { return std::future::pending().await };
         let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
         loop {
-            if let Ok(length) = socket.socket.recv(&mut buffer).await {
+            if let Ok(length) = socket.recv(&mut buffer).await {
                 handler(SocketInput::Datagram(&buffer[..length], "unixgram_packets_total"));
             }
         }
@@ -124,31 +123,5 @@ async fn read_lines(connection: AdmittedStream, handler: &InputHandler<'_>) {
             Ok(_) => handler(SocketInput::Line(line.strip_suffix(b"\n").unwrap_or(&line))),
             Err(_) => return handler(SocketInput::Event("tcp_connection_errors_total")),
         }
-    }
-}
-
-/// A Unix socket whose file is removed on drop.
-struct OwnedUnixSocket {
-    socket: UnixDatagram,
-    path: PathBuf,
-}
-
-impl OwnedUnixSocket {
-    fn open(path: &Path, mode: u32) -> io::Result<Self> {
-        let is_socket = fs::metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket());
-        // A socket without a listener was left behind by a killed process.
-        let is_stale = |error: io::Error| error.kind() == ErrorKind::ConnectionRefused;
-        if is_socket && std::os::unix::net::UnixDatagram::unbound()?.connect(path).is_err_and(is_stale) {
-            fs::remove_file(path)?;
-        }
-        let socket = UnixDatagram::bind(path)?;
-        fs::set_permissions(path, fs::Permissions::from_mode(mode))?;
-        Ok(Self { socket, path: path.to_owned() })
-    }
-}
-
-impl Drop for OwnedUnixSocket {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.path); // It may already be gone.
     }
 }

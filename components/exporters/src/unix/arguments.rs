@@ -8,7 +8,7 @@ use syntax::Block;
 /// Exposes the machine's hardware and kernel metrics, such as CPU, memory, disks and network, as a scrape
 /// target. Metric names match node_exporter.
 #[derive(Block, Clone, Debug, PartialEq)]
-#[syntax(warnings = "super::collector_warnings")]
+#[cfg_attr(target_os = "linux", syntax(warnings = "super::collector_warnings"))]
 pub struct Arguments {
     /// Whether to expose `promhttp_metric_handler_requests_total` and
     /// `promhttp_metric_handler_requests_in_flight`. For process metrics, use `prometheus.exporter.self`.
