@@ -1,18 +1,25 @@
 //! The `pyroscope.*` components, which collect profiles and send them to Pyroscope. Each has its own file or
 //! directory and one entry in [`COMPONENTS`].
 
+#[cfg(target_os = "linux")]
 pub mod ebpf;
 pub mod enrich;
+#[cfg(target_os = "linux")]
 pub mod java;
+#[cfg_attr(not(target_os = "linux"), path = "linux_only_stubs.rs")]
+mod linux_only;
 mod messages;
 mod names;
 mod pprof;
+#[cfg(target_os = "linux")]
 mod process_target;
+#[cfg(target_os = "linux")]
 mod profile_builder;
 pub mod receive_http;
 pub mod relabel;
 pub mod scrape;
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod test_programs;
 pub mod write;
 
@@ -26,9 +33,9 @@ pub type ProfilesReceiver = Receiver<Profiles>;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
-    Registration::of::<ebpf::Ebpf>(),
+    linux_only::EBPF.requires_linux("profile with a Pyroscope SDK and push to pyroscope.receive_http"),
     Registration::of::<TransformComponent<enrich::Enrich>>(),
-    Registration::of::<java::Java>(),
+    linux_only::JAVA.requires_linux("profile with the Pyroscope Java SDK and push to pyroscope.receive_http"),
     Registration::of::<PushComponent<receive_http::ReceiveHttp>>(),
     Registration::of::<TransformComponent<relabel::Relabel>>(),
     Registration::of::<scrape::Scrape>(),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::fs::{AtFlags, Mode, OFlags};
 use rustix::process::{Pid, Signal};
 
-use super::platform::connect_as;
+use super::socket::connect_as;
 
 /// The time limit for the JVM to open its socket, and for each write.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,8 +5,8 @@ mod arguments;
 mod attach;
 mod convert;
 mod jfr;
-mod platform;
 mod session;
+mod socket;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -222,5 +222,4 @@ async fn wait(settings: &mut watch::Receiver<Settings>, duration: Duration) {
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
 mod tests;

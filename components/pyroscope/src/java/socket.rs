@@ -1,20 +1,18 @@
-//! The Linux-only part of the attach protocol: connecting to a socket as another user.
+//! Connects to a JVM's attach socket as another user.
 
 use std::fs::File;
 use std::io;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::os::unix::net::UnixStream;
+
+use rustix::fs::{Mode, OFlags};
+use rustix::process::{Gid, Uid, getegid, geteuid};
+use rustix::thread::{set_thread_res_gid, set_thread_res_uid};
 
 /// Connects to the socket `name` in `directory` with these user and group IDs. Java 8 and JVMs in a user
 /// namespace reject every other user, including root.
-#[cfg(target_os = "linux")]
 pub(super) fn connect_as(directory: &File, name: &str, user: u32, group: u32) -> io::Result<UnixStream> {
-    use std::os::fd::AsRawFd as _;
-    use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
-
-    use rustix::fs::{Mode, OFlags};
-    use rustix::process::{Gid, Uid, getegid, geteuid};
-    use rustix::thread::{set_thread_res_gid, set_thread_res_uid};
-
     // The target controls the directory. A symbolic link could lead to a socket of the host.
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let socket = File::from(rustix::fs::openat(directory, name, flags, Mode::empty())?);
@@ -33,10 +31,4 @@ pub(super) fn connect_as(directory: &File, name: &str, user: u32, group: u32) ->
         UnixStream::connect(path)
     })?;
     thread.join().map_err(|_| io::Error::other("the connecting thread panicked"))?
-}
-
-/// Always fails.
-#[cfg(not(target_os = "linux"))]
-pub(super) fn connect_as(_: &File, _: &str, _: u32, _: u32) -> io::Result<UnixStream> {
-    Err(io::Error::new(io::ErrorKind::Unsupported, "attaching to a JVM requires Linux"))
 }

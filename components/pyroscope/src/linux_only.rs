@@ -1,0 +1,8 @@
+//! The components that compile only on Linux. `linux_only_stubs.rs` replaces this module elsewhere.
+
+use component::Registration;
+
+use crate::{ebpf, java};
+
+pub const EBPF: Registration = Registration::of::<ebpf::Ebpf>();
+pub const JAVA: Registration = Registration::of::<java::Java>();
