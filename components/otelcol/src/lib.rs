@@ -10,6 +10,9 @@ pub mod connector;
 mod expansion;
 pub mod exporter;
 pub mod extension;
+#[cfg_attr(unix, path = "file_metadata/unix.rs")]
+#[cfg_attr(windows, path = "file_metadata/windows.rs")]
+mod file_metadata;
 mod flush;
 mod identity;
 mod kafka_client;

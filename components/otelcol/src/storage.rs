@@ -5,11 +5,11 @@
 
 use std::any::Any;
 use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Component as Part, Path, PathBuf};
 use std::time::Duration;
 
 use component::{BuildError, Component, Context, Event, RunError, Setup};
+use platform::fs::DirBuilderExt as _;
 use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 
 use crate::output::DebugMetrics;

@@ -152,9 +152,7 @@ impl Transform for MemoryLimiter {
 
 /// Returns the resident memory of the process in bytes.
 fn used() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next());
-    resident.and_then(|kibibytes| kibibytes.parse::<u64>().ok()).unwrap_or(0) << 10
+    platform::process::resident_bytes().unwrap_or(0)
 }
 
 #[cfg(test)]

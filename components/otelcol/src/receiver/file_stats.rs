@@ -3,7 +3,6 @@
 mod arguments;
 
 use std::fs::Metadata;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +16,7 @@ use tail::FileSearch;
 pub use self::arguments::{Arguments, Filter, MetricSwitch, Metrics, ResourceAttribute, ResourceAttributes};
 use super::polling::{Collection, Poll, Schedule};
 use crate::Output;
+use crate::file_metadata::{self, accessed, changed, modified};
 
 /// The scope of the metrics, as in Alloy.
 const SCOPE: &str = "github.com/open-telemetry/opentelemetry-collector-contrib/receiver/filestatsreceiver";
@@ -164,9 +164,19 @@ impl Scanner {
     fn write_file(&self, resource: &[u8], metadata: &Metadata, time_range: TimeRange, into: &mut Collection) {
         let Metrics { atime, ctime, mtime, size, .. } = &self.metrics;
         let times = [
-            (atime.enabled.unwrap_or(false), "file.atime", "Unix time of the last access.", metadata.atime()),
-            (ctime.enabled.unwrap_or(false), "file.ctime", "Unix time of the last change.", metadata.ctime()),
-            (mtime.enabled.unwrap_or(true), "file.mtime", "Unix time of the last write.", metadata.mtime()),
+            (
+                atime.enabled.unwrap_or(false),
+                "file.atime",
+                "Unix time of the last access.",
+                accessed(metadata),
+            ),
+            (
+                ctime.enabled.unwrap_or(false),
+                "file.ctime",
+                "Unix time of the last change.",
+                changed(metadata),
+            ),
+            (mtime.enabled.unwrap_or(true), "file.mtime", "Unix time of the last write.", modified(metadata)),
         ];
         let has_size = size.enabled.unwrap_or(true);
         let points = times.iter().filter(|time| time.0).count() + usize::from(has_size);
@@ -178,7 +188,7 @@ impl Scanner {
             for (_, name, description, seconds) in times.into_iter().filter(|time| time.0) {
                 let mut pairs = EncodedAttributes::default();
                 if name == "file.ctime" {
-                    pairs.push("file.permissions", &Value::from(permissions(metadata.mode())));
+                    pairs.push("file.permissions", &Value::from(permissions(file_metadata::mode(metadata))));
                 }
                 encode::non_monotonic_sum(name, [description, "s"], false, out, |out| {
                     encode::number(&pairs, time_range, Number::Int(seconds), out);

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use net::{BodyEncoding, Encoding};
 use otlp::{Kind, Telemetry, Value};
+use platform::fs::OpenOptionsExt as _;
 use proto::wire::{self, Reader};
 
 use super::{Arguments, Format};
@@ -125,7 +125,7 @@ impl FileWriter {
         }
         if let Err(error) = file.write_all(record) {
             // A partial record would make the following ones unreadable. Pipes cannot be truncated.
-            let _ = file.set_len(length);
+            let _ = truncate(&file, path, length);
             return Err(error);
         }
         self.open = Some((path.to_owned(), file));
@@ -142,9 +142,18 @@ impl FileWriter {
         }
         let file = OpenOptions::new().create(true).append(true).mode(0o644).open(path)?;
         if is_stale && !self.arguments.append && !is_rotated && file.metadata()?.is_file() {
-            file.set_len(0)?;
+            truncate(&file, path, 0)?;
         }
         Ok(file)
+    }
+}
+
+/// Truncates a file that is open for appending. On Windows, such a handle lacks the access right to do so.
+fn truncate(file: &File, path: &Path, length: u64) -> io::Result<()> {
+    if cfg!(windows) {
+        OpenOptions::new().write(true).open(path)?.set_len(length)
+    } else {
+        file.set_len(length)
     }
 }
 
@@ -154,8 +163,16 @@ fn describe(path: &Path, error: &io::Error) -> String {
 
 /// Replaces the `*` of `pattern`. The group comes from the data, so it must not leave the directory.
 fn group_path(pattern: &str, group: &str) -> String {
+    let group = if cfg!(windows) { windows_group(group) } else { group.to_owned() };
     let names: Vec<&str> = group.split('/').filter(|name| !matches!(*name, "." | "..")).collect();
     pattern.replacen('*', &names.join("/"), 1)
+}
+
+/// Replaces the characters that Windows forbids in names, including its path and drive separators. Removes
+/// trailing dots and spaces, which Windows ignores.
+fn windows_group(group: &str) -> String {
+    let group = group.replace(|c: char| c.is_ascii_control() || r#"\:*?"<>|"#.contains(c), "_");
+    group.split('/').map(|name| name.trim_end_matches(['.', ' '])).collect::<Vec<_>>().join("/")
 }
 
 /// Returns the encoded form of each item of [`Telemetry::resources`].
@@ -203,6 +220,11 @@ mod tests {
         let (line, length) =
             (otlp::to_json(Kind::Logs, request) + "\n", (request.len() as u32).to_be_bytes());
         assert_eq!(fs::read(&path).unwrap(), [line.as_bytes(), &length[..], request].concat());
+    }
+
+    #[test]
+    fn windows_groups_have_no_drive_or_parent_directory() {
+        assert_eq!(windows_group(r"C:\..\a/.. /b.c"), "C__.._a//b.c");
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! The `env` and `system` detectors, which read environment variables and Linux system files.
+//! The `env` and `system` detectors, which read environment variables and system files.
+//! Attributes that come from Linux system files are omitted on other platforms.
 
 use std::fs::read_to_string;
 
@@ -33,7 +34,7 @@ pub(super) fn detect_system(settings: &System) -> DetectedAttributes {
     let cpu_field = |name: &str| field(&cpu_info, name, ':');
     let names = [
         ("host.name", hostname(&settings.hostname_sources)),
-        ("os.type", "linux".to_owned()),
+        ("os.type", if cfg!(target_os = "macos") { "darwin" } else { std::env::consts::OS }.to_owned()),
         ("host.arch", arch().to_owned()),
         (
             "host.id",
@@ -80,7 +81,7 @@ fn field(text: &str, name: &str, separator: char) -> String {
 }
 
 fn hostname(sources: &[String]) -> String {
-    let kernel_name = read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
+    let kernel_name = platform::host::name().unwrap_or_default();
     let hosts = read_to_string("/etc/hosts").unwrap_or_default();
     let lookup = |source: &String| {
         if source == "os" { Some(kernel_name.clone()) } else { fully_qualified_name(&hosts, &kernel_name) }

@@ -159,6 +159,11 @@ impl Arguments {
         if !matches!(self.compression.as_str(), "" | "gzip" | "auto") {
             return Err("compression must be \"gzip\", \"auto\" or empty".to_owned());
         }
+        if cfg!(windows) && (self.include_file_owner_name || self.include_file_owner_group_name) {
+            return Err("include_file_owner_name and include_file_owner_group_name are not available on \
+                        Windows; remove them"
+                .to_owned());
+        }
         Search::new(self)?;
         Format::new(self).map(drop)
     }

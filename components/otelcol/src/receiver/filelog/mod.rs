@@ -6,7 +6,6 @@ mod search;
 #[cfg(test)]
 mod tests;
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -238,8 +237,10 @@ impl FileLog {
         let (mut compressed, plain): (Vec<String>, Vec<String>) = paths
             .into_iter()
             .partition(|path| compression == "gzip" || (compression == "auto" && path.ends_with(".gz")));
-        compressed
-            .retain(|path| std::fs::metadata(path).is_ok_and(|file| file.ctime() >= self.min_change_time));
+        compressed.retain(|path| {
+            std::fs::metadata(path)
+                .is_ok_and(|file| crate::file_metadata::changed(&file) >= self.min_change_time)
+        });
         let labels = Labels::default();
         for (files, paths) in [(&mut self.plain, plain), (&mut self.compressed, compressed)] {
             files.follow_each(now, |add| paths.iter().for_each(|path| add(path, &labels)));

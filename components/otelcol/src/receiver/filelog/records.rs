@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -15,6 +14,7 @@ use operators::{
 use ottl::parsing::Pattern;
 
 use super::arguments::Arguments;
+use crate::file_metadata;
 
 /// The labels with which the `tail` crate identifies the origin of lines.
 pub(super) const PATH_LABEL: &str = "path";
@@ -294,21 +294,12 @@ fn file_attributes(path: &str, arguments: &Arguments) -> Vec<(String, Value)> {
     add(arguments.include_file_path, "log.file.path", &|| Some(path.to_owned()));
     add(arguments.include_file_name_resolved, "log.file.name_resolved", &|| name(resolved()?.as_path()));
     add(arguments.include_file_path_resolved, "log.file.path_resolved", &|| text(resolved()?.as_path()));
-    add(arguments.include_file_owner_name, "log.file.owner.name", &|| {
-        Some(account_name("/etc/passwd", metadata()?.uid()))
-    });
+    add(arguments.include_file_owner_name, "log.file.owner.name", &|| file_metadata::owner(&metadata()?));
     add(arguments.include_file_owner_group_name, "log.file.owner.group.name", &|| {
-        Some(account_name("/etc/group", metadata()?.gid()))
+        file_metadata::group(&metadata()?)
     });
     add(arguments.include_file_permissions, "log.file.permissions", &|| {
-        Some(format!("{:03o}", metadata()?.mode() & 0o777))
+        Some(format!("{:03o}", file_metadata::mode(&metadata()?)))
     });
     attributes
-}
-
-/// Returns the name of a user or group, or its ID if the database has no entry for it.
-fn account_name(database: &str, id: u32) -> String {
-    let (text, id) = (fs::read_to_string(database).unwrap_or_default(), id.to_string());
-    let line = text.lines().find(|line| line.split(':').nth(2) == Some(id.as_str()));
-    line.and_then(|line| line.split(':').next()).map_or(id, str::to_owned)
 }

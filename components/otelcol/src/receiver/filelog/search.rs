@@ -1,7 +1,6 @@
 //! Finds the files to read, and applies `ordering_criteria`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::MetadataExt as _;
 
 use ottl::parsing::{Pattern, TimeParser};
 use tail::FileSearch;
@@ -83,8 +82,8 @@ impl Order {
             Self::Lexicographic(index) => return Some((0, group(*index)?.to_owned())),
             Self::Timestamp(index, parser) => parser.parse(group(*index)?).ok()?,
             Self::Modified => {
-                let metadata = std::fs::metadata(path).ok()?;
-                i128::from(metadata.mtime()) * 1_000_000_000 + i128::from(metadata.mtime_nsec())
+                let modified = std::fs::metadata(path).ok()?.modified().ok()?;
+                jiff::Timestamp::try_from(modified).ok()?.as_nanosecond()
             }
         };
         Some((number, String::new()))

@@ -2,8 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::os::unix::fs::FileTypeExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,8 +11,9 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use net::BoxedStream;
 use net::server::{Acceptor, AdmittedStream, TlsSource, Traffic, canonical};
+use net::unix::{UnixListener, remove_stale_socket};
 use tokio::io::AsyncReadExt as _;
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 
@@ -99,11 +99,7 @@ impl Listeners {
         path: &str,
         serve: impl Fn(Connection) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> Result<(), BuildError> {
-        let is_socket = std::fs::symlink_metadata(path).is_ok_and(|file| file.file_type().is_socket());
-        let is_unused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-        if is_socket && std::os::unix::net::UnixStream::connect(path).is_err_and(is_unused) {
-            let _ = std::fs::remove_file(path); // Binding reports a failure.
-        }
+        let _ = remove_stale_socket(Path::new(path)); // Binding reports a failure.
         let socket = UnixListener::bind(path).map_err(|error| Self::bind_error(path, &error))?;
         self.socket_files.push(path.into());
         self.spawn(path.to_owned(), accept_unix(socket, Arc::new(serve)));
