@@ -6,6 +6,7 @@
 mod checkout;
 mod checksum;
 mod fetch;
+mod file_names;
 mod http;
 mod repository;
 mod ssh;

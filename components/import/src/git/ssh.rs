@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::str::FromStr;
@@ -10,6 +9,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use net::Environment;
 use percent_encoding::percent_decode_str;
+use platform::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 use url::Url;
@@ -201,10 +201,13 @@ impl Ssh {
     /// <https://github.com/go-git/go-git/blob/master/plumbing/transport/ssh/auth_method.go>).
     fn known_hosts(&self) -> Vec<String> {
         let configured = self.environment.get("SSH_KNOWN_HOSTS").unwrap_or_default();
-        let mut files: Vec<String> =
-            configured.split(':').filter(|file| !file.is_empty()).map(str::to_owned).collect();
+        let mut files: Vec<String> = std::env::split_paths(&configured)
+            .map(|file| file.display().to_string())
+            .filter(|file| !file.is_empty())
+            .collect();
         if files.is_empty() {
-            files.extend(self.environment.get("HOME").map(|home| format!("{home}/.ssh/known_hosts")));
+            let variable = if cfg!(windows) { "USERPROFILE" } else { "HOME" };
+            files.extend(self.environment.get(variable).map(|home| format!("{home}/.ssh/known_hosts")));
             files.push("/etc/ssh/ssh_known_hosts".to_owned());
         }
         let absolute =
@@ -220,6 +223,12 @@ impl Ssh {
             command.args(["-o", "BatchMode=yes"]);
             return Ok(None);
         };
+        // The askpass script needs a POSIX shell.
+        if cfg!(windows) && !passphrase.is_empty() {
+            return Err(
+                "ssh_key: passphrase is not available on Windows; load the key into ssh-agent".to_owned()
+            );
+        }
         let key = if key.is_empty() {
             let read = tokio::fs::read_to_string(key_file).await;
             read.map_err(|error| format!("failed to read key_file {key_file}: {error}"))?

@@ -1,16 +1,15 @@
 //! Writes the files of commits to a directory. Git attributes, filters and hooks are not applied.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use gix::ObjectId;
 use gix::config::file::Metadata;
+use platform::fs::symlink;
 
+use super::file_names::{is_safe_name, path_from_bytes};
 use super::{describe, fetch};
 
 /// The maximum nesting depth of directories.
@@ -62,7 +61,7 @@ impl Tree {
         let mut submodules = Vec::new();
         for section in config.sections_by_name("submodule").into_iter().flatten() {
             let (Some(path), Some(url)) = (section.value("path"), section.value("url")) else { continue };
-            let path = dir.join(OsStr::from_bytes(path.as_slice()));
+            let path = dir.join(path_from_bytes(path.as_slice()));
             if let Some(index) = self.gitlinks.iter().position(|(gitlink, _)| *gitlink == path) {
                 let (path, commit) = self.gitlinks.swap_remove(index);
                 submodules.push(Submodule { path, url: url.to_string(), commit });
@@ -89,9 +88,9 @@ impl Tree {
                 return Err("the fetch was canceled".to_owned());
             }
             self.reserve(ENTRY_BYTES)?;
-            let name = OsStr::from_bytes(entry.filename);
+            let name = path_from_bytes(entry.filename);
             let text = name.to_string_lossy().to_lowercase();
-            if text.contains(['/', '\0']) || ["", ".", "..", ".git"].contains(&text.as_str()) {
+            if !is_safe_name(&text, cfg!(windows)) {
                 return Err(format!("the repository contains an unsafe file name: {text:?}"));
             }
             let (path, id) = (dir.join(name), entry.oid.to_owned());
@@ -104,7 +103,7 @@ impl Tree {
                 let blob = repository.find_blob(id).map_err(describe)?;
                 self.reserve(blob.data.len())?;
                 if entry.mode.is_link() {
-                    self.links.push((path, PathBuf::from(OsStr::from_bytes(&blob.data))));
+                    self.links.push((path, path_from_bytes(&blob.data)));
                 } else {
                     fs::write(self.root.join(&path), &blob.data)
                         .map_err(|error| self.io_error(&path, &error))?;
@@ -131,6 +130,11 @@ impl Tree {
         // Links can point to links, so all of them must exist before any is resolved.
         let (mut created, mut omitted) = (Vec::new(), Vec::new());
         for (path, target) in self.links {
+            // On Windows, resolving a link to a network share would connect to its host.
+            if matches!(target.components().next(), Some(Component::Prefix(_))) {
+                omitted.push(path);
+                continue;
+            }
             // As in Alloy, an absolute target is relative to the root of the repository.
             let target = target.strip_prefix("/").map_or_else(|_| target.clone(), |rest| root.join(rest));
             if symlink(target, root.join(&path)).is_ok() {
