@@ -79,7 +79,7 @@ impl Polled for Kuma {
         let request = Request::post(url.as_str()).header(CONTENT_TYPE, "application/json");
         let body = json!({
             "version_info": self.version, "response_nonce": self.nonce, "type_url": RESOURCE_TYPE, "resource_names": [],
-            "node": {"id": std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim()},
+            "node": {"id": platform::host::name().unwrap_or_default()},
         });
         let request = request.header(ACCEPT, "application/json").body(body.to_string().into())?;
         let response = match self.api.client.fetch(request, fetch_timeout + ROUND_TRIP_MARGIN).await {

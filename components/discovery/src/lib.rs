@@ -70,7 +70,8 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<DiscoveryComponent<PollingDiscovery<nomad::Nomad>>>(),
     Registration::of::<DiscoveryComponent<PollingDiscovery<openstack::OpenStack>>>(),
     Registration::of::<DiscoveryComponent<PollingDiscovery<ovhcloud::OvhCloud>>>(),
-    Registration::of::<DiscoveryComponent<process::Processes>>(),
+    Registration::of::<DiscoveryComponent<process::Processes>>()
+        .requires_linux("list the targets with discovery.file instead"),
     Registration::of::<DiscoveryComponent<PollingDiscovery<puppetdb::PuppetDb>>>(),
     Registration::of::<relabel::Relabel>(),
     Registration::of::<DiscoveryComponent<PollingDiscovery<scaleway::Scaleway>>>(),

@@ -40,7 +40,8 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<PushComponent<source::gcplog::GcpLog>>(),
     Registration::of::<source::gelf::Gelf>(),
     Registration::of::<PushComponent<source::heroku::Heroku>>(),
-    Registration::of::<RemoteSource<source::journal::Journal>>(),
+    Registration::of::<RemoteSource<source::journal::Journal>>()
+        .requires_linux("read log files with loki.source.file instead"),
     Registration::of::<KafkaSource<source::kafka::Kafka>>(),
     Registration::of::<RemoteSource<source::kubernetes::Kubernetes>>(),
     Registration::of::<RemoteSource<source::kubernetes_events::Events>>(),

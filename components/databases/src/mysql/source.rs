@@ -87,6 +87,9 @@ impl DataSource {
         let address = match (network, address) {
             ("tcp" | "tcp4", "") => "127.0.0.1:3306".to_owned(),
             ("tcp6", "") => "[::1]:3306".to_owned(),
+            ("unix", _) if cfg!(windows) => {
+                return invalid("uses a Unix socket, which is not available on Windows; use tcp");
+            }
             ("unix", "") => "/tmp/mysql.sock".to_owned(),
             ("tcp" | "tcp4" | "tcp6", address) if !has_port(address) => format!("{address}:3306"),
             ("tcp" | "tcp4" | "tcp6" | "unix", address) => address.to_owned(),
@@ -186,7 +189,7 @@ impl DataSource {
 fn root_files(environment: &Environment) -> Vec<PathBuf> {
     let mut files: Vec<PathBuf> = environment.get("SSL_CERT_FILE").map(PathBuf::from).into_iter().collect();
     let directories = environment.get("SSL_CERT_DIR").unwrap_or_default();
-    for directory in directories.split(':').filter(|directory| !directory.is_empty()) {
+    for directory in std::env::split_paths(&directories) {
         if let Ok(entries) = std::fs::read_dir(directory) {
             files.extend(entries.flatten().map(|entry| entry.path()));
         }

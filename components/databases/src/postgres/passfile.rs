@@ -1,6 +1,5 @@
 //! Reads the password file (<https://www.postgresql.org/docs/current/libpq-pgpass.html>).
 
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use super::source::DataSource;
@@ -19,7 +18,7 @@ pub async fn password(source: &DataSource) -> Result<Option<String>, String> {
         Err(_) if source.get("passfile").is_none() => return Ok(None),
         Err(error) => return Err(describe(error)),
     };
-    if metadata.permissions().mode() & 0o077 != 0 {
+    if platform::fs::mode(&metadata).is_some_and(|mode| mode & 0o077 != 0) {
         return Err(format!(
             "{} is ignored because other users have access; set its mode to 0600",
             path.display()
@@ -67,6 +66,7 @@ fn split_fields(line: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
 

@@ -9,8 +9,10 @@ use syntax::Block;
 
 use crate::LogsReceiver;
 
-/// Not implemented. In Alloy, reads the Windows event log. The collector has no Windows build, so this
-/// component does nothing.
+const ALTERNATIVE: &str = "the collector does not read the Windows event log; run Alloy or Fluent Bit on \
+                           Windows hosts and push to loki.source.api";
+
+/// Not implemented. In Alloy, reads the Windows event log. This component does nothing, even on Windows.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
     /// Required, but has no effect.
@@ -47,9 +49,11 @@ pub struct WindowsEvent;
 
 impl Unsupported for WindowsEvent {
     const NAME: &'static str = "loki.source.windowsevent";
-    const REASON: UnsupportedReason = UnsupportedReason::OtherPlatform(
-        "the event log exists only on Windows; run Alloy or Fluent Bit on Windows hosts and push to \
-         loki.source.api",
-    );
+    // On Windows, events go uncollected, so the component is unhealthy there.
+    const REASON: UnsupportedReason = if cfg!(windows) {
+        UnsupportedReason::NotImplemented(ALTERNATIVE)
+    } else {
+        UnsupportedReason::OtherPlatform(ALTERNATIVE)
+    };
     type Arguments = Arguments;
 }

@@ -28,7 +28,7 @@ pub(super) fn take(directory: &Path) -> io::Result<Option<Vec<u8>>> {
         result => result?,
     };
     std::fs::remove_file(&path)?;
-    File::open(directory)?.sync_all()?;
+    platform::fs::sync_directory(directory)?;
     let checksum = bytes.split_off(bytes.len().saturating_sub(8));
     if checksum != xxh3_64(&bytes).to_le_bytes() {
         return Err(io::Error::other("the checksum does not match"));

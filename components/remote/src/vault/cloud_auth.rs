@@ -141,7 +141,10 @@ impl CloudProviders {
         }
         let nonce = format!("{:032x}", rand::random::<u128>());
         let written = async {
-            tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.dir).await?;
+            let mut builder = tokio::fs::DirBuilder::new();
+            #[cfg(unix)]
+            builder.mode(0o700);
+            builder.recursive(true).create(&self.dir).await?;
             tokio::fs::write(&file, &nonce).await
         };
         written.await.map_err(|error| format!("failed to write {}: {error}", file.display()))?;

@@ -5,9 +5,10 @@ use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::rc::Rc;
+
+use platform::fs::FileExt as _;
 
 const SIGNATURE: &[u8] = b"LPKSHHRH";
 /// The part of the header that all versions of systemd write.

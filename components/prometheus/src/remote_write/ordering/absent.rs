@@ -8,11 +8,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::{LostNode, Peer, State};
+use platform::fs::OpenOptionsExt as _;
 use tokio::time::Instant;
 
 const PEERS_FILE: &str = "peers";
