@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use model::wildcard::Wildcard;
 
@@ -53,6 +53,10 @@ impl Pattern {
         let mut elements = Vec::new();
         for component in Path::new(text).components() {
             match component.as_os_str().to_str().unwrap_or_default() {
+                // On Windows, the root and a prefix such as `\\server\share` contain backslashes.
+                element if !matches!(component, Component::Normal(_)) && elements.is_empty() => {
+                    base.push(element)
+                }
                 element if has_wildcards(element) => elements.push(Element::Wildcard(glob(element, text)?)),
                 element if elements.is_empty() => base.push(element),
                 element => elements.push(Element::Literal(element.to_owned())),

@@ -109,7 +109,7 @@ fn attributes(labels: &Labels) -> Vec<Attribute<'_>> {
     let mut derived: Vec<(&'static str, &str)> = Vec::new();
     if let Some(path) = labels.get("filename") {
         derived.push(("log.file.path", path));
-        derived.push(("log.file.name", path.rsplit('/').next().unwrap_or_default()));
+        derived.push(("log.file.name", path.rsplit(std::path::is_separator).next().unwrap_or_default()));
     }
     if !hint.is_empty() {
         derived.push(("loki.attribute.labels", hint.as_str()));
