@@ -6,10 +6,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   maxUnavailable: 1
@@ -26,10 +26,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 automountServiceAccountToken: true
 
@@ -41,10 +41,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 data:
   config.alloy: |2
@@ -148,10 +148,10 @@ kind: ClusterRole
 metadata:
   name: collector
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 rules:
   - apiGroups:
@@ -229,10 +229,10 @@ kind: ClusterRoleBinding
 metadata:
   name: collector
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -251,10 +251,10 @@ metadata:
   name: collector-local
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 rules:
   - apiGroups:
@@ -275,10 +275,10 @@ metadata:
   name: collector-local
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -297,10 +297,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   type: ClusterIP
@@ -323,10 +323,10 @@ metadata:
   name: collector-cluster
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   clusterIP: None
@@ -348,10 +348,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   scaleTargetRef:
@@ -393,10 +393,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-0.1.0"
+    helm.sh/chart: "collector-1.0.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   minReadySeconds: 0
@@ -427,7 +427,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: collector
-          image: "collector:0.1.0"
+          image: "collector:1.0.0"
           imagePullPolicy: IfNotPresent
           args:
             - run
