@@ -17,6 +17,7 @@ use push_source::{Listener, Push, PushState, Rejection, WorkingMemory};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::grpc::Code;
+use super::item_counters::{self, Outcome};
 use super::pending::PendingRequests;
 use crate::auth::Handler;
 use crate::expansion;
@@ -74,12 +75,9 @@ impl Port {
 impl ReceiverState {
     pub fn new<R: TelemetryReceiver>(arguments: &R::Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let metrics = Identified::new("receiver", R::NAME, setup);
-        let counters = |outcome: &str, help: &str| -> Result<[IntCounterVec; 3], BuildError> {
-            let counter_for = |kind: Kind| {
-                let name = format!("otelcol_receiver_{outcome}_{}_total", kind.items());
-                let help = format!("Number of {} {help}", kind.items().replace('_', " "));
-                metrics.counters(&name, &help, &["transport"]).map_err(BuildError::new)
-            };
+        let counters = |outcome: Outcome| -> Result<[IntCounterVec; 3], BuildError> {
+            let counter_for =
+                |kind: Kind| item_counters::register(&metrics, kind, outcome).map_err(BuildError::new);
             Ok([counter_for(Kind::Traces)?, counter_for(Kind::Metrics)?, counter_for(Kind::Logs)?])
         };
         let histograms = |name: &str, help: &str, buckets: &[f64]| {
@@ -102,9 +100,9 @@ impl ReceiverState {
                 "Size of HTTP server response bodies.",
                 DEFAULT_BUCKETS,
             )?,
-            failed: counters("failed", "that failed because of an internal error.")?,
-            accepted: counters("accepted", "successfully pushed into the pipeline.")?,
-            rejected: counters("refused", "that could not be pushed into the pipeline.")?,
+            failed: counters(Outcome::Failed)?,
+            accepted: counters(Outcome::Accepted)?,
+            rejected: counters(Outcome::Rejected)?,
             pending: PendingRequests::default(),
             ports: ArcSwap::new(Port::from_arguments::<R>(arguments)),
         })

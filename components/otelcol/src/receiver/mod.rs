@@ -9,6 +9,7 @@ pub mod fluentforward;
 pub(crate) mod grpc;
 mod handling;
 pub mod influxdb;
+mod item_counters;
 pub mod jaeger;
 pub mod kafka;
 pub mod loki;

@@ -9,10 +9,11 @@ use component::{
 };
 use otlp::encode::TimeRange;
 use otlp::{Kind, Otlp};
-use prometheus::{IntCounter, IntCounterVec};
+use prometheus::IntCounter;
 use syntax::Block;
 use tokio::time::Instant;
 
+use super::item_counters::{self, Outcome};
 use crate::Output;
 use crate::connector::generated_telemetry;
 use crate::own_metrics::Identified;
@@ -106,11 +107,9 @@ impl<P: Poll> Component for Polling<P> {
 impl<P: Poll> Polling<P> {
     fn new(arguments: &P::Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let metrics = Identified::new("receiver", P::NAME, setup);
-        let counter = |outcome: &str, help: &str| {
-            let name = format!("otelcol_receiver_{outcome}_metric_points_total");
-            let counters =
-                metrics.counters(&name, &format!("Number of metric points {help}"), &["transport"]);
-            counters.map(|counters: IntCounterVec| counters.with_label_values(&[""])).map_err(BuildError::new)
+        let counter = |outcome: Outcome| {
+            let counters = item_counters::register(&metrics, Kind::Metrics, outcome);
+            counters.map(|counters| counters.with_label_values(&[""])).map_err(BuildError::new)
         };
         let schedule = P::schedule(arguments);
         Ok(Self {
@@ -119,8 +118,8 @@ impl<P: Poll> Polling<P> {
             due: Instant::now() + schedule.initial_delay,
             schedule,
             started_at: otlp::now(),
-            accepted: counter("accepted", "successfully pushed into the pipeline.")?,
-            rejected: counter("refused", "that could not be pushed into the pipeline.")?,
+            accepted: counter(Outcome::Accepted)?,
+            rejected: counter(Outcome::Rejected)?,
         })
     }
 

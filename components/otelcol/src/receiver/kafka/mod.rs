@@ -16,6 +16,7 @@ use prometheus::{IntCounter, IntCounterVec};
 
 pub use self::arguments::Arguments;
 use self::decode::Decoder;
+use super::item_counters::{self, Outcome};
 use crate::expansion;
 use crate::own_metrics::Identified;
 
@@ -102,19 +103,10 @@ struct Metrics {
 impl Metrics {
     fn new(kind: Kind, setup: &Setup) -> Result<Self, prometheus::Error> {
         let (metrics, items) = (Identified::new("receiver", Kafka::NAME, setup), kind.items());
-        let accepted = metrics.counters(
-            &format!("otelcol_receiver_accepted_{items}_total"),
-            &format!("Number of {} successfully pushed into the pipeline.", items.replace('_', " ")),
-            &["transport"],
-        )?;
+        let accepted = item_counters::register(&metrics, kind, Outcome::Accepted)?;
         // Always zero, because fetching pauses instead. Dashboards add these series to the accepted items.
-        for (outcome, cause) in [
-            ("refused", "that could not be pushed into the pipeline."),
-            ("failed", "that failed because of an internal error."),
-        ] {
-            let name = format!("otelcol_receiver_{outcome}_{items}_total");
-            let help = format!("Number of {} {cause}", items.replace('_', " "));
-            metrics.counters(&name, &help, &["transport"])?.with_label_values(&["kafka"]).reset();
+        for outcome in [Outcome::Rejected, Outcome::Failed] {
+            item_counters::register(&metrics, kind, outcome)?.with_label_values(&["kafka"]).reset();
         }
         Ok(Self {
             accepted: accepted.with_label_values(&["kafka"]),
