@@ -6,22 +6,17 @@ mod tags;
 
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
-use component::{BuildError, Setup};
-use futures_util::future::BoxFuture;
 use http::{HeaderValue, Request, Response, StatusCode};
-use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody};
-use otlp::{Kind, Otlp};
-use push_source::{Push, PushState, text_response};
+use net::server::{Reply, ReplyBody, RequestBody};
+use otlp::Kind;
+use push_source::{PushState, text_response};
 use syntax::Block;
 
-use super::exchange::Exchange;
-use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
-use super::otlp::DebugInfo;
-use crate::auth::Handler;
+use super::handling::{TransportOptions, no_output_message};
+use super::http_receiver::{HttpProtocol, HttpReceiver};
+use crate::Output;
 use crate::output::DebugMetrics;
 use crate::server::HttpServer;
-use crate::{Consumer, Output};
 
 /// Receives metrics in the InfluxDB line protocol, through the write APIs of InfluxDB 1 and 2, and converts
 /// them to OTLP.
@@ -49,46 +44,26 @@ impl Arguments {
 }
 
 /// The `otelcol.receiver.influxdb` component.
-pub struct InfluxDb {
-    arguments: ArcSwap<Arguments>,
-    state: ReceiverState,
-}
+pub type InfluxDb = HttpReceiver<InfluxDbApi>;
 
-impl TelemetryReceiver for InfluxDb {
-    fn state(&self) -> &ReceiverState {
-        &self.state
-    }
+/// The write APIs of InfluxDB 1 and 2.
+pub struct InfluxDbApi;
 
-    fn auth(arguments: &Arguments) -> Vec<Option<Handler>> {
-        vec![arguments.server.auth.clone()]
-    }
-}
-
-impl Push for InfluxDb {
+impl HttpProtocol for InfluxDbApi {
     const NAME: &'static str = "otelcol.receiver.influxdb";
     const METRICS_PREFIX: &'static str = "collector_otelcol_receiver_influxdb";
     type Arguments = Arguments;
-    type Debug = DebugInfo;
-    type Signal = Otlp;
 
-    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        Ok(Self {
-            arguments: ArcSwap::from_pointee(arguments.clone()),
-            state: ReceiverState::new::<Self>(arguments, setup)?,
-        })
+    fn endpoint(arguments: &Arguments) -> &str {
+        &arguments.endpoint
     }
 
-    fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
-        arguments.server.config(&arguments.endpoint).into_iter().collect() // Already validated.
+    fn server(arguments: &Arguments) -> &HttpServer {
+        &arguments.server
     }
 
-    fn outputs(arguments: &Arguments) -> Vec<Consumer> {
-        arguments.output.receivers()
-    }
-
-    fn update(&self, arguments: &Arguments) {
-        self.state.update::<Self>(arguments);
-        self.arguments.store(Arc::new(arguments.clone()));
+    fn output(arguments: &Arguments) -> &Output {
+        &arguments.output
     }
 
     fn route(path: &str) -> &'static str {
@@ -100,24 +75,18 @@ impl Push for InfluxDb {
         }
     }
 
-    fn handle(push_state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(async move {
-            let arguments = push_state.push.arguments.load_full();
-            let (exchange, preflight) = Exchange::start(&request, Some(&arguments.server.cors));
-            let route = Self::route(request.uri().path());
-            let response = match (preflight, route) {
-                (Some(response), _) => response,
-                (None, "write") => write(&push_state, &arguments, request).await,
-                (None, "ping") => ping(),
-                (None, "health") => health(),
-                (None, _) => text_response(StatusCode::NOT_FOUND, "send metrics to /write or /api/v2/write"),
-            };
-            exchange.finish(response, &push_state.push.state, "")
-        })
-    }
-
-    fn debug(&self, listening_on: String) -> DebugInfo {
-        DebugInfo { listening_on }
+    async fn respond(
+        push_state: &Arc<PushState<InfluxDb>>,
+        arguments: &Arguments,
+        request: Request<RequestBody>,
+    ) -> Reply {
+        let route = Self::route(request.uri().path());
+        match route {
+            "write" => write(push_state, arguments, request).await,
+            "ping" => ping(),
+            "health" => health(),
+            _ => text_response(StatusCode::NOT_FOUND, "send metrics to /write or /api/v2/write"),
+        }
     }
 }
 
@@ -182,7 +151,7 @@ mod tests {
     #[test]
     fn supports_the_probes_and_precisions_of_clients() {
         assert!(ping().headers().contains_key("x-influxdb-version"));
-        assert_eq!((InfluxDb::route("/health"), health().status()), ("health", StatusCode::OK));
+        assert_eq!((InfluxDbApi::route("/health"), health().status()), ("health", StatusCode::OK));
         assert_eq!(precision("db=d&precision=m"), Some(60_000_000_000));
         assert_eq!(precision("precision=h"), Some(3_600_000_000_000));
         assert_eq!(precision("precision=d"), None);

@@ -8,6 +8,7 @@ pub mod filelog;
 pub mod fluentforward;
 pub(crate) mod grpc;
 mod handling;
+mod http_receiver;
 pub mod influxdb;
 mod item_counters;
 pub mod jaeger;

@@ -7,22 +7,18 @@ mod v1;
 
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
-use component::{BuildError, Setup};
-use futures_util::future::BoxFuture;
 use http::{Method, Request, Response, StatusCode};
-use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody};
-use otlp::{Kind, Otlp, Telemetry};
-use push_source::{Push, PushState, Rejection, text_response};
+use net::server::{Reply, ReplyBody, RequestBody};
+use otlp::{Kind, Telemetry};
+use push_source::{PushState, Rejection, text_response};
 use syntax::Block;
 
-use super::exchange::{Exchange, media_type};
-use super::handling::{ReceiverState, TelemetryReceiver, TransportOptions, no_output_message};
-use super::otlp::DebugInfo;
-use crate::auth::Handler;
+use super::exchange::media_type;
+use super::handling::{TransportOptions, no_output_message};
+use super::http_receiver::{HttpProtocol, HttpReceiver};
+use crate::Output;
 use crate::output::DebugMetrics;
 use crate::server::HttpServer;
-use crate::{Consumer, Output};
 
 /// Receives Zipkin spans and converts them to OTLP. The v2 API accepts JSON and protobuf, and the v1 API
 /// accepts JSON and Thrift.
@@ -52,66 +48,38 @@ impl Arguments {
 }
 
 /// The `otelcol.receiver.zipkin` component.
-pub struct Zipkin {
-    arguments: ArcSwap<Arguments>,
-    state: ReceiverState,
-}
+pub type Zipkin = HttpReceiver<ZipkinApi>;
 
-impl TelemetryReceiver for Zipkin {
-    fn state(&self) -> &ReceiverState {
-        &self.state
-    }
+/// The Zipkin v1 and v2 APIs.
+pub struct ZipkinApi;
 
-    fn auth(arguments: &Arguments) -> Vec<Option<Handler>> {
-        vec![arguments.server.auth.clone()]
-    }
-}
-
-impl Push for Zipkin {
+impl HttpProtocol for ZipkinApi {
     const NAME: &'static str = "otelcol.receiver.zipkin";
     const METRICS_PREFIX: &'static str = "collector_otelcol_receiver_zipkin";
     type Arguments = Arguments;
-    type Debug = DebugInfo;
-    type Signal = Otlp;
 
-    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        Ok(Self {
-            arguments: ArcSwap::from_pointee(arguments.clone()),
-            state: ReceiverState::new::<Self>(arguments, setup)?,
-        })
+    fn endpoint(arguments: &Arguments) -> &str {
+        &arguments.endpoint
     }
 
-    fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
-        arguments.server.config(&arguments.endpoint).into_iter().collect() // Already validated.
+    fn server(arguments: &Arguments) -> &HttpServer {
+        &arguments.server
     }
 
-    fn outputs(arguments: &Arguments) -> Vec<Consumer> {
-        arguments.output.receivers()
-    }
-
-    fn update(&self, arguments: &Arguments) {
-        self.state.update::<Self>(arguments);
-        self.arguments.store(Arc::new(arguments.clone()));
+    fn output(arguments: &Arguments) -> &Output {
+        &arguments.output
     }
 
     fn route(path: &str) -> &'static str {
         if path.ends_with("/spans") { "spans" } else { "other" }
     }
 
-    fn handle(push_state: Arc<PushState<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        Box::pin(async move {
-            let arguments = push_state.push.arguments.load_full();
-            let (exchange, preflight) = Exchange::start(&request, Some(&arguments.server.cors));
-            let response = match preflight {
-                Some(response) => response,
-                None => handle_http(&push_state, &arguments, request).await,
-            };
-            exchange.finish(response, &push_state.push.state, "")
-        })
-    }
-
-    fn debug(&self, listening_on: String) -> DebugInfo {
-        DebugInfo { listening_on }
+    async fn respond(
+        push_state: &Arc<PushState<Zipkin>>,
+        arguments: &Arguments,
+        request: Request<RequestBody>,
+    ) -> Reply {
+        handle_http(push_state, arguments, request).await
     }
 }
 
