@@ -2,6 +2,7 @@
 //! `strconv.Quote`.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use component::RelabelRules;
 use model::LabelsBuilder;
@@ -11,6 +12,11 @@ pub(crate) use stages::names::{check_names, is_name};
 const INTERNAL_PREFIX: &str = "__";
 /// The most labels that [`parse`] accepts. Inserting unsorted labels takes quadratic time.
 const MAX_LABELS: usize = 1000;
+
+/// Validates the label names in a map argument. The error starts with the name of the argument.
+pub(crate) fn check_argument(argument: &str, labels: &BTreeMap<String, String>) -> Result<(), String> {
+    check_names(labels.keys().map(String::as_str)).map_err(|error| format!("{argument}: {error}"))
+}
 
 /// Applies a source's relabeling rules, then removes labels that start with `__`. Returns `None` if the rules
 /// drop the line or leave no labels.

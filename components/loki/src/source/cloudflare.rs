@@ -113,8 +113,7 @@ impl Arguments {
         if self.workers == 0 {
             return Err("workers must be at least 1".to_owned());
         }
-        crate::labels::check_names(self.labels.keys().map(String::as_str))
-            .map_err(|error| format!("labels: {error}"))
+        crate::labels::check_argument("labels", &self.labels)
     }
 
     fn fields(&self) -> String {

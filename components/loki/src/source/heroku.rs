@@ -51,8 +51,7 @@ pub struct Arguments {
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        crate::labels::check_names(self.labels.keys().map(String::as_str))
-            .map_err(|error| format!("labels: {error}"))
+        crate::labels::check_argument("labels", &self.labels)
     }
 }
 

@@ -106,8 +106,7 @@ pub struct Wal {
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        crate::labels::check_names(self.external_labels.keys().map(String::as_str))
-            .map_err(|error| format!("external_labels: {error}"))?;
+        crate::labels::check_argument("external_labels", &self.external_labels)?;
         sink::validate_endpoints(
             &self.endpoint,
             |endpoint| (&endpoint.name, &endpoint.url),

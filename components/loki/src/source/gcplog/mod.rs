@@ -104,8 +104,7 @@ impl Arguments {
             (None, Some(push)) => &push.format,
             _ => return Err("exactly one of the `pull` and `push` blocks is required".to_owned()),
         };
-        crate::labels::check_names(format.labels.keys().map(String::as_str))
-            .map_err(|error| format!("labels: {error}"))
+        crate::labels::check_argument("labels", &format.labels)
     }
 }
 

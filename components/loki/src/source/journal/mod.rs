@@ -67,8 +67,7 @@ pub struct LegacyPosition {
 
 impl Arguments {
     fn check(&self) -> Result<(), String> {
-        crate::labels::check_names(self.labels.keys().map(String::as_str))
-            .map_err(|error| format!("labels: {error}"))?;
+        crate::labels::check_argument("labels", &self.labels)?;
         Matches::new(&self.matches).map(drop)
     }
 }

@@ -13,7 +13,7 @@ use stages::Warning;
 use syntax::Block;
 
 use crate::LogsReceiver;
-use crate::labels::{apply_relabel_rules, check_names};
+use crate::labels::{apply_relabel_rules, check_argument};
 use crate::source::azure_event_hubs;
 use crate::source::remote::{Batch, Line};
 
@@ -55,7 +55,7 @@ pub struct Settings {
 
 impl Settings {
     pub(crate) fn check(&self) -> Result<(), String> {
-        check_names(self.labels.keys().map(String::as_str)).map_err(|error| format!("labels: {error}"))?;
+        check_argument("labels", &self.labels)?;
         self.consumer.check()
     }
 

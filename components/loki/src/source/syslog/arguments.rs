@@ -138,8 +138,7 @@ impl Listener {
                 );
             }
         }
-        crate::labels::check_names(self.labels.keys().map(String::as_str))
-            .map_err(|error| format!("labels: {error}"))
+        crate::labels::check_argument("labels", &self.labels)
     }
 
     /// The idle timeout. Zero selects the default, because Alloy's converter writes `0s` for an unset value.
