@@ -2,13 +2,22 @@
 
 use std::time::Duration;
 
-use component::{Receiver, Target};
+use component::{BuildError, Receiver, Target};
 use model::logs::Logs;
-use syntax::{Block, Secret};
+use syntax::{Block, Scope, Secret};
 
 /// Databases and schemas that belong to managed services.
 pub const MANAGED_DATABASES: [&str; 6] =
     ["alloydbadmin", "alloydbmetadata", "azure_maintenance", "azure_sys", "cloudsqladmin", "rdsadmin"];
+
+/// Returns the settings of the embedded exporter: the `prometheus_exporter` block, or an empty block if it is
+/// absent.
+pub fn exporter_arguments<T: Block + Clone>(block: Option<&T>) -> Result<T, BuildError> {
+    match block {
+        Some(arguments) => Ok(arguments.clone()),
+        None => syntax::decode_str("", &Scope::new()).map_err(BuildError::new),
+    }
+}
 
 /// The connection, destinations and collectors.
 #[derive(Block, Clone, Debug, PartialEq)]

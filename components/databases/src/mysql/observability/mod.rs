@@ -14,10 +14,9 @@ use component::{BuildError, Receiver, Setup, Target};
 use model::logs::Logs;
 use mysql_async::Conn;
 use parking_lot::Mutex;
-use syntax::Scope;
 
 use super::{Mysql, query_rows};
-use crate::observability::arguments::CommonArguments;
+use crate::observability::arguments::{CommonArguments, exporter_arguments};
 use crate::observability::output::{Output, bool_text};
 use crate::observability::plans::PlanQueue;
 use crate::observability::schema::Reported;
@@ -73,10 +72,7 @@ impl Engine for MysqlObservability {
     type State = State;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let mut exporter: super::Arguments = match &arguments.prometheus_exporter {
-            Some(exporter) => exporter.clone(),
-            None => syntax::decode_str("", &Scope::new()).map_err(BuildError::new)?,
-        };
+        let mut exporter = exporter_arguments(arguments.prometheus_exporter.as_ref())?;
         exporter.data_source_name = arguments.common.data_source_name.clone();
         let mut excluded: Vec<&str> = SYSTEM_SCHEMAS.to_vec();
         excluded.extend(arguments.exclude_schemas.iter().map(String::as_str));

@@ -15,13 +15,12 @@ use errors::ErrorCounts;
 use model::logs::Logs;
 use parking_lot::Mutex;
 use samples::Sampler;
-use syntax::Scope;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Postgres;
 use super::connection::Connection;
-use crate::observability::arguments::CommonArguments;
+use crate::observability::arguments::{CommonArguments, exporter_arguments};
 use crate::observability::output::{Output, bool_text};
 use crate::observability::plans::PlanQueue;
 use crate::observability::schema::{Reported, TableNames, is_true};
@@ -64,10 +63,7 @@ impl Engine for PostgresObservability {
     type State = State;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let mut exporter: super::Arguments = match &arguments.prometheus_exporter {
-            Some(exporter) => exporter.clone(),
-            None => syntax::decode_str("", &Scope::new()).map_err(BuildError::new)?,
-        };
+        let mut exporter = exporter_arguments(arguments.prometheus_exporter.as_ref())?;
         exporter.data_source_names = vec![arguments.common.data_source_name.clone()];
         exporter.autodiscovery = super::arguments::Autodiscovery {
             enabled: true,
