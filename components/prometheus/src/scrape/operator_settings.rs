@@ -1,7 +1,6 @@
 //! Scrape settings that `prometheus.operator.*` sets and users cannot configure.
 
 use model::relabel::Rules;
-use syntax::{Block, Decoder, Object, Schema, Statement};
 
 /// The operator's additional settings.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -12,22 +11,4 @@ pub struct OperatorSettings {
     pub job_labels_are_final: bool,
 }
 
-/// Exposes no configurable fields.
-impl Block for OperatorSettings {
-    fn schema() -> &'static Schema {
-        static SCHEMA: Schema = Schema { doc: "", fields: Vec::new(), map_of: None };
-        &SCHEMA
-    }
-
-    fn decode_fields(_: &mut Decoder<'_>) -> Option<Self> {
-        Self::defaults()
-    }
-
-    fn defaults() -> Option<Self> {
-        Some(Self::default())
-    }
-
-    fn write_statements(&self, _: &mut Vec<Statement>) {}
-
-    fn write_object(&self, _: &mut Object) {}
-}
+syntax::impl_empty_block!(OperatorSettings);

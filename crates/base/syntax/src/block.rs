@@ -190,6 +190,32 @@ impl<T: Block> Block for Arc<T> {
     }
 }
 
+/// Implements [`Block`] without fields for a type that implements `Default`. Such a type can be squashed into
+/// another block to hold settings that only code sets.
+#[macro_export]
+macro_rules! impl_empty_block {
+    ($type:ty) => {
+        impl $crate::Block for $type {
+            fn schema() -> &'static $crate::Schema {
+                static EMPTY: $crate::Schema = $crate::Schema { doc: "", fields: Vec::new(), map_of: None };
+                &EMPTY
+            }
+
+            fn decode_fields(_: &mut $crate::Decoder<'_>) -> Option<Self> {
+                <Self as $crate::Block>::defaults()
+            }
+
+            fn defaults() -> Option<Self> {
+                Some(Default::default())
+            }
+
+            fn write_statements(&self, _: &mut Vec<$crate::Statement>) {}
+
+            fn write_object(&self, _: &mut $crate::Object) {}
+        }
+    };
+}
+
 /// An empty block, for components without exports.
 impl Block for () {
     fn schema() -> &'static Schema {

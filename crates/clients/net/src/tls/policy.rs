@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
 use rustls::{NamedGroup, ProtocolVersion, SupportedCipherSuite, SupportedProtocolVersion};
-use syntax::{Block, Decoder, Object, Schema, Statement};
 
 use crate::config::TlsVersion;
 
@@ -116,25 +115,7 @@ pub(crate) fn supported_suites() -> String {
     names.join(", ")
 }
 
-/// A block without fields, so that the struct can be squashed into another block.
-impl Block for TlsPolicy {
-    fn schema() -> &'static Schema {
-        static SCHEMA: Schema = Schema { doc: "", fields: Vec::new(), map_of: None };
-        &SCHEMA
-    }
-
-    fn decode_fields(_: &mut Decoder<'_>) -> Option<Self> {
-        Self::defaults()
-    }
-
-    fn defaults() -> Option<Self> {
-        Some(Self::default())
-    }
-
-    fn write_statements(&self, _: &mut Vec<Statement>) {}
-
-    fn write_object(&self, _: &mut Object) {}
-}
+syntax::impl_empty_block!(TlsPolicy);
 
 #[cfg(test)]
 mod tests {
