@@ -105,14 +105,6 @@ pub struct Reading {
     pub jumped_ms: i64,
 }
 
-impl Reading {
-    /// Returns whether the offset from the wall clock is large enough to report.
-    #[must_use]
-    pub fn is_skewed(&self) -> bool {
-        self.offset_ms.unsigned_abs() > REPORTED_OFFSET_MS
-    }
-}
-
 impl SteadyClock {
     /// A clock that starts at the wall clock. `mono` is a monotonic reading with any origin, `wall` the time
     /// since the epoch.
@@ -235,20 +227,18 @@ mod tests {
     }
 
     #[test]
-    fn backward_step_is_slewed_and_reported() {
+    fn backward_step_is_slewed() {
         let (mut clock, mono, wall) = clock();
         let second = Duration::from_secs(1);
         let stepped = wall - 3 * second;
         let reading = clock.read(mono + second, stepped + second);
         assert_eq!((reading.now_ms, reading.offset_ms, reading.jumped_ms), (1_700_000_000_900, -2_900, 0));
-        assert!(reading.is_skewed());
         let later = clock.read(mono + 40 * second, stepped + 40 * second);
         assert_eq!(
             (later.now_ms, later.offset_ms),
             (1_699_999_997_000 + 40_000, 0),
             "the offset must be corrected after 30 s"
         );
-        assert!(!later.is_skewed());
     }
 
     #[test]

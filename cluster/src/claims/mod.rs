@@ -79,15 +79,9 @@ impl DomainChannel {
 /// further slot once the node has processed the release.
 pub struct Claims {
     channel: Arc<DomainChannel>,
-    keys: KeySetter,
+    sink: KeySink,
     clock: Clock,
     cluster: Arc<str>,
-}
-
-/// Sets the keys of a domain independently of its event stream. Clones refer to the same domain.
-#[derive(Clone)]
-pub struct KeySetter {
-    sink: Arc<KeySink>,
 }
 
 enum KeySink {
@@ -95,28 +89,9 @@ enum KeySink {
     Standalone(Mutex<Standalone>),
 }
 
-impl KeySetter {
-    /// Replaces the full set of keys that the component has discovered. If a key occurs more than once, the
-    /// first spec is used.
-    ///
-    /// The leases of omitted keys permit no further slot. A stop event follows later: [`StopCause::Handover`]
-    /// if another node still discovers the key and continues it, otherwise [`StopCause::Undiscovered`].
-    pub fn set_keys(&self, keys: Vec<KeySpec>) {
-        match &*self.sink {
-            KeySink::Cluster { domain, claim_id, channel, node } => {
-                let was_pending = channel.keys.lock().replace(keys).is_some();
-                if !was_pending {
-                    node(Request::SetKeys { domain: domain.clone(), claim_id: *claim_id });
-                }
-            }
-            KeySink::Standalone(standalone) => standalone.lock().set_keys(&keys),
-        }
-    }
-}
-
 impl Drop for Claims {
     fn drop(&mut self) {
-        match &*self.keys.sink {
+        match &self.sink {
             KeySink::Cluster { domain, claim_id, node, .. } => {
                 node(Request::Release { domain: domain.clone(), claim_id: *claim_id });
             }
@@ -138,10 +113,8 @@ impl Claims {
         if !node(register) {
             channel.inbox.close();
         }
-        let keys = KeySetter {
-            sink: Arc::new(KeySink::Cluster { domain, claim_id, channel: channel.clone(), node }),
-        };
-        Self { channel, keys, clock, cluster }
+        let sink = KeySink::Cluster { domain, claim_id, channel: channel.clone(), node };
+        Self { channel, sink, clock, cluster }
     }
 
     /// Creates claims without a cluster: every key is held from its next slot on. The cluster name is part of
@@ -163,13 +136,25 @@ impl Claims {
             cluster: cluster.clone(),
             held: HashMap::new(),
         };
-        let keys = KeySetter { sink: Arc::new(KeySink::Standalone(Mutex::new(standalone))) };
-        Self { channel, keys, clock, cluster }
+        let sink = KeySink::Standalone(Mutex::new(standalone));
+        Self { channel, sink, clock, cluster }
     }
 
-    /// See [`KeySetter::set_keys`].
+    /// Replaces the full set of keys that the component has discovered. If a key occurs more than once, the
+    /// first spec is used.
+    ///
+    /// The leases of omitted keys permit no further slot. A stop event follows later: [`StopCause::Handover`]
+    /// if another node still discovers the key and continues it, otherwise [`StopCause::Undiscovered`].
     pub fn set_keys(&self, keys: Vec<KeySpec>) {
-        self.keys.set_keys(keys);
+        match &self.sink {
+            KeySink::Cluster { domain, claim_id, channel, node } => {
+                let was_pending = channel.keys.lock().replace(keys).is_some();
+                if !was_pending {
+                    node(Request::SetKeys { domain: domain.clone(), claim_id: *claim_id });
+                }
+            }
+            KeySink::Standalone(standalone) => standalone.lock().set_keys(&keys),
+        }
     }
 
     /// Enables balancing by cost. `weigher` returns the work per minute of each held key, in a unit that is
@@ -184,12 +169,6 @@ impl Claims {
     /// returns the zone of each held key. It is called like the weigher, but only if nodes have zones.
     pub fn set_locator(&self, locator: impl Fn() -> Vec<(u64, Name)> + Send + Sync + 'static) {
         *self.channel.locator.lock() = Some(Arc::new(locator));
-    }
-
-    /// A handle that sets keys while another task waits for events.
-    #[must_use]
-    pub fn setter(&self) -> KeySetter {
-        self.keys.clone()
     }
 
     /// Returns the next event, or `None` once the node has shut down or another component has claimed the

@@ -19,6 +19,7 @@ impl Ownership {
     }
 
     /// Returns the status of one key.
+    #[cfg(test)]
     #[must_use]
     pub fn owner_of(&self, domain: &str, key: u64) -> Option<Owner> {
         let domain = self.domains.get(domain)?;

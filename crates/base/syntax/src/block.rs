@@ -15,7 +15,7 @@ mod unset;
 
 use std::sync::Arc;
 
-pub use check::{check, check_block, check_component};
+pub use check::{check, check_block};
 pub use decoder::Decoder;
 pub use effects::check_effects;
 pub use pending::example_value;

@@ -42,7 +42,7 @@
 //! assert!(!diagnostics.has_errors());
 //! let Some(block) = file.body.blocks().next() else { unreachable!() };
 //! assert_eq!(syntax::references_in_body(&block.body)[0].dotted(), "host");
-//! assert!(syntax::check_component(Arguments::schema(), block).is_empty());
+//! assert!(syntax::check(Arguments::schema(), &block.body).is_empty());
 //!
 //! let scope = stdlib::root(&StdlibOptions::default()).child();
 //! let scope = scope.with("host", Value::String("localhost".into()));
@@ -118,7 +118,7 @@ mod yaml;
 
 pub use block::{
     Block, BlockEnum, Decoder, Effect, Field, FieldKind, Schema, Statement, check, check_block,
-    check_component, check_effects, decode_str, example_value, unset_variables,
+    check_effects, decode_str, example_value, unset_variables,
 };
 pub use convert::{
     ByteSize, Choice, FromValue, PathSegment, Shape, ToValue, TypeInfo, ValueError, capsule_from_value,

@@ -19,12 +19,6 @@ pub fn check(schema: &Schema, body: &Body) -> Diagnostics {
     check_at(schema, body, header, Vec::new())
 }
 
-/// Checks the body of a block whose label the caller handles. Missing fields are reported at the header.
-#[must_use]
-pub fn check_component(schema: &Schema, block: &Block) -> Diagnostics {
-    check_at(schema, &block.body, block.header_span(), Vec::new())
-}
-
 /// Checks a nested block, including its label.
 #[must_use]
 pub fn check_block(schema: &Schema, block: &Block) -> Diagnostics {

@@ -40,17 +40,6 @@ impl Number {
         }
     }
 
-    /// Converts to an unsigned integer. Floats truncate toward zero and saturate; signed integers wrap.
-    #[must_use]
-    pub const fn to_u64(self) -> u64 {
-        match self {
-            Self::Int(n) => n.cast_unsigned(),
-            Self::Uint(n) => n,
-            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "matches Alloy")]
-            Self::Float(n) => n as u64,
-        }
-    }
-
     /// Whether this is zero.
     #[must_use]
     pub fn is_zero(self) -> bool {

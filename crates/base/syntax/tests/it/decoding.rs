@@ -183,7 +183,7 @@ labels {
 fn the_static_check_of_a_component_ignores_its_label() {
     let file = parse_file("comp \"a\" { }");
     let block = file.body.blocks().next().unwrap();
-    assert_eq!(messages(&syntax::check_component(Queue::schema(), block)), Vec::<String>::new());
+    assert_eq!(messages(&syntax::check(Queue::schema(), &block.body)), Vec::<String>::new());
     assert_eq!(
         messages(&syntax::check_block(Queue::schema(), block)),
         ["f:1:1: block \"comp\" does not support specifying labels"]
