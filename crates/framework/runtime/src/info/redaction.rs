@@ -1,0 +1,115 @@
+//! Redacts secrets in the arguments, exports and debug information that the HTTP API returns.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use syntax::{Object, OptionalSecret, Secret, Statement, Value};
+
+use crate::graph::Node;
+
+/// Redacts passwords, and the plain-text arguments and exports of a custom component that are used as
+/// secrets.
+pub(super) fn redact_body(node: &Node, mut body: Vec<Statement>) -> Vec<Statement> {
+    body.iter_mut().for_each(redact_statement);
+    let Some(secrets) = &node.secrets else { return body };
+    for statement in &mut body {
+        if let Statement::Attribute { name, value } = statement
+            && secrets.contains(&**name)
+        {
+            *value = Value::Secret(Secret::default());
+        }
+    }
+    body
+}
+
+/// Redacts secrets in plain-text values, such as passwords in URLs.
+fn redact_statement(statement: &mut Statement) {
+    match statement {
+        Statement::Block { name, body, .. } => {
+            body.iter_mut().for_each(redact_statement);
+            // Any header value may be a secret, so redact all of them.
+            let value = body.iter_mut().filter(|_| name == "header").find_map(|statement| match statement {
+                Statement::Attribute { name, value } if name == "value" => Some(value),
+                _ => None,
+            });
+            if let Some(value) = value {
+                *value = Value::Secret(Secret::default());
+            }
+        }
+        Statement::Attribute { name, value } => {
+            if let Some(masked) = redact_named(name, value) {
+                *value = masked;
+            }
+        }
+    }
+}
+
+/// Redacts a named value. Labels, headers and parameters are plain strings even if they hold secrets, so the
+/// name decides.
+fn redact_named(name: &str, value: &Value) -> Option<Value> {
+    let is_text = match value {
+        Value::String(text) => !text.is_empty(),
+        Value::OptionalSecret(text) => !text.is_empty(),
+        Value::Array(items) => items.iter().any(|item| matches!(item, Value::String(_))),
+        _ => false,
+    };
+    // Discovery labels have arbitrary names, which do not indicate secrets.
+    if is_text && !name.starts_with("__meta_") && syntax::is_secret_name(name) {
+        return Some(Value::Secret(Secret::default()));
+    }
+    match value {
+        Value::Object(fields) if name.ends_with("params") => redact_fields(fields, |name, field| {
+            if syntax::is_secret_parameter(name) {
+                Some(Value::Secret(Secret::default()))
+            } else {
+                redact_named(name, field)
+            }
+        }),
+        _ => redact(value),
+    }
+}
+
+/// Returns the redacted value, or `None` if it needs no redaction.
+fn redact(value: &Value) -> Option<Value> {
+    match value {
+        Value::String(text) => {
+            let masked = syntax::mask_passwords(text);
+            (*masked != **text).then(|| Value::String(masked.into()))
+        }
+        // The content of a file or page that is not marked as secret.
+        Value::OptionalSecret(text) => match syntax::redact_urls(text.as_plain()?) {
+            Cow::Owned(redacted) => Some(Value::OptionalSecret(OptionalSecret::plain(redacted))),
+            Cow::Borrowed(_) => None,
+        },
+        Value::Array(items) => {
+            let changed = items.iter().enumerate().filter_map(|(index, item)| Some((index, redact(item)?)));
+            let changed: Vec<(usize, Value)> = changed.collect();
+            if changed.is_empty() {
+                return None;
+            }
+            let mut items = items.to_vec();
+            for (index, item) in changed {
+                items[index] = item;
+            }
+            Some(Value::array(items))
+        }
+        Value::Object(fields) => redact_fields(fields, redact_named),
+        // Capsules such as targets are redacted like objects.
+        Value::Capsule(_) => redact(&Value::Object(value.to_object()?)),
+        _ => None,
+    }
+}
+
+/// Applies `redact` to each field. Returns `None` if no field needs redaction.
+fn redact_fields(fields: &Object, redact: fn(&str, &Value) -> Option<Value>) -> Option<Value> {
+    let changed = fields.iter().filter_map(|(name, field)| Some((name.clone(), redact(name, field)?)));
+    let changed: Vec<(Arc<str>, Value)> = changed.collect();
+    if changed.is_empty() {
+        return None;
+    }
+    let mut fields = fields.clone();
+    for (name, field) in changed {
+        fields.insert(name, field);
+    }
+    Some(Value::Object(Arc::new(fields)))
+}
