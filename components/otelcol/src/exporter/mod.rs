@@ -7,6 +7,7 @@ pub mod awss3;
 mod cookies;
 pub mod debug;
 pub mod file;
+mod input;
 pub mod kafka;
 pub mod loadbalancing;
 pub mod loki;
@@ -26,14 +27,14 @@ pub mod syslog;
 use std::marker::PhantomData;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use ::otlp::{Kind, Otlp, Telemetry};
+use ::otlp::{Kind, Otlp};
 use component::{BuildError, Setup};
 use delivery::{Delivery, DrainResult, OpenedDelivery, Payload as _, Status, Undelivered};
 use http::HeaderValue;
-use model::flow::{Capacity, Consume, QueueControl, Signal as _};
+use model::flow::Consume;
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
     EndpointIdentity, EndpointState, NamedConsumer, Outputs, Poster, PosterConfig, RunningDelivery,
@@ -48,6 +49,7 @@ use crate::client::Compression;
 use crate::own_metrics::qualified_id;
 use crate::{Consumer, Exports};
 use cookies::CookieJar;
+use input::{ExporterInput, QueueInput};
 use metrics::{BackendMetrics, MetricSets, Metrics};
 use payload::ORDERED;
 pub use payload::QueuedTelemetry;
@@ -293,149 +295,6 @@ impl Target {
             request_limits: self.queue.request_limits(),
             capacity: memory + if disk == 0 { delivery::DEFAULT_DISK_BYTES } else { disk },
         }
-    }
-}
-
-/// The exporter's input.
-enum ExporterInput {
-    /// Sends telemetry to all targets.
-    All(Arc<Outputs<Otlp>>),
-    /// Routes each item to one target.
-    Routed(Arc<Router>),
-}
-
-impl ExporterInput {
-    fn consumer(&self) -> &dyn Consume<Otlp> {
-        match self {
-            Self::All(outputs) => &**outputs,
-            Self::Routed(router) => &**router,
-        }
-    }
-}
-
-impl Consume<Otlp> for ExporterInput {
-    fn consume(&self, telemetry: Telemetry) {
-        self.consumer().consume(telemetry);
-    }
-
-    fn queues(&self, kind: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.consumer().queues(kind, visit);
-    }
-}
-
-/// Enqueues the telemetry of one signal.
-struct QueueInput {
-    queue: Arc<delivery::Endpoint<QueuedTelemetry>>,
-    metrics: Metrics,
-    limit: Option<QueueLimit>,
-    target: Target,
-    /// A round-robin counter. Traces and logs need no ordering between requests, so they rotate over the
-    /// lanes.
-    next_source: AtomicU64,
-}
-
-impl Consume<Otlp> for QueueInput {
-    fn consume(&self, telemetry: Telemetry) {
-        if telemetry.kind() != self.target.kind {
-            return Otlp::acknowledge(telemetry);
-        }
-        self.metrics.observe_batch(&telemetry);
-        if let Some(limit) = &self.limit {
-            limit.record(&telemetry);
-        }
-        let acknowledge = self.target.queue.ack_mode(&self.target.retry);
-        let (max_items, max_bytes) = self.target.queue.request_limits();
-        for (headers, telemetry) in self.group_by_headers(telemetry) {
-            for piece in telemetry.split(max_items, max_bytes) {
-                let is_ordered = self.target.kind == Kind::Metrics;
-                let source =
-                    if is_ordered { ORDERED } else { self.next_source.fetch_add(1, Ordering::Relaxed) };
-                // The queue counts rejected items itself.
-                let _is_accepted =
-                    self.queue.enqueue(QueuedTelemetry::new(piece, source, headers.clone(), acknowledge));
-            }
-        }
-    }
-
-    fn queues(&self, kind: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        if kind == self.target.kind {
-            visit(&ExporterQueueControl {
-                queue: &*self.queue,
-                within_limit: self
-                    .limit
-                    .as_ref()
-                    .map_or(Capacity::Available, |limit| limit.capacity(&self.queue.status())),
-                requires_ack: self.target.queue.requires_ack(),
-            });
-        }
-    }
-}
-
-impl QueueInput {
-    /// Groups telemetry by the headers that it must be sent with.
-    fn group_by_headers(&self, telemetry: Telemetry) -> Vec<(Box<str>, Telemetry)> {
-        if let TransportConfig::S3(uploader) = &self.target.transport {
-            return uploader.group(telemetry);
-        }
-        let origin_headers = &self.target.auth.from_origin;
-        if !self.target.forwards_metadata() {
-            return vec![(Box::default(), telemetry)];
-        }
-        let kind = telemetry.kind();
-        let mut groups: Vec<(Box<str>, Telemetry)> = Vec::new();
-        for part in telemetry.into_parts() {
-            let headers = auth::headers_for_origin(origin_headers, part.origin.as_deref());
-            let lines: String = match &self.target.transport {
-                TransportConfig::Kafka(destination) => destination.metadata_lines(part.origin.as_deref()),
-                TransportConfig::Direct | TransportConfig::S3(_) => {
-                    headers.iter().map(|(name, value)| format!("{name}: {value}\n")).collect()
-                }
-            };
-            let at = groups.iter().position(|(other, _)| **other == *lines).unwrap_or_else(|| {
-                groups.push((lines.into(), Telemetry::empty(kind)));
-                groups.len() - 1
-            });
-            groups[at].1.push(part);
-        }
-        groups
-    }
-}
-
-/// The queue control exposed to upstream components. It reports durability only if they must wait for an
-/// acknowledgement.
-struct ExporterQueueControl<'a> {
-    queue: &'a dyn QueueControl,
-    /// The capacity according to `queue_size`. Data beyond it is still queued, so none is dropped.
-    within_limit: Capacity,
-    requires_ack: bool,
-}
-
-impl QueueControl for ExporterQueueControl<'_> {
-    fn capacity(&self) -> Capacity {
-        match self.queue.capacity() {
-            Capacity::Available => self.within_limit,
-            other => other,
-        }
-    }
-
-    fn is_durable(&self) -> bool {
-        self.requires_ack
-    }
-
-    fn flush(&self) {
-        self.queue.flush();
-    }
-
-    fn pause(&self, source: u64) {
-        self.queue.pause(source);
-    }
-
-    fn resume(&self, source: u64) {
-        self.queue.resume(source);
-    }
-
-    fn is_acknowledged(&self, source: u64) -> bool {
-        self.queue.is_acknowledged(source)
     }
 }
 
