@@ -72,7 +72,7 @@ pub struct Reference {
     pub name: Box<str>,
 }
 
-/// A port of a set of addresses.
+/// A port of a service or of a set of addresses.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Port {

@@ -22,7 +22,7 @@ pub use json::nullable;
 pub use meta::{Controller, Meta, key};
 pub use node::Node;
 pub use pod::{Container, ContainerPort, Pod};
-pub use service::{Service, ServicePort};
+pub use service::Service;
 
 /// A kind of API object.
 pub trait Object: DeserializeOwned + PartialEq + Send + Sync + 'static {

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::json::nullable;
-use super::{Meta, Object, Resource};
+use super::{Meta, Object, Port, Resource};
 
 /// A service.
 #[derive(Debug, Default, PartialEq, Deserialize)]
@@ -52,22 +52,7 @@ pub struct ServiceSpec {
     pub ip_families: Box<[Box<str>]>,
     /// Its ports.
     #[serde(deserialize_with = "nullable")]
-    pub ports: Box<[ServicePort]>,
-}
-
-/// A port of a service.
-#[derive(Debug, Default, PartialEq, Deserialize)]
-#[serde(default)]
-pub struct ServicePort {
-    /// The name, which may be empty if there is only one port.
-    #[serde(deserialize_with = "nullable")]
-    pub name: Box<str>,
-    /// Its number.
-    #[serde(deserialize_with = "nullable")]
-    pub port: u32,
-    /// The protocol: `TCP`, `UDP` or `SCTP`.
-    #[serde(deserialize_with = "nullable")]
-    pub protocol: Box<str>,
+    pub ports: Box<[Port]>,
 }
 
 /// The observed state of a service.

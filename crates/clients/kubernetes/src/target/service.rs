@@ -27,7 +27,7 @@ impl Source for Service {
             common.add("__meta_kubernetes_service_loadbalancer_ip", self.load_balancer_ips());
         }
         let common = common.build();
-        let target = |port: &crate::object::ServicePort| {
+        let target = |port: &crate::object::Port| {
             let host = format!("{}.{}.svc", metadata.name, metadata.namespace);
             let mut labels = common.to_builder();
             labels
