@@ -31,7 +31,7 @@ cargo xtask COMMAND
   docs          build the documentation site in target/book and check its links
   compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
-  upgrade       build the released version, and upgrade a cluster of it node by node
+  upgrade       test a rolling upgrade from a release; see `cargo xtask upgrade --help`
   reference     generate docs/reference from the component schemas
   pictures      start a three-node cluster and save UI screenshots in docs/; requires chromium
   proto         generate the Rust types for proto/*.proto
@@ -53,7 +53,7 @@ fn main() -> Result<()> {
         "docs" => docs::build(),
         "compat" => compat::run(rest),
         "e2e" => e2e::run(rest),
-        "upgrade" => upgrade::run(),
+        "upgrade" => upgrade::run(rest),
         "pictures" => pictures::write(),
         "reference" => reference::write(),
         #[cfg(feature = "proto")]
