@@ -1,6 +1,13 @@
-//! Nodes of the released version and of this one in one cluster. `cargo xtask upgrade` builds the former and
-//! runs this.
+//! Rolling upgrades from a released version to this one. `cargo xtask upgrade` builds the release and runs
+//! these tests with its path in `RELEASED`.
 
+mod backlogs;
+mod traffic;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::support::TIMEOUT;
 use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::scenario::loadtest;
 
@@ -22,14 +29,14 @@ for: 92s
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binary: cargo xtask upgrade"]
 async fn rolling_upgrade_from_release_loses_nothing_under_both_policies() {
-    let released = std::env::var("RELEASED").expect("RELEASED must be the path of the released binary");
+    let released = released_binary();
     let dir = tempfile::tempdir().unwrap();
     let (scenario, key) = (dir.path().join("upgrade.yaml"), dir.path().join("key"));
     std::fs::write(&scenario, SCENARIO).unwrap();
     std::fs::write(&key, "0123456789abcdef0123456789abcdef").unwrap();
     for policy in ["both", "majority"] {
         let arguments = [
-            format!("--upgrade-from={released}"),
+            format!("--upgrade-from={}", released.display()),
             format!("--scenario={}", scenario.display()),
             format!("--node-arg=--cluster.key-file={}", key.display()),
             format!("--node-arg=--cluster.partition-policy={policy}"),
@@ -40,5 +47,20 @@ async fn rolling_upgrade_from_release_loses_nothing_under_both_policies() {
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         })
         .await;
+    }
+}
+
+/// Returns the absolute path of the released binary, because each node has its own working directory.
+fn released_binary() -> PathBuf {
+    let path = std::env::var("RELEASED").expect("RELEASED must be the path of the released binary");
+    std::fs::canonicalize(&path).unwrap_or_else(|error| panic!("RELEASED={path}: {error}"))
+}
+
+/// Waits until `condition` holds or [`TIMEOUT`] elapses. Unlike `wait_until`, it leaves the assertion to the
+/// caller, which can report the missing data.
+async fn poll_until(condition: impl Fn() -> bool) {
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    while !condition() && tokio::time::Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
 }
