@@ -9,11 +9,9 @@ pub mod clustering;
 mod credentials;
 mod discovery;
 mod expiry;
-mod files;
 mod first_delivery;
 mod join_progress;
 
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -23,6 +21,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use component::Services;
 use component::exporter::SelfMetrics;
+use platform::fs::DirBuilderExt as _;
 use runtime::{Controller, Source};
 use scrape::TargetRegistry;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -68,7 +67,10 @@ pub fn run(options: Options) -> Result<ExitCode> {
     }
     let spans = Spans::new()?;
     let logging = Logging::install(spans.clone());
-    files::raise_limit();
+    // Most systems have a soft limit of 1,024, which includes sockets. The Go runtime also raises it.
+    if let Err(error) = platform::process::raise_open_files_limit() {
+        tracing::warn!(%error, "failed to raise the open file limit");
+    }
     let socket = admin::bind(&options.flags.listen_addr)?;
     start_profiler(options.flags.enable_pprof);
     let (control, data) = build_runtimes()?;
@@ -94,7 +96,10 @@ fn start_profiler(serves_profiles: bool) {
     if serves_profiles {
         profiler::enable_heap_stacks();
     }
-    if let Err(error) = profiler::start_cpu_sampling() {
+    // Other platforms have no CPU sampling, which is not worth a warning at every start.
+    if cfg!(target_os = "linux")
+        && let Err(error) = profiler::start_cpu_sampling()
+    {
         tracing::warn!(%error, "failed to start CPU sampling; CPU profiles and CPU time by component are unavailable");
     }
 }
@@ -263,7 +268,7 @@ impl App {
                 SignalAction::Exit => break,
                 SignalAction::Reload => {
                     let reloader = reloader.clone();
-                    self.data.spawn(async move { reloader.reload("SIGHUP").await });
+                    self.data.spawn(async move { reloader.reload(Signals::RELOAD_TRIGGER).await });
                 }
             }
         }

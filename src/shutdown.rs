@@ -1,9 +1,18 @@
-//! Handles SIGINT, SIGTERM and SIGHUP.
+//! Handles requests to exit or reload: signals on Unix, and console and service events on Windows.
+
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+pub mod windows;
 
 use std::time::Duration;
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
+
+#[cfg(unix)]
+pub use unix::Signals;
+#[cfg(windows)]
+pub use windows::Signals;
 
 /// Exit signals within this time of the first are duplicates: `timeout` and shells signal both a process and
 /// its group.
@@ -18,35 +27,7 @@ pub enum SignalAction {
     Exit,
 }
 
-/// The signals of this process.
-pub struct Signals {
-    hangup: Signal,
-    interrupt: Signal,
-    terminate: Signal,
-}
-
 impl Signals {
-    /// Installs the signal handlers. Later signals are not lost. Requires a tokio runtime.
-    ///
-    /// # Errors
-    /// A handler cannot be installed.
-    pub fn listen() -> std::io::Result<Self> {
-        Ok(Self {
-            hangup: signal(SignalKind::hangup())?,
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-        })
-    }
-
-    /// Waits for the next signal.
-    pub async fn next(&mut self) -> SignalAction {
-        tokio::select! {
-            _ = self.hangup.recv() => SignalAction::Reload,
-            _ = self.interrupt.recv() => SignalAction::Exit,
-            _ = self.terminate.recv() => SignalAction::Exit,
-        }
-    }
-
     /// Waits for a second exit signal that is not a duplicate of the first.
     pub async fn second_exit(&mut self) {
         let first = Instant::now();

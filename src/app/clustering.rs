@@ -63,11 +63,7 @@ pub fn node_name(flags: &ClusterFlags) -> String {
 }
 
 fn hostname() -> String {
-    let kernel_hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    match kernel_hostname.trim() {
-        "" => "localhost".to_owned(),
-        name => name.to_owned(),
-    }
+    platform::host::name().unwrap_or_else(|| "localhost".to_owned())
 }
 
 /// Returns the address to advertise to peers: the flag, else the listener's address, else an interface's.

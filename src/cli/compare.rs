@@ -9,9 +9,9 @@ use anyhow::{Context as _, Result, bail};
 use clap::{Args, ValueEnum};
 use compare::{Ignore, Programs, Report, Session};
 use syntax::go_duration;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::print_stderr;
+use crate::shutdown::Signals;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -78,18 +78,10 @@ impl Compare {
 
     async fn observe(&self) -> Result<Report> {
         // The agents have their own process groups, so this process must outlive a signal to stop them.
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let (mut terminate, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
-        let mut signalled = async || {
-            tokio::select! {
-                _ = interrupt.recv() => {}
-                _ = terminate.recv() => {}
-                _ = hangup.recv() => {}
-            }
-        };
+        let mut signals = Signals::listen()?;
         let session = tokio::select! {
             session = self.start() => session?,
-            () = signalled() => bail!("interrupted before the agents were ready"),
+            _ = signals.next() => bail!("interrupted before the agents were ready"),
         };
         session.notes.iter().for_each(print_stderr);
         let mut wait = async |activity: &str, duration: Duration| {
@@ -97,7 +89,7 @@ impl Compare {
             tokio::select! {
                 error = session.failure() => Err(error),
                 () = tokio::time::sleep(duration) => Ok(session.snapshot()),
-                () = signalled() => Ok(session.snapshot()),
+                _ = signals.next() => Ok(session.snapshot()),
             }
         };
         let start = if self.warm_up.is_zero() {

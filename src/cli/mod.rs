@@ -25,6 +25,8 @@ mod rbac;
 mod repeated;
 mod run;
 mod scenario;
+#[cfg(windows)]
+mod service;
 mod test;
 mod tools;
 mod validate;
@@ -68,6 +70,9 @@ enum Command {
     Run(run::Run),
     /// Run as a node of a cluster: the same as `run --cluster.enabled --cluster.join-addresses=…`
     Join(join::Join),
+    /// Run as a Windows service; register this command with `sc create`
+    #[cfg(windows)]
+    Service(service::Service),
     /// Inspect the nodes and targets of a cluster
     Cluster(cluster::Cluster),
     /// Show series by job, target, metric and label, and print rules that drop or aggregate them
@@ -121,6 +126,13 @@ fn parse(arguments: Vec<OsString>) -> Result<Cli, clap::Error> {
 
 /// The exit code of a process killed by SIGPIPE (128 + 13). Rust ignores that signal.
 const BROKEN_PIPE_EXIT_CODE: i32 = 141;
+/// The errors of a write to a closed pipe. Windows localizes messages, so its errors are matched by number.
+const BROKEN_PIPE_ERRORS: &[&str] =
+    if cfg!(windows) { &["(os error 109)", "(os error 232)"] } else { &["Broken pipe"] };
+/// The usual stack size of the main thread on Linux and macOS.
+const MAIN_STACK_BYTES: usize = 8 << 20;
+/// The exit code of a Rust program whose main thread panics.
+const PANIC_EXIT_CODE: u8 = 101;
 
 /// Handles output errors like other command-line tools: a closed pipe, as in `collector cluster targets |
 /// head`, causes a silent exit.
@@ -132,7 +144,7 @@ fn exit_on_broken_pipe() {
         else {
             return default_hook(panic);
         };
-        if failure.contains("Broken pipe") {
+        if BROKEN_PIPE_ERRORS.iter().any(|error| failure.contains(error)) {
             std::process::exit(BROKEN_PIPE_EXIT_CODE);
         }
         print_stderr(format_args!("Error: {failure}"));
@@ -147,7 +159,25 @@ pub fn print_stderr(line: impl Display) {
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
-    let Cli { command, warnings } = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+    with_main_stack(|| execute(parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit())))
+}
+
+/// Runs `main` with the same stack size on every platform. The main thread has only 1 MiB on Windows, and
+/// the nesting limits of the configuration assume more.
+fn with_main_stack(main: impl FnOnce() -> ExitCode + Send + 'static) -> ExitCode {
+    if !cfg!(windows) {
+        return main();
+    }
+    match std::thread::Builder::new().name("main".to_owned()).stack_size(MAIN_STACK_BYTES).spawn(main) {
+        Ok(thread) => thread.join().unwrap_or(ExitCode::from(PANIC_EXIT_CODE)),
+        Err(error) => {
+            print_stderr(format_args!("Error: failed to start the main thread: {error}"));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn execute(Cli { command, warnings }: Cli) -> ExitCode {
     warnings.iter().for_each(|warning| print_stderr(format_args!("Warning: {warning}")));
     if !matches!(command, Command::Run(_) | Command::Join(_)) {
         exit_on_broken_pipe();
@@ -155,6 +185,8 @@ pub fn main() -> ExitCode {
     let outcome = match command {
         Command::Run(run) => run.execute(),
         Command::Join(join) => join.execute(),
+        #[cfg(windows)]
+        Command::Service(service) => service.execute(),
         Command::Cluster(cluster) => cluster.execute(),
         Command::Cardinality(cardinality) => cardinality.execute(),
         Command::Demo(demo) => demo.execute(),

@@ -1,11 +1,10 @@
 //! `collector tools`: commands for developers of the collector. Hidden from the help.
 
 use std::ffi::OsString;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 
 use crate::registry;
@@ -56,7 +55,12 @@ fn write_reference(dir: &Path, command: clap::Command) -> Result<ExitCode> {
 }
 
 /// Sets the parent-death signal and executes the program. The kernel preserves the setting across `exec`.
+#[cfg(unix)]
 fn with_parent(parent: u32, program: Vec<OsString>) -> Result<ExitCode> {
+    use std::os::unix::process::CommandExt as _;
+
+    use anyhow::Context as _;
+
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
     // The parent may have exited before the signal was set.
@@ -67,4 +71,10 @@ fn with_parent(parent: u32, program: Vec<OsString>) -> Result<ExitCode> {
     let program = arguments.next().unwrap_or_default();
     let error = std::process::Command::new(&program).args(arguments).exec();
     Err(error).with_context(|| format!("failed to start {}", program.display()))
+}
+
+/// Local clusters need `exec` and signals to stop and pause their nodes.
+#[cfg(windows)]
+fn with_parent(_parent: u32, _program: Vec<OsString>) -> Result<ExitCode> {
+    bail!("local clusters are not available on Windows; run `demo` and `loadtest` on Linux")
 }

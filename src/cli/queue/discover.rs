@@ -137,7 +137,7 @@ impl DiskQueue {
             _ => return None,
         };
         let id = component.strip_prefix(root).ok().and_then(Path::to_str).filter(|id| !id.is_empty());
-        let component = id.unwrap_or(local_id).to_owned();
+        let component = id.unwrap_or(local_id).replace(std::path::MAIN_SEPARATOR, "/");
         Some(Self { path: path.to_owned(), component, endpoint: endpoint.to_owned(), writer, signal })
     }
 

@@ -5,7 +5,6 @@
 //! symbolic link to the queue, which keeps it away from all other queues.
 
 use std::fs::{self, DirBuilder};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use component::Services;
+use platform::fs::{DirBuilderExt as _, symlink};
 use prometheus::proto::{Metric, MetricFamily};
 use runtime::{Controller, Options, Source};
 use serde_json::{Value, json};
@@ -192,6 +192,16 @@ fn check_access(queue: &Path) -> Result<()> {
         "the queue {} is in use; stop the collector that writes to it first",
         queue.display()
     );
+    // On Windows, new files inherit the permissions of their directory.
+    #[cfg(unix)]
+    check_owner(queue)?;
+    Ok(())
+}
+
+#[cfg(unix)]
+fn check_owner(queue: &Path) -> Result<()> {
+    use std::os::unix::fs::MetadataExt as _;
+
     let owner = queue.metadata().with_context(|| format!("cannot read {}", queue.display()))?.uid();
     ensure!(
         owner == rustix::process::geteuid().as_raw(),
@@ -273,7 +283,16 @@ impl TemporaryStorage {
         let storage = Self(path.clone());
         let queues = path.join(component_id).join(QUEUE_DIR);
         fs::create_dir_all(&queues).with_context(error_context)?;
-        symlink(&queue.path, queues.join(queue.signal)).with_context(error_context)?;
+        symlink(&queue.path, queues.join(queue.signal)).with_context(|| {
+            if cfg!(windows) {
+                format!(
+                    "cannot create a symbolic link in {}; run the command as an administrator",
+                    path.display()
+                )
+            } else {
+                error_context()
+            }
+        })?;
         Ok(storage)
     }
 }

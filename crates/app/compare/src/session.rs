@@ -1,7 +1,6 @@
 //! A comparison of two live agents: their receivers, and optionally their processes.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener as StdListener, UdpSocket as StdSocket};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -76,10 +75,12 @@ impl Session {
     /// Fails if a writer cannot be redirected, in which case nothing is started, or if a program fails.
     pub async fn start(programs: &Programs, ignore: &[Ignore]) -> Result<Self> {
         let mut session = Self::new(ignore);
-        // The rewritten configurations can contain secrets.
-        let private = std::fs::Permissions::from_mode(0o700);
-        let directory =
-            tempfile::Builder::new().prefix("collector-compare-").permissions(private).tempdir()?;
+        let mut builder = tempfile::Builder::new();
+        // The rewritten configurations can contain secrets. On Windows, each user has a private temporary
+        // directory.
+        #[cfg(unix)]
+        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        let directory = builder.prefix("collector-compare-").tempdir()?;
         let root = session.directory.insert(directory).path().to_owned();
         let (mut listeners, mut reservations) = (Vec::new(), Reservations::default());
         for (index, agent) in AGENTS.iter().enumerate() {

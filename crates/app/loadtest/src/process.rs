@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitCode, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal as UnixSignal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -78,7 +77,7 @@ pub enum ProcessError {
     },
 }
 
-/// A signal to send to a process.
+/// A signal to send to a process. On Windows, `Terminate` kills it, and `Pause` and `Resume` have no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
     /// SIGTERM: shut down gracefully.
@@ -121,7 +120,8 @@ impl Process {
         let log_error = |source| ProcessError::Log { name: name.to_owned(), path: log.to_owned(), source };
         let out = std::fs::File::options().create(true).append(true).open(log).map_err(log_error)?;
         let err = out.try_clone().map_err(log_error)?;
-        command.stdin(Stdio::null()).stdout(out).stderr(err).process_group(0).kill_on_drop(true);
+        command.stdin(Stdio::null()).stdout(out).stderr(err).kill_on_drop(true);
+        os::set_own_process_group(&mut command);
         let program = command.as_std().get_program().to_string_lossy().into_owned();
         let start_error = |source| ProcessError::Start { name: name.to_owned(), program, source };
         let child = command.spawn().map_err(start_error)?;
@@ -157,19 +157,9 @@ impl Process {
 
     /// Sends a signal, unless it has ended.
     pub fn signal(&self, signal: Signal) {
-        let Some(pid) =
-            i32::try_from(self.pid).ok().and_then(Pid::from_raw).filter(|_| self.exit_status().is_none())
-        else {
-            return;
-        };
-        let signal = match signal {
-            Signal::Terminate => UnixSignal::TERM,
-            Signal::Kill => UnixSignal::KILL,
-            Signal::Pause => UnixSignal::STOP,
-            Signal::Resume => UnixSignal::CONT,
-        };
-        // This fails only if the process has just exited.
-        let _ = kill_process(pid, signal);
+        if self.exit_status().is_none() {
+            os::send(self.pid, signal);
+        }
     }
 
     /// Waits for the process to exit.
@@ -286,7 +276,7 @@ pub async fn until_interrupted<E: std::fmt::Display>(
 /// they do not receive the terminal's signals.
 pub async fn interrupted() {
     let terminate = async {
-        match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
+        match os::listen_for_termination() {
             Ok(mut terminate) => terminate.recv().await,
             Err(_) => std::future::pending().await,
         }
@@ -323,8 +313,58 @@ impl PortReservation {
     }
 }
 
+#[cfg(unix)]
+mod os {
+    use rustix::process::{Pid, Signal as UnixSignal, kill_process};
+    use tokio::signal::unix::SignalKind;
+
+    use super::{Command, Signal};
+
+    pub fn set_own_process_group(command: &mut Command) {
+        command.process_group(0);
+    }
+
+    pub fn send(pid: u32, signal: Signal) {
+        let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) else { return };
+        let signal = match signal {
+            Signal::Terminate => UnixSignal::TERM,
+            Signal::Kill => UnixSignal::KILL,
+            Signal::Pause => UnixSignal::STOP,
+            Signal::Resume => UnixSignal::CONT,
+        };
+        // This fails only if the process has just exited.
+        let _ = kill_process(pid, signal);
+    }
+
+    pub fn listen_for_termination() -> std::io::Result<tokio::signal::unix::Signal> {
+        tokio::signal::unix::signal(SignalKind::terminate())
+    }
+}
+
+#[cfg(windows)]
+mod os {
+    pub use tokio::signal::windows::ctrl_break as listen_for_termination;
+
+    use super::{Command, Signal};
+
+    const CREATE_NEW_PROCESS_GROUP: u32 = 0x200;
+
+    pub fn set_own_process_group(command: &mut Command) {
+        command.creation_flags(CREATE_NEW_PROCESS_GROUP);
+    }
+
+    pub fn send(pid: u32, signal: Signal) {
+        if matches!(signal, Signal::Terminate | Signal::Kill) {
+            // This fails only if the process has just exited.
+            drop(std::process::Command::new("taskkill").args(["/F", "/PID", &pid.to_string()]).output());
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use rustix::process::Pid;
+
     use super::*;
 
     fn shell(script: &str) -> (tempfile::TempDir, Process) {

@@ -33,7 +33,7 @@ impl ProcessStats {
             |field| io::Error::new(io::ErrorKind::InvalidData, format!("/proc/{pid}: missing {field}"));
         let ticks = cpu_ticks(&stat).ok_or_else(|| missing("CPU times"))?;
         Ok(Self {
-            cpu_seconds: ticks as f64 / rustix::param::clock_ticks_per_second() as f64,
+            cpu_seconds: ticks as f64 / ticks_per_second(),
             rss_bytes: kilobytes(&status, "VmRSS:").ok_or_else(|| missing("VmRSS"))?,
             anonymous_bytes: kilobytes(&status, "RssAnon:").ok_or_else(|| missing("RssAnon"))?,
             peak_rss_bytes: kilobytes(&status, "VmHWM:").ok_or_else(|| missing("VmHWM"))?,
@@ -61,6 +61,18 @@ pub(crate) fn thread_waits(pid: u32) -> impl Iterator<Item = (u32, Duration)> {
         Some((thread.file_name().to_str()?.parse().ok()?, Duration::from_nanos(nanoseconds)))
     };
     threads.filter_map(waited)
+}
+
+/// Returns the unit of the CPU times in `/proc`.
+#[cfg(unix)]
+fn ticks_per_second() -> f64 {
+    rustix::param::clock_ticks_per_second() as f64
+}
+
+/// Windows has no `/proc`, so there are no ticks to convert.
+#[cfg(windows)]
+fn ticks_per_second() -> f64 {
+    1.0
 }
 
 /// Fields 14 and 15 (utime, stime); the second field is the name in parentheses, which may hold spaces and

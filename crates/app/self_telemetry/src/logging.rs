@@ -1,6 +1,7 @@
 //! The collector's own log on stderr. The `logging` block sets the level and format, and the level can be
 //! overridden at run time. Lines logged before the block is read are buffered, so that they use its format.
 
+mod file;
 mod forwarder;
 mod line;
 mod recent;

@@ -150,8 +150,7 @@ mod process {
         }
 
         fn refresh(&self) -> Option<()> {
-            let cpu_time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
-            let seconds = cpu_time.tv_sec as f64 + cpu_time.tv_nsec as f64 / 1e9;
+            let seconds = platform::process::cpu_time().unwrap_or_default().as_secs_f64();
             for counter in &self.cpu {
                 counter.inc_by((seconds - counter.get()).max(0.0));
             }
@@ -159,12 +158,11 @@ mod process {
                 let growth = self.interfaces.lock().update(parse_traffic(&interfaces));
                 self.network.iter().zip(growth).for_each(|(counter, bytes)| counter.inc_by(bytes as f64));
             }
+            let resident = platform::process::resident_bytes()?;
+            self.resident.iter().for_each(|gauge| gauge.set(resident as f64));
             let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
-            let mut pages = statm.split(' ').filter_map(|field| field.parse::<f64>().ok());
-            let page = rustix::param::page_size() as f64;
-            let (size, resident) = (pages.next()?, pages.next()?);
-            self.virtual_.iter().for_each(|gauge| gauge.set(size * page));
-            self.resident.iter().for_each(|gauge| gauge.set(resident * page));
+            let pages: f64 = statm.split(' ').next()?.parse().ok()?;
+            self.virtual_.iter().for_each(|gauge| gauge.set(pages * platform::process::page_size() as f64));
             Some(())
         }
     }
@@ -205,7 +203,7 @@ mod process {
         }
 
         fn collect(&self) -> Vec<MetricFamily> {
-            let _ = self.refresh(); // without /proc the memory stays at its last value
+            let _ = self.refresh(); // a metric that cannot be read keeps its last value
             self.collectors().flat_map(Collector::collect).collect()
         }
     }

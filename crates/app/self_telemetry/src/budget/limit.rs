@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use rustix::process::{Resource, getrlimit};
-
 /// The lowest supported limit in bytes. Below it, an idle process would shed load.
 pub const MIN_LIMIT: u64 = 64 << 20;
 /// The limit on a system that reports no memory size.
@@ -27,8 +25,8 @@ impl Limit {
             (go_memory_limit(), "GOMEMLIMIT"),
             (cgroup_limit(Path::new("/sys/fs/cgroup"), &read("/proc/self/cgroup")), "cgroup"),
             // The program, thread stacks and the allocator's unused ranges also take address space.
-            (getrlimit(Resource::As).current.map(|bytes| bytes / 2), "RLIMIT_AS"),
-            (total_memory(&read("/proc/meminfo")), "machine"),
+            (address_space_limit().map(|bytes| bytes / 2), "RLIMIT_AS"),
+            (platform::host::total_memory(), "machine"),
         ])
     }
 
@@ -86,9 +84,14 @@ fn cgroup_limit(root: &Path, membership: &str) -> Option<u64> {
     limits.into_iter().min()
 }
 
-fn total_memory(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find(|line| line.starts_with("MemTotal:"))?;
-    line.split_whitespace().nth(1)?.parse::<u64>().ok().map(|kib| kib * 1024)
+#[cfg(unix)]
+fn address_space_limit() -> Option<u64> {
+    rustix::process::getrlimit(rustix::process::Resource::As).current
+}
+
+#[cfg(windows)]
+fn address_space_limit() -> Option<u64> {
+    None
 }
 
 #[cfg(test)]

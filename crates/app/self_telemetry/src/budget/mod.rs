@@ -126,12 +126,15 @@ fn to_i64(bytes: usize) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 
-/// Returns the resident memory that the kernel cannot reclaim, or 0 on a system without `/proc`.
+/// Returns the resident memory that the kernel cannot reclaim. Without `/proc`, the result also
+/// includes file-backed memory.
 fn anonymous_memory_bytes() -> usize {
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let Ok(statm) = std::fs::read_to_string("/proc/self/statm") else {
+        return platform::process::resident_bytes().unwrap_or(0) as usize;
+    };
     let mut pages = statm.split(' ').skip(1).map(|field| field.parse::<usize>().unwrap_or(0));
     let (resident, file_backed) = (pages.next().unwrap_or(0), pages.next().unwrap_or(0));
-    resident.saturating_sub(file_backed) * rustix::param::page_size()
+    resident.saturating_sub(file_backed) * platform::process::page_size() as usize
 }
 
 #[cfg(test)]

@@ -1,30 +1,59 @@
 //! Writes to stderr through a bounded queue, so that a reader that stalls cannot block the process.
 //!
 //! A regular file has no reader to wait for and is written directly, which keeps the log complete after a
-//! crash.
+//! crash. A process without a stderr, such as a Windows service, uses [`redirect`].
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::panic::PanicHookInfo;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use prometheus::{IntCounter, Registry};
-use rustix::fs::{FileType, fstat};
+
+use super::file::LogFile;
 
 /// Capacity of the queue. Lines that do not fit are dropped.
 const CAPACITY_BYTES: usize = 8 << 20;
 /// How long a flush waits for stderr.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+/// The size at which the file of [`redirect`] is rotated.
+const MAX_FILE_BYTES: u64 = 16 << 20;
 
+/// Set if a file replaces stderr.
+static FILE: OnceLock<Mutex<LogFile>> = OnceLock::new();
 /// Unset if stderr is written directly.
 static QUEUE: OnceLock<Arc<Queue>> = OnceLock::new();
 
+/// Appends all further output to a file instead of stderr. At 16 MiB, the file is renamed with the suffix
+/// `.1`, which replaces the previous backup. Call this before the log is installed.
+///
+/// # Errors
+/// The file cannot be opened, or the output is already redirected.
+pub fn redirect(path: &Path) -> io::Result<()> {
+    let file = LogFile::open(path, MAX_FILE_BYTES)?;
+    FILE.set(Mutex::new(file)).map_err(|_| io::Error::other("the log is already redirected"))
+}
+
+#[cfg(unix)]
+fn is_regular_file() -> bool {
+    use rustix::fs::{FileType, fstat};
+
+    fstat(io::stderr()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file())
+}
+
+/// File metadata does not distinguish a pipe from a regular file on Windows, so stderr is always queued.
+#[cfg(windows)]
+fn is_regular_file() -> bool {
+    false
+}
+
 /// Starts the writer thread. If stderr is a regular file or the thread cannot start, writes stay direct.
 pub(super) fn start() {
-    let is_file = fstat(io::stderr()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
+    let is_file = FILE.get().is_some() || is_regular_file();
     if !is_file && let Ok(queue) = Queue::start(io::stderr(), CAPACITY_BYTES) {
         let _ = QUEUE.set(queue); // the log is installed once
     }
@@ -32,10 +61,11 @@ pub(super) fn start() {
 
 /// Writes `line`, which includes its line break.
 pub fn write(line: String) {
-    match QUEUE.get() {
-        Some(queue) => queue.push(line),
-        // A failure cannot be reported anywhere.
-        None => drop(io::stderr().write_all(line.as_bytes())),
+    // A failure cannot be reported anywhere.
+    match (QUEUE.get(), FILE.get()) {
+        (Some(queue), _) => queue.push(line),
+        (None, Some(file)) => drop(file.lock().append(&line)),
+        (None, None) => drop(io::stderr().write_all(line.as_bytes())),
     }
 }
 
@@ -46,18 +76,20 @@ pub fn flush() {
     }
 }
 
-/// Reports a panic through the queue, because the default hook can block on stderr. Returns `false` if there
-/// is no queue.
+/// Reports a panic through the queue or the file, because the default hook can block on stderr. Returns
+/// `false` if stderr is written directly.
 pub(super) fn report_panic(panic: &PanicHookInfo<'_>) -> bool {
-    let Some(queue) = QUEUE.get() else { return false };
+    if QUEUE.get().is_none() && FILE.get().is_none() {
+        return false;
+    }
     let thread = std::thread::current();
-    queue.push(format!("thread '{}' {panic}\n", thread.name().unwrap_or("<unnamed>")));
+    write(format!("thread '{}' {panic}\n", thread.name().unwrap_or("<unnamed>")));
     let backtrace = Backtrace::capture();
     if backtrace.status() == BacktraceStatus::Captured {
-        queue.push(format!("stack backtrace:\n{backtrace}"));
+        write(format!("stack backtrace:\n{backtrace}"));
     }
     // The panic may end the process.
-    queue.flush(FLUSH_TIMEOUT);
+    flush();
     true
 }
 

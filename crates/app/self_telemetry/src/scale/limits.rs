@@ -41,9 +41,7 @@ impl Limits {
 
 /// Resident memory of this process in bytes.
 pub fn resident_memory_bytes() -> u64 {
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages: u64 = statm.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
-    pages * rustix::param::page_size() as u64
+    platform::process::resident_bytes().unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -42,11 +42,23 @@ fn threads() -> Vec<(String, (usize, f64))> {
         };
         let (count, seconds) = names.entry(name).or_default();
         *count += 1;
-        *seconds += ticks as f64 / rustix::param::clock_ticks_per_second() as f64;
+        *seconds += ticks as f64 / ticks_per_second();
     }
     let mut threads: Vec<_> = names.into_iter().collect();
     threads.sort_by(|(_, (_, left)), (_, (_, right))| right.total_cmp(left));
     threads
+}
+
+/// Returns the unit of the CPU times in `/proc`.
+#[cfg(unix)]
+fn ticks_per_second() -> f64 {
+    rustix::param::clock_ticks_per_second() as f64
+}
+
+/// Windows has no `/proc`, so there are no ticks to convert.
+#[cfg(windows)]
+fn ticks_per_second() -> f64 {
+    1.0
 }
 
 /// Name and clock ticks of a `/proc/PID/stat`: the fields `comm`, `utime` and `stime` (proc(5)). A name may
