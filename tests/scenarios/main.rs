@@ -48,4 +48,5 @@ mod target_moves;
 mod tenant_routing;
 mod untrusted_peers;
 mod upgrade;
+mod windows;
 mod zones;

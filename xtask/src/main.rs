@@ -16,6 +16,7 @@ mod style;
 mod test_suite;
 mod tools;
 mod upgrade;
+mod windows;
 mod workflows;
 
 use anyhow::{Result, bail};
@@ -32,6 +33,7 @@ cargo xtask COMMAND
   compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   upgrade       test a rolling upgrade from a release; see `cargo xtask upgrade --help`
+  windows       build the Windows executable, or take --binary EXE, and test it under Wine
   reference     generate docs/reference from the component schemas
   pictures      start a three-node cluster and save UI screenshots in docs/; requires chromium
   proto         generate the Rust types for proto/*.proto
@@ -54,6 +56,7 @@ fn main() -> Result<()> {
         "compat" => compat::run(rest),
         "e2e" => e2e::run(rest),
         "upgrade" => upgrade::run(rest),
+        "windows" => windows::run(rest),
         "pictures" => pictures::write(),
         "reference" => reference::write(),
         #[cfg(feature = "proto")]

@@ -1,0 +1,127 @@
+//! `cargo xtask windows`: builds the Windows executable and runs its scenarios under Wine.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, Result, bail};
+
+use crate::run;
+
+const TARGET: &str = "x86_64-pc-windows-gnu";
+const COMPILER: &str = "x86_64-w64-mingw32-gcc";
+/// The required programs and their Debian packages.
+const TOOLS: [(&str, &str); 3] =
+    [("wine", "wine wine64"), ("wineserver", "wine wine64"), (COMPILER, "gcc-mingw-w64-x86-64-win32")];
+
+/// Rust's standard library imports `ProcessPrng` from `bcryptprimitives.dll`, which Wine 8.0 lacks.
+/// `SystemFunction036` is the exported name of `RtlGenRandom`.
+const PRNG_SHIM: &str = "\
+#include <windows.h>
+BOOLEAN NTAPI SystemFunction036(PVOID, ULONG);
+__declspec(dllexport) BOOL WINAPI ProcessPrng(PBYTE data, SIZE_T size) { return SystemFunction036(data, size); }
+";
+
+/// Runs the scenarios in `tests/scenarios/windows.rs`.
+///
+/// # Errors
+///
+/// Fails if a required program is missing, or if the build or a scenario fails.
+pub fn run(arguments: &[String]) -> Result<()> {
+    let binary = match arguments {
+        [] => None,
+        [flag, path] if flag == "--binary" => Some(PathBuf::from(path)),
+        _ => bail!("usage: cargo xtask windows [--binary EXE]"),
+    };
+    check_tools()?;
+    let binary = binary.map_or_else(build, Ok)?;
+    let binary = binary.canonicalize().with_context(|| format!("cannot find {}", binary.display()))?;
+    let wine = Wine::start(std::path::absolute(run::target_dir().join("wine"))?)?;
+    let mut test = run::cargo();
+    test.args([
+        "test",
+        "--workspace",
+        "--test",
+        "scenarios",
+        "--",
+        "--ignored",
+        "--test-threads=1",
+        "windows::",
+    ]);
+    run::succeed(wine.configure(&mut test).env("COLLECTOR_TEST_WINDOWS_BINARY", binary))
+}
+
+fn check_tools() -> Result<()> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    for (program, packages) in TOOLS {
+        if !std::env::split_paths(&path).any(|dir| dir.join(program).is_file()) {
+            bail!(
+                "{program} is missing; install it with `apt-get install --no-install-recommends {packages}`"
+            );
+        }
+    }
+    Ok(())
+}
+
+fn build() -> Result<PathBuf> {
+    run::succeed(&mut crate::cross::cargo("build", TARGET)?)?;
+    Ok(run::target_dir().join(TARGET).join("debug/collector.exe"))
+}
+
+/// The Wine server of a private prefix. Dropping it stops all programs in that prefix.
+struct Wine {
+    prefix: PathBuf,
+}
+
+impl Wine {
+    fn start(prefix: PathBuf) -> Result<Self> {
+        fs::create_dir_all(&prefix)?;
+        let wine = Self { prefix };
+        // An interrupted run leaves its server behind.
+        wine.stop();
+        // By default, the server stops all services when the last program exits.
+        run::succeed(wine.command("wineserver").arg("--persistent"))?;
+        let log_path = wine.prefix.join("wineboot.log");
+        // Wine's background processes inherit this output.
+        let log = fs::File::create(&log_path)?;
+        run::succeed(wine.command("wine").args(["wineboot", "--init"]).stdout(log.try_clone()?).stderr(log))
+            .with_context(|| format!("failed to initialize Wine; see {}", log_path.display()))?;
+        install_prng_shim(&wine.prefix)?;
+        Ok(wine)
+    }
+
+    fn configure<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+        // The overrides prevent Wine from downloading Mono and Gecko, and from creating desktop menu entries.
+        let overrides = "mscoree,mshtml,winemenubuilder.exe=";
+        command.env("WINEPREFIX", &self.prefix).env("WINEDEBUG", "-all").env("WINEDLLOVERRIDES", overrides)
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
+        self.configure(&mut command).stdin(Stdio::null());
+        command
+    }
+
+    fn stop(&self) {
+        // These fail if no server is running.
+        for flag in ["--kill", "--wait"] {
+            drop(self.command("wineserver").arg(flag).status());
+        }
+    }
+}
+
+impl Drop for Wine {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+fn install_prng_shim(prefix: &Path) -> Result<()> {
+    let library = prefix.join("drive_c/windows/system32/bcryptprimitives.dll");
+    if library.exists() {
+        return Ok(());
+    }
+    let source = prefix.join("bcryptprimitives.c");
+    fs::write(&source, PRNG_SHIM)?;
+    run::succeed(Command::new(COMPILER).arg("-shared").arg(source).args(["-ladvapi32", "-o"]).arg(library))
+}
