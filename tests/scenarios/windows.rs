@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use loadtest::alloy::Pipeline;
 use loadtest::clock::now_ms;
-use loadtest::process::{Process, Signal};
+use loadtest::process::Process;
 use loadtest::receiver::{FaultDuration, InjectedFailure, Receiver};
 use loadtest::targets::{TargetOptions, Targets};
 use loadtest::verifier::{Verifier, VerifierOptions, Window};
-use rustix::process::{Pid, Signal as UnixSignal, kill_process};
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use testkit::server::{Server, build_response};
 use tokio::process::Command;
@@ -126,7 +126,7 @@ impl Drop for Installation {
 
 /// Sends SIGINT, which Wine delivers as Ctrl-C, and asserts a graceful exit.
 async fn press_ctrl_c(process: Process) {
-    kill_process(Pid::from_raw(process.pid().try_into().unwrap()).unwrap(), UnixSignal::INT).unwrap();
+    kill_process(Pid::from_raw(process.pid().try_into().unwrap()).unwrap(), Signal::INT).unwrap();
     let status = tokio::time::timeout(TIMEOUT, process.exited()).await.expect("the collector exits");
     let log = process.log_tail();
     assert!(status.success() && log.contains("msg=stopped"), "{status}: {log}");
@@ -329,8 +329,7 @@ async fn windows_and_linux_nodes_share_targets() {
     })
     .await;
     metrics.wait_for_samples().await;
-    linux.signal(Signal::Terminate);
-    assert!(linux.exited().await.success(), "{}", linux.log_tail());
+    assert!(linux.stop(TIMEOUT).await.unwrap().status.success(), "{}", linux.log_tail());
     metrics.assert_complete(2);
 }
 

@@ -82,9 +82,10 @@ impl Wine {
         // By default, the server stops all services when the last program exits.
         run::succeed(wine.command("wineserver").arg("--persistent"))?;
         let log_path = wine.prefix.join("wineboot.log");
-        // Wine's background processes inherit this output.
+        // The first program initializes the prefix, and Wine's background processes inherit its output. An
+        // explicit `wineboot --init` would start a second service manager, which makes `sc start` fail.
         let log = fs::File::create(&log_path)?;
-        run::succeed(wine.command("wine").args(["wineboot", "--init"]).stdout(log.try_clone()?).stderr(log))
+        run::succeed(wine.command("wine").args(["cmd", "/c", "exit"]).stdout(log.try_clone()?).stderr(log))
             .with_context(|| format!("failed to initialize Wine; see {}", log_path.display()))?;
         install_prng_shim(&wine.prefix)?;
         Ok(wine)
