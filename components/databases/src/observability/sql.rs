@@ -4,6 +4,8 @@
 //! (`standard_conforming_strings`, `NO_BACKSLASH_ESCAPES`). Where the end of a string depends on them, the
 //! rest of the statement is one [`Kind::Unterminated`] token, so that no part of a literal is taken for code.
 
+use std::collections::HashSet;
+
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Dialect {
     Mysql,
@@ -232,14 +234,15 @@ pub fn tables(sql: &str, dialect: Dialect) -> Vec<String> {
     }
     let is_index_statement =
         starts_with("CREATE DROP") && tokens.iter().take(3).any(|token| token.is_any("INDEX"));
-    let (mut found, mut common_tables) = (Vec::<String>::new(), Vec::new());
+    // `known` has the tables in `found` and the common table expressions.
+    let (mut found, mut known) = (Vec::new(), HashSet::<String>::new());
     let (mut level, mut outer) = (Level::default(), Vec::new());
     // `Some(true)` if the next name is a table unless it is a function call.
     let mut expected: Option<bool> = None;
     for (index, token) in tokens.iter().copied().enumerate() {
         let follows = |keywords: &str| index > 0 && tokens[index - 1].is_any(keywords);
         if token.is_name() && defines_common_table(&tokens, index) {
-            common_tables.push(token.text);
+            known.insert(token.text.to_owned());
         }
         if expected.is_some() && token.is_any(MODIFIERS) {
             continue;
@@ -248,11 +251,11 @@ pub fn tables(sql: &str, dialect: Dialect) -> Vec<String> {
         if position.is_some() && token.is_name() && !token.is_any(NOT_TABLES) {
             let (mut name, mut end) = (token.text.to_owned(), index + 1);
             while text(end) == "." && tokens.get(end + 1).is_some_and(|part| part.is_name()) {
-                name = format!("{name}.{}", text(end + 1));
+                name.extend([".", text(end + 1)]);
                 end += 2;
             }
             let is_call = position == Some(true) && text(end) == "(";
-            if !is_call && !found.contains(&name) && !common_tables.contains(&name.as_str()) {
+            if !is_call && known.insert(name.clone()) {
                 found.push(name);
             }
         } else if token.text == "(" {
@@ -458,5 +461,12 @@ mod tests {
     fn reads_traceparent_only_from_comments() {
         assert_eq!(traceparent("SELECT 1 /* a='b',traceparent='00-1' */", Mysql), Some("00-1"));
         assert_eq!(traceparent("SELECT '/*traceparent=secret*/'", Mysql), None);
+    }
+
+    #[test]
+    fn finds_many_tables_without_duplicates() {
+        let names: Vec<String> = (0..20_000).map(|number| format!("s.t{number}")).collect();
+        let list = names.join(",");
+        assert_eq!(tables(&format!("SELECT 1 FROM {list},{list}"), Postgres), names);
     }
 }

@@ -19,6 +19,10 @@ const SELECT_FORMAT: &str = "SET SESSION explain_json_format_version = 1";
 const FUNCTIONS: &str =
     "SELECT routine_name FROM information_schema.routines WHERE routine_type = 'FUNCTION'";
 
+/// MySQL joins at most 61 tables. A longer list stays flat, because each table adds a level to the tree, which
+/// is serialized and dropped recursively.
+const MAX_JOINED_TABLES: usize = 64;
+
 impl MysqlObservability {
     pub(super) async fn explain_plans(
         &self,
@@ -140,7 +144,7 @@ fn join_node(tables: &[Value]) -> Node {
         node
     };
     let mut nodes: Vec<Node> = tables.iter().filter_map(|item| item.get("table")).map(table_node).collect();
-    if nodes.len() < 2 {
+    if !(2..=MAX_JOINED_TABLES).contains(&nodes.len()) {
         return join(false, nodes);
     }
     let first = nodes.remove(0);
@@ -169,5 +173,11 @@ mod tests {
             {"operation": "Table Scan", "details": {"estimatedRows": 0, "estimatedCost": 2, "alias": "o"}},
         ]});
         assert_eq!(serde_json::to_value(&block_node(&plan).children[0]).unwrap(), expected);
+    }
+
+    #[test]
+    fn oversized_join_is_not_nested() {
+        let node = join_node(&vec![json!({"table": {}}); 20_000]);
+        assert_eq!(node.children.len(), 20_000);
     }
 }
