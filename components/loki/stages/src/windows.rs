@@ -6,6 +6,9 @@ use super::row::Row;
 use super::stage::Edit;
 use crate::names::{check_names, is_name};
 
+/// Longer section titles are truncated.
+const MAX_TITLE_CHARS: usize = 256;
+
 /// Extracts the fields of a Windows event message that has one `name: value` pair per line.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "EventLogMessage::check")]
@@ -95,7 +98,8 @@ fn fields(section: &str) -> Vec<(String, String)> {
         match line.split_once(':') {
             Some((name, "")) => {
                 if number == 0 {
-                    title = format!("{name}_");
+                    // Every field repeats the title, so its length must be bounded.
+                    title = format!("{name:.MAX_TITLE_CHARS$}_");
                 }
                 is_continuation = false;
             }
@@ -166,5 +170,11 @@ mod tests {
         );
         let out = run(&stages("eventlogmessage"), &[r#"{"message":"Two words: 1\r\napp: x\r\nnone"}"#]);
         assert_eq!(out.labels(0), r#"{d="x", e="1"}"#);
+    }
+
+    #[test]
+    fn long_section_title_is_truncated() {
+        let fields = super::fields(&format!("{}:\r\na:b", "t".repeat(10_000)));
+        assert_eq!(fields, [(format!("{}_a", "t".repeat(256)), "b".to_owned())]);
     }
 }

@@ -77,7 +77,11 @@ pub(super) fn add(
 
 /// Sets a label for each pair. The name is `prefix` followed by the key in snake case.
 pub(super) fn set_all(labels: &mut LabelsBuilder, prefix: &str, pairs: StringMap) {
-    for (key, value) in pairs.unwrap_or_default() {
+    let Some(pairs) = pairs else { return };
+    // Sort once, because inserting each label into the sorted list takes quadratic time.
+    let mut all: Vec<(String, String)> =
+        labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    for (key, value) in pairs {
         let mut name = prefix.to_owned();
         for character in key.chars() {
             if character.is_uppercase() && !name.ends_with('_') {
@@ -88,6 +92,24 @@ pub(super) fn set_all(labels: &mut LabelsBuilder, prefix: &str, pairs: StringMap
                 other => name.extend(other.to_lowercase()),
             }
         }
-        labels.set(&name, &value.unwrap_or_default());
+        all.push((name, value.unwrap_or_default()));
+    }
+    *labels = all.into_iter().collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_labels_are_merged_with_existing_ones() {
+        let mut labels: LabelsBuilder = [("p_0", "old"), ("p_1", "old"), ("z", "kept")].into_iter().collect();
+        let pairs = (0..50_000).map(|key: u32| (key.to_string(), (key > 0).then(|| "new".to_owned())));
+        set_all(&mut labels, "p_", Some(pairs.collect()));
+        assert_eq!(
+            [labels.get("p_0"), labels.get("p_1"), labels.get("z")],
+            [None, Some("new"), Some("kept")]
+        );
+        assert_eq!(labels.len(), 50_000);
     }
 }
