@@ -10,6 +10,8 @@ use crate::profile_builder::{CPU, NO_MAPPING, ProfileBuilder, Unit};
 const MAX_PROFILE_BYTES: usize = 64 << 20;
 /// The maximum depth of a stack trace, which is also async-profiler's default.
 const MAX_FRAMES: usize = 2048;
+/// Longer class names are not searched for a generated suffix, because the search runs for every frame.
+const MAX_GENERATED_NAME_BYTES: usize = 4096;
 const WALL: Unit = ("wall", "nanoseconds");
 const SPACE: Unit = ("space", "bytes");
 const CONTENTION: [Unit; 2] = [("contentions", "count"), ("delay", "nanoseconds")];
@@ -165,6 +167,9 @@ fn function_name(chunk: &Chunk<'_>, method: Object<'_>) -> Option<String> {
 
 /// Returns the name of a generated class without the suffix that differs between runs.
 fn stable_prefix(class: &str) -> Option<&str> {
+    if class.len() > MAX_GENERATED_NAME_BYTES {
+        return None;
+    }
     ["$$Lambda", "jdk/internal/reflect/GeneratedMethodAccessor"].into_iter().find_map(|marker| {
         let (prefix, suffix) = class.split_at(class.rfind(marker)? + marker.len());
         let is_generated =
@@ -209,5 +214,6 @@ mod tests {
     fn generated_class_names_are_merged() {
         assert_eq!(stable_prefix("a/B$$Lambda$669.0x0000000800fd7318"), Some("a/B$$Lambda"));
         assert_eq!(stable_prefix("a/B$$LambdaTools"), None);
+        assert_eq!(stable_prefix(&format!("{}$$Lambda$1", "a".repeat(MAX_GENERATED_NAME_BYTES))), None);
     }
 }

@@ -13,6 +13,8 @@ const MAX_DEPTH: usize = 8;
 const MAX_CONSTANTS: usize = 1 << 19;
 /// The maximum size of a chunk's metadata.
 const MAX_METADATA_BYTES: usize = 1 << 20;
+/// The maximum number of fields of a type. Fields are searched by name for every stack frame.
+const MAX_FIELDS: usize = 256;
 
 struct Reader<'a>(&'a [u8]);
 
@@ -272,6 +274,7 @@ fn parse_element(
     }
     let name = || attributes.get("name").map(|name| format!("{name:.128}"));
     match kind.as_str() {
+        "class" if fields.len() > MAX_FIELDS => return None,
         "class" => {
             classes.insert(attributes.get("id")?.parse().ok()?, Class { name: name()?, fields });
         }
@@ -284,4 +287,22 @@ fn parse_element(
         _ => {}
     }
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn type_with_too_many_fields_is_rejected() {
+        let strings = ["class", "field", "name", "id", "1"].map(str::to_owned);
+        let parse = |count: usize| {
+            // An element is its kind, its attributes and its children. Lists start with their length.
+            let mut bytes = vec![0, 2, 2, 4, 3, 4, count as u8 | 0x80, (count >> 7) as u8];
+            bytes.extend([1_u8, 2, 2, 4, 0, 4, 0].repeat(count));
+            parse_element(&mut Reader(&bytes), &strings, &mut HashMap::new(), &mut Vec::new(), 0)
+        };
+        assert!(parse(MAX_FIELDS).is_some());
+        assert!(parse(MAX_FIELDS + 1).is_none());
+    }
 }
