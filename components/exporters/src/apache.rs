@@ -185,6 +185,9 @@ fn version(text: &str) -> Option<f64> {
     format!("{}.{:02}{:03}", next()?, next()?, next()?).parse().ok()
 }
 
+/// Longer balancer and worker names are truncated, because every sample repeats them.
+const MAX_NAME_BYTES: usize = 1024;
+
 /// Parses the proxy balancer lines: `ProxyBalancer[0]Name: balancer://a`, then for each worker
 /// `ProxyBalancer[0]Worker[0]Name: https://b:1`, `…Status: Init Ok` and so on.
 fn write_balancer_metrics(page: &str, add: &mut impl FnMut(&str, Kind, &[(&'static str, &str)], f64)) {
@@ -194,9 +197,10 @@ fn write_balancer_metrics(page: &str, add: &mut impl FnMut(&str, Kind, &[(&'stat
         let (value, is_worker) = (value.trim(), name.contains("]Worker["));
         let labels = [("balancer", balancer), ("worker", worker)];
         let number = value.trim_end_matches(['k', 'K']).parse().ok();
+        let truncated = &value[..value.floor_char_boundary(MAX_NAME_BYTES)];
         match (name.rsplit(']').next(), number) {
-            (Some("Name"), _) if is_worker => worker = value,
-            (Some("Name"), _) => balancer = value,
+            (Some("Name"), _) if is_worker => worker = truncated,
+            (Some("Name"), _) => balancer = truncated,
             (Some("Status"), _) => {
                 add("proxy_balancer_status", Kind::Gauge, &[labels[0], labels[1], ("status", value)], 1.0);
             }
@@ -239,5 +243,15 @@ mod tests {
         ] {
             assert!(text.lines().any(|actual| actual == line), "{line} is not in\n{text}");
         }
+    }
+
+    #[test]
+    fn long_balancer_name_is_truncated() {
+        let page = format!("ProxyBalancer[0]Name: {}\nProxyBalancer[0]Worker[0]Busy: 1", "é".repeat(10_000));
+        let mut lengths = Vec::new();
+        write_balancer_metrics(&page, &mut |_: &str, _: Kind, labels: &[(&'static str, &str)], _: f64| {
+            lengths.push(labels[0].1.len());
+        });
+        assert_eq!(lengths, [MAX_NAME_BYTES]);
     }
 }

@@ -110,6 +110,10 @@ const SERVER_COUNTERS: [(&str, &str); 4] = [
     ("kbytes_out", "kbytes_total"),
 ];
 
+/// Further lines of a page are ignored, because each line can add a metric family, and families are searched
+/// linearly. Squid sends about 100 lines.
+const MAX_LINES: usize = 2000;
+
 /// Converts lines such as `client_http.requests = 12`.
 fn write_counters(page: &str, out: &mut Families) {
     let server_counters = SERVERS
@@ -133,7 +137,7 @@ fn write_counters(page: &str, out: &mut Families) {
 fn write_service_times(page: &str, out: &mut Families) {
     const KINDS: [&str; 5] = ["HTTP_Requests_All", "Cache_Misses", "Cache_Hits", "Near_Hits", "DNS_Lookups"];
     let mut kind = String::new();
-    for line in page.lines().filter(|line| !line.ends_with(':')) {
+    for line in page.lines().take(MAX_LINES).filter(|line| !line.ends_with(':')) {
         let values = match line.split_once(':') {
             Some((name, values)) => {
                 kind = name.trim().replace(' ', "_").replace(['(', ')'], "");
@@ -163,7 +167,7 @@ fn write_info(page: &str, out: &mut Families) {
         }
     };
     let mut section = "";
-    for line in page.lines() {
+    for line in page.lines().take(MAX_LINES) {
         if line.ends_with(':') {
             section = line;
             continue;
@@ -205,4 +209,18 @@ fn write_info(page: &str, out: &mut Families) {
 /// Parses the leading number of a string such as `12.5%, …`.
 fn first_number(text: &str) -> Option<f64> {
     text.split_whitespace().next()?.trim_end_matches([',', '%']).parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn number_of_metric_families_is_bounded() {
+        let lines: Vec<String> =
+            (0..2 * MAX_LINES).map(|number| format!("Cache Hits: {number}% 1")).collect();
+        let mut out = Families::default();
+        write_service_times(&lines.join("\n"), &mut out);
+        assert_eq!(out.0.len(), MAX_LINES);
+    }
 }

@@ -8,6 +8,11 @@ use component::exporter::{Kind, Metric, Points};
 
 use super::writer::MetricWriter;
 
+/// Longer addresses of a master are truncated, because several samples repeat them.
+const MAX_ADDRESS_BYTES: usize = 255;
+/// Unknown fields are ignored once a scrape has this many metric families, which are searched linearly.
+const MAX_FAMILIES: usize = 2000;
+
 /// The metric type and name for each field.
 static FIELD_METRICS: LazyLock<HashMap<&str, (Kind, &str)>> = LazyLock::new(|| {
     let lines = include_str!("names.txt").lines();
@@ -39,6 +44,7 @@ pub fn write_info(text: &str, include_system_metrics: bool, writer: &mut MetricW
         fields.insert(field, value);
         if field.starts_with("master") {
             let [host, port] = &mut master;
+            let value = &value[..value.floor_char_boundary(MAX_ADDRESS_BYTES)];
             if field.ends_with("_host") {
                 value.clone_into(host);
             } else if field.ends_with("_port") {
@@ -136,6 +142,7 @@ pub fn write_field(field: &str, value: &str, include_system_metrics: bool, write
         None if include_system_metrics && field == "total_system_memory" => {
             (Kind::Gauge, "total_system_memory_bytes")
         }
+        None if writer.families.0.len() >= MAX_FAMILIES => return,
         None if field.starts_with("db") || field.starts_with("cluster_") => (Kind::Gauge, field),
         None => return,
     };
@@ -286,4 +293,22 @@ fn text<'a>(value: &'a str, name: &str) -> Option<&'a str> {
 
 fn number(value: &str, name: &str) -> Option<f64> {
     text(value, name)?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use component::exporter::Families;
+
+    use super::*;
+
+    #[test]
+    fn oversized_response_is_bounded() {
+        let mut text = format!("# Replication\nmaster_host:{}\nmaster_link_status:up\n", "h".repeat(10_000));
+        text.extend((0..2 * MAX_FAMILIES).map(|number| format!("cluster_{number}:1\n")));
+        let mut families = Families::default();
+        write_info(&text, false, &mut MetricWriter { families: &mut families, namespace: "" });
+        assert_eq!(families.0[0].metrics[0].labels[0].1.len(), MAX_ADDRESS_BYTES);
+        // `instance_info` follows the fields.
+        assert_eq!(families.0.len(), MAX_FAMILIES + 1);
+    }
 }
