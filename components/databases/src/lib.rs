@@ -12,6 +12,13 @@ use component::Registration;
 use component::exporter::ExporterComponent;
 use observability::ObservabilityComponent;
 
+#[doc(hidden)]
+pub use self::{
+    mysql::observability::fuzz_plan as fuzz_mysql_plan,
+    observability::sql::fuzz as fuzz_sql,
+    postgres::observability::{fuzz_log as fuzz_postgres_log, fuzz_plan as fuzz_postgres_plan},
+};
+
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
     Registration::of::<ExporterComponent<mongodb::MongoDb>>(),

@@ -219,6 +219,12 @@ fn write_balancer_metrics(page: &str, add: &mut impl FnMut(&str, Kind, &[(&'stat
     }
 }
 
+/// Converts a status page, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz(page: &str) {
+    write_metrics(page, &mut Families::default());
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -319,3 +319,13 @@ fn write_slabs(stats: &Stats, out: &mut Families) {
         add_all(SLAB_STATS, &[("slab", &slab)], &stats, out);
     }
 }
+
+/// Converts lines of the form `NAME VALUE`, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz(text: &str) {
+    let pairs = text.lines().filter_map(|line| line.split_once(' '));
+    let stats: Stats = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    for write in [write_metrics, write_settings, write_items, write_slabs] {
+        write(&stats, &mut Families::default());
+    }
+}

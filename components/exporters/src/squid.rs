@@ -211,6 +211,15 @@ fn first_number(text: &str) -> Option<f64> {
     text.split_whitespace().next()?.trim_end_matches([',', '%']).parse().ok()
 }
 
+/// Converts a page in each format, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz(page: &str) {
+    let mut out = Families::default();
+    write_counters(page, &mut out);
+    write_service_times(page, &mut out);
+    write_info(page, &mut out);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -292,6 +292,13 @@ fn with_service(mut labels: LabelsBuilder) -> Labels {
     labels.build()
 }
 
+/// Decodes the data as the body of a push request and as the query of an upload, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz(headers: &HeaderMap, data: &[u8]) {
+    drop(decode_push(headers, Bytes::copy_from_slice(data)));
+    drop(decode_ingest(&String::from_utf8_lossy(data), headers, Bytes::from_static(b"profile")));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -377,6 +377,17 @@ pub fn identifier(name: &str, dialect: Dialect) -> String {
     }
 }
 
+/// Analyzes a statement in both dialects, for fuzzing.
+pub fn fuzz(sql: &str) {
+    drop((clean_postgres(sql, true), redact_mysql(sql), parameter_count(sql)));
+    for dialect in [Dialect::Mysql, Dialect::Postgres] {
+        let _ = (traceparent(sql, dialect), explainable(sql, dialect, &[]));
+        for table in tables(sql, dialect) {
+            drop(unquote(&table, dialect));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::Dialect::{Mysql, Postgres};

@@ -4,6 +4,8 @@ mod body;
 mod cookies;
 mod target;
 
+pub use cookies::fuzz as fuzz_cookie;
+
 use std::net::IpAddr;
 use std::time::Instant;
 

@@ -21,6 +21,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 pub use arguments::Arguments;
+
+#[doc(hidden)]
+pub use self::http::fuzz_cookie;
 use component::exporter::{Exporter, Families, Kind, Scrape};
 use component::{BuildError, Setup, Target};
 use config::{Config, Prober};

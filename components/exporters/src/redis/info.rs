@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use component::exporter::{Kind, Metric, Points};
+use component::exporter::{Families, Kind, Metric, Points};
 
 use super::writer::MetricWriter;
 
@@ -295,10 +295,13 @@ fn number(value: &str, name: &str) -> Option<f64> {
     text(value, name)?.parse().ok()
 }
 
+/// Converts the response to `INFO`, for fuzzing.
+pub fn fuzz(text: &str) {
+    write_info(text, true, &mut MetricWriter { families: &mut Families::default(), namespace: "redis" });
+}
+
 #[cfg(test)]
 mod tests {
-    use component::exporter::Families;
-
     use super::*;
 
     #[test]

@@ -23,7 +23,7 @@ use url::Url;
 use writer::MetricWriter;
 
 #[doc(hidden)]
-pub use protocol::fuzz;
+pub use self::{info::fuzz as fuzz_info, protocol::fuzz};
 
 /// Exposes the metrics of a Redis, Valkey, `KeyDB` or Tile38 server as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]

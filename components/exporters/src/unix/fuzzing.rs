@@ -16,6 +16,8 @@ const PROCFS_COLLECTORS: &str = "arp buddyinfo cgroups conntrack cpu diskstats f
 /// Runs the collectors on `dir`, which takes the place of all directories of the host.
 pub fn fuzz_procfs(dir: &Path) {
     let Ok(arguments) = syntax::decode_str::<Arguments>("", &syntax::Scope::new()) else { return };
+    let mounts = std::fs::read_to_string(dir.join("1/mountinfo")).unwrap_or_default();
+    drop(crate::mounts::Mount::parse_table(&mounts, Path::new("/host")));
     let dir = dir.to_string_lossy();
     let mut host = Host::new(&dir, &dir, &dir, &dir);
     for (name, _, new) in COLLECTORS {

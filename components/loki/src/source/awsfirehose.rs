@@ -411,6 +411,17 @@ fn snake_case(name: &str) -> String {
     out
 }
 
+/// Decodes the data as a request body and as its common attributes, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz(firehose: &Firehose, data: &[u8]) {
+    let mut headers = HeaderMap::new();
+    if let Ok(value) = HeaderValue::from_bytes(data) {
+        headers.insert("x-amz-firehose-common-attributes", value);
+    }
+    drop(firehose.common_labels(&headers));
+    drop(firehose.decode(&HeaderMap::new(), data, &mut WorkingMemory::new(0)));
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;

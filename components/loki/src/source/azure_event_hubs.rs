@@ -156,6 +156,12 @@ fn parse_record(text: &str) -> LogEvent {
     LogEvent { text: text.to_owned(), category, time }
 }
 
+/// Parses a message, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz(message: &str) {
+    drop(parse(message));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

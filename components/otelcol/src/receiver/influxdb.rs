@@ -18,6 +18,9 @@ use crate::Output;
 use crate::output::DebugMetrics;
 use crate::server::HttpServer;
 
+#[doc(hidden)]
+pub use self::convert::fuzz;
+
 /// Receives metrics in the InfluxDB line protocol, through the write APIs of InfluxDB 1 and 2, and converts
 /// them to OTLP.
 #[derive(Block, Clone, Debug, PartialEq)]

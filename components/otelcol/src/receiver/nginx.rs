@@ -157,6 +157,12 @@ fn to_metrics(counts: [u64; 7], time_range: TimeRange) -> Collection {
     Collection { request, points: counts.len(), partial_error: None }
 }
 
+/// Parses a status page, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz(page: &str) {
+    let _ = parse(page);
+}
+
 #[cfg(test)]
 mod tests {
     use otlp::{Kind, Level, Telemetry};

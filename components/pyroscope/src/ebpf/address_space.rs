@@ -197,6 +197,12 @@ fn extend_with_chain(frames: &mut Vec<u64>, chain: &[u64]) {
     }
 }
 
+/// Parses a line of `/proc/PID/maps`, for fuzzing.
+#[cfg(target_os = "linux")]
+pub fn fuzz(line: &str) {
+    drop(Region::parse(line));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

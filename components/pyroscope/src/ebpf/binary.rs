@@ -143,3 +143,11 @@ fn parse(file: &File, capacity: usize) -> Option<Binary> {
     let build_id = build_id.collect::<Vec<String>>().concat();
     Some(Binary { symbols, unwind_sections, build_id, is_go, segments, reservation })
 }
+
+/// Parses an ELF file, for fuzzing.
+#[cfg(target_os = "linux")]
+pub fn fuzz(file: &File) {
+    if let Some(binary) = parse(file, 1 << 20) {
+        drop(binary.virtual_address(1).and_then(|address| binary.symbols.find(address)));
+    }
+}

@@ -23,6 +23,10 @@ use profiler::Profiler;
 
 use crate::names::SERVICE;
 
+#[cfg(target_os = "linux")]
+#[doc(hidden)]
+pub use self::{address_space::fuzz as fuzz_maps, binary::fuzz as fuzz_elf, symbols::fuzz as fuzz_symbols};
+
 /// The maximum interval at which ring buffers are read.
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval at which the loop wakes while the arguments prevent profiling.

@@ -165,6 +165,16 @@ fn without_template_arguments(name: &str) -> String {
     output
 }
 
+/// Parses a Go function table and a list of kernel symbols, and demangles the names, for fuzzing.
+#[cfg(target_os = "linux")]
+pub fn fuzz(data: &[u8]) {
+    for table in [SymbolTable::from_go(data, 1).unwrap_or_default(), SymbolTable::from_kallsyms(data)] {
+        for symbol in table.symbols.iter().take(16) {
+            drop(table.find(symbol.start).map(|name| demangle(&name, "simplified")));
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -178,6 +178,12 @@ fn stable_prefix(class: &str) -> Option<&str> {
     })
 }
 
+/// Converts a recording, for fuzzing.
+#[cfg(target_os = "linux")]
+pub fn fuzz(data: &[u8]) {
+    drop(convert(data, 10));
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;

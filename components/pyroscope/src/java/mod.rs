@@ -28,6 +28,10 @@ use session::{Session, find_library};
 
 use crate::process_target::{self, PID};
 
+#[cfg(target_os = "linux")]
+#[doc(hidden)]
+pub use convert::fuzz;
+
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 /// The first delay after a failure. It doubles up to the profiling interval, because each attempt can make
 /// the JVM print a thread dump.

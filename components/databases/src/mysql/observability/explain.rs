@@ -154,6 +154,11 @@ fn join_node(tables: &[Value]) -> Node {
     })
 }
 
+/// Converts a query block, for fuzzing.
+pub fn fuzz(json: &[u8]) {
+    drop(serde_json::from_slice::<Value>(json).map(|block| block_node(&block)));
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -5,6 +5,8 @@ mod explain;
 mod samples;
 mod schema;
 
+pub use explain::fuzz as fuzz_plan;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 

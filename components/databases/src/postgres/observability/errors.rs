@@ -101,6 +101,13 @@ impl ErrorCounts {
     }
 }
 
+/// Counts a log line, for fuzzing.
+pub fn fuzz(line: &str) {
+    let mut errors = ErrorCounts::new(Timestamp::UNIX_EPOCH);
+    errors.count(line, &[], &[]);
+    errors.add_metrics(&mut Families::default());
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

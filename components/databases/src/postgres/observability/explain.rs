@@ -117,6 +117,11 @@ fn node(plan: &Value) -> Node {
     Node { operation, details, children: children.iter().map(node).collect() }
 }
 
+/// Converts a plan, for fuzzing.
+pub fn fuzz(json: &[u8]) {
+    drop(serde_json::from_slice::<Value>(json).map(|plan| node(&plan)));
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -6,6 +6,8 @@ mod explain;
 mod samples;
 mod schema;
 
+pub use self::{errors::fuzz as fuzz_log, explain::fuzz as fuzz_plan};
+
 use std::collections::HashMap;
 
 use arguments::{Arguments, Exports};

@@ -118,6 +118,12 @@ fn parse(line: &str, uri: &Uri) -> Option<Cookie> {
     (is_allowed && !cookie.name.is_empty()).then_some(cookie)
 }
 
+/// Parses a `Set-Cookie` header, for fuzzing.
+pub fn fuzz(line: &str) {
+    let uri = Uri::from_static("https://a.example.com/b/c");
+    Jar(parse(line, &uri).into_iter().collect()).apply(&mut HeaderMap::new(), &uri);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -23,6 +23,9 @@ use tokio::sync::watch;
 
 use crate::LogsReceiver;
 
+#[doc(hidden)]
+pub use push::fuzz;
+
 /// Receives Google Cloud Logging entries from a Pub/Sub subscription. Exactly one of the `pull` and `push`
 /// blocks is required.
 #[derive(Block, Clone, Debug, PartialEq)]

@@ -114,3 +114,11 @@ fn decode(
         .map_err(|error| ("translation", error))?;
     Ok(batch)
 }
+
+/// Decodes the data as a push request and as an entry, for fuzzing.
+pub fn fuzz(data: &[u8]) {
+    let format = Format { labels: [].into(), use_incoming_timestamp: true, use_full_line: false };
+    let arguments = Arguments { forward_to: Vec::new(), relabel_rules: None, pull: None, push: None };
+    drop(decode(data, "", &format, &arguments));
+    let _ = entry::add(&mut Batch::default(), data, LabelsBuilder::default(), &format, None);
+}

@@ -275,6 +275,12 @@ fn encode_groups(groups: Groups) -> Telemetry {
     generated_telemetry(Kind::Metrics, out, points)
 }
 
+/// Converts a request body, for fuzzing.
+#[must_use]
+pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
+    request(data, 1000).into_iter().collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

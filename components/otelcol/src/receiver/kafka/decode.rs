@@ -107,6 +107,16 @@ fn json_value(json: serde_json::Value) -> Value<'static> {
     }
 }
 
+/// Decodes a message in the encodings that no other receiver uses, for fuzzing.
+#[must_use]
+pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
+    let value = Bytes::copy_from_slice(data);
+    let logs = [Decoder::Raw, Decoder::Json, Decoder::Text(encoding_rs::UTF_16LE)];
+    let decoders = logs.into_iter().map(|decoder| (decoder, Kind::Logs));
+    let decoders = decoders.chain([(Decoder::JaegerProto, Kind::Traces)]);
+    decoders.filter_map(|(decoder, kind)| decoder.decode(kind, &value).ok()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,6 +20,9 @@ use super::item_counters::{self, Outcome};
 use crate::expansion;
 use crate::own_metrics::Identified;
 
+#[doc(hidden)]
+pub use self::decode::fuzz;
+
 /// The minimum interval between warnings about malformed messages.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
