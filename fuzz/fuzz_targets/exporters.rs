@@ -1,4 +1,4 @@
-//! Fuzzes the protocol parsers of the `prometheus.exporter.*` components.
+//! Fuzzes the protocol parsers of the `prometheus.exporter.*` and `database_observability.*` components.
 
 #![no_main]
 
@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use collector_fuzz::{Parser, join, temporary_file, texts, words};
-use exporter_components::{kafka, process, redis, snmp, statsd, text, unix};
+use exporter_components::{
+    apache, blackbox, kafka, memcached, process, redis, snmp, squid, statsd, text, unix,
+};
 
 libfuzzer_sys::fuzz_target!(
     init: collector_fuzz::write_seeds("exporters", PARSERS),
@@ -39,6 +41,30 @@ const PARSERS: &[Parser] = &[
     Parser { name: "bson", run: database_components::mongodb::fuzz, seeds: bson_seeds },
     Parser { name: "netlink", run: unix::fuzz_netlink, seeds: netlink_seeds },
     Parser { name: "procfs", run: procfs, seeds: procfs_seeds },
+    Parser {
+        name: "sql",
+        run: |data| database_components::fuzz_sql(&String::from_utf8_lossy(data)),
+        seeds: sql_seeds,
+    },
+    Parser { name: "mysql-plan", run: database_components::fuzz_mysql_plan, seeds: mysql_plan_seeds },
+    Parser {
+        name: "postgres-plan",
+        run: database_components::fuzz_postgres_plan,
+        seeds: postgres_plan_seeds,
+    },
+    Parser {
+        name: "postgres-log",
+        run: |data| database_components::fuzz_postgres_log(&String::from_utf8_lossy(data)),
+        seeds: || texts(&["2026-01-02 03:04:05.678 +01:::1(5):u@d:[7]:1:22012:s:3/4:0:a.b:psqlERROR:  a"]),
+    },
+    Parser { name: "status-pages", run: status_pages, seeds: status_page_seeds },
+    Parser {
+        name: "cookie",
+        run: |data| blackbox::fuzz_cookie(&String::from_utf8_lossy(data)),
+        seeds: || {
+            texts(&["a=b; Domain=.example.com; Path=/b; Secure; Expires=Fri, 02-Jan-2026 03:04:05 GMT"])
+        },
+    },
 ];
 
 fn text_seeds() -> Vec<Vec<u8>> {
@@ -98,6 +124,7 @@ const PROC_FILES: &[(&str, &str)] = &[
     ("sys/net/netfilter/nf_conntrack_count", "1\n"),
     ("sys/net/netfilter/nf_conntrack_max", "2\n"),
     ("vmstat", "pgfault 1\n"),
+    ("1/mountinfo", "1 0 8:1 / /host/a\\040b rw shared:1 - ext4 /dev/sda1 ro\n"),
 ];
 
 /// Replaces the file that the first byte selects with the remaining bytes, and reads the mock procfs.
@@ -119,4 +146,43 @@ fn procfs(data: &[u8]) {
 
 fn procfs_seeds() -> Vec<Vec<u8>> {
     (0_u8..).zip(PROC_FILES).map(|(selector, (_, content))| join![[selector], content]).collect()
+}
+
+fn sql_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        "WITH w (x) AS (SELECT $1 FROM s.\"A\"\"\") SELECT 'it''s', $t$a$t$ FROM w, f(1) GROUP BY 1, 2 -- c",
+        "UPDATE `a``b` JOIN c SET x = \"d\\n\" WHERE y <=> 0x1F AND z IN (1, .5) /* traceparent='00-1' */",
+        "CREATE UNIQUE INDEX i ON a USING btree (x); DELETE FROM a USING b /* c /* d */ */ # e",
+    ])
+}
+
+fn mysql_plan_seeds() -> Vec<Vec<u8>> {
+    texts(&[r#"{"ordering_operation":{"nested_loop":[{"table":{"table_name":"a","access_type":"ALL",
+        "attached_condition":"(`a`.`b` = 'c')","cost_info":{"prefix_cost":"2.5"}}},{"table":{
+        "using_join_buffer":"hash join","materialized_from_subquery":{"query_block":{"union_result":{
+        "query_specifications":[{"query_block":{}}]}}}}}]}}"#])
+}
+
+fn postgres_plan_seeds() -> Vec<Vec<u8>> {
+    texts(&[r#"{"Node Type":"Hash Join","Strategy":"Sorted","Total Cost":2.5,"Plan Rows":1,
+        "Filter":"(a = 'b')","Sort Key":["a"],"Plans":[{"Total Cost":1,"Parallel Aware":true}]}"#])
+}
+
+fn status_pages(data: &[u8]) {
+    let text = String::from_utf8_lossy(data);
+    apache::fuzz(&text);
+    memcached::fuzz(&text);
+    redis::fuzz_info(&text);
+    squid::fuzz(&text);
+}
+
+fn status_page_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        "ServerVersion: Apache/2.4.1 (a)\nCPUUser: .5\nScoreboard: _W.\nProxyBalancer[0]Worker[0]Sent: 1K\n",
+        "version 1.6\ncmd_set 2\ncas_hits 1\nlru_crawler yes\nitems:1:number 1\n1:chunk_size 96\n",
+        "# Replication\nrole:slave\nmaster_host:h\nmaster_link_status:up\nslave0:ip=a,offset=1,lag=0\n",
+        "# Commandstats\ncmdstat_a:calls=1,usec=2\n# Latencystats\nlatency_percentiles_usec_a:p50=1\n",
+        "# Keyspace\ndb0:keys=1,expires=0,avg_ttl=0,a=1\n# Sentinel\nmaster0:name=a,slaves=1,sentinels=1\n",
+        "client_http.requests = 1\nCache Hits: 5% 0.1 0.2\nHits as %: 5min: 1%, 60min: 2%\n 5 StoreEntries\n",
+    ])
 }

@@ -1,15 +1,22 @@
-//! Fuzzes the log sources and the parsing stages of `loki.process`.
+//! Fuzzes the log sources, the parsing stages of `loki.process` and the operators of the `otelcol` receivers.
 
 #![no_main]
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::LazyLock;
 
-use collector_fuzz::{Parser, field, join, queue_record_seeds, temporary_file, texts, varint, words};
+use collector_fuzz::{
+    Parser, field, has_counted_repetition, join, queue_record_seeds, temporary_file, texts, varint, words,
+};
 use component::{Fanout, Receiver, Services, Setup, Transform};
-use loki_components::source::{api, gelf, journal};
+use loki_components::source::{api, awsfirehose, azure_event_hubs, gcplog, gelf, journal};
 use model::flow::{Consume, QueueControl};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
+use operators::{Operators, Pipeline, Records, Templates, Value};
+use otlp::Telemetry;
+use push_source::Push;
 use stages::Process;
 
 libfuzzer_sys::fuzz_target!(
@@ -33,6 +40,18 @@ const PARSERS: &[Parser] = &[
     },
     Parser { name: "queue", run: loki_components::write::fuzz, seeds: queue_seeds },
     Parser { name: "stages", run: process_lines, seeds: stage_seeds },
+    Parser { name: "text-stages", run: text_stages, seeds: text_stage_seeds },
+    Parser { name: "template-functions", run: template_functions, seeds: template_function_seeds },
+    Parser { name: "stage-expressions", run: stage_expressions, seeds: stage_expression_seeds },
+    Parser { name: "gcplog", run: gcplog::fuzz, seeds: gcplog_seeds },
+    Parser {
+        name: "event-hubs",
+        run: |data| azure_event_hubs::fuzz(&String::from_utf8_lossy(data)),
+        seeds: event_hubs_seeds,
+    },
+    Parser { name: "firehose", run: firehose, seeds: firehose_seeds },
+    Parser { name: "operators", run: run_operators, seeds: operator_seeds },
+    Parser { name: "expr", run: expression, seeds: expression_seeds },
 ];
 
 fn syslog_seeds() -> Vec<Vec<u8>> {
@@ -73,7 +92,6 @@ fn queue_seeds() -> Vec<Vec<u8>> {
 }
 
 const STAGES: &str = r#"
-forward_to = []
 stage.cri { }
 stage.docker { }
 stage.decolorize { }
@@ -97,27 +115,39 @@ impl Consume<Logs> for Discard {
     fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
 }
 
-fn pipeline() -> (Process, Fanout<Logs>) {
-    let setup = Setup::detached("loki.process.fuzz", Path::new("/nonexistent"), Services::default());
-    let arguments: stages::Arguments = syntax::decode_str(STAGES, &syntax::Scope::new()).unwrap();
-    let receiver = Receiver::new("discard");
-    receiver.fill(Discard);
-    (Process::new(&arguments, &setup).unwrap(), Fanout::new(vec![receiver], &setup).unwrap())
+fn setup() -> Setup {
+    Setup::detached("loki.process.fuzz", Path::new("/nonexistent"), Services::default())
+}
+
+struct Stages(Process, Fanout<Logs>);
+
+impl Stages {
+    fn new(blocks: &str) -> Result<Self, String> {
+        let text = format!("forward_to = []\n{blocks}");
+        let arguments: stages::Arguments =
+            syntax::decode_str(&text, &syntax::Scope::new()).map_err(|error| format!("{error:?}"))?;
+        let setup = setup();
+        let process = Process::new(&arguments, &setup).map_err(|error| format!("{error:?}"))?;
+        let receiver = Receiver::new("discard");
+        receiver.fill(Discard);
+        Ok(Self(process, Fanout::new(vec![receiver], &setup).unwrap()))
+    }
+
+    fn process(&self, data: &[u8]) {
+        let Self(process, next) = self;
+        let text = String::from_utf8_lossy(data);
+        let entries: Vec<Entry<'_>> =
+            text.split('\n').map(|line| Entry { time: 1, line, stream: 0, metadata: 0 }).collect();
+        let streams = [[("app", "a")].into_iter().collect::<Labels>()];
+        let receipt = Receipt::default();
+        process.apply(Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &receipt }, next);
+        process.release(true, next);
+    }
 }
 
 fn process_lines(data: &[u8]) {
-    thread_local! {
-        static PIPELINE: (Process, Fanout<Logs>) = pipeline();
-    }
-    let text = String::from_utf8_lossy(data);
-    let entries: Vec<Entry<'_>> =
-        text.split('\n').map(|line| Entry { time: 1, line, stream: 0, metadata: 0 }).collect();
-    let streams = [[("app", "a")].into_iter().collect::<Labels>()];
-    let receipt = Receipt::default();
-    PIPELINE.with(|(process, next)| {
-        process.apply(Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &receipt }, next);
-        process.release(true, next);
-    });
+    static PIPELINE: LazyLock<Stages> = LazyLock::new(|| Stages::new(STAGES).unwrap());
+    PIPELINE.process(data);
 }
 
 fn stage_seeds() -> Vec<Vec<u8>> {
@@ -126,5 +156,217 @@ fn stage_seeds() -> Vec<Vec<u8>> {
         r#"{"log":"{\"a\":{\"b\":[1]},\"time\":1.5}","stream":"stderr","time":"2026-01-02T03:04:05Z"}"#,
         r#"time="Fri, 02 Jan 2026 03:04:05 +0100" message="Key: value\r\nOther: \'x\'" flag"#,
         r#"time="Jan  2 03:04:05.678 CET""#,
+    ])
+}
+
+const TEXT_STAGES: &str = r#"
+stage.split_json { }
+stage.json { expressions = { message = "" } }
+stage.windowsevent { }
+stage.multiline { firstline = `^\S` }
+stage.pattern { pattern = "<ip> <_> [<date>] <rest>" }
+stage.regex { expression = `(?P<key>\w+)=(?P<value>\S*)` }
+stage.replace {
+    expression = `((\d)\d*)-(\S*)`
+    replace = "{{ .Value | upper }}"
+}
+stage.truncate {
+    rule {
+        limit = "32B"
+        suffix = "..."
+    }
+}
+stage.pack { labels = ["ip", "value"] }
+"#;
+
+fn text_stages(data: &[u8]) {
+    static PIPELINE: LazyLock<Stages> = LazyLock::new(|| Stages::new(TEXT_STAGES).unwrap());
+    PIPELINE.process(data);
+}
+
+fn text_stage_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        r#"[{"message":"Text.\r\n\r\nSubject:\r\n\tID:\t1\r\n\t\tmore"},2]"#,
+        "192.0.2.1 - [date] key=12-é\n  continued\nnext",
+    ])
+}
+
+/// Calls of the template functions that parse their arguments, each with a valid line.
+const TEMPLATE_CALLS: &[(&str, &str)] = &[
+    ("b32dec .Entry", "ME======"),
+    ("b64dec .Entry", "YQ=="),
+    ("camelcase .Entry", "a_b c"),
+    ("duration .Entry", "95"),
+    ("durationRound .Entry", "2h10m5.5s"),
+    ("fromJson .Entry", r#"{"a":[1,null]}"#),
+    ("semver .Entry", "v1.2.3-a.1+b"),
+    ("semverCompare .Entry `1.2.3`", ">=1.2, <2 || ^3.x || 1 - 2"),
+    ("snakecase .Entry", "HTTPServer2xx a"),
+    ("toDate .Entry .Entry", "Mon Jan _2 15:04:05.000 -07:00 2006"),
+    ("toDate `2006-01-02T15:04:05Z07:00` .Entry", "2026-01-02T03:04:05+01:00"),
+    ("urlParse .Entry", "https://u:p@example.com:1/a%20b?c=d#e"),
+];
+
+fn template_functions(data: &[u8]) {
+    static PIPELINE: LazyLock<Stages> = LazyLock::new(|| {
+        let stage = |(call, _): &(&str, &str)| {
+            format!("stage.template {{\nsource = \"a\"\ntemplate = \"{{{{ {call} }}}}\"\n}}\n")
+        };
+        Stages::new(&TEMPLATE_CALLS.iter().map(stage).collect::<String>()).unwrap()
+    });
+    PIPELINE.process(data);
+}
+
+fn template_function_seeds() -> Vec<Vec<u8>> {
+    TEMPLATE_CALLS.iter().map(|(_, line)| join![line]).collect()
+}
+
+/// Compiles the first line as a JMESPath expression, a selector and a pattern, and applies it to the others.
+fn stage_expressions(data: &[u8]) {
+    let text = String::from_utf8_lossy(data);
+    let Some((source, lines)) = text.split_once('\n') else { return };
+    if has_counted_repetition(source) {
+        return;
+    }
+    let source = syntax::quoted(source);
+    for block in [
+        format!("stage.json {{ expressions = {{ a = {source} }} }}"),
+        format!("stage.match {{\nselector = {source}\naction = \"drop\"\n}}"),
+        format!("stage.pattern {{ pattern = {source} }}"),
+    ] {
+        if let Ok(pipeline) = Stages::new(&block) {
+            pipeline.process(lines.as_bytes());
+        }
+    }
+}
+
+fn stage_expression_seeds() -> Vec<Vec<u8>> {
+    let document = r#"{"a":[{"b":1,"c":"x y"},{"b":2.5,"c":"é"}]}"#;
+    [
+        "a[?b > `1`].{d: c, e: b * `2`} | [::-1]",
+        "let $v = a[0] in [sort_by(a, &b)[*].c, split($v.c, ' '), find_first($v.c, 'y', `1`)]",
+        r#"{app=~"a.*", b!="c"} |= "a" !~ `\d`"#,
+        "{<a>:<_>,<b>",
+    ]
+    .map(|source| join![source, "\n", document])
+    .into()
+}
+
+fn gcplog_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        r#"{"message":{"attributes":{"a.B":"c"},"messageId":"1","data":"e30="},"subscription":"s"}"#,
+        r#"{"logName":"l","resource":{"type":"t","labels":{"aB":"c"}},"labels":{"d/e":null},
+        "timestamp":"2026-01-02T03:04:05.6Z","severity":"INFO","textPayload":"a\ud800"}"#,
+    ])
+}
+
+fn event_hubs_seeds() -> Vec<Vec<u8>> {
+    let message = r#"{"records":[{"time":"2026-01-02T03:04:05.6Z","resourceId":"r","operationName":"o","category":"c"}]}"#;
+    texts(&[message, &message.replace('"', "'")])
+}
+
+fn firehose(data: &[u8]) {
+    static FIREHOSE: LazyLock<awsfirehose::Firehose> = LazyLock::new(|| {
+        let text = "forward_to = []\nuse_incoming_timestamp = true";
+        let arguments: awsfirehose::Arguments = syntax::decode_str(text, &syntax::Scope::new()).unwrap();
+        <awsfirehose::Firehose as Push>::new(&arguments, &setup()).unwrap()
+    });
+    awsfirehose::fuzz(&FIREHOSE, data);
+}
+
+fn firehose_seeds() -> Vec<Vec<u8>> {
+    // A compressed CloudWatch Logs record with one event.
+    let record = "H4sIAAAAAAACA6tWyslPdy1LzSspVrKKrlYqycxNLS5JzC1QsjLXUQKyixPTU5WslBKVamNrAY5MDTwtAAAA";
+    vec![
+        join![r#"{"timestamp":2500,"records":[{"data":"YQ=="},{"data":""#, record, r#""}]}"#],
+        join![r#"{"commonAttributes":{"lbl_myTeam.name%":"a"}}"#],
+    ]
+}
+
+/// Lists of operators, each with valid lines.
+const OPERATORS: &[(&str, &str)] = &[
+    (
+        r#"{type = "container", add_metadata_from_filepath = false}"#,
+        "2026-01-02T03:04:05.6Z stdout P a\n2026-01-02T03:04:06Z stdout F b\n\
+         {\"log\":\"c\",\"stream\":\"stderr\",\"time\":\"2026-01-02T03:04:05Z\"}",
+    ),
+    (
+        r#"{type = "json_parser", parse_to = "body", parse_ints = true}, {type = "flatten", field = "body.a"},
+        {type = "time_parser", parse_from = "body.t", layout_type = "epoch", layout = "s.ms"},
+        {type = "time_parser", parse_from = "body.u", layout = "%Y-%m-%d %H:%M:%S.%L %z"},
+        {type = "severity_parser", parse_from = "body.s", mapping = {error = "5xx"}},
+        {type = "trace_parser"}, {type = "unquote", field = "body.q"}"#,
+        r#"{"a":{"q":"\"\\t\""},"t":1.5,"u":"2026-01-02 03:04:05.678 +0100","s":503,"span_id":"0a"}"#,
+    ),
+    (
+        r#"{type = "csv_parser", header = "u,q", lazy_quotes = true},
+        {type = "uri_parser", parse_from = "attributes.u", parse_to = "body"},
+        {type = "key_value_parser", parse_from = "attributes.q", parse_to = "resource"}"#,
+        r#"https://u@example.com:1/a?b=c%20d&b=e,"f=1 g='2 3'""#,
+    ),
+    (
+        r#"{type = "json_array_parser", parse_to = "body"}, {type = "sanitize_utf8"},
+        {type = "assign_keys", field = "body", keys = ["a", "b"]}"#,
+        r#"[1,{"a":null}]"#,
+    ),
+    (
+        r#"{type = "recombine", combine_field = "body", is_first_entry = "body not matches '^at'"}"#,
+        "a\nat b\nc",
+    ),
+];
+
+#[derive(syntax::Block, Clone, Debug, PartialEq)]
+struct OperatorArguments {
+    /// The operators.
+    operators: Operators,
+}
+
+/// Runs the operators that the first byte selects on the remaining lines. Asserts that the result is valid.
+fn run_operators(data: &[u8]) {
+    static COMPILED: LazyLock<Vec<Operators>> = LazyLock::new(|| {
+        let compile = |(list, _): &(&str, &str)| {
+            let text = format!("operators = [{list}]");
+            syntax::decode_str::<OperatorArguments>(&text, &syntax::Scope::new()).unwrap().operators
+        };
+        OPERATORS.iter().map(compile).collect()
+    });
+    let Some((selector, data)) = data.split_first() else { return };
+    let mut pipeline = Pipeline::new(&COMPILED[usize::from(*selector) % OPERATORS.len()]);
+    let (mut records, receipt) = (Records::default(), Receipt::default());
+    for line in String::from_utf8_lossy(data).split('\n') {
+        pipeline.process(operators::Entry::new(line.to_owned().into(), 1), &receipt, &mut records);
+    }
+    pipeline.flush(&mut records);
+    let Some(logs) = records.finish(receipt) else { return };
+    // JSON may be nested 128 levels deep, but validation accepts only about 30 levels of maps.
+    if data.iter().filter(|byte| matches!(**byte, b'[' | b'{')).count() < 30 {
+        for part in logs.parts() {
+            assert!(Telemetry::validate(logs.kind(), part.bytes.clone()).is_ok());
+        }
+    }
+}
+
+fn operator_seeds() -> Vec<Vec<u8>> {
+    (0_u8..).zip(OPERATORS).map(|(selector, (_, lines))| join![[selector], lines]).collect()
+}
+
+fn expression(data: &[u8]) {
+    let text = String::from_utf8_lossy(data);
+    if has_counted_repetition(&text) {
+        return;
+    }
+    let Ok(templates) = Templates::new(&BTreeMap::from([("a".to_owned(), format!("EXPR({text})"))])) else {
+        return;
+    };
+    let mut entry = operators::Entry::new("a é".to_owned().into(), 1);
+    entry.set_attribute("l", Value::List(vec![Value::Int(1), Value::Double(2.5)]));
+    drop(templates.set_attributes(&mut entry));
+}
+
+fn expression_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        r#"body not matches '^a' && 1 in attributes.l || !(resource?.a.b == nil) ? "x\n" : `y`"#,
+        r#"string(attributes["l"][-1] * 1_000 / 2 + 7 % 4) + join(split(trim(body, "a"), " "), ",")"#,
+        r#"(attributes.m ?? len([1, true])) >= int("2") and upper($) startsWith replace(body, "a", "A")"#,
     ])
 }

@@ -2,11 +2,19 @@
 
 #![no_main]
 
-use collector_fuzz::{Parser, double, field, join, queue_record_seeds, texts, varint, words};
-use otelcol_components::receiver::{faro, fluentforward, jaeger, syslog, zipkin};
+use std::fs::File;
+
+use collector_fuzz::{
+    Parser, double, field, has_counted_repetition, join, queue_record_seeds, temporary_file, texts, varint,
+    words,
+};
+use model::relabel::{Action, Config, Rules};
+use model::{LabelsBuilder, re2};
+use otelcol_components::receiver::{faro, fluentforward, influxdb, jaeger, kafka, nginx, syslog, zipkin};
 use otlp::Telemetry;
 use prometheus_components::receive_http::decoder::{Options, Rejections, RequestDecoder, Version};
 use prometheus_components::scrape::{fuzz_claims, fuzz_downstream_state, fuzz_handover_order};
+use pyroscope_components::{ebpf, java};
 
 libfuzzer_sys::fuzz_target!(
     init: collector_fuzz::write_seeds("receivers", PARSERS),
@@ -46,6 +54,27 @@ const PARSERS: &[Parser] = &[
         seeds: || texts(&[r#"[{"targets":["a:1"],"labels":{"b":"c\n"}},{}]"#]),
     },
     Parser { name: "zookeeper", run: discovery_components::zookeeper::fuzz, seeds: zookeeper_seeds },
+    Parser { name: "influxdb", run: |data| validate(influxdb::fuzz(data)), seeds: influxdb_seeds },
+    Parser { name: "kafka", run: |data| validate(kafka::fuzz(data)), seeds: kafka_seeds },
+    Parser { name: "nginx", run: |data| nginx::fuzz(&String::from_utf8_lossy(data)), seeds: nginx_seeds },
+    Parser { name: "profile-push", run: profile_push, seeds: profile_push_seeds },
+    Parser {
+        name: "jfr",
+        run: java::fuzz,
+        seeds: || vec![join![include_bytes!("../../components/pyroscope/testdata/hot.jfr")]],
+    },
+    Parser {
+        name: "elf",
+        run: |data| ebpf::fuzz_elf(&File::open(temporary_file("elf", data)).unwrap()),
+        seeds: elf_seeds,
+    },
+    Parser { name: "symbols", run: ebpf::fuzz_symbols, seeds: symbol_seeds },
+    Parser {
+        name: "maps",
+        run: |data| ebpf::fuzz_maps(&String::from_utf8_lossy(data)),
+        seeds: || texts(&["1000-2000 r-xp 00001000 08:01 7    /bin/a (deleted)"]),
+    },
+    Parser { name: "relabel", run: relabel, seeds: relabel_seeds },
 ];
 
 const NOW: u64 = 1_768_478_400_000;
@@ -184,4 +213,126 @@ fn zookeeper_seeds() -> Vec<Vec<u8>> {
     let data = frame(join![[0_u8; 16], b"\0\0\0\x02{}"]);
     let children = frame(join![[0_u8; 16], b"\0\0\0\x01\0\0\0\x01a"]);
     vec![join![session, data, children, data, children]]
+}
+
+fn influxdb_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        "# c\ncpu\\ a,host.name=h,t=a\\,b,otel.library.name=l i=1i,u=2u,f=1e3,b=t,s=\"a\\\"\" 5\r\n",
+        "a,temporality=delta counter=1,start_time=\"2026-01-02T03:04:05Z\"\nb count=9,sum=1,2=2,+Inf=9\n",
+        "prometheus,le=1 t_bucket=5 1\nprometheus t_count=9,t_sum=1 1\nprometheus,quantile=0.5 q=1\n",
+    ])
+}
+
+fn kafka_seeds() -> Vec<Vec<u8>> {
+    let tag = field(8, join![field(1, "k"), field(3, "v")]);
+    vec![
+        join![r#"{"a":[1,null,true,{"b":"c"}]}"#],
+        join![field(1, [1_u8; 16]), field(2, [2_u8; 8]), field(3, "name"), tag, field(10, field(1, "s"))],
+    ]
+}
+
+fn nginx_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        "Active connections: 1\nserver accepts handled requests\n2 3 4\nReading: 5 Writing: 6 Waiting: 7",
+    ])
+}
+
+fn profile_push(data: &[u8]) {
+    for content_type in ["application/json", "application/proto"] {
+        let mut headers = http::HeaderMap::new();
+        headers.insert(http::header::CONTENT_TYPE, http::HeaderValue::from_static(content_type));
+        pyroscope_components::receive_http::fuzz(&headers, data);
+    }
+}
+
+fn profile_push_seeds() -> Vec<Vec<u8>> {
+    let label = field(1, join![field(1, "__name__"), field(2, "cpu")]);
+    vec![
+        field(1, join![label, field(2, join![field(1, "profile"), field(2, "id")])]),
+        join![r#"{"series":[{"labels":[{"name":"a","value":"b"}],"samples":[{"rawProfile":"AQI="}]}]}"#],
+        join!["name=app%7Ba.b=c,service_name=d+e}&from=1"],
+    ]
+}
+
+/// Returns a Go function table with a header, the names at offset 72 and one function at 80.
+fn go_function_table() -> Vec<u8> {
+    let header = words(&[0xffff_fff1, 1, 0, 0x1000, 72, 80, 0, 0, 80]);
+    join![header, "main.ab\0", [0_u32, 12, 16, 0, 0].map(u32::to_le_bytes).concat()]
+}
+
+/// Returns one file with an ELF symbol table, and one with a Go function table.
+fn elf_seeds() -> Vec<Vec<u8>> {
+    let symbol = join![b"\x01\0\0\0\x02\0\x01\0", words(&[0x1000, 16])];
+    vec![
+        elf_file(&[(".symtab", symbol), (".strtab", join!["\0f\0"]), (".note.gnu.build-id", vec![1; 20])]),
+        elf_file(&[
+            (".text", vec![0; 16]),
+            (".gopclntab", go_function_table()),
+            (".go.module", vec![0; 184]),
+        ]),
+    ]
+}
+
+/// Encodes the file header, one segment, the sections, their names and the section headers.
+fn elf_file(sections: &[(&str, Vec<u8>)]) -> Vec<u8> {
+    const CONTENT_OFFSET: u64 = 64 + 56;
+    let section_header = |name: usize, kind: u64, offset: usize, size: usize| {
+        words(&[name as u64 | (kind << 32), 0, 0x1000, CONTENT_OFFSET + offset as u64, size as u64, 0, 1, 0])
+    };
+    let (mut content, mut names, mut headers) = (Vec::<u8>::new(), vec![0_u8], vec![0_u8; 64]);
+    for (name, data) in sections {
+        headers.extend(section_header(names.len(), 1, content.len(), data.len()));
+        names.extend(join![name, "\0"]);
+        content.extend_from_slice(data);
+    }
+    headers.extend(section_header(0, 3, content.len(), names.len()));
+    content.extend(names);
+    content.resize(content.len().next_multiple_of(8), 0);
+    let count = sections.len() as u16 + 2;
+    join![
+        b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0\x02\0\x3e\0\x01\0\0\0",
+        words(&[0x1000, 64, CONTENT_OFFSET + content.len() as u64]),
+        [0, 0, 64, 56, 1, 64, count, count - 1].map(u16::to_le_bytes).concat(),
+        words(&[1, 0, 0x1000, 0x1000, 256, 256, 1]),
+        content,
+        headers,
+    ]
+}
+
+fn symbol_seeds() -> Vec<Vec<u8>> {
+    vec![go_function_table(), join!["1000 T a [m]\n2000 t _ZN1a1bIiEEvT_\n3000 W _RNvCs1_1a1b\n"]]
+}
+
+/// Applies a pattern and a replacement to a value, each on its own line. Asserts that the fast paths of
+/// relabeling match the same values as the regular expression.
+fn relabel(data: &[u8]) {
+    let text = String::from_utf8_lossy(data);
+    let [pattern, replacement, value] = text.splitn(3, '\n').collect::<Vec<&str>>()[..] else { return };
+    let Ok(translation) = re2::translate_anchored(pattern) else { return };
+    if has_counted_repetition(pattern) {
+        return;
+    }
+    let Ok(regex) = translation.compile() else { return };
+    for action in [Action::Keep, Action::Replace] {
+        let mut config = Config {
+            source_labels: vec!["a".to_owned()],
+            regex: pattern.to_owned(),
+            action,
+            ..Config::default()
+        };
+        if action == Action::Replace {
+            (config.target_label, config.replacement) = ("b".to_owned(), replacement.to_owned());
+        }
+        let Ok(rules) = Rules::new(vec![config]) else { continue };
+        let mut labels: LabelsBuilder = [("a", value)].into_iter().collect();
+        assert_eq!(rules.apply(&mut labels), action == Action::Replace || regex.is_match(value));
+    }
+}
+
+fn relabel_seeds() -> Vec<Vec<u8>> {
+    texts(&[
+        "([^:]+)(?::\\d+)?;(?P<p>\\d+)\n$1:${p}$$\nh:1;2",
+        "a_.*|b|(c.+)\n$0\na_b",
+        "(?i)\\Qa.\\E[[:alpha:]\\x{41}-\\132\\pL]*?\\b\n$a\nA.b",
+    ])
 }

@@ -68,6 +68,12 @@ pub fn texts(texts: &[&str]) -> Vec<Vec<u8>> {
     texts.iter().map(|text| text.as_bytes().to_vec()).collect()
 }
 
+/// Returns whether text may contain a counted repetition such as `a{1000}`. Compiling such a regular
+/// expression without optimization can exceed the timeout.
+pub fn has_counted_repetition(text: &str) -> bool {
+    text.as_bytes().windows(2).any(|pair| pair[0] == b'{' && pair[1].is_ascii_digit())
+}
+
 /// Encodes a length-delimited protobuf field.
 pub fn field(number: u32, content: impl AsRef<[u8]>) -> Vec<u8> {
     let mut out = Vec::new();
