@@ -3,6 +3,8 @@
 
 mod release;
 
+// Links the replacements for musl's comparison functions into every program that uses this allocator.
+use memcmp as _;
 pub use release::release_freed_memory;
 
 /// Most memory is in columns and templates that live either for one scrape or for hours. mimalloc returns
