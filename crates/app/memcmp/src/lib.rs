@@ -43,7 +43,7 @@ pub unsafe extern "C" fn bcmp(left: *const u8, right: *const u8, len: usize) -> 
 unsafe fn first_difference(left: *const u8, right: *const u8, len: usize) -> (u64, u64) {
     if len < 8 {
         // SAFETY: the caller's guarantee.
-        return unsafe { (pack(left, len), pack(right, len)) };
+        return unsafe { (short_word(left, len), short_word(right, len)) };
     }
     // SAFETY: every call below has `offset + 8 <= len`.
     let words = |offset: usize| unsafe {
@@ -68,12 +68,12 @@ unsafe fn first_difference(left: *const u8, right: *const u8, len: usize) -> (u6
     words(len - 8)
 }
 
-/// Packs fewer than eight bytes into a word with overlapping reads, which preserves their order.
+/// Loads fewer than eight bytes into a word with overlapping reads, which preserves their order.
 ///
 /// # Safety
 /// The pointer must be valid for reads of `len` bytes.
 #[inline(always)]
-unsafe fn pack(bytes: *const u8, len: usize) -> u64 {
+unsafe fn short_word(bytes: *const u8, len: usize) -> u64 {
     // SAFETY: each branch reads only below `len`.
     let value = unsafe {
         if len >= 4 {
