@@ -1,4 +1,5 @@
 # Builds a static binary into an image with no shell or libraries, which runs as an unprivileged user.
+# deploy/image.sh creates the equivalent image for releases. Keep the two in sync.
 FROM rust:1.95-alpine AS build
 RUN apk add --no-cache musl-dev gcc make
 WORKDIR /src

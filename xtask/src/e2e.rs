@@ -5,7 +5,7 @@ use anyhow::Result;
 use crate::run;
 
 /// Arguments with which the suite does not need a debug build of the collector.
-const NO_BUILD: [&str; 5] = ["--collector", "--list", "--check", "--help", "-h"];
+const NO_BUILD: [&str; 6] = ["--collector", "--image", "--list", "--check", "--help", "-h"];
 
 /// # Errors
 /// A build or a scenario fails.

@@ -1,6 +1,7 @@
 //! `cargo xtask …`: development tasks. Each subcommand has its own file, and this one dispatches to them.
 
 mod compat;
+mod cross;
 mod debian;
 mod dependencies;
 mod docs;
@@ -11,6 +12,7 @@ mod pictures;
 #[cfg(feature = "proto")]
 mod proto;
 mod reference;
+mod release;
 mod run;
 mod style;
 mod test_suite;
@@ -27,6 +29,7 @@ cargo xtask COMMAND
   test [ARGS]   download the Debian packages for tests (extracted under target/debian) and run `cargo test --workspace ARGS`
   debian [PKG]  only download the packages for tests, or the named packages
   tools         install the programs that check, advisories and docs run under target/tools; requires micromamba
+  tools release install the programs that release and cross-check run; requires micromamba and pip
   check         check crate layering, import cycles, file style, dependencies and GitHub workflows
   advisories    check the dependencies for security advisories; downloads the RustSec database
   docs          build the documentation site in target/book and check its links
@@ -34,6 +37,8 @@ cargo xtask COMMAND
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   upgrade       test a rolling upgrade from a release; see `cargo xtask upgrade --help`
   windows       build the Windows executable, or take --binary EXE, and test it under Wine
+  release       build and verify the release artifacts; see `cargo xtask release --help`
+  cross-check   run Clippy on the collector for the named targets, or for all supported targets
   reference     generate docs/reference from the component schemas
   pictures      start a three-node cluster and save UI screenshots in docs/; requires chromium
   proto         generate the Rust types for proto/*.proto
@@ -47,7 +52,7 @@ fn main() -> Result<()> {
         "test" => test_suite::run(rest),
         "debian" if rest.is_empty() => debian::fetch(debian::TEST_PACKAGES).map(|_| ()),
         "debian" => debian::fetch(&rest.iter().map(String::as_str).collect::<Vec<_>>()).map(|_| ()),
-        "tools" => tools::install(),
+        "tools" => tools::install(rest),
         "check" => [layers::check, imports::check, style::check, dependencies::check, workflows::check]
             .iter()
             .try_for_each(|check| check()),
@@ -57,6 +62,8 @@ fn main() -> Result<()> {
         "e2e" => e2e::run(rest),
         "upgrade" => upgrade::run(rest),
         "windows" => windows::run(rest),
+        "release" => release::run(rest),
+        "cross-check" => cross::check(rest),
         "pictures" => pictures::write(),
         "reference" => reference::write(),
         #[cfg(feature = "proto")]

@@ -18,7 +18,12 @@ pub fn target_dir() -> PathBuf {
 
 /// A cargo command in the workspace's root.
 pub fn cargo() -> Command {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo_like(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+}
+
+/// Like [`cargo`], for another Cargo executable or a program that wraps Cargo.
+pub fn cargo_like(program: impl AsRef<std::ffi::OsStr>) -> Command {
+    let mut command = Command::new(program);
     command.current_dir(root());
     // `cargo run` sets these variables for xtask itself. ring's build script reruns when they change, which
     // would recompile everything that depends on TLS.

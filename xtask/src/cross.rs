@@ -1,0 +1,206 @@
+//! Sets up Cargo for other targets, and implements `cargo xtask cross-check`.
+//!
+//! Zig compiles the C dependencies and links, except for Windows, which uses MinGW. If rustup has not
+//! installed a target's standard library, Cargo builds it from source.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result, bail, ensure};
+
+use crate::run;
+use crate::tools::{self, Prerequisites};
+
+/// Static Linux on amd64.
+pub const LINUX_AMD64: &str = "x86_64-unknown-linux-musl";
+/// Static Linux on arm64.
+pub const LINUX_ARM64: &str = "aarch64-unknown-linux-musl";
+/// Windows with MinGW.
+pub const WINDOWS: &str = "x86_64-pc-windows-gnu";
+/// macOS, which can only be checked, because linking requires Apple's SDK.
+const MACOS: &str = "aarch64-apple-darwin";
+const TARGETS: [&str; 4] = [LINUX_AMD64, LINUX_ARM64, WINDOWS, MACOS];
+
+/// The location of the standard library's source in a sysroot.
+const SOURCE: &str = "lib/rustlib/src";
+
+/// Runs Clippy on the collector for each target, or for all targets if there are none.
+///
+/// # Errors
+/// Fails if a target is unknown, a tool is missing or Clippy reports a warning.
+pub fn check(targets: &[String]) -> Result<()> {
+    let targets =
+        if targets.is_empty() { TARGETS.to_vec() } else { targets.iter().map(String::as_str).collect() };
+    let mut prerequisites = Prerequisites::default();
+    for target in &targets {
+        require(target, &mut prerequisites)?;
+    }
+    prerequisites.check()?;
+    for target in targets {
+        eprintln!("checking {target}");
+        run::succeed(cargo("clippy", target)?.args([
+            "--locked",
+            "--package",
+            "collector",
+            "--",
+            "-Dwarnings",
+        ]))?;
+    }
+    Ok(())
+}
+
+/// Adds the tools that a target needs.
+///
+/// # Errors
+/// Fails if the target is unknown or rustc cannot run.
+pub fn require(target: &str, prerequisites: &mut Prerequisites) -> Result<()> {
+    ensure!(TARGETS.contains(&target), "unknown target `{target}`; the targets are {}", TARGETS.join(", "));
+    if target == WINDOWS {
+        prerequisites.system("x86_64-w64-mingw32-gcc", "gcc-mingw-w64-x86-64-win32");
+    } else {
+        prerequisites.tool("cargo-zigbuild");
+        prerequisites.tool("zig");
+    }
+    let toolchain = Toolchain::current()?;
+    let has_source = toolchain.sysroot.join(SOURCE).exists() || toolchain.copy_dir().exists();
+    if !toolchain.has_std(target) && !has_source && tools::find_in_path("micromamba").is_none() {
+        prerequisites.add(format!(
+            "the standard library for {target} is not installed; run `rustup target add {target}`"
+        ));
+    }
+    Ok(())
+}
+
+/// Returns `cargo SUBCOMMAND --target TARGET` in the workspace's root, with the toolchain set up. Binaries
+/// are written to Cargo's usual directory for the target.
+///
+/// # Errors
+/// Fails if the target is unknown or a tool is missing.
+pub fn cargo(subcommand: &str, target: &str) -> Result<Command> {
+    let mut prerequisites = Prerequisites::default();
+    require(target, &mut prerequisites)?;
+    prerequisites.check()?;
+    if target == MACOS && !matches!(subcommand, "check" | "clippy") {
+        bail!("{MACOS} supports only `check` and `clippy`, because linking requires Apple's SDK");
+    }
+    let toolchain = Toolchain::current()?;
+    let builds_std = !toolchain.has_std(target);
+    let sysroot = if builds_std {
+        toolchain.sysroot_with_source().with_context(|| {
+            format!("the standard library for {target} is not installed; run `rustup target add {target}`")
+        })?
+    } else {
+        toolchain.sysroot.clone()
+    };
+    let is_copy = sysroot != toolchain.sysroot;
+
+    let mut command;
+    if target == WINDOWS {
+        command = if is_copy { run::cargo_like(sysroot.join("bin/cargo")) } else { run::cargo() };
+        command.arg(subcommand);
+    } else {
+        command = run::cargo_like(tools::locate("cargo-zigbuild")?);
+        command.arg(if subcommand == "build" { "zigbuild" } else { subcommand });
+        command.env("CARGO_ZIGBUILD_ZIG_PATH", tools::locate("zig")?);
+    }
+    command.args(["--target", target]);
+    let variable = target.replace('-', "_");
+    if let Some(flags) = c_flags(target) {
+        command.env(format!("CFLAGS_{variable}"), flags);
+    }
+    if builds_std {
+        command.arg("-Zbuild-std=std,panic_unwind").env("RUSTC_BOOTSTRAP", "1");
+        // Build scripts rerun when RUSTC_BOOTSTRAP changes, which would invalidate the normal build.
+        command.env("CARGO_BUILD_BUILD_DIR", std::path::absolute(run::target_dir().join("cross/build"))?);
+        if target.ends_with("-musl") {
+            // The C runtime objects are part of the missing component. Zig provides its own.
+            let name = format!("CARGO_TARGET_{}_RUSTFLAGS", variable.to_uppercase());
+            command.env(name, "-Clink-self-contained=no");
+        }
+    }
+    if is_copy {
+        let (bin, path) = (sysroot.join("bin"), std::env::var_os("PATH").unwrap_or_default());
+        command.env("CARGO", bin.join("cargo")).env("RUSTC", bin.join("rustc"));
+        command.env("PATH", std::env::join_paths([bin].into_iter().chain(std::env::split_paths(&path)))?);
+        // rustc derives the sysroot from the path of its shared library, and `cargo run` adds the original.
+        command.env_remove("LD_LIBRARY_PATH");
+    }
+    Ok(command)
+}
+
+fn c_flags(target: &str) -> Option<&'static str> {
+    match target {
+        // Zig disables this feature explicitly, which breaks the AVX-512 functions that libdeflate selects at
+        // run time. The flag does not enable AVX-512 for other code.
+        LINUX_AMD64 => Some("-mevex512"),
+        // For later versions, mimalloc includes CommonCrypto headers that only Apple's SDK has.
+        MACOS => Some("-DMAC_OS_X_VERSION_MIN_REQUIRED=1070"),
+        _ => None,
+    }
+}
+
+/// The active Rust toolchain.
+struct Toolchain {
+    sysroot: PathBuf,
+    version: String,
+}
+
+impl Toolchain {
+    fn current() -> Result<Self> {
+        let rustc =
+            |argument: &str| run::output(Command::new("rustc").current_dir(run::root()).arg(argument));
+        let version = rustc("--version")?.split(' ').nth(1).context("rustc printed no version")?.to_owned();
+        Ok(Self { sysroot: rustc("--print=sysroot")?.trim().into(), version })
+    }
+
+    fn has_std(&self, target: &str) -> bool {
+        self.sysroot.join("lib/rustlib").join(target).join("lib").is_dir()
+    }
+
+    fn copy_dir(&self) -> PathBuf {
+        run::target_dir().join(format!("cross/rust-{}", self.version))
+    }
+
+    /// Returns a sysroot that contains the standard library's source. Without rustup's `rust-src`, that is a
+    /// copy with the source from conda-forge, so that the installed toolchain stays unmodified.
+    fn sysroot_with_source(&self) -> Result<PathBuf> {
+        if self.sysroot.join(SOURCE).exists() {
+            return Ok(self.sysroot.clone());
+        }
+        let copy = std::path::absolute(self.copy_dir())?;
+        if copy.exists() {
+            return Ok(copy);
+        }
+        // The final rename keeps an interrupted installation from being used.
+        let partial = copy.with_file_name("partial");
+        if partial.exists() {
+            fs::remove_dir_all(&partial)?;
+        }
+        let (package, sysroot) = (partial.join("package"), partial.join("sysroot"));
+        fs::create_dir_all(&sysroot)?;
+        run::succeed(tools::conda_create(&package, "rust-src", &self.version).arg("--no-deps"))?;
+        for directory in ["bin", "lib"] {
+            link_or_copy(&self.sysroot.join(directory), &sysroot)?;
+        }
+        fs::rename(package.join(SOURCE), sysroot.join(SOURCE))?;
+        fs::rename(&sysroot, &copy)?;
+        fs::remove_dir_all(&partial)?;
+        Ok(copy)
+    }
+}
+
+/// Copies a directory into another, with hard links if both are on the same file system.
+fn link_or_copy(directory: &Path, parent: &Path) -> Result<()> {
+    let copy = |flag: &str| run::output(Command::new("cp").args(["-a", flag]).arg(directory).arg(parent));
+    copy("--link").or_else(|_| copy("--remove-destination")).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn unknown_target_error_lists_the_targets() {
+        let error = super::cargo("build", "arm64").unwrap_err().to_string();
+        assert!(error.starts_with("unknown target `arm64`") && error.contains(super::LINUX_ARM64), "{error}");
+    }
+}

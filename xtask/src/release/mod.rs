@@ -1,0 +1,161 @@
+//! `cargo xtask release`: builds, verifies and packages the static Linux binaries
+//! (docs/development/releasing.md).
+
+mod archives;
+mod options;
+mod packages;
+mod sbom;
+mod scrape_test;
+mod verify;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+use crate::tools::Prerequisites;
+use crate::{cross, run};
+use options::{Arch, Options};
+
+/// The workspace's version, which xtask shares with the collector.
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The locations and the timestamp that all artifacts share.
+struct Release {
+    /// The directory of the finished artifacts.
+    output: PathBuf,
+    /// The directory of intermediate files.
+    staging: PathBuf,
+    /// The modification time of every packaged file, in seconds since the Unix epoch.
+    epoch: u64,
+}
+
+/// # Errors
+/// Fails if an argument is invalid, a tool is missing, or a build, verification or packaging step fails.
+pub fn run(arguments: &[String]) -> Result<()> {
+    if arguments.iter().any(|argument| argument == "--help" || argument == "-h") {
+        print!("{}", options::HELP);
+        return Ok(());
+    }
+    let options = Options::parse(arguments)?;
+    check_prerequisites(&options)?;
+    let target_dir = std::path::absolute(run::target_dir())?;
+    let work = target_dir.join("release-staging");
+    let release = Release { output: work.join("artifacts"), staging: work.join("files"), epoch: epoch()? };
+    remove_dir(&work)?;
+    fs::create_dir_all(&release.output)?;
+
+    let mut binaries = Vec::new();
+    for &arch in &options.architectures {
+        let binary = match options.binary(arch) {
+            Some(binary) => binary.to_owned(),
+            None => build(arch, &options.profile, &target_dir)?,
+        };
+        eprintln!("verifying {}", binary.display());
+        verify::check_static(arch, &binary)?;
+        if !options.skip_scrape_test {
+            scrape_test::run(verify::command(arch, &binary), &release.staging.join(arch.name))
+                .with_context(|| format!("{} failed the scrape test", binary.display()))?;
+        }
+        binaries.push((arch, binary));
+    }
+    for (arch, binary) in &binaries {
+        eprintln!("packaging {}", arch.name);
+        archives::binary(&release, *arch, binary)?;
+        packages::deb(&release, *arch, binary)?;
+        packages::rpm(&release, *arch, binary)?;
+    }
+    eprintln!("packaging the image, the chart and the SBOM");
+    archives::image(&release, binaries.iter().map(|(_, binary)| binary.as_path()))?;
+    archives::chart(&release)?;
+    sbom::write(&options.architectures, &release.output.join(format!("collector-{VERSION}.cdx.json")))?;
+    let checksums = write_checksums(&release.output)?;
+
+    // The previous artifacts are replaced only by a complete set.
+    let destination = target_dir.join("release-artifacts");
+    remove_dir(&destination)?;
+    fs::rename(&release.output, &destination)?;
+    remove_dir(&work)?;
+    println!("{checksums}\nwrote the artifacts to {}", destination.display());
+    Ok(())
+}
+
+fn check_prerequisites(options: &Options) -> Result<()> {
+    let mut prerequisites = Prerequisites::default();
+    for &arch in &options.architectures {
+        if options.binary(arch).is_none() {
+            cross::require(arch.target, &mut prerequisites)?;
+        }
+        if let Some(emulator) = verify::emulator(arch).filter(|_| !options.skip_scrape_test) {
+            prerequisites.system(&emulator, "qemu-user");
+        }
+    }
+    prerequisites.tool("helm");
+    for (name, package) in [
+        ("bash", "bash"),
+        ("dpkg-deb", "dpkg"),
+        ("gzip", "gzip"),
+        ("readelf", "binutils"),
+        ("rpmbuild", "rpm"),
+        ("sha256sum", "coreutils"),
+        ("tar", "tar"),
+        // deploy/image.sh copies these into the image.
+        ("/usr/share/ca-certificates/mozilla", "ca-certificates"),
+        ("/usr/share/zoneinfo", "tzdata"),
+    ] {
+        prerequisites.system(name, package);
+    }
+    prerequisites.check()
+}
+
+/// Returns `SOURCE_DATE_EPOCH`, or the time of the commit.
+fn epoch() -> Result<u64> {
+    let text = match std::env::var("SOURCE_DATE_EPOCH") {
+        Ok(text) => text,
+        Err(_) => {
+            run::output(Command::new("git").current_dir(run::root()).args(["log", "-1", "--format=%ct"]))
+                .context("cannot read the commit time; outside a Git checkout, set SOURCE_DATE_EPOCH")?
+        }
+    };
+    text.trim()
+        .parse()
+        .with_context(|| format!("SOURCE_DATE_EPOCH must be a number of seconds, not `{text}`"))
+}
+
+fn build(arch: Arch, profile: &str, target_dir: &Path) -> Result<PathBuf> {
+    let mut cargo = cross::cargo("build", arch.target)?;
+    cargo.args(["--locked", "--package", "collector", "--bin", "collector", "--profile", profile]);
+    run::succeed(cargo.env("CARGO_TARGET_DIR", target_dir))?;
+    let directory = match profile {
+        "dev" | "test" => "debug",
+        "bench" => "release",
+        other => other,
+    };
+    Ok(target_dir.join(arch.target).join(directory).join("collector"))
+}
+
+fn write_checksums(directory: &Path) -> Result<String> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        names.push(entry?.file_name());
+    }
+    names.sort();
+    let checksums = run::output(Command::new("sha256sum").current_dir(directory).args(names))?;
+    fs::write(directory.join("SHA256SUMS"), &checksums)?;
+    Ok(checksums)
+}
+
+fn remove_dir(directory: &Path) -> Result<()> {
+    if directory.exists() {
+        fs::remove_dir_all(directory).with_context(|| format!("cannot remove {}", directory.display()))?;
+    }
+    Ok(())
+}
+
+/// Copies a file with the given octal mode, and creates its directories with mode 755 regardless of the
+/// umask. A relative source is in the workspace.
+fn install(source: impl AsRef<Path>, mode: &str, destination: &Path) -> Result<()> {
+    let source = run::root().join(source);
+    run::succeed(Command::new("install").args(["-D", "--mode", mode]).arg(source).arg(destination))
+}
