@@ -10,10 +10,6 @@ use anyhow::{Context as _, Result, ensure};
 use crate::proxy::Proxy;
 use crate::repository;
 
-/// The image name that the installation guide uses. The image is imported, never pulled.
-const COLLECTOR_IMAGE: &str = "registry.example/collector:0.1.0";
-const MOCK_IMAGE: &str = "localhost/e2e-mock:1";
-
 pub enum ClusterAccess {
     Managed { directory: PathBuf },
     Existing { kubeconfig: PathBuf, load_image: String },
@@ -66,12 +62,9 @@ impl Cluster {
         Ok(Self { api: Proxy::start(&access, &run)?, access, run, _guard: guard })
     }
 
-    /// Builds the collector and mock images in `directory`, and imports them on every node.
-    pub fn load_images(&self, collector: &Path, directory: &Path) -> Result<()> {
-        let mock = std::env::current_exe()?;
-        for (kind, name, binary) in [("collector", COLLECTOR_IMAGE, collector), ("mock", MOCK_IMAGE, &mock)] {
-            let archive = directory.join(format!("{kind}.tar"));
-            output(script("image.sh").args([kind, name]).arg(binary).arg(&archive))?;
+    /// Imports image archives on every node, and deletes them.
+    pub fn load_images(&self, archives: [PathBuf; 2]) -> Result<()> {
+        for archive in archives {
             match &self.access {
                 ClusterAccess::Managed { directory } => {
                     output(script("cluster.sh").arg("load").arg(directory).arg(&archive))?
@@ -152,7 +145,7 @@ fn isolate(command: &mut Command, kubeconfig: &Path) {
     command.env_clear().envs(preserved_vars).env("KUBECONFIG", kubeconfig);
 }
 
-fn script(name: &str) -> Command {
+pub fn script(name: &str) -> Command {
     Command::new(repository("tests/e2e/scripts").join(name))
 }
 

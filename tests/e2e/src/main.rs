@@ -5,6 +5,7 @@
 
 mod cluster;
 mod guide;
+mod image;
 mod installation;
 mod mock;
 mod proxy;
@@ -34,6 +35,9 @@ struct Options {
     /// The Linux binary to test [default: a debug build, which `cargo xtask e2e` creates]
     #[arg(long, value_name = "PATH")]
     collector: Option<PathBuf>,
+    /// Test an image archive from `cargo xtask release` instead of a binary
+    #[arg(long, value_name = "ARCHIVE", conflicts_with = "collector")]
+    image: Option<PathBuf>,
     /// Use the current context of this file instead of starting a cluster
     #[arg(long, value_name = "PATH", requires = "load_image")]
     kubeconfig: Option<PathBuf>,

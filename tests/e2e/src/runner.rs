@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use parking_lot::Mutex;
 
 use crate::cluster::{Cluster, ClusterAccess, check_machine};
+use crate::image::{self, Collector};
 use crate::installation::Installation;
 use crate::scenarios::{self, LANES, Scenario};
 use crate::{Options, repository};
@@ -47,15 +48,18 @@ pub fn run(options: &Options) -> Result<()> {
         },
         _ => ClusterAccess::Managed { directory: directory.join("cluster") },
     };
-    let collector = options.collector.clone().unwrap_or_else(|| target.join("debug/collector"));
-    let collector = canonicalize_flag_path("--collector", &collector)?;
+    let collector = if let Some(archive) = &options.image {
+        Collector::Image(canonicalize_flag_path("--image", archive)?)
+    } else {
+        let binary = options.collector.clone().unwrap_or_else(|| target.join("debug/collector"));
+        Collector::Binary(canonicalize_flag_path("--collector", &binary)?)
+    };
 
     let start = Instant::now();
     let cluster = Cluster::start(access)?;
     let directory = directory.join(format!("run-{}", cluster.run));
     std::fs::create_dir_all(&directory)?;
-    std::os::unix::fs::symlink(&collector, directory.join("collector"))?;
-    cluster.load_images(&collector, &directory).context("cannot load the images")?;
+    cluster.load_images(image::prepare(&collector, &directory)?).context("cannot load the images")?;
     scenarios::create_missing_crds(&cluster)?;
     println!("cluster ready after {} s; logs are in {}", start.elapsed().as_secs(), directory.display());
 

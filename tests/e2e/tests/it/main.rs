@@ -24,6 +24,7 @@ fn invalid_arguments_are_rejected_before_a_cluster_starts() {
     for (arguments, message) in [
         (&["instal"][..], "unknown scenario `instal`"),
         (&["--collector", "missing"], "--collector: cannot open missing"),
+        (&["--image", "missing"], "--image: cannot open missing"),
         (&["--kubeconfig", "missing"], "--load-image"),
         (&["--kubeconfig", "missing", "--load-image", "false"], "--kubeconfig: cannot open missing"),
     ] {
