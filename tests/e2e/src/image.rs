@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::cluster::{output, script};
 
 /// The image name that the installation guide uses. The image is imported, never pulled.
-const COLLECTOR_IMAGE: &str = "registry.example/collector:0.1.0";
+const COLLECTOR_IMAGE: &str = "registry.example/collector:1.0.0";
 const MOCK_IMAGE: &str = "localhost/e2e-mock:1";
 
 /// The form in which the collector is provided.
