@@ -338,11 +338,8 @@ fn run_operators(data: &[u8]) {
     }
     pipeline.flush(&mut records);
     let Some(logs) = records.finish(receipt) else { return };
-    // JSON may be nested 128 levels deep, but validation accepts only about 30 levels of maps.
-    if data.iter().filter(|byte| matches!(**byte, b'[' | b'{')).count() < 30 {
-        for part in logs.parts() {
-            assert!(Telemetry::validate(logs.kind(), part.bytes.clone()).is_ok());
-        }
+    for part in logs.parts() {
+        assert!(Telemetry::validate(logs.kind(), part.bytes.clone()).is_ok());
     }
 }
 

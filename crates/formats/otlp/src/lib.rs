@@ -31,7 +31,7 @@ pub use message::{FieldValue, Message};
 pub use origin::{NameValuePairs, Origin};
 pub use rewrite::{Entry, Level};
 pub use telemetry::{Kind, Otlp, Part, Telemetry};
-pub use value::{Value, json_object, json_text, write_pair};
+pub use value::{MAX_VALUE_DEPTH, Value, json_object, json_text, write_pair};
 pub use walk::{Group, MetricKind, Points};
 
 /// Returns the current time in nanoseconds since the epoch.

@@ -11,6 +11,10 @@ use proto::write;
 use crate::message::FieldValue;
 use crate::seek::{seek, split_payload};
 
+/// The maximum number of nested lists and maps in an encoded value. Decoders accept 100 nested messages. A
+/// map takes three, and the deepest attribute value, that of an exemplar, starts at the ninth.
+pub const MAX_VALUE_DEPTH: usize = 30;
+
 /// A decoded `AnyValue`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Value<'a> {
@@ -61,8 +65,14 @@ impl<'a> Value<'a> {
         value
     }
 
-    /// Encodes the value as an `AnyValue`.
+    /// Encodes the value as an `AnyValue`. Lists and maps beyond [`MAX_VALUE_DEPTH`] levels are encoded as
+    /// JSON strings, because a receiver would otherwise reject the whole request.
     pub fn write(&self, out: &mut Vec<u8>) {
+        self.write_nested(MAX_VALUE_DEPTH, out);
+    }
+
+    /// Encodes the value with at most `levels` nested lists and maps.
+    fn write_nested(&self, levels: usize, out: &mut Vec<u8>) {
         match self {
             Self::Empty => {}
             Self::Text(text) => write::bytes(1, text.as_bytes(), out),
@@ -70,13 +80,19 @@ impl<'a> Value<'a> {
             Self::Int(number) => write::number(3, *number as u64, out),
             Self::Double(number) => write::fixed64(4, number.to_bits(), out),
             Self::Bytes(bytes) => write::bytes(7, bytes, out),
+            Self::List(_) | Self::Map(_) if levels == 0 => write::bytes(1, self.to_text().as_bytes(), out),
             Self::List(values) => write::message(5, out, |out| {
-                values.iter().for_each(|value| write::message(1, out, |out| value.write(out)));
+                for value in values {
+                    write::message(1, out, |out| value.write_nested(levels - 1, out));
+                }
             }),
             Self::Map(pairs) => write::message(6, out, |out| {
-                pairs
-                    .iter()
-                    .for_each(|(key, value)| write::message(1, out, |out| write_pair(key, value, out)));
+                for (key, value) in pairs {
+                    write::message(1, out, |out| {
+                        write::bytes(1, key.as_bytes(), out);
+                        write::message(2, out, |out| value.write_nested(levels - 1, out));
+                    });
+                }
             }),
         }
     }
@@ -314,5 +330,35 @@ mod tests {
         ] {
             assert_eq!(value.to_text(), text);
         }
+    }
+
+    fn nested(levels: usize, innermost: Value<'static>) -> Value<'static> {
+        (0..levels).fold(innermost, |inner, _| Value::Map(vec![("k".into(), inner)]))
+    }
+
+    #[test]
+    fn levels_beyond_the_limit_are_encoded_as_json() {
+        for (innermost, expected) in [
+            (Value::Int(1), Value::Int(1)),
+            (nested(2, Value::Int(1)), Value::from(r#"{"k":{"k":1}}"#)),
+            (Value::List(vec![Value::Bool(true)]), Value::from("[true]")),
+        ] {
+            let mut encoded = Vec::new();
+            nested(MAX_VALUE_DEPTH, innermost).write(&mut encoded);
+            assert_eq!(Value::read(&encoded), nested(MAX_VALUE_DEPTH, expected));
+        }
+    }
+
+    #[test]
+    fn deeply_nested_exemplar_attribute_is_valid() {
+        let mut request = Vec::new();
+        write_pair("k", &nested(128, Value::Int(1)), &mut request);
+        // From the inside: attribute, exemplar, data point, gauge, metric, scope and resource.
+        for number in [7, 5, 1, 5, 2, 2, 1] {
+            let content = std::mem::take(&mut request);
+            write::bytes(number, &content, &mut request);
+        }
+        let telemetry = crate::Telemetry::validate(crate::Kind::Metrics, request.into()).unwrap();
+        assert_eq!(telemetry.items(), 1);
     }
 }

@@ -123,7 +123,6 @@ impl ResolvedPath {
     ) -> Result<(), RunError> {
         let Some((first, rest)) = self.keys.split_first() else {
             let pairs = if datum.is_nil() { Vec::new() } else { datum.into_map()? };
-            pairs.iter().try_for_each(|(_, value)| check_depth(value, MAX_DEPTH))?;
             message_mut(entry, self.part).set_attributes(number, &pairs);
             return Ok(());
         };
@@ -135,7 +134,6 @@ impl ResolvedPath {
             store_at(&mut root, rest, value, eval_context)?;
             value = root;
         }
-        check_depth(&value, MAX_DEPTH)?;
         message_mut(entry, self.part).set_attribute(number, &name, &value);
         Ok(())
     }
@@ -158,7 +156,6 @@ impl ResolvedPath {
             store_at(&mut root, &self.keys, value, eval_context)?;
             value = root;
         }
-        check_depth(&value, MAX_DEPTH)?;
         replace_value(message_mut(entry, self.part), number, &value);
         Ok(())
     }
@@ -265,21 +262,6 @@ impl ResolvedPath {
             _ => write_messages(point, number, self.name, datum)?,
         }
         Ok(())
-    }
-}
-
-/// The maximum nesting depth of lists and maps. Each level is up to three protobuf messages, and receivers
-/// accept 100 nested messages.
-const MAX_DEPTH: usize = 28;
-
-fn check_depth(value: &Value<'_>, remaining: usize) -> Result<(), RunError> {
-    match value {
-        Value::List(_) | Value::Map(_) if remaining == 0 => {
-            Err(format!("a value has more than {MAX_DEPTH} levels of nested lists and maps").into())
-        }
-        Value::List(values) => values.iter().try_for_each(|value| check_depth(value, remaining - 1)),
-        Value::Map(pairs) => pairs.iter().try_for_each(|(_, value)| check_depth(value, remaining - 1)),
-        _ => Ok(()),
     }
 }
 

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use net::{BodyEncoding, Encoding};
-use otlp::Value;
+use otlp::{MAX_VALUE_DEPTH, Value};
 use proto::write;
 use push_source::WorkingMemory;
 
@@ -18,8 +18,6 @@ pub(super) const MAX_EVENT_BYTES: usize = 64 << 20;
 const MAX_OUTPUT_BYTES: usize = 128 << 20;
 /// The maximum number of keys in a map.
 const MAX_KEYS: usize = 10_000;
-/// The maximum nesting of a value. Each map takes three of the 100 levels that OTLP decoders allow.
-const MAX_DEPTH: usize = 30;
 /// The memory that converting a record can need for each of its bytes. Invalid UTF-8 triples in size and is
 /// copied into growing buffers.
 const CONVERSION_FACTOR: usize = 12;
@@ -172,9 +170,6 @@ fn write_pairs(
 
 /// Writes the fields of an `AnyValue`.
 fn write_value(value: &[u8], depth: usize, out: &mut Vec<u8>) -> Result<(), &'static str> {
-    if depth > MAX_DEPTH {
-        return Err("a value is nested more than 30 levels deep");
-    }
     if out.len() > MAX_OUTPUT_BYTES {
         return Err(TOO_LARGE);
     }
@@ -189,6 +184,8 @@ fn write_value(value: &[u8], depth: usize, out: &mut Vec<u8>) -> Result<(), &'st
         Token::Bytes(text) => Value::Text(String::from_utf8_lossy(text)),
         Token::Extension(_, bytes) => Value::Bytes(bytes.into()),
         Token::Reserved => return Err("the event is not valid MessagePack"),
+        // The remaining levels stay in MessagePack, which needs no recursion however many there are.
+        Token::Array(_) | Token::Map(_) if depth == MAX_VALUE_DEPTH => Value::Bytes(value.into()),
         Token::Array(_) => {
             return write::message(5, out, |out| {
                 while let Some(item) = msgpack::value(&mut rest) {
@@ -258,10 +255,20 @@ mod tests {
     }
 
     #[test]
-    fn malformed_and_deeply_nested_events_are_rejected() {
-        let nested = |depth| [b"\x93\xa1t\x01".to_vec(), b"\x81\xa1k".repeat(depth), vec![1]].concat();
-        assert!(convert(&nested(MAX_DEPTH + 1)).is_ok());
-        assert!(convert(&nested(MAX_DEPTH + 2)).is_err());
+    fn levels_beyond_the_limit_are_kept_as_bytes() {
+        // The first map is the record.
+        let nested =
+            |depth: usize| [b"\x93\xa1t\x01".to_vec(), b"\x81\xa1k".repeat(depth + 1), vec![1]].concat();
+        assert!(convert(&nested(MAX_VALUE_DEPTH)).unwrap()[0].contains(r#"{"k":1}"#));
+        assert!(convert(&nested(MAX_VALUE_DEPTH + 1)).unwrap()[0].contains(r#"{"k":"gaFrAQ=="}"#));
+        let event = nested(10_000);
+        let records = decode(&event, &mut WorkingMemory::new(0)).unwrap().records;
+        let logs = records.into_telemetry(Receipt::default());
+        assert!(otlp::Telemetry::validate(logs.kind(), logs.parts()[0].bytes.clone()).is_ok());
+    }
+
+    #[test]
+    fn malformed_events_are_rejected() {
         let events: [&[u8]; 4] = [
             b"\x92\x01\x02",
             b"\x93\xa1t\xc3\x80",
