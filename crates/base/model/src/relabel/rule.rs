@@ -10,6 +10,10 @@ use super::{Action, Config, Error, NameScheme};
 use crate::LabelsBuilder;
 use crate::re2::Template;
 
+/// The maximum number of labels that `labelmap` inserts one by one. An insertion takes linear time, so with
+/// more copies the set is sorted once instead, at the cost of no longer sharing its base.
+const MAX_INSERTED_COPIES: usize = 256;
+
 /// A validated and compiled rule. Two rules are equal if their configurations are equal.
 #[derive(Clone, Debug)]
 pub struct Rule {
@@ -177,6 +181,12 @@ fn map_names(labels: &mut LabelsBuilder, pattern: &Matcher, template: &Template)
         .filter_map(|(name, value)| Some((replace_match(name, pattern, template)?, value.to_owned())))
         .filter(|(name, _)| !name.is_empty())
         .collect();
+    if copies.len() > MAX_INSERTED_COPIES {
+        let copies = copies.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        // Of duplicate names, the last one wins.
+        *labels = labels.iter().chain(copies).collect();
+        return;
+    }
     for (name, value) in copies {
         labels.set(&name, &value);
     }

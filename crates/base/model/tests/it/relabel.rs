@@ -274,3 +274,18 @@ fn invalid_label_name_is_skipped_and_recorded() {
         "an empty target name is not recorded"
     );
 }
+
+#[test]
+fn labelmap_gives_the_same_result_for_few_and_many_labels() {
+    let rules = Rules::new(vec![rule(&[("action", "labelmap"), ("regex", "[yz]_(.+)")])]).unwrap();
+    for count in [3, 10_000] {
+        // Both copies collide with an existing label, and the later one in name order wins.
+        let with_values = |values: [&'static str; 3]| -> LabelsBuilder {
+            let names = |index: usize| ["", "y_", "z_"].map(|prefix| format!("{prefix}a{index}"));
+            (0..count).flat_map(|index| names(index).into_iter().zip(values)).collect()
+        };
+        let mut labels = with_values(["old", "y", "z"]);
+        assert!(rules.apply(&mut labels));
+        assert!(labels == with_values(["z", "y", "z"]), "{count} labels");
+    }
+}
