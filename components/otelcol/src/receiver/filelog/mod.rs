@@ -28,6 +28,7 @@ pub use arguments::Arguments;
 use records::{Converter, Format, OFFSET_LABEL, PATH_LABEL};
 use search::Search;
 
+use super::item_counters::{self, Outcome};
 use crate::own_metrics::Identified;
 
 /// The minimum interval between searches for new files. Health is updated after each search.
@@ -66,10 +67,8 @@ struct Forwarder {
 
 impl Forwarder {
     fn new(arguments: &Arguments, format: Format, setup: &Setup) -> Result<Self, String> {
-        let accepted = Identified::new("receiver", FileLog::NAME, setup).counter(
-            "otelcol_receiver_accepted_log_records_total",
-            "Number of log records successfully pushed into the pipeline.",
-        );
+        let metrics = Identified::new("receiver", FileLog::NAME, setup);
+        let accepted = item_counters::register_single(&metrics, Kind::Logs, Outcome::Accepted, "");
         Ok(Self {
             converter: Mutex::new(Converter::new(arguments, format)),
             outputs: Fanout::new(arguments.output.receivers(), setup).map_err(|error| error.to_string())?,

@@ -20,6 +20,7 @@ use prometheus::IntCounter;
 use proto::write;
 use syntax::{Block, Stability};
 
+use super::item_counters::{self, Outcome};
 use crate::Output;
 use crate::own_metrics::Identified;
 pub use listeners::{Connection, Listeners, ReadBuffer, check_address};
@@ -173,18 +174,12 @@ impl<R: SocketReceiver> Component for SocketComponent<R> {
         let output = R::take_output(&mut arguments);
         let outputs = Fanout::new(output.receivers(), setup).map_err(BuildError::new)?;
         let metrics = Identified::new("receiver", R::NAME, setup);
-        let counter = |outcome: &str, help: &str| {
-            let name = format!("otelcol_receiver_{outcome}_log_records_total");
-            let counter = if R::TRANSPORT.is_empty() {
-                metrics.counter(&name, help)
-            } else {
-                let counters = metrics.counters(&name, help, &["transport"]);
-                counters.map(|counters| counters.with_label_values(&[R::TRANSPORT]))
-            };
-            counter.map_err(BuildError::new)
+        let counter = |outcome: Outcome| {
+            item_counters::register_single(&metrics, Kind::Logs, outcome, R::TRANSPORT)
+                .map_err(BuildError::new)
         };
         // Always zero, as in the other receivers. Dashboards add it to the rejected records.
-        counter("failed", "Number of log records that failed because of an internal error.")?;
+        counter(Outcome::Failed)?;
         let invalid = setup.metrics().counter(
             "collector_receiver_invalid_messages_total",
             "Number of messages that were malformed or exceeded a limit.",
@@ -192,11 +187,8 @@ impl<R: SocketReceiver> Component for SocketComponent<R> {
         let pipeline = Arc::new(Pipeline {
             id: setup.id().into(),
             outputs: ArcSwap::from_pointee(outputs),
-            accepted: counter("accepted", "Number of log records successfully pushed into the pipeline.")?,
-            rejected: counter(
-                "refused",
-                "Number of log records that could not be pushed into the pipeline.",
-            )?,
+            accepted: counter(Outcome::Accepted)?,
+            rejected: counter(Outcome::Rejected)?,
             invalid: invalid.map_err(BuildError::new)?,
             last_warning: Mutex::default(),
             incomplete_messages: StateLimit::new(setup, "incomplete_messages", 8)?,
