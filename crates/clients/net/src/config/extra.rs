@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
-use syntax::{Block, Decoder, Object, Schema, Statement};
 
 use crate::auth::jwt::Algorithm;
 use crate::client::liveness::Liveness;
@@ -86,22 +85,4 @@ pub struct RoleSession {
     pub region: String,
 }
 
-/// A block without fields, so that the struct can be squashed into another block.
-impl Block for ExtraClientOptions {
-    fn schema() -> &'static Schema {
-        static SCHEMA: Schema = Schema { doc: "", fields: Vec::new(), map_of: None };
-        &SCHEMA
-    }
-
-    fn decode_fields(_: &mut Decoder<'_>) -> Option<Self> {
-        Self::defaults()
-    }
-
-    fn defaults() -> Option<Self> {
-        Some(Self::default())
-    }
-
-    fn write_statements(&self, _: &mut Vec<Statement>) {}
-
-    fn write_object(&self, _: &mut Object) {}
-}
+syntax::impl_empty_block!(ExtraClientOptions);
