@@ -170,18 +170,6 @@ impl Ownership {
         self.finish_input(out)
     }
 
-    /// Marks a peer as dead before the view reflects it. The mark lasts until the peer sends a message or
-    /// leaves the view.
-    #[must_use]
-    pub fn peer_gone(&mut self, now: Now, name: &str) -> Vec<Action> {
-        let mut out = self.begin_input(now);
-        if self.peers.mark_gone(name, now.mono_ms) {
-            self.apply_view();
-            self.refresh(&mut out);
-        }
-        self.finish_input(out)
-    }
-
     /// Resends outstanding messages after the stream to a peer was reopened, because they may have been lost.
     #[must_use]
     pub fn peer_connected(&mut self, now: Now, name: &str) -> Vec<Action> {

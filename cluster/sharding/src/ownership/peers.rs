@@ -54,8 +54,6 @@ pub(super) struct Peers {
     by_name: BTreeMap<Name, PeerId>,
     /// Ended incarnations by name: the incarnation and its expiry time.
     departed: BTreeMap<Name, (u64, u64)>,
-    /// Incarnations that the driver reported as dead although they are still in the view.
-    marked_dead: BTreeMap<Name, u64>,
     retired_names: VecDeque<(PeerId, Name)>,
     next: u32,
     retirements: u64,
@@ -65,12 +63,10 @@ impl Peers {
     /// Applies the nodes of a view (excluding this node, one entry per name). Returns whether anything
     /// changed.
     pub(super) fn apply(&mut self, nodes: &BTreeMap<Name, Node>, mono_ms: u64) -> bool {
-        self.marked_dead
-            .retain(|name, incarnation| nodes.get(name).is_some_and(|node| node.incarnation == *incarnation));
         let lost: Vec<PeerId> = self
             .by_id
             .iter()
-            .filter(|(_, peer)| self.is_lost(peer, nodes.get(&peer.name)))
+            .filter(|(_, peer)| Self::is_lost(peer, nodes.get(&peer.name)))
             .map(|(id, _)| *id)
             .collect();
         let mut changed = !lost.is_empty();
@@ -82,9 +78,8 @@ impl Peers {
     }
 
     /// Returns whether a known peer must be removed, given its entry in the view.
-    fn is_lost(&self, peer: &Peer, node: Option<&Node>) -> bool {
+    fn is_lost(peer: &Peer, node: Option<&Node>) -> bool {
         match node {
-            Some(node) if node.incarnation == peer.incarnation => self.marked_dead.contains_key(&peer.name),
             Some(node) => node.incarnation > peer.incarnation,
             None => matches!(peer.status, PeerStatus::Node(_)),
         }
@@ -92,9 +87,6 @@ impl Peers {
 
     /// Adds or updates a node. Returns whether that changed anything.
     fn upsert(&mut self, node: &Node) -> bool {
-        if self.marked_dead.contains_key(&node.name) {
-            return false;
-        }
         let status = PeerStatus::Node(node.state);
         if let Some(peer) = self.by_name.get(&node.name).and_then(|id| self.by_id.get_mut(id)) {
             // A view entry for an earlier incarnation does not affect the later one.
@@ -112,9 +104,6 @@ impl Peers {
     /// Records a message from a peer and returns its ID. Returns `None` if that incarnation has ended or the
     /// peer limit is reached.
     pub(super) fn record_message(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> Option<PeerId> {
-        if self.marked_dead.get(name) == Some(&incarnation) {
-            self.marked_dead.remove(name);
-        }
         self.get_or_add(name, incarnation, mono_ms, |ended| ended > incarnation)
     }
 
@@ -159,18 +148,6 @@ impl Peers {
         if let Some(Peer { status: PeerStatus::Provisional { until_ms }, .. }) = self.by_id.get_mut(&id) {
             *until_ms = mono_ms.saturating_add(PROVISIONAL_RETENTION_MS);
         }
-    }
-
-    /// Marks a peer as dead. Returns whether the peer was known.
-    pub(super) fn mark_gone(&mut self, name: &str, mono_ms: u64) -> bool {
-        let Some(id) = self.by_name.get(name).copied() else {
-            return false;
-        };
-        if let Some(peer) = self.by_id.get(&id) {
-            self.marked_dead.insert(peer.name.clone(), peer.incarnation);
-        }
-        self.retire(id, mono_ms);
-        true
     }
 
     /// Removes expired provisional peers. Returns whether there were any.
@@ -326,17 +303,14 @@ mod tests {
     }
 
     #[test]
-    fn gone_peer_returns_only_after_message_or_restart() {
+    fn removed_peer_rejoins_the_ring_with_the_next_view() {
         let mut peers = Peers::default();
         peers.apply(&nodes(&[("b", 1)]), 0);
-        assert!(peers.mark_gone("b", 0));
-        assert!(!peers.apply(&nodes(&[("b", 1)]), 1));
+        assert!(peers.apply(&nodes(&[]), 1));
         assert_eq!(peers.resolve_pointer("b", 1, 1), PointerTarget::Disputed);
         assert!(peers.record_message("b", 1, 2).is_some());
-        peers.apply(&nodes(&[("b", 1)]), 2);
-        assert_eq!(peers.participants().count(), 1);
-        peers.mark_gone("b", 3);
-        assert!(peers.apply(&nodes(&[("b", 2)]), 4));
+        assert_eq!(peers.participants().count(), 0);
+        assert!(peers.apply(&nodes(&[("b", 1)]), 2));
         assert_eq!(peers.participants().count(), 1);
     }
 

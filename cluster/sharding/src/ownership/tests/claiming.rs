@@ -178,11 +178,10 @@ fn dead_peers_keys_are_claimed_and_report_previous_owner() {
     harness.keys("b", [key]);
     assert_eq!(harness.owners(key), ["a"]);
     harness.machines.remove("a");
-    harness.input("b", |machine, now| machine.peer_gone(now, "a"));
+    harness.view("b", &["b"]);
     let start = harness.last_start("b");
     assert_eq!(start.reason, StartReason::Free { left: Some(Name::from("a")) });
-    harness.view("b", &["a", "b"]);
-    assert_eq!(harness.owners(key), ["b"], "a stale view must not revive the peer");
+    assert_eq!(harness.owners(key), ["b"]);
 }
 
 #[test]

@@ -215,10 +215,12 @@ fn duplicate_from_link_failure_ends_after_reconnect() {
     }
     harness.advance(1_000);
     assert_eq!(harness.owners(key), ["a"]);
-    harness.input("b", |machine, now| machine.peer_gone(now, "a"));
-    harness.input("c", |machine, now| machine.peer_gone(now, "a"));
+    harness.view("b", &["b", "c"]);
+    harness.view("c", &["b", "c"]);
     harness.advance(1_000);
     assert_eq!(harness.owners(key).len(), 2, "both sides scrape");
+    harness.view("b", &NAMES);
+    harness.view("c", &NAMES);
     harness.input("a", |machine, now| machine.peer_connected(now, "b"));
     harness.keys("a", [key, 1_000_000]);
     harness.advance(65_000);

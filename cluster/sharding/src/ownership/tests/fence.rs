@@ -46,7 +46,7 @@ fn every_input_detects_a_stall() {
         harness.input("a", |machine, now| match input {
             0 => machine.tick(now),
             1 => machine.set_keys(now, "other", &[]),
-            2 => machine.peer_gone(now, "nobody"),
+            2 => machine.remove_domain(now, "other"),
             3 => machine.peer_connected(now, "b"),
             4 => machine.stopped(now, "other", Vec::new()),
             _ => machine.set_view(now, view(&[("a", NodeState::Participant)])),
