@@ -1,5 +1,8 @@
 //! Reads the resource usage of one cgroup.
 
+mod disk;
+mod network;
+
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,7 +13,7 @@ use component::exporter::Kind;
 use super::MetricGroups;
 use super::cgroup::{Cgroup, Fields};
 use super::disk_usage::DiskUsageCache;
-use super::machine::{COLUMNS, Machine};
+use super::machine::Machine;
 use super::runtimes::ContainerInfo;
 use super::writer::CgroupWriter;
 
@@ -18,20 +21,6 @@ use super::writer::CgroupWriter;
 const TICKS_PER_SECOND: f64 = 100.0;
 /// Limits above this value mean "unlimited", which cgroup v1 encodes as the maximum page count.
 const MAX_LIMIT: f64 = (1_u64 << 62) as f64;
-/// The TCP states in the order of their numbers, starting at 1. The kernel writes the numbers in hexadecimal.
-const TCP_STATES: [&str; 11] = [
-    "established",
-    "synsent",
-    "synrecv",
-    "finwait1",
-    "finwait2",
-    "timewait",
-    "close",
-    "closewait",
-    "lastack",
-    "listen",
-    "closing",
-];
 
 pub struct CgroupReader<'a> {
     pub cgroup: Cgroup<'a>,
@@ -337,224 +326,6 @@ impl CgroupReader<'_> {
         }
     }
 
-    /// Writes disk usage: all file systems for the root cgroup, or the written data for a container.
-    fn write_disk_usage(&self, writer: &mut CgroupWriter<'_>) {
-        let mut add = |name, help, device: &str, value: f64| {
-            writer.add(name, help, Kind::Gauge, &[("device", device)], value);
-        };
-        let (usage, usage_help) = ("container_fs_usage_bytes", "Bytes used on the file system.");
-        let (limit, limit_help) = ("container_fs_limit_bytes", "Capacity of the file system in bytes.");
-        let (files, files_help) = (
-            "container_fs_inodes_total",
-            "Inode capacity of the file system, or inodes used by a container.",
-        );
-        if self.cgroup.is_root() {
-            for filesystem in self.machine.filesystems() {
-                let (state, device) = (filesystem.stats, &filesystem.device);
-                let size = |blocks| blocks as f64 * state.f_bsize as f64;
-                add(usage, usage_help, device, size(state.f_blocks.saturating_sub(state.f_bfree)));
-                add(limit, limit_help, device, size(state.f_blocks));
-                add(files, files_help, device, state.f_files as f64);
-                add("container_fs_inodes_free", "Number of free inodes.", device, state.f_ffree as f64);
-            }
-            return;
-        }
-        let dirs = self.container.map(|container| &*container.data_dirs).unwrap_or_default();
-        let host_path = |dir: &PathBuf| self.machine.paths.root.join(dir.strip_prefix("/").unwrap_or(dir));
-        let Some(writable_layer) = dirs.first().map(host_path) else { return };
-        let sizes: Vec<_> = dirs.iter().map(|dir| self.disk_usage.size(&host_path(dir))).collect();
-        let (Ok(number), Ok(state), Some(Some(size))) =
-            (device_number(&writable_layer), rustix::fs::statfs(&writable_layer), sizes.first())
-        else {
-            return;
-        };
-        let device = self.machine.device_name(&number).unwrap_or_default();
-        let bytes = sizes.iter().flatten().map(|size| size.bytes as f64).sum();
-        add(usage, usage_help, &device, bytes);
-        add(limit, limit_help, &device, state.f_blocks as f64 * state.f_bsize as f64);
-        add(files, files_help, &device, size.files as f64);
-    }
-
-    fn write_disk_io(&self, writer: &mut CgroupWriter<'_>) {
-        if self.cgroup.is_root() {
-            for filesystem in self.machine.filesystems() {
-                let columns = filesystem.disk_stats.iter().flatten().zip(COLUMNS);
-                for (value, (name, help, kind, unit)) in columns {
-                    writer.add(name, help, kind, &[("device", &filesystem.device)], value * unit);
-                }
-            }
-        }
-        for counter in self.read_io_counters() {
-            let device = self.machine.device_name(&counter.disk).unwrap_or_default();
-            let (major, minor) = counter.disk.split_once(':').unwrap_or_default();
-            let labels = [("device", &*device)];
-            match (counter.is_bytes, &*counter.operation) {
-                (true, "Read") => {
-                    let (name, help) = ("container_fs_reads_bytes_total", "Total bytes read.");
-                    writer.add(name, help, Kind::Counter, &labels, counter.value);
-                }
-                (true, "Write") => {
-                    let (name, help) = ("container_fs_writes_bytes_total", "Total bytes written.");
-                    writer.add(name, help, Kind::Counter, &labels, counter.value);
-                }
-                // For the root cgroup, these series were already written from the disk statistics.
-                (false, "Read") if !self.cgroup.is_root() => {
-                    writer.add(COLUMNS[0].0, COLUMNS[0].1, Kind::Counter, &labels, counter.value);
-                }
-                (false, "Write") if !self.cgroup.is_root() => {
-                    writer.add(COLUMNS[4].0, COLUMNS[4].1, Kind::Counter, &labels, counter.value);
-                }
-                _ => {}
-            }
-            if counter.is_bytes {
-                let labels = [
-                    ("device", &*device),
-                    ("major", major),
-                    ("minor", minor),
-                    ("operation", &counter.operation),
-                ];
-                let (name, help) = (
-                    "container_blkio_device_usage_total",
-                    "Total bytes transferred to and from the block device.",
-                );
-                writer.add(name, help, Kind::Counter, &labels, counter.value);
-            }
-        }
-    }
-
-    /// Reads the cgroup's block I/O counters.
-    fn read_io_counters(&self) -> Vec<IoCounter> {
-        if self.is_unified() {
-            // Lines look like `8:0 rbytes=90430464 wbytes=299008000 rios=8950 wios=1252 dbytes=50331648
-            // dios=3021`.
-            const NAMES: [(&str, bool, &str); 6] = [
-                ("rbytes", true, "Read"),
-                ("wbytes", true, "Write"),
-                ("dbytes", true, "Discard"),
-                ("rios", false, "Read"),
-                ("wios", false, "Write"),
-                ("dios", false, "Discard"),
-            ];
-            let text = self.cgroup.read_text("", "io.stat").unwrap_or_default();
-            let disks = text.lines().filter_map(|line| line.split_once(' '));
-            let parse_disk = |(write_disk_usage, numbers): (&str, &str)| {
-                let numbers = numbers.split(' ').filter_map(|pair| pair.split_once('='));
-                let counters = numbers.filter_map(|(name, value)| {
-                    let (_, is_bytes, operation) = NAMES.iter().find(|(key, ..)| *key == name)?;
-                    Some(IoCounter::new(write_disk_usage, *is_bytes, operation, value))
-                });
-                counters.collect::<Vec<_>>()
-            };
-            return disks.flat_map(parse_disk).collect();
-        }
-        // Lines look like `8:0 Read 4096`. Each I/O scheduler has its own files.
-        let read_value = |is_bytes: bool| {
-            let stat_name = if is_bytes { "io_service_bytes" } else { "io_serviced" };
-            let files =
-                ["bfq.", "throttle."].map(|scheduler| format!("blkio.{scheduler}{stat_name}_recursive"));
-            let lines = |file: &String| {
-                let text = self.cgroup.read_text("blkio", file).unwrap_or_default();
-                let line = |line: &str| {
-                    let [write_disk_usage, operation, value] = line.split(' ').collect::<Vec<_>>()[..] else {
-                        return None;
-                    };
-                    Some(IoCounter::new(write_disk_usage, is_bytes, operation, value))
-                };
-                text.lines().filter_map(line).collect::<Vec<_>>()
-            };
-            files.iter().map(lines).find(|lines| !lines.is_empty()).unwrap_or_default()
-        };
-        [read_value(true), read_value(false)].concat()
-    }
-
-    /// Reads a file below `/proc/PID/net`, for the root cgroup or a container with its own network namespace.
-    fn read_net_file(&self, file: &str) -> Option<String> {
-        let pid = match self.container {
-            _ if self.cgroup.is_root() => 1,
-            Some(container) if container.has_network && container.pid != 0 => container.pid,
-            _ => return None,
-        };
-        fs::read_to_string(self.machine.paths.proc.join(pid.to_string()).join("net").join(file)).ok()
-    }
-
-    fn write_network(&self, writer: &mut CgroupWriter<'_>) {
-        /// The column index, metric name and help text.
-        const COLUMNS: [(usize, &str, &str); 8] = [
-            (0, "container_network_receive_bytes_total", "Total bytes received."),
-            (1, "container_network_receive_packets_total", "Total packets received."),
-            (2, "container_network_receive_errors_total", "Total receive errors."),
-            (3, "container_network_receive_packets_dropped_total", "Total packets dropped while receiving."),
-            (8, "container_network_transmit_bytes_total", "Total bytes transmitted."),
-            (9, "container_network_transmit_packets_total", "Total packets transmitted."),
-            (10, "container_network_transmit_errors_total", "Total transmit errors."),
-            (
-                11,
-                "container_network_transmit_packets_dropped_total",
-                "Total packets dropped while transmitting.",
-            ),
-        ];
-        /// Prefixes of loopback and virtual interfaces, which are skipped.
-        const IGNORED_PREFIXES: [&str; 4] = ["lo", "veth", "docker", "nerdctl"];
-        let text = self.read_net_file("dev").unwrap_or_default();
-        for (device, numbers) in text.lines().skip(2).filter_map(|line| line.split_once(':')) {
-            let device = device.trim();
-            if IGNORED_PREFIXES.iter().any(|prefix| device.to_lowercase().starts_with(prefix)) {
-                continue;
-            }
-            let numbers: Vec<f64> = numbers.split_whitespace().filter_map(|word| word.parse().ok()).collect();
-            for (index, name, help) in COLUMNS {
-                let value = numbers.get(index).copied().unwrap_or_default();
-                writer.add(name, help, Kind::Counter, &[("interface", device)], value);
-            }
-        }
-    }
-
-    fn write_tcp(&self, writer: &mut CgroupWriter<'_>) {
-        let files =
-            [("tcp", "container_network_tcp_usage_total"), ("tcp6", "container_network_tcp6_usage_total")];
-        for (file, name) in files {
-            let Some(text) = self.read_net_file(file) else { continue };
-            let mut counts = [0.0; TCP_STATES.len()];
-            for line in text.lines().skip(1) {
-                let state =
-                    line.split_whitespace().nth(3).and_then(|state| usize::from_str_radix(state, 16).ok());
-                if let Some(count) = state.and_then(|state| counts.get_mut(state.wrapping_sub(1))) {
-                    *count += 1.0;
-                }
-            }
-            for (state, count) in TCP_STATES.iter().zip(counts) {
-                writer.add(name, "Connections by state.", Kind::Gauge, &[("tcp_state", state)], count);
-            }
-        }
-    }
-
-    fn write_udp(&self, writer: &mut CgroupWriter<'_>) {
-        let files =
-            [("udp", "container_network_udp_usage_total"), ("udp6", "container_network_udp6_usage_total")];
-        for (file, name) in files {
-            let Some(text) = self.read_net_file(file) else { continue };
-            let [mut open, mut dropped, mut received, mut sent] = [0.0; 4];
-            for words in text.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>()) {
-                open += 1.0;
-                let hex = |text: &str| u32::from_str_radix(text, 16).map_or(0.0, f64::from);
-                // The transmit and receive queue sizes, in hexadecimal: `00000000:00000000`.
-                let queues = words.get(4).and_then(|queues| queues.split_once(':')).unwrap_or_default();
-                (sent, received) = (sent + hex(queues.0), received + hex(queues.1));
-                dropped += words.get(12).and_then(|word| word.parse::<f64>().ok()).unwrap_or_default();
-            }
-            let states = [("listen", open), ("dropped", dropped), ("rxqueued", received), ("txqueued", sent)];
-            for (state, value) in states {
-                writer.add(
-                    name,
-                    "UDP socket, queue and drop statistics.",
-                    Kind::Gauge,
-                    &[("udp_state", state)],
-                    value,
-                );
-            }
-        }
-    }
-
     fn processes(&self, writer: &mut CgroupWriter<'_>) {
         let (mut files, mut sockets) = (0.0, 0.0);
         let processes = self.cgroup.processes();
@@ -590,31 +361,6 @@ impl CgroupReader<'_> {
             writer.add("container_ulimits_soft", help, Kind::Gauge, &labels, soft.parse().unwrap_or(-1.0));
         }
     }
-}
-
-/// One block I/O counter of a disk.
-#[derive(Clone, Debug)]
-struct IoCounter {
-    /// The device number, such as `8:0`.
-    disk: String,
-    /// Whether the value counts bytes rather than operations.
-    is_bytes: bool,
-    operation: String,
-    value: f64,
-}
-
-impl IoCounter {
-    fn new(disk: &str, is_bytes: bool, operation: &str, value: &str) -> Self {
-        let value = value.parse().unwrap_or_default();
-        Self { disk: disk.to_owned(), is_bytes, operation: operation.to_owned(), value }
-    }
-}
-
-/// Returns the number of the device that holds a directory, such as `8:1`.
-fn device_number(dir: &std::path::Path) -> std::io::Result<String> {
-    use std::os::unix::fs::MetadataExt as _;
-    let device = fs::metadata(dir)?.dev();
-    Ok(format!("{}:{}", rustix::fs::major(device), rustix::fs::minor(device)))
 }
 
 /// Memory usage, normalised across cgroup v1 and v2.
