@@ -2,8 +2,7 @@
 
 use component::exporter::Families;
 
-use super::Arguments;
-use super::status;
+use super::{Arguments, perf_schema, status};
 use crate::table::{MetricColumn, Rows, Table, counter, gauge};
 
 /// Picoseconds per second. The Performance Schema reports times in picoseconds.
@@ -403,12 +402,12 @@ pub const COLLECTORS: &[Collector] = &[
     optional_collector(
         "perf_schema.eventsstatements",
         V56,
-        &[custom_query(status::statement_queries, status::statements)],
+        &[custom_query(perf_schema::statement_queries, perf_schema::statements)],
     ),
     optional_collector(
         "perf_schema.eventsstatementssum",
         V57,
-        &[custom_query(status::statement_sum_queries, status::statement_sums)],
+        &[custom_query(perf_schema::statement_sum_queries, perf_schema::statement_sums)],
     ),
     optional_collector(
         "perf_schema.eventswaits",
@@ -570,13 +569,17 @@ pub const COLLECTORS: &[Collector] = &[
             }),
         }],
     ),
-    optional_collector("perf_schema.tablelocks", V56, &[custom_query(status::lock_queries, status::locks)]),
+    optional_collector(
+        "perf_schema.tablelocks",
+        V56,
+        &[custom_query(perf_schema::lock_queries, perf_schema::locks)],
+    ),
     optional_collector(
         "perf_schema.replication_group_members",
         V57,
         &[custom_query(
             |_, _| vec!["SELECT * FROM performance_schema.replication_group_members".to_owned()],
-            status::group_members,
+            perf_schema::group_members,
         )],
     ),
     optional_collector(
@@ -603,7 +606,7 @@ pub const COLLECTORS: &[Collector] = &[
     optional_collector(
         "perf_schema.replication_applier_status_by_worker",
         V80,
-        &[custom_query(status::worker_queries, status::workers)],
+        &[custom_query(perf_schema::worker_queries, perf_schema::workers)],
     ),
 ];
 

@@ -6,6 +6,7 @@
 mod arguments;
 mod collectors;
 pub(crate) mod observability;
+mod perf_schema;
 mod source;
 mod status;
 
