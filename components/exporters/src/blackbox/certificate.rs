@@ -1,7 +1,5 @@
 //! Metrics about a server's TLS certificates.
 
-use std::fmt::Write as _;
-
 use component::exporter::Families;
 use net::{Dialer, TlsInfo};
 use ring::digest::{SHA256, digest};
@@ -40,10 +38,7 @@ fn earliest_expiry(chain: &[impl AsRef<[u8]>]) -> i64 {
 
 /// Encodes bytes in lowercase hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    data_encoding::HEXLOWER.encode(bytes)
 }
 
 /// Writes the metrics of the TLS version and of the certificates that the server presented.

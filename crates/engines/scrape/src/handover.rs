@@ -280,12 +280,8 @@ fn decode_chunk(
 }
 
 /// Writes a varint.
-fn put_varint(out: &mut BytesMut, mut number: u64) {
-    while number >= 0x80 {
-        out.put_u8(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.put_u8(number as u8);
+fn put_varint(out: &mut BytesMut, number: u64) {
+    prost::encoding::encode_varint(number, out);
 }
 
 fn put_str(out: &mut BytesMut, text: &str) {

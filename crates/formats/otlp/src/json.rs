@@ -7,6 +7,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use proto::wire::{Reader, Value, signed};
 use proto::write;
 use serde::Deserialize as _;
@@ -240,7 +241,7 @@ fn write_scalar(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()>
             write::bytes(number, &bytes, out);
         }
         FieldType::Id(len) => {
-            let id = from_hex(as_text(scalar)?)?;
+            let id = HEXLOWER_PERMISSIVE.decode(as_text(scalar)?.as_bytes()).ok()?;
             if id.is_empty() {
                 return Some(());
             }
@@ -313,13 +314,6 @@ fn enum_number(scalar: &Scalar, prefix: &str, names: &[&str]) -> Option<u64> {
         Some(name) => names.iter().position(|other| *other == name).map(|at| at as u64),
         None => i32::try_from(as_int(scalar)?).ok().map(|number| i64::from(number) as u64),
     }
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.as_bytes();
-    let digit = |byte: u8| (byte as char).to_digit(16).map(|digit| digit as u8);
-    let byte = |pair: &[u8]| Some(digit(pair[0])? << 4 | digit(*pair.get(1)?)?);
-    digits.chunks(2).map(byte).collect()
 }
 
 /// Transcodes an export request from protobuf to JSON.
@@ -433,5 +427,5 @@ pub fn id(bytes: &[u8]) -> String {
 /// Formats bytes in lowercase hexadecimal.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(bytes)
 }

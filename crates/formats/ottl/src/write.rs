@@ -319,9 +319,7 @@ fn set_id(message: &mut Message<'_>, number: u32, id: &[u8]) {
 }
 
 pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    let byte = |pair: &[u8]| Some((digit(pair[0])? << 4 | digit(*pair.get(1)?)?) as u8);
-    text.as_bytes().chunks(2).map(byte).collect()
+    data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()
 }
 
 pub(crate) fn set_text(message: &mut Message<'_>, number: u32, text: Cow<'_, str>) {

@@ -55,7 +55,7 @@ impl LastEntry {
 }
 
 fn decode_hex(digits: &str) -> Option<Vec<u8>> {
-    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
+    data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok()
 }
 
 /// Where reading starts in a file that has no position.
