@@ -1,8 +1,9 @@
 //! Process functions on Windows, which has no configurable limit on open handles.
 
 use std::io;
+use std::time::Duration;
 
-pub(super) use crate::usage::cpu_time;
+use cpu_time::ProcessTime;
 
 const ERROR_TOO_MANY_OPEN_FILES: i32 = 4;
 const WSAEMFILE: i32 = 10024;
@@ -19,6 +20,10 @@ pub(super) fn raise_open_files_limit() -> io::Result<()> {
 
 pub(super) fn is_open_files_error(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(ERROR_TOO_MANY_OPEN_FILES | WSAEMFILE))
+}
+
+pub(super) fn cpu_time() -> Option<Duration> {
+    Some(ProcessTime::try_now().ok()?.as_duration())
 }
 
 pub(super) fn page_size() -> u64 {
