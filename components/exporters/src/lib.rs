@@ -74,11 +74,6 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<ExporterComponent<windows::Windows>>(),
 ];
 
-/// Returns `HOSTNAME` if it is set, and the kernel's hostname otherwise, as Alloy does.
-fn hostname() -> String {
-    std::env::var("HOSTNAME").ok().or_else(platform::host::name).unwrap_or_else(|| "localhost".to_owned())
-}
-
 /// Removes the username and password from an address, so that it can be used in a label.
 fn strip_userinfo(address: &str) -> String {
     let (scheme, rest) = address.split_once("://").unwrap_or(("", address));

@@ -24,7 +24,7 @@ impl Component for ExporterSelf {
 
     fn build(_: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let metrics = self_metrics(setup)?;
-        let target = target(setup.id(), Self::NAME, &crate::hostname(), &metrics.memory_addr);
+        let target = target(setup.id(), Self::NAME, &component::exporter::hostname(), &metrics.memory_addr);
         setup.serve(Arc::new(Handler(metrics)));
         Ok((Self, Exports { targets: vec![target] }))
     }

@@ -268,7 +268,7 @@ impl Exporter for Windows {
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::hostname()
+        component::exporter::hostname()
     }
 
     fn degradation(&self) -> Option<String> {

@@ -74,7 +74,7 @@ impl Exporter for Cadvisor {
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::hostname()
+        component::exporter::hostname()
     }
 
     fn degradation(&self) -> Option<String> {

@@ -47,7 +47,7 @@ impl Exporter for Processes {
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::hostname()
+        component::exporter::hostname()
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {

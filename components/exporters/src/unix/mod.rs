@@ -92,7 +92,7 @@ impl Exporter for Unix {
     }
 
     fn instance(&self, _: &Setup) -> String {
-        crate::hostname()
+        component::exporter::hostname()
     }
 
     fn degradation(&self) -> Option<String> {

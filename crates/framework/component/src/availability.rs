@@ -32,11 +32,23 @@ mod tests {
 
     use syntax::Block as _;
 
-    use crate::exporter::Exports;
+    use crate::exporter::{self, Exports, SelfMetrics};
     use crate::{ErasedArguments, Host, NoExports, Registration, Services, Stop};
 
     const EXPORTER: Registration =
         Registration::without_implementation::<NoExports, Exports>("test.exporter").requires_linux("use X");
+
+    fn host(id: &str, services: Services) -> Host {
+        Host {
+            id: id.into(),
+            module_path: "/".to_owned(),
+            local_id: id.to_owned(),
+            data_path: "unused".into(),
+            configured_paths: Arc::default(),
+            services,
+            on_export: Arc::new(|_| {}),
+        }
+    }
 
     #[test]
     fn component_is_unavailable_except_on_linux() {
@@ -50,15 +62,7 @@ mod tests {
 
     #[tokio::test]
     async fn unavailable_component_exports_no_targets_and_reports_the_remedy() {
-        let host = Host {
-            id: "test.exporter.a".into(),
-            module_path: "/".to_owned(),
-            local_id: "test.exporter.a".to_owned(),
-            data_path: "unused".into(),
-            configured_paths: Arc::default(),
-            services: Services::default(),
-            on_export: Arc::new(|_| {}),
-        };
+        let host = host("test.exporter.a", Services::default());
         let arguments: Arc<dyn ErasedArguments> = Arc::new(NoExports {});
         let instance = EXPORTER.on_os("windows").build(&arguments, host).unwrap();
         assert_eq!(instance.exports, Some(Exports { targets: Vec::new() }.to_value()));
@@ -69,5 +73,20 @@ mod tests {
         assert_eq!(instance.control.applied().await, Ok(()));
         instance.control.stop(Stop::Exit);
         instance.run.await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn unavailable_prometheus_exporter_keeps_its_target() {
+        let (name, id, address) = ("prometheus.exporter.unix", "prometheus.exporter.unix.a", "memory:1");
+        let registration =
+            Registration::without_implementation::<NoExports, Exports>(name).requires_linux("use X");
+        let self_metrics =
+            SelfMetrics { exposition: Arc::new(bytes::Bytes::new), memory_addr: address.into() };
+        let services = Services::default().with(self_metrics);
+        let arguments: Arc<dyn ErasedArguments> = Arc::new(NoExports {});
+        let instance = registration.on_os("windows").build(&arguments, host(id, services)).unwrap();
+        let targets = vec![exporter::target(id, name, &exporter::hostname(), address)];
+        assert_eq!(instance.exports, Some(Exports { targets }.to_value()));
+        assert!(instance.control.health().is_degraded);
     }
 }

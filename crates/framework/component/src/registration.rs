@@ -16,6 +16,7 @@ use tracing::Instrument as _;
 use crate::availability::Unavailable;
 use crate::component::{BuildError, Component, UnstableFeature};
 use crate::context::{Context, ResourceHold, Setup};
+use crate::exporter;
 use crate::health::HealthCell;
 use crate::instance::{ErasedArguments, Instance, InstanceControl, MAX_DEBUG_REQUESTS, SendUpdate};
 use crate::module_source::ModuleSource;
@@ -113,7 +114,7 @@ impl Registration {
     }
 
     /// Marks the component as Linux-only. Elsewhere it does nothing, and its warning suggests `remedy`.
-    /// Its exports must be lists, which are empty there.
+    /// Its exports must be lists, which are empty there, except that an exporter keeps its target.
     #[must_use]
     pub const fn requires_linux(self, remedy: &'static str) -> Self {
         Self { linux_only: Some(remedy), ..self }
@@ -201,6 +202,12 @@ impl Registration {
         let Some(unavailable) = self.unavailable() else { return (self.build)(arguments, host, supervisor) };
         let setup = setup(&host, supervisor)?;
         setup.health.degraded(format!("{unavailable}; {}", unavailable.remedy));
+        if self.name.starts_with("prometheus.exporter.") {
+            // As in Alloy, the target exists so that `targets[0]` evaluates, and scrapes of it fail.
+            let memory_addr = &exporter::self_metrics(&setup)?.memory_addr;
+            let target = exporter::target(setup.id(), self.name, &exporter::hostname(), memory_addr);
+            return Ok(idle_instance(setup, exporter::Exports { targets: vec![target] }.to_value()));
+        }
         let fields = (self.exports)().fields.iter();
         let exports = fields.map(|field| (field.name.as_str(), Value::array(Vec::new()))).collect();
         Ok(idle_instance(setup, Value::object(exports)))

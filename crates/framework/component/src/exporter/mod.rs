@@ -330,6 +330,12 @@ pub fn target(id: &str, name: &str, instance: &str, memory_addr: &str) -> Target
     Target(labels.into_iter().collect())
 }
 
+/// Returns `HOSTNAME` if it is set, and the kernel's hostname otherwise, as Alloy does.
+#[must_use]
+pub fn hostname() -> String {
+    std::env::var("HOSTNAME").ok().or_else(platform::host::name).unwrap_or_else(|| "localhost".to_owned())
+}
+
 /// Adds a `*_build_info` metric like that of the reference exporter.
 pub fn build_info(exporter: &str, out: &mut Families) {
     let architecture = match std::env::consts::ARCH {
