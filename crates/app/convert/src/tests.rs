@@ -142,6 +142,36 @@ fn filelog_receiver_is_converted_with_its_operators() {
 }
 
 #[test]
+fn snake_case_component_types_are_converted() {
+    let file = "receivers:\n  otlp: {protocols: {grpc: {}}}\n  \
+                fluent_forward: {endpoint: 'localhost:8006'}\n  \
+                tcp_log: {listen_address: 'localhost:5140'}\n\
+                processors: {cumulative_to_delta: {}}\nexporters: {debug: {}}\n\
+                service:\n  pipelines:\n    \
+                logs: {receivers: [fluent_forward, tcp_log], exporters: [debug]}\n    \
+                metrics: {receivers: [otlp], processors: [cumulative_to_delta], exporters: [debug]}";
+    let (text, _) = converted(Format::Otelcol, file);
+    assert_contains_all(&text, &["receiver.fluentforward", "receiver.tcplog", "processor.cumulativetodelta"]);
+}
+
+#[test]
+fn kafka_and_s3_settings_are_converted() {
+    let file = "receivers:\n  kafka: {auth: {sasl: {username: u, password: p, mechanism: PLAIN}}}\n\
+                exporters:\n  \
+                kafka: {protocol_version: '3.0.0', auth: {plain_text: {username: u, password: p}}}\n  \
+                awss3: {s3uploader: {s3_bucket: b}, marshaler: otlp_proto}\n\
+                service: {pipelines: {logs: {receivers: [kafka], exporters: [kafka, awss3]}}}";
+    let (text, _) = converted(Format::Otelcol, file);
+    let expected = [
+        "brokers = [\"localhost:9092\"] protocol_version = \"2.4.0\" authentication { sasl {",
+        "protocol_version = \"3.0.0\" authentication { plaintext {",
+        "s3_uploader { s3_bucket = \"b\" s3_prefix = \"\" }",
+        "marshaler { type = \"otlp_proto\" }",
+    ];
+    assert_contains_all(&text, &expected);
+}
+
+#[test]
 fn hostmetrics_error_names_the_alternative() {
     let file = "receivers: {hostmetrics: {}}\nexporters: {debug: {}}\n\
                 service: {pipelines: {metrics: {receivers: [hostmetrics], exporters: [debug]}}}";

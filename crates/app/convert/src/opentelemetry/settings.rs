@@ -34,7 +34,9 @@ pub fn adapt(component: &str, config: &mut Section) {
             choose_histogram(config);
             repeat_dimensions(config);
         }
+        "otelcol.exporter.awss3" => adapt_s3(config),
         "otelcol.exporter.debug" => capitalize_verbosity(config),
+        "otelcol.exporter.kafka" | "otelcol.receiver.kafka" => adapt_kafka(config),
         "otelcol.exporter.otlphttp" => add_empty_endpoint(config),
         "otelcol.processor.transform" => gather_statements(config),
         "otelcol.receiver.filelog" => adapt_file_log(config),
@@ -62,6 +64,32 @@ fn adapt_file_log(config: &mut Section) {
         }
         criteria.put("sort_by", Value::List(orders));
     });
+}
+
+/// Renames the authentication settings, and adds the arguments that are optional only in the source.
+fn adapt_kafka(config: &mut Section) {
+    config.rename("auth", "authentication");
+    config.edit("authentication", |authentication| authentication.rename("plain_text", "plaintext"));
+    // The client negotiates the protocol version, so this is the oldest version that it supports.
+    if !config.has("protocol_version") {
+        config.put("protocol_version", Value::text("2.4.0"));
+    }
+    if !config.has("brokers") {
+        config.put("brokers", Value::List(vec![Value::text("localhost:9092").node()]));
+    }
+}
+
+/// Renames the uploader, adds its required prefix, and moves the marshaler's name to a block.
+fn adapt_s3(config: &mut Section) {
+    config.rename("s3uploader", "s3_uploader");
+    config.edit("s3_uploader", |uploader| {
+        if !uploader.has("s3_prefix") {
+            uploader.put("s3_prefix", Value::text(""));
+        }
+    });
+    if let Some(marshaler) = config.take("marshaler") {
+        config.put("marshaler", Value::Map(Section(vec![("type".to_owned(), marshaler)])));
+    }
 }
 
 /// Replaces a number of mebibytes with a size argument, whose name lacks the `_mib` suffix.
