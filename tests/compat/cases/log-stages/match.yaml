@@ -503,7 +503,7 @@ cases:
         - asb
 differences:
   - summary: The selector of `stage.match` passes an escape sequence such as `\s` to the regular expression. Alloy requires a doubled backslash.
-    reason: The meaning is unambiguous, and selectors that earlier releases accepted still load.
+    reason: The meaning is unambiguous, so the selector is accepted.
     cases: [unknown-escape]
   - summary: The selector of `stage.match` accepts strings in backquotes. Alloy rejects them.
     reason: They are valid LogQL.

@@ -310,7 +310,7 @@ differences:
     open: true
     cases: [go-types]
   - summary: Template functions accept arguments of another type, as in `upper 1`, `trunc "2"` and `slice` of a string. In Alloy, the template fails.
-    reason: The template yields the intended value, and templates that worked in earlier releases keep working.
+    reason: The template yields the intended value.
     cases: [loose-arguments]
   - summary: In templates, `printf "%f" 2` yields `2.000000`. Alloy yields `%!f(int=2)`.
     reason: The result is the intended number instead of an error marker.

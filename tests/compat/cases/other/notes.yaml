@@ -9,7 +9,7 @@ differences:
       from `https` to `http`, and sends HTTP credentials only to the configured host."
     reason: "These rules prevent the disclosure of local files and credentials."
   - summary: "`import.git` skips a submodule that cannot be fetched, with a warning, unless the module depends on it. Alloy fails."
-    reason: "An unrelated submodule does not block the import, and earlier releases loaded such repositories."
+    reason: "An unrelated submodule does not block the import."
   - summary: "`import.git` rejects `git://` URLs."
     reason: "The protocol is unauthenticated and unencrypted."
   - summary: "`import.git` limits downloads to 256 MiB, and checkouts to 512 MiB, 64 directory levels and 100 submodules. `remote.http` and
@@ -32,7 +32,7 @@ differences:
   - summary: "The MongoDB mechanism `MONGODB-CR` is an error at load time."
     reason: "It is based on MD5, and MongoDB 4.0 removed it."
   - summary: "In a MongoDB URI, `tls=false` disables TLS regardless of its position. In Alloy, a later certificate option enables TLS again."
-    reason: "The result does not depend on the order of options, and matches earlier releases. The health message reports the unused TLS options."
+    reason: "The result does not depend on the order of options. The health message reports the unused TLS options."
   - summary: "The MongoDB mechanisms `GSSAPI` and `MONGODB-OIDC` are errors at load time."
     reason: "They are not implemented. `GSSAPI` needs a C library."
     open: true
@@ -96,7 +96,7 @@ differences:
   - summary: "`auth_type = \"tls\"` in `otelcol.processor.k8sattributes` uses the kubeconfig."
     reason: "The upstream library has no implementation for this value."
   - summary: "`otelcol.exporter.debug` logs a warning for `output_paths` with the internal logger. Alloy fails."
-    reason: "Configurations of earlier releases still load."
+    reason: "The conflict affects only debug output, so it does not prevent startup."
   - summary: "`otelcol.exporter.debug` writes JSON."
     reason: "Alloy's text format is not implemented."
     open: true
@@ -109,7 +109,7 @@ differences:
   # OTTL
   - summary: "OTTL's `Time` accepts numbers without leading zeros, two-digit years, offsets with or without colons, and `%L`, `%f` or `%s` (Unix
       seconds) without a dot. Alloy fails on these at run time."
-    reason: "More timestamps are parsed, and several of these forms worked in earlier releases."
+    reason: "These forms are unambiguous, so the record gets its timestamp instead of an error."
   - summary: "OTTL limits XML to 256 levels and about a million nodes, and XPath to 64 operands and 20 million node visits. Encoding declarations are
       ignored."
     reason: "The limits bound the work per record, and strings are always UTF-8."
@@ -156,7 +156,7 @@ differences:
     reason: "The template engine does not distinguish `null` from a missing value, and has no shared mutable values."
     open: true
   - summary: "Templates do not enforce the types and number of arguments, and `slice` also accepts strings."
-    reason: "Templates that worked in earlier releases keep working."
+    reason: "The template yields the intended value instead of failing."
   - summary: "JMESPath limits nesting to 100 levels, the growth of `replace` and `join` to 4 MiB, and padding to 1 MiB."
     reason: "The limits bound memory usage."
   - summary: "JMESPath iterates object keys in sorted order. Alloy's order is random."
