@@ -49,7 +49,8 @@ Examples:
   collector demo                                    run a demo cluster, without any configuration
   collector loadtest --targets 500 --interval 15s   measure a load and the effect of cluster changes
 
-Every flag can be set with an environment variable: --server.http.listen-addr is COLLECTOR_SERVER_HTTP_LISTEN_ADDR.";
+Every flag of `run` and `join` can be set with an environment variable: --server.http.listen-addr is \
+COLLECTOR_SERVER_HTTP_LISTEN_ADDR.";
 
 #[derive(Parser)]
 #[command(name = "collector", version = crate::release::VERSION_LINE.as_str(), about = "A telemetry collector: a drop-in replacement for Grafana Alloy with clustered scraping")]
@@ -236,6 +237,18 @@ mod tests {
     #[test]
     fn cli_definition_is_valid() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn every_flag_of_run_and_join_has_an_environment_variable() {
+        let command = Cli::command();
+        for subcommand in ["run", "join"].map(|name| command.find_subcommand(name).unwrap()) {
+            let flags =
+                subcommand.get_arguments().filter(|flag| !flag.is_positional() && !flag.is_hide_set());
+            let missing: Vec<_> =
+                flags.filter(|flag| flag.get_env().is_none()).filter_map(clap::Arg::get_long).collect();
+            assert!(missing.is_empty(), "{}: {missing:?}", subcommand.get_name());
+        }
     }
 
     #[test]
