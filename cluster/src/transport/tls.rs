@@ -33,6 +33,8 @@ pub trait PeerTls: fmt::Debug + Send + Sync + 'static {
 
 const WRONG_NAME_REMEDY: &str = "set --cluster.tls-server-name on all nodes to a name that their certificates contain, or use \
      certificates with the node's address among the subject alternative names";
+const INTERRUPTED_REMEDY: &str =
+    "check that the peer is running, and that all nodes are started with --cluster.enable-tls";
 const RENEW_REMEDY: &str = "renew the peer's --cluster.tls-cert-path, or correct the clocks";
 const KEY_USAGE_REMEDY: &str =
     "use a certificate whose extended key usage allows both serverAuth and clientAuth";
@@ -56,17 +58,22 @@ pub(super) async fn encrypt(
     socket: TcpStream,
 ) -> Result<(PeerTlsStream, TlsErrorSlot), ConnectError> {
     let name = tls.server_name().unwrap_or_else(|| ServerName::IpAddress(addr.ip().into()));
-    let stream = TlsConnector::from(tls.config()).connect(name, socket).await.map_err(|error| {
-        match as_tls_error(&error) {
-            Some(error) => to_connect_error(error),
-            None => failure(format!("the peer does not use TLS: {error}"), ENABLE_TLS_REMEDY),
-        }
-    })?;
+    let connector = TlsConnector::from(tls.config());
+    let stream = connector.connect(name, socket).await.map_err(|error| handshake_error(&error))?;
     if stream.get_ref().1.alpn_protocol() != Some(b"h2") {
         return Err(ConnectError::WrongProtocol("the port does not support HTTP/2 over TLS".to_owned()));
     }
     let tls_error = TlsErrorSlot::default();
     Ok((PeerTlsStream { stream, tls_error: tls_error.clone() }, tls_error))
+}
+
+/// Explains a failed handshake. Without a TLS error, a peer that is exiting cannot be distinguished from one
+/// that does not use TLS.
+fn handshake_error(error: &io::Error) -> ConnectError {
+    match as_tls_error(error) {
+        Some(error) => to_connect_error(error),
+        None => failure(format!("the peer has stopped or does not use TLS: {error}"), INTERRUPTED_REMEDY),
+    }
 }
 
 /// Explains a connection that broke right after its handshake.
@@ -235,6 +242,15 @@ mod tests {
         let causes = [1_700_000_022, 1_700_000_023]
             .map(|now| cause_and_remedy(&TlsError::InvalidCertificate(expired(now))).0);
         assert_eq!(causes, ["the peer's certificate expired at 2023-11-14T22:13:20Z"; 2]);
+    }
+
+    #[test]
+    fn reset_during_the_handshake_names_both_causes() {
+        let error = handshake_error(&io::ErrorKind::ConnectionReset.into());
+        let ConnectError::Tls { cause, remedy, rejected } = error else { panic!("{error:?}") };
+        assert!(cause.starts_with("the peer has stopped or does not use TLS"), "{cause}");
+        assert!(remedy.contains("is running") && remedy.contains("--cluster.enable-tls"), "{remedy}");
+        assert!(!rejected);
     }
 
     #[test]
