@@ -1,7 +1,8 @@
 //! Configures the cluster node from the command line: its name, addresses and peer discovery. `credentials`
 //! handles credentials.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::io;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
 use admin::Clustering;
 use anyhow::{Context as _, Result, bail};
@@ -69,12 +70,8 @@ fn hostname() -> String {
 /// Returns the address to advertise to peers: the flag, else the listener's address, else an interface's.
 fn advertise_address(flags: &ClusterFlags, listen_address: SocketAddr) -> Result<SocketAddr> {
     if let Some(configured) = &flags.advertise_address {
-        let parsed = configured
-            .parse()
-            .or_else(|_| configured.parse().map(|ip: IpAddr| SocketAddr::new(ip, listen_address.port())));
-        return parsed.with_context(|| {
-            format!("--cluster.advertise-address={configured} is not an IP address with an optional port")
-        });
+        return resolve_address(configured, listen_address.port(), system_lookup)
+            .with_context(|| format!("--cluster.advertise-address={configured}"));
     }
     if !listen_address.ip().is_unspecified() {
         return Ok(listen_address);
@@ -104,6 +101,38 @@ fn advertise_address(flags: &ClusterFlags, listen_address: SocketAddr) -> Result
             )
         }
     }
+}
+
+/// Converts an IP address or a host name, each with an optional port, to a socket address. As in Alloy, a
+/// name is resolved once, and IPv4 is preferred.
+fn resolve_address(
+    text: &str,
+    default_port: u16,
+    lookup: impl FnOnce(&str) -> io::Result<Vec<IpAddr>>,
+) -> Result<SocketAddr> {
+    if let Ok(address) = text.parse::<SocketAddr>() {
+        return Ok(address);
+    }
+    if let Ok(ip) = text.parse::<IpAddr>() {
+        return Ok(SocketAddr::new(ip, default_port));
+    }
+    let (host, port) = match text.split_once(':') {
+        Some((host, port)) => (host, port.parse::<u16>().ok()),
+        None => (text, Some(default_port)),
+    };
+    let Some(port) = port.filter(|_| !host.is_empty()) else {
+        bail!("expected an IP address or a host name, with an optional port");
+    };
+    let addresses =
+        lookup(host).context("failed to resolve the host name; correct it or use an IP address")?;
+    let preferred = addresses.into_iter().min_by_key(IpAddr::is_ipv6);
+    let ip = preferred.context("the host name has no address; correct it or use an IP address")?;
+    Ok(SocketAddr::new(ip, port))
+}
+
+/// Resolves a host name with the system's resolver. It blocks, which is acceptable only at startup.
+fn system_lookup(host: &str) -> io::Result<Vec<IpAddr>> {
+    Ok((host, 0_u16).to_socket_addrs()?.map(|address| address.ip()).collect())
 }
 
 /// Returns the source address of the default route. It connects a UDP socket to a documentation address (RFC
@@ -136,4 +165,46 @@ fn choose_interface_address(
             .map(if_addrs::Interface::ip)
             .min_by_key(IpAddr::is_ipv6)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mock_lookup(host: &str) -> io::Result<Vec<IpAddr>> {
+        match host {
+            "node-1" => Ok(vec!["fd00::1".parse().unwrap(), "10.0.0.1".parse().unwrap()]),
+            "empty" => Ok(Vec::new()),
+            _ => Err(io::Error::other("no such host")),
+        }
+    }
+
+    #[test]
+    fn advertised_address_is_an_ip_address_or_a_host_name() {
+        for (text, expected) in [
+            ("10.0.0.2", "10.0.0.2:12345"),
+            ("10.0.0.2:80", "10.0.0.2:80"),
+            ("fd00::2", "[fd00::2]:12345"),
+            ("[fd00::2]:80", "[fd00::2]:80"),
+            ("node-1", "10.0.0.1:12345"),
+            ("node-1:80", "10.0.0.1:80"),
+        ] {
+            assert_eq!(resolve_address(text, 12345, mock_lookup).unwrap().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn invalid_advertised_address_is_rejected_with_its_cause() {
+        for (text, expected) in [
+            ("", "expected an IP address"),
+            (":80", "expected an IP address"),
+            ("node-1:65536", "expected an IP address"),
+            ("http://node-1:80", "expected an IP address"),
+            ("unknown", "no such host"),
+            ("empty", "has no address"),
+        ] {
+            let message = format!("{:#}", resolve_address(text, 12345, mock_lookup).unwrap_err());
+            assert!(message.contains(expected), "{text}: {message}");
+        }
+    }
 }
