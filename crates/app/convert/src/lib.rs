@@ -12,6 +12,7 @@ mod extra_args;
 mod opentelemetry;
 mod prometheus;
 mod promtail;
+mod relative_paths;
 mod stages;
 #[cfg(test)]
 mod tests;

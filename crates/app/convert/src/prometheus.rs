@@ -11,6 +11,7 @@ use super::block::{self, Body, KeyMapping};
 use super::differences;
 use super::discoveries::{discoveries, static_targets};
 use super::expression::{concat_targets, expression, list, to_label, unique_label};
+use super::relative_paths;
 use super::variables::convert_variables;
 use super::yaml::{Node, Section, Value};
 
@@ -82,6 +83,7 @@ pub const TARGETS: &str = " targets";
 
 /// Converts a whole configuration.
 pub fn convert(config: Section, report: &mut Report) -> Vec<String> {
+    relative_paths::warn(&config, report);
     instance(config, "", report)
 }
 
