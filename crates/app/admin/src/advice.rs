@@ -60,6 +60,10 @@ const ADVICE: &[(&[&str], &str)] = &[
         &["403 forbidden", "status 403"],
         "The credentials lack permission. Check their access rights and the tenant.",
     ),
+    (
+        &["remote write receiver needs to be enabled"],
+        "Prometheus does not accept remote write. Start it with --web.enable-remote-write-receiver.",
+    ),
     (&["404 not found", "status 404"], "The path does not exist on the server. Check the URL."),
     (
         &["429 too many requests", "status 429"],
@@ -119,6 +123,10 @@ mod tests {
             "Connection refused"
         ));
         assert!(starts("server returned HTTP status 404 Not Found", "The path does not exist"));
+        assert!(starts(
+            "status 404: remote write receiver needs to be enabled with a flag",
+            "Prometheus does not"
+        ));
         assert!(starts("http://a/sd: the request timed out after 60s", "The request timed out"));
         assert!(starts("no reply within 15s", "The request timed out"));
         assert!(starts(

@@ -35,6 +35,9 @@ const REPLICA_MISMATCH_MESSAGE: &str = "replicas did not match";
 const PROMETHEUS_ERRORS: [&str; 4] =
     ["out of order sample", "out of bounds", "duplicate sample for timestamp", "too old sample"];
 
+/// Prometheus responds with 404 and this text if its receiver is disabled (`web/api/v1/api.go`).
+const RECEIVER_DISABLED_MESSAGE: &str = "remote write receiver needs to be enabled";
+
 /// Returns what a 2.0 receiver reports as not written. With 1.0 the headers mean nothing: Prometheus 3.8.0
 /// and Alloy 1.13.0 send zeros although they have stored everything.
 pub fn unwritten(response: &Response, request: RequestInfo) -> Option<Tally> {
@@ -124,6 +127,9 @@ pub fn describe(result: &Result<Response, PostError>) -> String {
             " (the redirect cannot be followed with a request body: set `url` to the redirect target)"
         }
         401 | 403 => " (the samples are kept: check the endpoint's credentials)",
+        404 if text.starts_with(RECEIVER_DISABLED_MESSAGE) => {
+            " (the samples are kept: restart Prometheus with this flag)"
+        }
         404 | 405 | 410 => " (the samples are kept: check `url`, it is not a remote write endpoint)",
         415 => " (the samples are kept: check `url`, remote write receivers do not return this status)",
         _ if is_not_from_receiver && response.status != 413 => {
@@ -317,6 +323,8 @@ mod tests {
                 .starts_with("status 401: no org id (the samples are kept: check the endpoint's credentials")
         );
         assert!(describe_status(404, "404 page not found").contains("check `url`"));
+        let disabled = "remote write receiver needs to be enabled with --web.enable-remote-write-receiver\n";
+        assert!(describe_status(404, disabled).ends_with("restart Prometheus with this flag)"));
         assert!(
             describe_status(200, "<html>…")
                 .starts_with("status 200: a web page (the samples are kept: check `url`")
