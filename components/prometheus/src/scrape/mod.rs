@@ -199,6 +199,10 @@ impl Scrape {
             Some((cause, error)) => setup.health().unhealthy_because(cause, error),
             None => match overviews.iter().find_map(degraded_message).or_else(local) {
                 Some(message) => setup.health().degraded(message),
+                // Not degraded, because an empty list is the way to check targets without sending data.
+                None if self.arguments.forward_to.is_empty() => {
+                    setup.health().healthy("scraping, but forward_to is empty, so all samples are discarded");
+                }
                 None => setup.health().healthy("scraping"),
             },
         }

@@ -98,6 +98,18 @@ async fn clustering_without_cluster_scrapes_all_targets() {
 }
 
 #[tokio::test]
+async fn empty_forward_to_appears_in_the_health_message() {
+    let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), Services::default());
+    let arguments: Arguments = syntax::decode_str("targets = []\nforward_to = []", &Scope::new()).unwrap();
+    let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
+    scrape.report_health(&setup);
+    let health = setup.health().get();
+    assert_eq!(health.state, component::HealthState::Healthy);
+    assert!(health.message.contains("forward_to is empty"), "{}", health.message);
+    scrape.shutdown(Stop::Removed).await;
+}
+
+#[tokio::test]
 async fn removed_target_goes_stale_and_down_target_sets_health() {
     let to = MetricsReceiver::new("to");
     let queue = MockQueue::default();
