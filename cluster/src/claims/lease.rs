@@ -61,6 +61,8 @@ struct SharedLease {
 
 struct LeaseState {
     open: bool,
+    /// Whether the work is continuous, so that no slot counts as missed while the key is held.
+    is_continuous: bool,
     /// The next slot that may begin.
     next: u64,
     last: Option<u64>,
@@ -79,7 +81,13 @@ impl LeaseState {
 
 impl Lease {
     pub(crate) fn new(node: NodeLease, first_slot: u64, interval_ms: u64) -> Self {
-        let state = LeaseState { open: true, next: first_slot, last: None, interval_ms: interval_ms.max(1) };
+        let state = LeaseState {
+            open: true,
+            is_continuous: false,
+            next: first_slot,
+            last: None,
+            interval_ms: interval_ms.max(1),
+        };
         Self { shared: Arc::new(SharedLease { state: Mutex::new(state), node }) }
     }
 
@@ -121,9 +129,19 @@ impl Lease {
         self.shared.state.lock().open && !self.shared.node.is_expired()
     }
 
+    /// Declares that the work on this key is continuous and does not call [`Self::begin`]. Otherwise, a
+    /// handover reports every slot since the start of the lease as a missed scrape.
+    pub fn set_continuous(&self) {
+        self.shared.state.lock().is_continuous = true;
+    }
+
     /// Closes the lease and returns the last slot that started.
     pub(crate) fn close(&self) -> Option<u64> {
         let mut state = self.shared.state.lock();
+        if state.open && state.is_continuous {
+            // Depending on the key's phase, this quotient is the current slot or the next one.
+            state.last = Some(self.shared.node.clock.now().wall_ms / state.interval_ms);
+        }
         state.open = false;
         state.last
     }

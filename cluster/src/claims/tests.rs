@@ -73,6 +73,16 @@ async fn shared_slot_can_begin_repeatedly_while_held() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn continuous_lease_covers_all_slots_until_it_is_closed() {
+    let (scheduled, continuous) = (lease(1_700_000_000), lease(1_700_000_000));
+    continuous.set_continuous();
+    tokio::time::advance(Duration::from_secs(120)).await;
+    assert_eq!((scheduled.close(), continuous.close()), (None, Some(1_700_000_120)));
+    tokio::time::advance(Duration::from_secs(5)).await;
+    assert_eq!(continuous.close(), Some(1_700_000_120));
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_slot_begins_after_node_lease_expires() {
     let clock = clock();
     let rejected = IntCounter::new("refused", "refused").unwrap();

@@ -35,7 +35,10 @@ impl Leadership {
     /// Waits until this node gains or loses the leadership. Cancel-safe.
     pub async fn changed(&mut self) {
         match self.claims.next_event().await {
-            Some(ClaimEvent::Start(start)) => self.lease = Some(start.lease),
+            Some(ClaimEvent::Start(start)) => {
+                start.lease.set_continuous();
+                self.lease = Some(start.lease);
+            }
             // Dropping the event's handover lets the next node begin.
             Some(ClaimEvent::Stop(_)) => self.lease = None,
             None => {

@@ -77,6 +77,7 @@ impl Partitions {
     fn start(&mut self, start: StartEvent) {
         let StartEvent { key, lease, reason, state, .. } = start;
         let Some(index) = self.index_of(key) else { return };
+        lease.set_continuous();
         let was_held = self.held.insert(index, Some(lease)).is_some();
         if was_held && matches!(reason, StartReason::Rescheduled) {
             return;
