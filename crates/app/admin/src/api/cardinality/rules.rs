@@ -9,6 +9,9 @@ use super::summary::Summary;
 
 /// A placeholder that matches the usual name of the next component.
 const FORWARD_TO: &str = "\tforward_to = [prometheus.remote_write.default.receiver]\n";
+/// Without this hint, a user who pastes the component finds that existing queries return nothing.
+const RENAME_HINT: &str =
+    "// The results get new metric names. To keep the names, set keep_metric_names = true in each rule.\n";
 /// By convention, the names of counters end in one of these.
 const COUNTER_SUFFIXES: [&str; 4] = ["_total", "_count", "_sum", "_bucket"];
 
@@ -63,7 +66,7 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
     // A window must not be shorter than the scrape interval.
     let minutes = summary.interval_ms.div_ceil(60_000).max(1);
     let without = list(&selection.removed_labels());
-    let mut text = format!("prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
+    let mut text = format!("{RENAME_HINT}prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
     for (selector, output) in rules {
         let needs_escapes = selector.contains(|c: char| c == '`' || c.is_control());
         let selector = if needs_escapes { quoted(&selector) } else { format!("`{selector}`") };

@@ -122,7 +122,9 @@ fn metric_gets_savings_and_rules() {
 	}
 }
 "#;
-    assert_eq!(aggregated.rule, expected);
+    let (hint, component) = aggregated.rule.split_once('\n').unwrap();
+    assert!(hint.starts_with("// ") && hint.contains("keep_metric_names = true"), "{hint}");
+    assert_eq!(component, expected);
     assert_eq!(syntax::format("rule", &dropped.rule).ok(), Some(dropped.rule));
 
     assert!(report_of(&two_nodes(), &by_metric("latency")).aggregate.is_none());
