@@ -167,7 +167,9 @@ mod transport;
 use sharding::{placement, quorum};
 
 pub use auth::{Key, KeyError, MAX_KEY_BYTES, MAX_KEYS, MIN_KEY_BYTES};
-pub use claims::{ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, Lease, StartEvent, StopCause, StopEvent};
+pub use claims::{
+    ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, KeyKind, Lease, StartEvent, StopCause, StopEvent,
+};
 pub use clock::Clock;
 pub use clock_monitor::ClockMonitor;
 pub use config::{

@@ -277,7 +277,7 @@ impl Metrics {
                 "collector_cluster_late_messages_total",
                 "Ownership messages dropped because they were too old",
             )?,
-            held_keys: factory.gauge("collector_cluster_held_keys", "Keys held by this node")?,
+            held_keys: factory.gauge("collector_cluster_held_keys", "Target keys held by this node")?,
             slots_rejected: factory.counter(
                 "collector_cluster_slots_refused_total",
                 "Slots not started because this node had stalled or the key had moved",

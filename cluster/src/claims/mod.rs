@@ -6,6 +6,7 @@
 
 mod event;
 mod inbox;
+mod kind;
 mod lease;
 
 use std::{collections::HashMap, sync::Arc};
@@ -16,6 +17,7 @@ use parking_lot::Mutex;
 pub(crate) use event::HandoverProgress;
 pub use event::{ClaimEvent, HANDOVER_TIMEOUT, Handover, StartEvent, StopCause, StopEvent};
 use inbox::Inbox;
+pub use kind::KeyKind;
 pub use lease::Lease;
 pub(crate) use lease::NodeLease;
 
@@ -50,6 +52,7 @@ type Locator = Arc<dyn Fn() -> Vec<(u64, Name)> + Send + Sync>;
 #[derive(Default)]
 pub(crate) struct DomainChannel {
     pub(crate) inbox: Inbox,
+    kind: Mutex<KeyKind>,
     weigher: Mutex<Option<Weigher>>,
     locator: Mutex<Option<Locator>>,
     /// The latest keys, until the node takes them.
@@ -57,6 +60,11 @@ pub(crate) struct DomainChannel {
 }
 
 impl DomainChannel {
+    /// Returns what the domain's keys represent.
+    pub(crate) fn kind(&self) -> KeyKind {
+        *self.kind.lock()
+    }
+
     /// The keys that were set since the last call, if any were.
     pub(crate) fn take_keys(&self) -> Option<Vec<KeySpec>> {
         self.keys.lock().take()
@@ -138,6 +146,12 @@ impl Claims {
         };
         let sink = KeySink::Standalone(Mutex::new(standalone));
         Self { channel, sink, clock, cluster }
+    }
+
+    /// Declares what the keys represent, if they are not scrape targets. Call this before
+    /// [`Self::set_keys`].
+    pub fn set_kind(&self, kind: KeyKind) {
+        *self.channel.kind.lock() = kind;
     }
 
     /// Replaces the full set of keys that the component has discovered. If a key occurs more than once, the

@@ -42,6 +42,7 @@ impl Node {
             load: 7,
             zone: "north".into(),
             targets: Some(KeysDigest { count: 7, sum: u64::MAX }),
+            internal_keys: 2,
             policy: PartitionPolicy::Majority,
             ..Record::named(name)
         });

@@ -23,6 +23,7 @@ pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
         ("placement", format!("{} {}", record.placement.epoch, record.placement.digest)),
         ("load", record.load.to_string()),
         ("zone", record.zone.clone()),
+        ("internal_keys", record.internal_keys.to_string()),
         ("policy", record.policy.to_string()),
         ("counter", record.counter.to_string()),
     ];
@@ -54,6 +55,7 @@ pub(super) fn record(identity: Identity, state: &NodeState) -> Option<Record> {
         load: state.get("load").and_then(|load| load.parse().ok()).unwrap_or_default(),
         zone: state.get("zone").map(sanitize).unwrap_or_default(),
         targets: state.get("targets").and_then(digest),
+        internal_keys: state.get("internal_keys").and_then(|keys| keys.parse().ok()).unwrap_or_default(),
         policy: state.get("policy").and_then(|policy| policy.parse().ok()).unwrap_or_default(),
     })
 }

@@ -120,6 +120,8 @@ pub(crate) struct Record {
     pub(crate) zone: String,
     /// The digest of the discovered keys. `None` for versions that do not publish it.
     pub(crate) targets: Option<KeysDigest>,
+    /// How many of the discovered keys are not targets. 0 for versions that do not publish it.
+    pub(crate) internal_keys: u64,
     pub(crate) policy: PartitionPolicy,
 }
 
@@ -139,6 +141,7 @@ impl Record {
             load: 0,
             zone: String::new(),
             targets: Some(KeysDigest::default()),
+            internal_keys: 0,
             policy: PartitionPolicy::default(),
         }
     }
@@ -155,6 +158,11 @@ impl Record {
             counter: 1,
             ..Self::new(identity)
         }
+    }
+
+    /// Returns the number of discovered keys that are targets.
+    pub(crate) fn target_keys(&self) -> Option<u64> {
+        self.targets.map(|digest| digest.count.saturating_sub(self.internal_keys))
     }
 
     /// Returns whether this record is newer than `other`, which has the same name.

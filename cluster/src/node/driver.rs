@@ -120,7 +120,7 @@ impl Driver {
             Input::CheckResult(checked) => peers.on_check_result(cx, checked, quorum),
             Input::Gossip(nodes) => peers.on_gossip(cx, nodes),
             Input::Keys(input) => keys.receive(cx, input),
-            Input::Leave(input) => leave.receive(cx, input, keys.held()),
+            Input::Leave(input) => leave.receive(cx, input, keys.held_targets()),
             Input::ConfigHash(hash) => cx.change_record(|record| record.config_hash = hash),
             Input::Tick => {
                 self.step(|driver| driver.quorum.tick(&mut driver.cx));

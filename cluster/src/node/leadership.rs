@@ -3,7 +3,7 @@
 
 use super::cluster::Cluster;
 use crate::{
-    claims::{ClaimEvent, Claims, Lease},
+    claims::{ClaimEvent, Claims, KeyKind, Lease},
     ownership::KeySpec,
 };
 
@@ -22,6 +22,7 @@ impl Leadership {
     pub fn new(cluster: Option<&Cluster>, component: &str) -> Self {
         let claims =
             cluster.map_or_else(|| Claims::standalone(component), |cluster| cluster.claims(component));
+        claims.set_kind(KeyKind::Leader);
         claims.set_keys(vec![LEADER_KEY]);
         Self { claims, lease: None }
     }

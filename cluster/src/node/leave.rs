@@ -29,9 +29,9 @@ impl Leave {
         self.deadline.is_some()
     }
 
-    pub(super) fn receive(&mut self, cx: &Context, input: LeaveInput, held: usize) {
+    pub(super) fn receive(&mut self, cx: &Context, input: LeaveInput, held_targets: usize) {
         if !self.has_begun() {
-            tracing::info!(targets = held, "handing over targets before leaving the cluster");
+            tracing::info!(targets = held_targets, "handing over targets before leaving the cluster");
         }
         match input {
             LeaveInput::Drain { deadline, done: drain_waiters } => {
@@ -86,7 +86,7 @@ impl Leave {
     }
 
     pub(super) fn end(self) {
-        tracing::info!(drained = self.drained, targets_left = self.keys_left, "left the cluster");
+        tracing::info!(drained = self.drained, keys_left = self.keys_left, "left the cluster");
         if let Some(waiter) = self.announce_waiter {
             // The caller may have dropped its receiver.
             let _result = waiter.send(());
@@ -98,7 +98,7 @@ impl Leave {
         self.keys_left = held;
         // A lone node is drained while it still holds keys, so it does not warn.
         if held > 0 && !self.drained && !self.drain_waiters.is_empty() {
-            tracing::warn!(targets = held, "the deadline passed before all targets were handed over");
+            tracing::warn!(keys = held, "the deadline passed before all work was handed over");
         }
         let report = LeaveReport { drained: self.drained, keys_left: held };
         for drain_waiters in self.drain_waiters.drain(..) {

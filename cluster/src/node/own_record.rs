@@ -5,7 +5,7 @@
 //! | `phase` | `join` |
 //! | `identity.generation`, the name conflict | `join::name_conflict` |
 //! | `state`, `ready` | `join::readiness` |
-//! | `placement`, `load`, `targets` | `keys` |
+//! | `placement`, `load`, `targets`, `internal_keys` | `keys` |
 //! | `left` | `leave` |
 //! | `config_hash` | The application |
 

@@ -36,6 +36,8 @@ pub struct Peer {
     /// The number of keys that it has discovered in all domains, held or not. `None` if its version does not
     /// publish this.
     pub keys: Option<u64>,
+    /// How many of those keys are targets, as opposed to partitions and leader keys.
+    pub target_keys: Option<u64>,
     /// Whether its keys have differed from this node's for longer than discovery lag explains, despite the
     /// same configuration.
     pub keys_differ: bool,
@@ -65,6 +67,7 @@ impl Peer {
             load: record.load,
             zone: record.zone.clone(),
             keys: record.targets.map(|targets| targets.count),
+            target_keys: record.target_keys(),
             keys_differ: observations.keys_differ,
             clock_ahead_ms: observations.clock_ahead_ms,
         }

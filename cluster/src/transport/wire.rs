@@ -53,6 +53,9 @@ pub(crate) struct Node {
     /// [`crate::PartitionPolicy`]. Releases without policies omit it.
     #[prost(uint32, tag = "15")]
     pub(crate) policy: u32,
+    /// How many of the digest's keys are not targets. Older releases omit it.
+    #[prost(uint64, tag = "21")]
+    pub(crate) internal_keys: u64,
 }
 
 /// The keys that a process has discovered, see [`KeysDigest`].
@@ -334,6 +337,7 @@ impl Node {
             load: self.load,
             zone: sanitize(&self.zone),
             targets: self.targets_digest.map(|Digest { count, sum }| KeysDigest { count, sum }),
+            internal_keys: self.internal_keys,
             policy: PartitionPolicy::from_number(self.policy),
         })
     }
@@ -357,6 +361,7 @@ impl From<&Record> for Node {
             load: record.load,
             zone: record.zone.clone(),
             targets_digest: record.targets.map(|KeysDigest { count, sum }| Digest { count, sum }),
+            internal_keys: record.internal_keys,
             policy: record.policy.number(),
         }
     }
@@ -392,6 +397,7 @@ mod tests {
             load: 5,
             zone: "north".into(),
             targets_digest: Some(Digest { count: 3, sum: 1 << 63 }),
+            internal_keys: 2,
             policy: PartitionPolicy::Majority.number(),
         }
     }
@@ -400,6 +406,7 @@ mod tests {
     fn record_round_trips() {
         let record = node().record().unwrap();
         assert_eq!(Node::from(&record), node());
+        assert_eq!(record.target_keys(), Some(1));
         let silent = Node { targets_digest: None, ..node() };
         assert_eq!(Node::from(&silent.record().unwrap()), silent);
     }

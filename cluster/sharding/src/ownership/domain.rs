@@ -38,6 +38,8 @@ pub(super) struct Domain {
     pub(super) pending_keys: BTreeSet<u64>,
     /// The digest of the discovered keys.
     pub(super) digest: DomainDigest,
+    /// Whether the slots that a handover skips count as missed scrapes.
+    pub(super) is_scheduled: bool,
     /// Number of entries whose key is not discovered.
     undiscovered_count: usize,
 }
@@ -49,6 +51,7 @@ impl Domain {
             name,
             keys: BTreeMap::new(),
             pending_keys: BTreeSet::new(),
+            is_scheduled: true,
             undiscovered_count: 0,
         }
     }

@@ -171,7 +171,7 @@ impl Domain {
         for grant in grants {
             let (key, claim) = (grant.key, grant.claim);
             let outcome = match self.keys.get_mut(&key) {
-                Some(entry) => entry.receive(cx, &self.name, from, grant),
+                Some(entry) => entry.receive(cx, &self.name, from, grant, self.is_scheduled),
                 None => GrantOutcome::Declined,
             };
             let batch = cx.out.to(from, &self.name);
@@ -257,7 +257,14 @@ impl Entry {
 
     /// Accepts or declines a token. A discovered key is accepted even if it is no longer wanted, because some
     /// node must hold it.
-    fn receive(&mut self, cx: &mut Context<'_>, domain: &Name, from: PeerId, grant: Grant) -> GrantOutcome {
+    fn receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        domain: &Name,
+        from: PeerId,
+        grant: Grant,
+        is_scheduled: bool,
+    ) -> GrantOutcome {
         if grant.claim <= self.accepted_claim {
             return GrantOutcome::Accepted;
         }
@@ -288,7 +295,9 @@ impl Entry {
         let name = cx.name(from);
         let next_slot = clock.slot_at(cx.clamp_timestamp(grant.last_ms)).saturating_add(1);
         let first_slot = next_slot.max(clock.slot_at(cx.now.wall_ms));
-        record_gap(cx, first_slot - next_slot);
+        if is_scheduled {
+            record_gap(cx, first_slot - next_slot);
+        }
         let start = Start {
             domain: domain.clone(),
             key: grant.key,

@@ -142,6 +142,14 @@ impl Ownership {
         self.finish_input(out)
     }
 
+    /// Sets whether the handovers of a known domain count in [`Counters::handover_gap`], which is the
+    /// default. Start actions report their gap in either case.
+    pub fn set_scheduled(&mut self, domain: &str, is_scheduled: bool) {
+        if let Some(domain) = self.domains.get_mut(domain) {
+            domain.is_scheduled = is_scheduled;
+        }
+    }
+
     /// Removes a domain whose component was removed or is no longer clustered, and stops its held keys.
     #[must_use]
     pub fn remove_domain(&mut self, now: Now, domain: &str) -> Vec<Action> {

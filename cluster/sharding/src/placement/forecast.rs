@@ -37,13 +37,15 @@ pub struct Forecast {
 }
 
 /// Predicts key placement after adding `add` and removing `remove`. `reports` must cover all current nodes
-/// and list every key.
+/// and list every key. Keys of `internal_domains` contribute to the loads, but not to the key counts and
+/// moves.
 pub fn forecast(
     current: &Proposal,
     table: &Table,
     reports: &[(Name, Report)],
     add: &[Name],
     remove: &[Name],
+    internal_domains: &[Name],
 ) -> Forecast {
     let remaining = current.ring().nodes().iter().filter(|name| !remove.contains(name));
     // Keys first move immediately according to ring and backups. Then the table author rebalances.
@@ -59,7 +61,7 @@ pub fn forecast(
     forecast.before.extend(reports.iter().map(|(name, _)| (name.clone(), (0, 0))));
     for ((owner, key), to) in keys.iter().zip(final_owners) {
         if let Some(to) = to {
-            forecast.add_key(owner, nodes[to].clone(), key);
+            forecast.add_key(owner, nodes[to].clone(), key, !internal_domains.contains(&key.domain));
         }
     }
     forecast.moves.sort_unstable();
@@ -67,14 +69,14 @@ pub fn forecast(
 }
 
 impl Forecast {
-    fn add_key(&mut self, owner: &Name, to: Name, key: &WeightedKey) {
+    fn add_key(&mut self, owner: &Name, to: Name, key: &WeightedKey, is_target: bool) {
         let weight = key.weight.unwrap_or(0);
         for (totals, node) in [(&mut self.before, owner), (&mut self.after, &to)] {
             let (keys, load) = totals.entry(node.clone()).or_default();
-            *keys += 1;
+            *keys += usize::from(is_target);
             *load += weight;
         }
-        if *owner != to {
+        if is_target && *owner != to {
             self.moves.push(Move {
                 domain: key.domain.clone(),
                 key: key.key,

@@ -309,7 +309,7 @@ fn forecast_matches_actual_moves() {
         let reports: Vec<_> = cluster.nodes.iter().cloned().zip(cluster.reports(usize::MAX)).collect();
         let (added, removed): (Vec<_>, Vec<_>) =
             ((10..10 + add).map(name).collect(), remove.map(name).into_iter().collect());
-        let forecast = forecast(&cluster.proposal(), &cluster.table, &reports, &added, &removed);
+        let forecast = forecast(&cluster.proposal(), &cluster.table, &reports, &added, &removed, &[]);
         let before = cluster.owners();
         cluster.nodes =
             sorted(cluster.nodes.iter().filter(|node| !removed.contains(node)).cloned().chain(added));
@@ -322,6 +322,21 @@ fn forecast_matches_actual_moves() {
         let loads: BTreeMap<_, _> =
             forecast.after.into_iter().map(|(node, (_, load))| (node, load)).collect();
         assert_eq!(loads, cluster.loads());
+    }
+}
+
+#[test]
+fn forecast_counts_only_the_load_of_internal_domains() {
+    let mut cluster = Cluster::new(10, weight_mix(5_000, 5), 0);
+    cluster.converge();
+    let reports: Vec<_> = cluster.nodes.iter().cloned().zip(cluster.reports(usize::MAX)).collect();
+    let domains: BTreeSet<Name> =
+        reports.iter().flat_map(|(_, report)| &report.keys).map(|key| key.domain.clone()).collect();
+    let [targets, internal] = [Vec::new(), Vec::from_iter(domains)]
+        .map(|domains| forecast(&cluster.proposal(), &cluster.table, &reports, &[name(10)], &[], &domains));
+    assert!(!targets.moves.is_empty() && internal.moves.is_empty());
+    for (node, (_, load)) in &targets.after {
+        assert_eq!(internal.after[node], (0, *load));
     }
 }
 

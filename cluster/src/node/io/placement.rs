@@ -98,7 +98,7 @@ pub(in crate::node) async fn predict(
     add: Vec<Name>,
     remove: Vec<Name>,
 ) -> Result<Forecast, ForecastError> {
-    let PlacementSnapshot { table, proposal, .. } =
+    let PlacementSnapshot { table, proposal, channels, .. } =
         commands.request(KeysInput::Snapshot).await.ok_or(ForecastError::Stopped)?;
     let nodes = proposal.ring().nodes();
     if let Some(unknown) = remove.iter().find(|name| !nodes.contains(name)) {
@@ -119,7 +119,12 @@ pub(in crate::node) async fn predict(
             response.map_err(|error| ForecastError::ReportFailed { node: node.to_string(), error })?;
         reports.push((node.clone(), report));
     }
-    let task = spawn_blocking(move || forecast(&proposal, &table, &reports, &add, &remove));
+    let internal: Vec<Name> = channels
+        .into_iter()
+        .filter(|(_, channel)| !channel.kind().is_target())
+        .map(|(name, _)| name)
+        .collect();
+    let task = spawn_blocking(move || forecast(&proposal, &table, &reports, &add, &remove, &internal));
     task.await.map_err(|_| ForecastError::Stopped)
 }
 

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use parking_lot::Mutex;
 
+use crate::claims::KeyKind;
 use crate::ownership::{Name, Start, StartReason, StopReason};
 
 /// The maximum number of log lines at a time. Further moves are logged as a total.
@@ -88,34 +89,51 @@ impl MoveLog {
 #[derive(Debug, Default)]
 pub(super) struct PendingMoves {
     unlogged: BTreeMap<(Name, MoveDirection), MoveTotals>,
+    /// The kind and number of moved keys that are not targets. The move log omits them.
+    internal: BTreeMap<(Name, MoveDirection), (KeyKind, u64)>,
     pub(super) log: MoveLog,
 }
 
 impl PendingMoves {
     /// Records that a key started on this node.
-    pub(super) fn record_start(&mut self, start: &Start) {
+    pub(super) fn record_start(&mut self, start: &Start, kind: KeyKind) {
         let direction = match &start.reason {
             StartReason::Handover { from } => MoveDirection::From(from.clone()),
             StartReason::Free { left: departed } => MoveDirection::Free(departed.clone()),
             StartReason::Returned { by } => MoveDirection::Returned(by.clone()),
             StartReason::Rescheduled => return,
         };
-        let totals = self.unlogged.entry((start.domain.clone(), direction)).or_default();
+        let id = (start.domain.clone(), direction);
+        if !kind.is_target() {
+            self.internal.entry(id).or_insert((kind, 0)).1 += 1;
+            return;
+        }
+        let totals = self.unlogged.entry(id).or_default();
         totals.keys += 1;
-        totals.gap_slots = totals.gap_slots.saturating_add(start.gap.unwrap_or(0));
-        totals.longest_gap = totals.longest_gap.max(start.gap.unwrap_or(0));
+        let gap = start.gap.filter(|_| kind.is_scheduled()).unwrap_or(0);
+        totals.gap_slots = totals.gap_slots.saturating_add(gap);
+        totals.longest_gap = totals.longest_gap.max(gap);
         totals.gap_unknown += u64::from(start.gap.is_none());
     }
 
     /// Records that a key stopped on this node.
-    pub(super) fn record_stop(&mut self, domain: &Name, reason: &StopReason) {
-        if let StopReason::Handover { to } = reason {
-            self.unlogged.entry((domain.clone(), MoveDirection::To(to.clone()))).or_default().keys += 1;
+    pub(super) fn record_stop(&mut self, domain: &Name, reason: &StopReason, kind: KeyKind) {
+        let StopReason::Handover { to } = reason else { return };
+        let id = (domain.clone(), MoveDirection::To(to.clone()));
+        if kind.is_target() {
+            self.unlogged.entry(id).or_default().keys += 1;
+        } else {
+            self.internal.entry(id).or_insert((kind, 0)).1 += 1;
         }
     }
 
     /// Logs the moves since the last call.
     pub(super) fn flush(&mut self) {
+        for ((component, direction), (kind, keys)) in
+            std::mem::take(&mut self.internal).iter().take(MAX_LINES)
+        {
+            log_internal_move(component, direction, *kind, *keys);
+        }
         let moves = std::mem::take(&mut self.unlogged);
         self.log.add(&moves);
         for ((component, direction), totals) in moves.iter().take(MAX_LINES) {
@@ -149,6 +167,23 @@ impl PendingMoves {
     }
 }
 
+/// Logs a move of partitions or of a leader key.
+fn log_internal_move(component: &str, direction: &MoveDirection, kind: KeyKind, keys: u64) {
+    let (work, partitions) = match kind {
+        KeyKind::Leader => ("leadership", None),
+        _ => ("partitions", Some(keys)),
+    };
+    match direction {
+        MoveDirection::To(to) => {
+            tracing::info!(%component, %to, partitions, "handed over {work} to another node");
+        }
+        MoveDirection::From(from) | MoveDirection::Returned(from) | MoveDirection::Free(Some(from)) => {
+            tracing::info!(%component, %from, partitions, "took over {work} from another node");
+        }
+        MoveDirection::Free(None) => tracing::info!(%component, partitions, "claimed {work}"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -164,14 +199,14 @@ mod tests {
         for (reason, gap) in
             [(from("a"), Some(0)), (from("a"), Some(3)), (from("a"), Some(1)), (from("b"), Some(0))]
         {
-            moves.record_start(&start(reason, gap));
+            moves.record_start(&start(reason, gap), KeyKind::ScrapeTarget);
         }
         let free = || StartReason::Free { left: Some("c".into()) };
-        moves.record_start(&start(free(), None));
-        moves.record_start(&start(free(), Some(2)));
-        moves.record_start(&start(StartReason::Rescheduled, None));
-        moves.record_stop(&"d".into(), &StopReason::Handover { to: "a".into() });
-        moves.record_stop(&"d".into(), &StopReason::Undiscovered);
+        moves.record_start(&start(free(), None), KeyKind::ScrapeTarget);
+        moves.record_start(&start(free(), Some(2)), KeyKind::ScrapeTarget);
+        moves.record_start(&start(StartReason::Rescheduled, None), KeyKind::ScrapeTarget);
+        moves.record_stop(&"d".into(), &StopReason::Handover { to: "a".into() }, KeyKind::ScrapeTarget);
+        moves.record_stop(&"d".into(), &StopReason::Undiscovered, KeyKind::ScrapeTarget);
         let pending: Vec<(MoveDirection, MoveTotals)> =
             moves.unlogged.iter().map(|((_, direction), totals)| (direction.clone(), *totals)).collect();
         let totals = |keys, gap_slots, longest_gap, gap_unknown| MoveTotals {
@@ -194,9 +229,25 @@ mod tests {
         let log = moves.log.list();
         assert_eq!(log.len(), 3, "outgoing keys must not be listed: {log:?}");
         for _ in 0..MAX_ENTRIES {
-            moves.record_start(&start(from("a"), None));
+            moves.record_start(&start(from("a"), None), KeyKind::ScrapeTarget);
             moves.flush();
         }
         assert_eq!(moves.log.list().len(), MAX_ENTRIES);
+    }
+
+    #[test]
+    fn only_targets_are_listed_and_only_scrape_targets_miss_slots() {
+        for (kind, expected) in [
+            (KeyKind::ScrapeTarget, Some((1, 9))),
+            (KeyKind::LogTarget, Some((1, 0))),
+            (KeyKind::Partition, None),
+            (KeyKind::Leader, None),
+        ] {
+            let mut moves = PendingMoves::default();
+            moves.record_start(&start(StartReason::Handover { from: "a".into() }, Some(9)), kind);
+            moves.flush();
+            let listed = moves.log.list().first().map(|entry| (entry.totals.keys, entry.totals.gap_slots));
+            assert_eq!(listed, expected, "{kind:?}");
+        }
     }
 }

@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{
     claims::{
-        DomainChannel, HANDOVER_TIMEOUT, Handover, HandoverProgress, Lease, NodeLease, NodeSender, Request,
-        StartEvent, StopCause, StopEvent,
+        DomainChannel, HANDOVER_TIMEOUT, Handover, HandoverProgress, KeyKind, Lease, NodeLease, NodeSender,
+        Request, StartEvent, StopCause, StopEvent,
     },
     clock::Clock,
     metrics::Metrics,
@@ -101,6 +101,22 @@ impl KeyLeases {
         self.domains.values().map(|domain| domain.leases.len()).sum()
     }
 
+    /// Returns the number of held keys that are targets.
+    pub(super) fn held_targets(&self) -> usize {
+        let domains = self.domains.values().filter(|domain| domain.channel.kind().is_target());
+        domains.map(|domain| domain.leases.len()).sum()
+    }
+
+    /// Returns the number of discovered keys that are not targets.
+    pub(super) fn internal_keys(&self) -> u64 {
+        let domains = self.domains.values().filter(|domain| !domain.channel.kind().is_target());
+        domains.map(|domain| domain.leases.discovered().len() as u64).sum()
+    }
+
+    fn kind(&self, name: &Name) -> KeyKind {
+        self.domains.get(name).map(|domain| domain.channel.kind()).unwrap_or_default()
+    }
+
     pub(super) fn machine(&self) -> &Ownership {
         &self.machine
     }
@@ -138,7 +154,7 @@ impl KeyLeases {
 
     pub(super) fn report_metrics(&self, metrics: &Metrics) {
         metrics.observers.set(self.domains.len() as i64);
-        metrics.held_keys.set(self.held() as i64);
+        metrics.held_keys.set(self.held_targets() as i64);
         metrics.ownership(&sum(&self.past_counters, self.machine.counters()));
     }
 
@@ -182,6 +198,12 @@ impl KeyLeases {
         };
         let changes = domain.leases.set_discovered(keys);
         self.input(cx, |machine, now| machine.update_keys(now, name, &changes));
+        self.apply_kind(name);
+    }
+
+    fn apply_kind(&mut self, name: &Name) {
+        let is_scheduled = self.kind(name).is_scheduled();
+        self.machine.set_scheduled(name, is_scheduled);
     }
 
     /// Records a component's handover state. [`Self::flush`] passes it to the machine.
@@ -279,6 +301,7 @@ impl KeyLeases {
             .collect();
         for (name, keys) in keys {
             self.input(cx, |machine, now| machine.set_keys(now, &name, &keys));
+            self.apply_kind(&name);
         }
     }
 
@@ -314,7 +337,7 @@ impl KeyLeases {
         let interval_ms = domain.leases.interval_ms(start.key);
         let lease = Lease::new(self.node_lease.clone(), start.first_slot, interval_ms);
         domain.leases.open(start.key, lease.clone());
-        self.moves.record_start(&start);
+        self.moves.record_start(&start, domain.channel.kind());
         domain.channel.inbox.start(StartEvent {
             key: start.key,
             first_slot: start.first_slot,
@@ -326,7 +349,8 @@ impl KeyLeases {
     }
 
     fn stop(&mut self, cx: &Context, name: Name, key: u64, reason: StopReason) {
-        self.moves.record_stop(&name, &reason);
+        let kind = self.kind(&name);
+        self.moves.record_stop(&name, &reason, kind);
         let mut last_slot = None;
         let mut channel = None;
         if let Some(domain) = self.domains.get_mut(&name) {

@@ -59,7 +59,7 @@ impl Keys {
 
     pub(super) fn poll(&mut self, cx: &mut Context) {
         self.leases.flush(cx);
-        self.target_sets.publish(cx, self.leases.machine().keys_digest());
+        self.target_sets.publish(cx, self.leases.machine().keys_digest(), || self.leases.internal_keys());
     }
 
     pub(super) fn tick(&mut self, cx: &mut Context) {
@@ -75,6 +75,10 @@ impl Keys {
 
     pub(super) fn held(&self) -> usize {
         self.leases.held()
+    }
+
+    pub(super) fn held_targets(&self) -> usize {
+        self.leases.held_targets()
     }
 
     /// Whether a node's keys have differed from this one's for too long.

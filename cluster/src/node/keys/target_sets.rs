@@ -76,11 +76,17 @@ impl DigestHistory {
 }
 
 impl TargetSets {
-    /// Publishes the digest of this node's discovered keys.
-    pub(super) fn publish(&mut self, cx: &mut Context, keys: KeysDigest) {
+    /// Publishes the digest of this node's discovered keys, and how many of them are not targets.
+    pub(super) fn publish(
+        &mut self,
+        cx: &mut Context,
+        keys: KeysDigest,
+        internal_keys: impl FnOnce() -> u64,
+    ) {
         if cx.me().targets != Some(keys) && self.published.is_none_or(|at| cx.now - at >= PUBLISH_INTERVAL) {
             self.published = Some(cx.now);
-            cx.change_record(|record| record.targets = Some(keys));
+            let internal_keys = internal_keys();
+            cx.change_record(|record| (record.targets, record.internal_keys) = (Some(keys), internal_keys));
         }
     }
 
@@ -150,8 +156,8 @@ impl TargetSets {
             match (std::mem::replace(&mut peer.differs, differs), differs) {
                 (false, true) => findings.push(MismatchChange::Differs {
                     name: name.clone(),
-                    ours: ours.count,
-                    theirs: theirs.count,
+                    ours: me.target_keys().unwrap_or_default(),
+                    theirs: record.target_keys().unwrap_or_default(),
                 }),
                 (true, false) => findings.push(MismatchChange::Agrees { name: name.clone() }),
                 _ => {}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use aggregate::PARTITIONS;
 use cluster::ownership::{KeySpec, MAX_STATE_BYTES, StartReason};
-use cluster::{ClaimEvent, Claims, Lease, StartEvent, StopCause, StopEvent};
+use cluster::{ClaimEvent, Claims, KeyKind, Lease, StartEvent, StopCause, StopEvent};
 
 use super::shared::Shared;
 
@@ -30,6 +30,7 @@ impl Partitions {
         let claims =
             shared.cluster.as_ref().filter(|_| is_clustered).map(|cluster| cluster.claims(&shared.id));
         if let Some(claims) = &claims {
+            claims.set_kind(KeyKind::Partition);
             let weak = Arc::downgrade(&shared);
             claims.set_weigher(move || {
                 let Some(shared) = weak.upgrade() else { return Vec::new() };

@@ -104,7 +104,9 @@ impl Cluster {
         let reports: Vec<_> = cluster.nodes.iter().cloned().zip(cluster.reports(usize::MAX)).collect();
         let started = Instant::now();
         assert!(
-            !forecast(&cluster.proposal(), &cluster.table, &reports, &[name_of(nodes)], &[]).moves.is_empty()
+            !forecast(&cluster.proposal(), &cluster.table, &reports, &[name_of(nodes)], &[], &[])
+                .moves
+                .is_empty()
         );
         [first, last, started.elapsed()]
     }
@@ -177,7 +179,7 @@ impl Cluster {
             return None;
         }
         let reports: Vec<_> = self.nodes.iter().cloned().zip(self.reports(usize::MAX)).collect();
-        let forecast = forecast(&self.proposal(), &self.table, &reports, &add, &remove);
+        let forecast = forecast(&self.proposal(), &self.table, &reports, &add, &remove, &[]);
         let mut owners = self.owners();
         owners.extend(forecast.moves.into_iter().map(|step| ((step.domain, step.key), step.to)));
         Some(owners)

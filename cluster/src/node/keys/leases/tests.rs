@@ -19,15 +19,21 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// Returns a single node and its lease on key 7.
-    fn holding() -> (Self, Lease) {
+    /// Returns a node whose component has discovered key 7.
+    fn new(kind: KeyKind) -> Self {
         let cx = Context::with_peers(&[]);
         let clock = Clock::virtual_from(Duration::from_millis(cx.clock.wall_ms));
         let (sender, requests) = mpsc::channel();
         let node: NodeSender = Arc::new(move |request| sender.send(request).is_ok());
         let claims = Claims::clustered("d".into(), 1, node.clone(), clock.clone(), "".into());
+        claims.set_kind(kind);
         claims.set_keys(vec![KeySpec { key: 7, interval_ms: 1_000 }]);
-        let mut this = Self { leases: KeyLeases::new(&cx, clock, node), cx, requests, claims };
+        Self { leases: KeyLeases::new(&cx, clock, node), cx, requests, claims }
+    }
+
+    /// Returns a single node and its lease on key 7.
+    fn holding() -> (Self, Lease) {
+        let mut this = Self::new(KeyKind::ScrapeTarget);
         this.view(&[("me", NodeState::Participant)]);
         let Some(ClaimEvent::Start(start)) = this.after(0) else {
             panic!("expected a start event for the free key")
@@ -138,4 +144,46 @@ async fn next_owner_repeats_interrupted_slot() {
         node.grant().unwrap().last_ms
     };
     assert_eq!(last_ms(true), last_ms(false) - 1_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn partitions_and_leader_keys_are_not_counted_as_targets() {
+    for (kind, targets, internal) in [
+        (KeyKind::ScrapeTarget, 1, 0),
+        (KeyKind::LogTarget, 1, 0),
+        (KeyKind::Partition, 0, 1),
+        (KeyKind::Leader, 0, 1),
+    ] {
+        let (node, _) = Fixture::holding();
+        node.claims.set_kind(kind);
+        let counts = (node.leases.held(), node.leases.held_targets(), node.leases.internal_keys());
+        assert_eq!(counts, (1, targets, internal), "{kind:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_log_keeps_its_gap_but_misses_no_scrapes() {
+    let take_over = |kind: KeyKind| {
+        let mut node = Fixture::new(kind);
+        node.view(&[("me", NodeState::Participant), ("b", NodeState::Terminating)]);
+        assert!(node.after(0).is_none(), "the claim must wait for the previous owner");
+        let claim = node.cx.signals().into_iter().find_map(|signal| {
+            let Signal::Ownership { message, .. } = signal else { return None };
+            let Message::Want { claim, .. } = Envelope::decode(&message).unwrap().message else {
+                return None;
+            };
+            Some(claim)
+        });
+        let last_ms = node.cx.clock.wall_ms - 60_000;
+        let message = Message::Grant(vec![Grant { key: 7, claim: claim.unwrap(), last_ms, state: None }]);
+        let envelope = Envelope { from_incarnation: 1, to_incarnation: 1, domain: "d".into(), message };
+        node.leases.receive(&mut node.cx, "b", envelope);
+        let Some(ClaimEvent::Start(start)) = node.after(0) else {
+            panic!("expected a start event for the granted key")
+        };
+        (start.gap, node.leases.machine().counters().handover_gap_sum)
+    };
+    assert_eq!(take_over(KeyKind::ScrapeTarget), (Some(59), 59));
+    // A log derives its resume position from the gap if the handover has no state.
+    assert_eq!(take_over(KeyKind::LogTarget), (Some(59), 0));
 }

@@ -6,7 +6,7 @@ use std::future::pending;
 
 use cluster::ownership::{KeySpec, StartReason};
 use cluster::slots::SlotClock;
-use cluster::{ClaimEvent, Claims, Clock, Cluster, Lease, StartEvent, StopEvent};
+use cluster::{ClaimEvent, Claims, Clock, Cluster, KeyKind, Lease, StartEvent, StopEvent};
 use component::Setup;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -76,6 +76,7 @@ impl LogOwnership {
             return;
         };
         let claims = self.claims.get_or_insert_with(|| cluster.claims(&self.id));
+        claims.set_kind(KeyKind::LogTarget);
         self.keys = keys.map(|key| (key_spec(key).key, key.to_owned())).collect();
         self.lost_at.retain(|key, _| self.keys.contains_key(key));
         claims.set_keys(self.keys.values().map(|key| key_spec(key)).collect());

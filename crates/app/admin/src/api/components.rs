@@ -118,7 +118,7 @@ pub async fn peers(State(api): State<Api>) -> Json<Value> {
             "addr": peer.addr.to_string(),
             "isSelf": peer.is_self,
             "state": peer.state.to_string(),
-            "targetKeys": peer.keys,
+            "targetKeys": peer.target_keys,
             "targetsDiffer": peer.keys_differ,
             "version": peer.version,
             "zone": peer.zone,
