@@ -241,6 +241,9 @@ impl EndpointInput {
             self.metrics.count(self.content.filter(tally), |kind| &kind.received);
             EndpointMetrics::set_max_timestamp(&self.metrics.highest, latest);
             EndpointMetrics::set_max_timestamp(&self.metrics.highest_in, latest);
+            if self.metrics.first_in.get() <= 0.0 {
+                EndpointMetrics::set_max_timestamp(&self.metrics.first_in, latest);
+            }
         }
         tally
     }

@@ -19,7 +19,7 @@ use crate::{Api, Flows, respond_on_data_runtime, success};
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "delivery";
 /// Endpoint metrics and the fields that they map to. Metrics with the same field are summed.
-const METRIC_FIELDS: [(&str, &str); 35] = [
+const METRIC_FIELDS: [(&str, &str); 36] = [
     ("prometheus_remote_storage_samples_total", "attempts"),
     ("prometheus_remote_storage_histograms_total", "attempts"),
     ("prometheus_remote_storage_samples_retried_total", "retried"),
@@ -36,6 +36,7 @@ const METRIC_FIELDS: [(&str, &str); 35] = [
     ("prometheus_remote_storage_histograms_dropped_total", "lost"),
     ("prometheus_remote_storage_queue_highest_timestamp_seconds", "newest"),
     ("prometheus_remote_storage_queue_highest_sent_timestamp_seconds", "newestSent"),
+    ("collector_remote_write_first_timestamp_seconds", "first"),
     ("loki_write_sent_entries_total", "sent"),
     ("loki_write_dropped_entries_total", "lost"),
     ("collector_queue_disk_full_dropped_total", "lost"),
@@ -195,7 +196,12 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
 
 fn endpoint_json(component: &str, name: &str, endpoint: &Endpoint) -> Value {
     let count = |field: &str| endpoint.values.get(field).copied().unwrap_or_default().max(0.0) as u64;
-    let (newest, newest_sent) = (count("newest"), count("newestSent"));
+    let waiting = count("pending") + count("onDisk");
+    // Until the receiver accepts a sample, the lag is measured from the first enqueued one.
+    let lag_start = match count("newestSent") {
+        0 if waiting > 0 => count("first"),
+        newest_sent => newest_sent,
+    };
     let delivered = count("attempts").saturating_sub(count("retried") + count("failed"));
     json!({
         "component": component,
@@ -203,12 +209,12 @@ fn endpoint_json(component: &str, name: &str, endpoint: &Endpoint) -> Value {
         "url": if endpoint.url.is_empty() { name } else { &endpoint.url },
         "items": endpoint.items,
         "sentSamples": delivered + count("sent"),
-        "waitingSamples": count("pending") + count("onDisk"),
+        "waitingSamples": waiting,
         "heldSamples": count("held"),
         "diskBytes": count("diskBytes"),
         "diskMaxBytes": count("diskMaxBytes"),
         "lostSamples": count("lost") + count("failed"),
-        "behindSeconds": (newest_sent > 0).then(|| newest.saturating_sub(newest_sent)),
+        "behindSeconds": (lag_start > 0).then(|| count("newest").saturating_sub(lag_start)),
     })
 }
 
@@ -285,5 +291,16 @@ mod tests {
             "lostSamples": 3, "behindSeconds": 30,
         }]);
         assert_eq!(Value::from(endpoints(&registry.gather())), expected);
+    }
+
+    #[test]
+    fn lag_starts_at_the_first_sample_until_the_receiver_accepts_one() {
+        let lag = |pending: f64, newest_sent: f64| {
+            let values =
+                [("first", 100.0), ("newest", 190.0), ("newestSent", newest_sent), ("pending", pending)];
+            let endpoint = Endpoint { values: values.into(), ..Endpoint::default() };
+            endpoint_json("w", "n", &endpoint)["behindSeconds"].as_u64()
+        };
+        assert_eq!([lag(5.0, 0.0), lag(5.0, 180.0), lag(0.0, 0.0)], [Some(90), Some(10), None]);
     }
 }

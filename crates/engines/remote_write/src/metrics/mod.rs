@@ -58,7 +58,7 @@ struct CarriedValues {
 }
 
 /// Times in seconds; the order is that of the fields of [`EndpointMetrics`].
-const TIMESTAMP_GAUGES: [(&str, &str); 2] = [
+const TIMESTAMP_GAUGES: [(&str, &str); 3] = [
     (
         "prometheus_remote_storage_queue_highest_sent_timestamp_seconds",
         "Highest timestamp that the receiver has acknowledged, in seconds since the epoch.",
@@ -66,6 +66,10 @@ const TIMESTAMP_GAUGES: [(&str, &str); 2] = [
     (
         "prometheus_remote_storage_queue_highest_timestamp_seconds",
         "Highest timestamp enqueued for this endpoint, in seconds since the epoch.",
+    ),
+    (
+        "collector_remote_write_first_timestamp_seconds",
+        "Timestamp of the first batch enqueued for this endpoint since startup, in seconds since the epoch.",
     ),
 ];
 
@@ -182,6 +186,7 @@ pub(crate) struct EndpointMetrics {
     pub duration: Histogram,
     pub highest_sent: Gauge,
     pub highest_in: Gauge,
+    pub first_in: Gauge,
     pub highest: Gauge,
     pub shard_capacity: IntGauge,
     pub shards: IntGauge,
@@ -299,7 +304,7 @@ impl Metrics {
         let [spilled, replayed, corrupt_records, disk_errors, holds_expired, counters @ ..] = counters;
         let [backlog_shipped, backlog_received, backlog_malformed, counters @ ..] = counters;
         let [unconfirmed, isolated, disabled, tenant_fallbacks] = counters;
-        let [highest_sent, highest_in] =
+        let [highest_sent, highest_in, first_in] =
             self.timestamp_gauges.each_ref().map(|family| family.with_label_values(&label_values));
         EndpointMetrics {
             families: self.clone(),
@@ -313,6 +318,7 @@ impl Metrics {
             duration: self.duration.with_label_values(&label_values),
             highest_sent,
             highest_in,
+            first_in,
             highest: self.highest.clone(),
             shard_capacity,
             shards,
@@ -394,7 +400,7 @@ impl EndpointMetrics {
             counters.extend(current.into_iter().cloned());
         }
         counters.extend([self.unsupported_histograms.clone(), self.disk_full.clone(), self.corrupt.clone()]);
-        let timestamp_gauges = [self.highest_sent.clone(), self.highest_in.clone()];
+        let timestamp_gauges = [self.highest_sent.clone(), self.highest_in.clone(), self.first_in.clone()];
         CarriedValues { labels: self.labels.clone(), counters, timestamp_gauges }
     }
 
