@@ -165,6 +165,19 @@ impl Report {
         }
     }
 
+    /// Removes unsupported keys, and reports each with its replacement.
+    fn suggest_replacements(&mut self, location: &str, section: &mut Section, replacements: &[(&str, &str)]) {
+        for (key, replacement) in replacements {
+            let Some(node) = section.take(key) else { continue };
+            let setting = format!("{location} {key}");
+            self.error(format!(
+                "line {}: {} cannot be converted; {replacement}",
+                node.line,
+                setting.trim_start()
+            ));
+        }
+    }
+
     /// Removes keys that do not affect the data, with a warning.
     fn ignore_keys(&mut self, location: &str, section: &mut Section, keys: &[&str]) {
         for (key, node) in section.take_all(keys).0 {

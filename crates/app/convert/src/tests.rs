@@ -448,6 +448,46 @@ fn omitted_keys_are_reported_with_their_line() {
 }
 
 #[test]
+fn unsupported_agent_settings_name_their_replacement() {
+    let (_, report) = converted(
+        Format::Static,
+        "metrics:\n  configs:\n  - host_filter: true\ntraces:\n  configs:\n  - spanmetrics: {namespace: a}",
+    );
+    assert_contains_all(
+        &report.join("\n"),
+        &[
+            "line 3: host_filter cannot be converted; enable clustering",
+            "line 6: traces spanmetrics cannot be converted; use otelcol.connector.spanmetrics",
+        ],
+    );
+}
+
+#[test]
+fn converts_google_auth_and_jaeger_remote_sampling() {
+    let (text, report) = converted(
+        Format::Otelcol,
+        "extensions:\n  googleclientauth: {project: shop}\n  \
+         jaegerremotesampling: {http: {endpoint: 'localhost:5779'}, source: {file: /etc/sampling.json}}\n\
+         receivers: {otlp: {protocols: {grpc: }}}\n\
+         exporters: {otlp: {endpoint: 'gateway:4317', auth: {authenticator: googleclientauth}}}\n\
+         service:\n  extensions: [googleclientauth, jaegerremotesampling]\n  \
+         pipelines: {traces: {receivers: [otlp], exporters: [otlp]}}",
+    );
+    assert_contains_all(
+        &text,
+        &[
+            "project = \"shop\"",
+            "auth = otelcol.auth.google.default.handler",
+            "otelcol.extension.jaeger_remote_sampling \"default\"",
+            "endpoint = \"localhost:14250\"",
+            "endpoint = \"localhost:5779\"",
+            "file = \"/etc/sampling.json\"",
+        ],
+    );
+    assert!(report.iter().all(|line| !line.starts_with("(Error)")), "{report:?}");
+}
+
+#[test]
 fn converts_inherited_limits_merge_keys_and_azure_auth() {
     let (text, report) = converted(
         Format::Prometheus,

@@ -29,6 +29,17 @@ const TLS_KEYS: [&str; 8] = [
 /// The key for certificates from the Windows certificate store.
 const WINDOWS_FILTER: &str = "windows_certificate_filter";
 
+/// The replacement for `host_filter`.
+const HOST_FILTER: (&str, &str) = (
+    "host_filter",
+    "enable clustering to distribute the targets across nodes, or keep only this host's targets with a \
+     relabeling rule",
+);
+
+/// The replacement for `scraping_service`.
+const SCRAPING_SERVICE: (&str, &str) =
+    ("scraping_service", "enable clustering to distribute the targets across nodes");
+
 /// The settings that integrations inherit from the `metrics` section.
 struct MetricsDefaults {
     global: Section,
@@ -58,6 +69,7 @@ fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> 
         let name = instance.take_text("name").unwrap_or_default();
         // Host filtering is unsupported, so only `false` can be ignored.
         instance.0.retain(|(key, node)| key != "host_filter" || node.as_bool() != Some(false));
+        report.suggest_replacements("", &mut instance, &[HOST_FILTER]);
         // Global endpoints keep the names generated for the first instance that uses them.
         let mut instance_endpoints = instance.take("remote_write");
         let endpoints = instance_endpoints.as_mut().or(remote_writes.as_mut()).map(|endpoints| {
@@ -71,6 +83,7 @@ fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> 
         instance.put("global", Value::Map(global.clone()));
         out.extend(prometheus::instance(instance, &format!("metrics_{name}"), report));
     }
+    report.suggest_replacements("metrics", &mut metrics, &[SCRAPING_SERVICE]);
     for (key, node) in metrics.0 {
         if key.starts_with("wal_") {
             report.warn_omitted(&format!("metrics {key}"), node.line, "see the flag --storage.path");

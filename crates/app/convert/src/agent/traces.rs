@@ -10,6 +10,15 @@ use super::Report;
 /// The processors, in the order in which the agent runs them.
 const PROCESSORS: [&str; 3] = ["attributes", "tail_sampling", "batch"];
 
+/// Unsupported settings of an instance, and their replacements.
+const REPLACEMENTS: [(&str, &str); 5] = [
+    ("spanmetrics", "use otelcol.connector.spanmetrics"),
+    ("service_graphs", "use otelcol.connector.servicegraph"),
+    ("automatic_logging", "use otelcol.connector.spanlogs"),
+    ("load_balancing", "use otelcol.exporter.loadbalancing"),
+    ("scrape_configs", "use otelcol.processor.k8sattributes"),
+];
+
 /// Converts the whole section.
 pub fn convert(mut traces: Section, report: &mut Report) -> Vec<String> {
     let instances = traces.take_list("configs");
@@ -21,6 +30,7 @@ pub fn convert(mut traces: Section, report: &mut Report) -> Vec<String> {
         let prefix = instance.take_text("name").filter(|_| has_multiple).unwrap_or_default();
         let config = to_collector_config(&mut instance, report);
         blocks.extend(opentelemetry::instance(config, &prefix, report));
+        report.suggest_replacements("traces", &mut instance, &REPLACEMENTS);
         report.unsupported_keys("traces", instance);
     }
     blocks

@@ -33,11 +33,13 @@ struct ComponentKind {
 }
 
 /// Extensions that are components here.
-const EXTENSIONS: [(&str, &str); 6] = [
+const EXTENSIONS: [(&str, &str); 8] = [
     ("basicauth", "otelcol.auth.basic"),
     ("bearertokenauth", "otelcol.auth.bearer"),
     ("file_storage", "otelcol.storage.file"),
+    ("googleclientauth", "otelcol.auth.google"),
     ("headers_setter", "otelcol.auth.headers"),
+    ("jaegerremotesampling", "otelcol.extension.jaeger_remote_sampling"),
     ("oauth2client", "otelcol.auth.oauth2"),
     ("sigv4auth", "otelcol.auth.sigv4"),
 ];

@@ -38,9 +38,21 @@ pub fn adapt(component: &str, config: &mut Section) {
         "otelcol.exporter.debug" => capitalize_verbosity(config),
         "otelcol.exporter.kafka" | "otelcol.receiver.kafka" => adapt_kafka(config),
         "otelcol.exporter.otlphttp" => add_empty_endpoint(config),
+        "otelcol.extension.jaeger_remote_sampling" => add_sampling_servers(config),
         "otelcol.processor.transform" => gather_statements(config),
         "otelcol.receiver.filelog" => adapt_file_log(config),
         _ => {}
+    }
+}
+
+/// Adds both servers, which the source starts on localhost by default. The component starts only the servers
+/// that have a block, and their default is to listen on all interfaces.
+fn add_sampling_servers(config: &mut Section) {
+    for (server, endpoint) in [("grpc", "localhost:14250"), ("http", "localhost:5778")] {
+        config.inherit(Section::from_pairs([(server, Value::Map(Section::default()))]));
+        config.edit(server, |settings| {
+            settings.inherit(Section::from_pairs([("endpoint", Value::text(endpoint))]));
+        });
     }
 }
 
