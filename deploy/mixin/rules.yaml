@@ -1,4 +1,4 @@
-# Recording rules that the dashboards use; see README.md.
+# Recording rules; see README.md.
 groups:
   - name: collector_recording
     rules:
