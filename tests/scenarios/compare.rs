@@ -29,6 +29,13 @@ otelcol.receiver.loki "in" {
 otelcol.exporter.otlp "out" {
     client { endpoint = "BACKEND" }
 }
+loki.source.file "directory" {
+    targets    = [{__path__ = module_path}]
+    forward_to = [loki.write.idle.receiver]
+}
+loki.write "idle" {
+    endpoint { url = "http://BACKEND/loki/api/v1/push" }
+}
 "#;
 
 /// Sends one message to both agents, and returns the exit code and the report.
@@ -77,4 +84,15 @@ async fn a_different_label_is_reported() {
 async fn an_ignored_field_is_no_difference() {
     let (code, report) = compare(&["--ignore-field=labels[agent]"]).await;
     assert_eq!((code, &report["summary"]["log line"]["equal"]), (Some(0), &json!(1)), "{report:#}");
+    // The file source fails in both agents, so only the warnings reveal it.
+    let warnings = report["warnings"].as_array().unwrap();
+    let expected = [
+        "loki.write.idle sent no data",
+        "Alloy: loki.source.file.directory is unhealthy",
+        "collector: loki.source.file.directory is unhealthy",
+    ];
+    for prefix in expected {
+        assert!(warnings.iter().any(|warning| warning.as_str().unwrap().starts_with(prefix)), "{report:#}");
+    }
+    assert!(!report["warnings"].to_string().contains("loki.write.out sent no data"), "{report:#}");
 }

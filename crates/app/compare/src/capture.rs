@@ -1,7 +1,7 @@
 //! Receives one agent's telemetry and keeps it as records.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -50,6 +50,8 @@ struct Store {
     records: BTreeMap<Record, Seen>,
     bytes: usize,
     error: Option<String>,
+    /// The named writers that have not sent a request yet.
+    idle_writers: BTreeSet<String>,
 }
 
 #[derive(Debug, Default)]
@@ -68,6 +70,9 @@ impl Capture {
     /// Receives requests until the future is dropped. A `writer` name becomes a field of each record, so that
     /// data that is routed to another backend counts as a difference.
     pub async fn receive(self, listener: TcpListener, writer: String) {
+        if !writer.is_empty() {
+            self.0.store.lock().idle_writers.insert(writer.clone());
+        }
         transport::serve(listener, move |request| std::future::ready(self.handle(request, &writer))).await;
     }
 
@@ -91,7 +96,13 @@ impl Capture {
         self.0.store.lock().error.clone()
     }
 
+    /// Returns the named writers that have not sent a request.
+    pub(crate) fn idle_writers(&self) -> BTreeSet<String> {
+        self.0.store.lock().idle_writers.clone()
+    }
+
     fn handle(&self, request: Request<Bytes>, writer: &str) -> Response<Bytes> {
+        self.0.store.lock().idle_writers.remove(writer);
         let (head, body) = request.into_parts();
         let Some(protocol) = Protocol::of(&head) else {
             let paths =
@@ -149,7 +160,8 @@ impl Capture {
                 entry.insert(Seen::default())
             }
             Entry::Vacant(_) => {
-                let message = "the data exceeds 1 GiB; use a shorter --duration, --ignore, or fewer targets";
+                let message = "the data exceeds 1 GiB; use a shorter --duration, --ignore or fewer targets, or \
+                               skip existing log lines with tail_from_end = true";
                 store.error.get_or_insert_with(|| message.to_owned());
                 return;
             }

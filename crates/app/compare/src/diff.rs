@@ -23,6 +23,8 @@ pub struct Report {
     pub summary: BTreeMap<String, Summary>,
     /// The differences, most frequent first.
     pub differences: Vec<Difference>,
+    /// Problems that can hide differences, such as unhealthy components. They do not affect `equal`.
+    pub warnings: Vec<String>,
 }
 
 /// The totals for one kind of record.
@@ -102,7 +104,7 @@ impl Report {
         }
         let mut differences: Vec<_> = builder.differences.into_values().collect();
         differences.sort_by_key(|difference| std::cmp::Reverse(difference.count));
-        Self { equal: differences.is_empty(), summary: builder.summary, differences }
+        Self { equal: differences.is_empty(), summary: builder.summary, differences, warnings: Vec::new() }
     }
 }
 

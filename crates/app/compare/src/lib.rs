@@ -9,6 +9,7 @@ mod capture;
 mod decode;
 mod diff;
 pub mod edit;
+mod health;
 mod mirror;
 mod record;
 mod redirect;

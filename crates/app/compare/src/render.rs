@@ -21,7 +21,13 @@ impl Display for Report {
         if self.equal {
             writeln!(f, "\nNo differences.")?;
         }
-        self.differences.iter().try_for_each(|difference| write!(f, "\n{difference}"))
+        self.differences.iter().try_for_each(|difference| write!(f, "\n{difference}"))?;
+        if !self.warnings.is_empty() {
+            writeln!(f)?;
+        }
+        self.warnings
+            .iter()
+            .try_for_each(|warning| writeln!(f, "Warning: {}", warning.replace(char::is_control, " ")))
     }
 }
 
@@ -72,6 +78,14 @@ fn quoted(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::Counts;
+
+    #[test]
+    fn warnings_follow_the_result() {
+        let mut report = Report::new(&Counts::new(), &Counts::new(), 3);
+        report.warnings.push("a\u{1b}b".to_owned());
+        assert!(report.to_string().ends_with("No differences.\n\nWarning: a b\n"), "{report}");
+    }
 
     #[test]
     fn report_shows_both_values_and_escapes_control_characters() {

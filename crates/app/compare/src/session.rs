@@ -14,14 +14,15 @@ use tokio::task::JoinSet;
 
 use crate::capture::{Capture, Precision};
 use crate::diff::{Report, unmatched};
-use crate::mirror;
 use crate::record::{Counts, Ignore};
 use crate::redirect::{Addresses, Redirect, Transport};
+use crate::{health, mirror};
 
 /// The agents, in the order of every pair in this module.
 const AGENTS: [&str; 2] = ["Alloy", "collector"];
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+const CAPTURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ANY_LOCAL_PORT: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
 /// The programs that a session starts, and their configuration.
@@ -41,6 +42,8 @@ pub struct Session {
     captures: [Capture; 2],
     tasks: JoinSet<()>,
     processes: Vec<Process>,
+    /// The HTTP address of each process.
+    addresses: Vec<SocketAddr>,
     /// Declared after the processes, so that it is deleted after they are killed.
     directory: Option<TempDir>,
     /// What the user needs to know: addresses to send to, and disabled components.
@@ -50,7 +53,14 @@ pub struct Session {
 impl Session {
     fn new(ignore: &[Ignore]) -> Self {
         let captures = AGENTS.map(|_| Capture::new(Precision::Identity, ignore.to_vec()));
-        Self { captures, tasks: JoinSet::new(), processes: Vec::new(), directory: None, notes: Vec::new() }
+        Self {
+            captures,
+            tasks: JoinSet::new(),
+            processes: Vec::new(),
+            addresses: Vec::new(),
+            directory: None,
+            notes: Vec::new(),
+        }
     }
 
     /// Receives from an Alloy and a collector that the user runs.
@@ -80,7 +90,10 @@ impl Session {
         // directory.
         #[cfg(unix)]
         builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
-        let directory = builder.prefix("collector-compare-").tempdir()?;
+        let directory = builder
+            .prefix("collector-compare-")
+            .tempdir()
+            .context("failed to create a temporary directory; set TMPDIR to a writable directory")?;
         let root = session.directory.insert(directory).path().to_owned();
         let (mut listeners, mut reservations) = (Vec::new(), Reservations::default());
         for (index, agent) in AGENTS.iter().enumerate() {
@@ -112,6 +125,7 @@ impl Session {
             process.wait_until_ready(&format!("http://{address}/-/ready"), START_TIMEOUT).await?;
             session.notes.push(format!("The UI of {} is at http://{address}", process.name()));
         }
+        session.addresses = addresses.to_vec();
         Ok(session)
     }
 
@@ -137,8 +151,32 @@ impl Session {
         self.captures.each_ref().map(Capture::snapshot)
     }
 
-    /// Waits until an agent that this session started exits, and returns the reason.
+    /// Waits until the data is incomplete or an agent that this session started exits, and returns the reason.
     pub async fn failure(&self) -> anyhow::Error {
+        let incomplete = async {
+            loop {
+                if let Err(error) = self.check_captures() {
+                    break error;
+                }
+                tokio::time::sleep(CAPTURE_CHECK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            error = incomplete => error,
+            error = self.exited() => error,
+        }
+    }
+
+    fn check_captures(&self) -> Result<()> {
+        for (agent, capture) in AGENTS.iter().zip(&self.captures) {
+            if let Some(error) = capture.error() {
+                bail!("the data of {agent} is incomplete: {error}");
+            }
+        }
+        Ok(())
+    }
+
+    async fn exited(&self) -> anyhow::Error {
         if self.processes.is_empty() {
             return std::future::pending().await;
         }
@@ -151,22 +189,34 @@ impl Session {
         )
     }
 
+    /// Returns the problems that can hide differences. The agents must still be running.
+    async fn warnings(&self) -> Vec<String> {
+        let [alloy, collector] = self.captures.each_ref().map(Capture::idle_writers);
+        let mut warnings: Vec<String> = alloy
+            .intersection(&collector)
+            .map(|writer| format!("{writer} sent no data in either agent, so its pipeline was not compared"))
+            .collect();
+        for (process, address) in self.processes.iter().zip(&self.addresses) {
+            warnings.extend(health::warnings(process, *address).await);
+        }
+        warnings
+    }
+
     /// Stops the agents and reports on the records that arrived between two snapshots.
     ///
     /// # Errors
     /// Fails if the data is incomplete or there is none, because that proves nothing.
     pub async fn finish(self, start: &[Counts; 2], end: &[Counts; 2], max_examples: usize) -> Result<Report> {
         let all = self.snapshot();
+        let warnings = self.warnings().await;
         // An agent that is slow to stop is killed, which does not affect the result.
         join_all(self.processes.iter().map(|process| process.stop(STOP_TIMEOUT))).await;
-        for (agent, capture) in AGENTS.iter().zip(&self.captures) {
-            if let Some(error) = capture.error() {
-                bail!("the data of {agent} is incomplete: {error}");
-            }
-        }
+        self.check_captures()?;
         if all.iter().all(Counts::is_empty) {
+            let causes: String = warnings.iter().flat_map(|warning| ["\n  ", warning.as_str()]).collect();
             bail!(
-                "neither agent sent any data; increase --duration beyond the scrape interval, or send test data"
+                "neither agent sent any data; increase --duration beyond the scrape interval, or send test \
+                 data{causes}"
             );
         }
         let required = [0, 1].map(|agent| {
@@ -175,7 +225,10 @@ impl Session {
             warm_up.retain(|record, _| crate::decode::EVENT_KINDS.contains(&record.kind.as_str()));
             unmatched(&end[agent], &warm_up)
         });
-        Ok(Report::with_late_arrivals(required.each_ref(), all.each_ref(), max_examples))
+        Ok(Report {
+            warnings,
+            ..Report::with_late_arrivals(required.each_ref(), all.each_ref(), max_examples)
+        })
     }
 }
 
@@ -231,5 +284,23 @@ impl Addresses for Ports<'_> {
             if transport == Transport::Udp { self.reservations.udp()? } else { self.reservations.tcp()? };
         self.listeners.push((name.to_owned(), transport, address));
         Ok(address)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn incomplete_data_fails_the_session_before_it_ends() {
+        let session = Session::listen([ANY_LOCAL_PORT.into(); 2], &[]).await.unwrap();
+        let address = session.notes[0].strip_prefix("Receiving from Alloy on ").unwrap();
+        let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+        let request = "POST /api/v1/write HTTP/1.1\r\nHost: test\r\nContent-Length: 7\r\n\r\ninvalid";
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let error = session.failure().await.to_string();
+        assert!(error.starts_with("the data of Alloy is incomplete: invalid request"), "{error}");
     }
 }

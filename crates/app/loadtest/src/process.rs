@@ -226,6 +226,16 @@ impl Process {
         }
     }
 
+    /// Returns the JSON document that the process serves at `url`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the request fails or times out, or if the response is not the expected JSON.
+    pub async fn get_json<T: serde::de::DeserializeOwned>(&self, url: &str) -> Result<T, String> {
+        let client = Client::new(Duration::from_secs(10));
+        client.get_json(url).await.map_err(|error| format!("{}: {error}", self.name))
+    }
+
     /// The end of its output, up to 4 KiB.
     #[must_use]
     pub fn log_tail(&self) -> String {
