@@ -23,6 +23,8 @@ fn log_if_missing(dir: &Path, legacy: &str) {
 #[derive(Debug, Default)]
 pub(super) struct ImportedPositions {
     positions: HashMap<(String, String), Option<u64>>,
+    /// When Alloy last wrote its positions file.
+    saved_at: Option<SystemTime>,
     /// Set if the file was partly or wholly unreadable.
     pub corruption: Option<Corruption>,
 }
@@ -68,12 +70,15 @@ impl ImportedPositions {
             read(&dir.join(ALLOY_POSITIONS_FILE))?
         {
             let entry = |(Key { path, labels }, value)| ((path, labels), parse_offset(&value));
-            imported = Self { positions: positions.into_iter().map(entry).collect(), corruption };
+            let metadata = std::fs::metadata(dir.join(ALLOY_POSITIONS_FILE));
+            let saved_at = metadata.and_then(|metadata| metadata.modified()).ok();
+            imported = Self { positions: positions.into_iter().map(entry).collect(), saved_at, corruption };
         } else if !legacy.is_empty()
             && let Some(PositionsFile::<String> { positions, damage: corruption }) = read(Path::new(legacy))?
         {
             let entry = |(path, value)| ((path, "{}".to_owned()), parse_offset(&value));
-            imported = Self { positions: positions.into_iter().map(entry).collect(), corruption };
+            imported =
+                Self { positions: positions.into_iter().map(entry).collect(), saved_at: None, corruption };
         }
         Ok(imported)
     }
@@ -84,7 +89,17 @@ impl ImportedPositions {
         let lookup = |labels: &str| self.positions.get(&(path.to_owned(), labels.to_owned())).copied();
         lookup(labels)
             .or_else(|| lookup("{}"))
+            .map(|offset| if self.was_replaced(path) { Some(0) } else { offset })
             .or_else(|| self.corruption.as_ref()?.may_have_contained(path).then_some(None))
+    }
+
+    /// Returns whether the file at `path` was created after the positions were saved, as by a rotation. The
+    /// saved offset then belongs to the previous file.
+    fn was_replaced(&self, path: &str) -> bool {
+        let Ok(metadata) = std::fs::metadata(path) else { return false };
+        // A restored copy has a new creation time but keeps its modification time and its offsets.
+        let (Ok(created), Ok(modified)) = (metadata.created(), metadata.modified()) else { return false };
+        self.saved_at.is_some_and(|saved_at| created.min(modified) > saved_at)
     }
 }
 
@@ -194,6 +209,32 @@ mod tests {
         );
         std::fs::write(dir.path().join(ALLOY_POSITIONS_FILE), "").unwrap();
         assert_eq!(ImportedPositions::read(dir.path(), "").unwrap().get("/x", "{}"), None);
+    }
+
+    #[test]
+    fn offset_does_not_apply_to_a_file_created_after_alloy_stopped() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, positions) = (dir.path().join("0.log"), dir.path().join(ALLOY_POSITIONS_FILE));
+        let path = log.to_str().unwrap();
+        std::fs::write(&log, "one\ntwo\n").unwrap();
+        std::fs::write(
+            &positions,
+            format!("positions:\n  ? path: '{path}'\n    labels: '{{}}'\n  : \"4\"\n"),
+        )
+        .unwrap();
+        let set_age = |file: &Path, hours: u64| {
+            let time = SystemTime::now() - std::time::Duration::from_secs(hours * 3600);
+            std::fs::File::options().write(true).open(file).unwrap().set_modified(time).unwrap();
+        };
+        let offset = || ImportedPositions::read(dir.path(), "").unwrap().get(path, "{}");
+        assert_eq!(offset(), Some(Some(4)));
+
+        set_age(&positions, 1);
+        let has_creation_time = std::fs::metadata(&log).unwrap().created().is_ok();
+        assert_eq!(offset(), Some(Some(if has_creation_time { 0 } else { 4 })));
+
+        set_age(&log, 2);
+        assert_eq!(offset(), Some(Some(4)), "a restored copy keeps its offset");
     }
 
     #[test]
