@@ -13,7 +13,19 @@ impl Throttle {
     /// Whether a [`PauseGuard`] for this source exists.
     #[must_use]
     pub fn is_paused(&self) -> bool {
-        Arc::strong_count(&self.0) > 1
+        self.pause_count() > 0
+    }
+
+    /// Returns the number of [`PauseGuard`]s for this source.
+    #[must_use]
+    pub fn pause_count(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
+    }
+
+    /// Marks the source as paused while it postpones available data, so that stages suspend their timeouts.
+    #[must_use]
+    pub fn pause(&self) -> PauseGuard {
+        PauseGuard { _throttle: Arc::clone(&self.0) }
     }
 
     pub(crate) fn handle(&self) -> ThrottleHandle {

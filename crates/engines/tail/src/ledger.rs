@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use model::{Receipt, Throttle};
+use model::{PauseGuard, Receipt, Throttle};
 use parking_lot::Mutex;
 
 /// The outstanding tickets of a source, in order. `P` is the position type.
@@ -52,6 +52,16 @@ impl<P: Clone + Send + 'static> Ledger<P> {
     /// Whether a stage has paused the source because it still delays earlier lines.
     pub fn is_paused(&self) -> bool {
         self.0.lock().throttle.is_paused()
+    }
+
+    /// See [`Throttle::pause`].
+    pub(crate) fn pause(&self) -> PauseGuard {
+        self.0.lock().throttle.pause()
+    }
+
+    /// See [`Throttle::pause_count`].
+    pub(crate) fn pause_count(&self) -> usize {
+        self.0.lock().throttle.pause_count()
     }
 
     fn ticket(&self, end: P) -> Ticket<P> {

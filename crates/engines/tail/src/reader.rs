@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use encoding_rs::Encoding;
-use model::Labels;
 use model::flow::Consume;
 use model::logs::{Lines, Logs};
+use model::{Labels, PauseGuard};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bundle::{Bundle, MAX_PIECE_BYTES};
@@ -92,6 +92,9 @@ pub(crate) struct FileReader {
     pub offset: u64,
     /// Present only while lines are unacknowledged, because most files are idle.
     ledger: Option<Ledger<u64>>,
+    /// Held between two turns while the file has unread lines. Other files can take longer than the timeout
+    /// of a stage that waits for the rest of a record, and the pause suspends that timeout.
+    turn_pause: Option<PauseGuard>,
     /// The encoding, which is known once the file is not empty.
     encoding: Option<TextEncoding>,
     configured_encoding: &'static Encoding,
@@ -119,6 +122,7 @@ impl FileReader {
             offset: mark.acknowledged,
             mark,
             ledger: None,
+            turn_pause: None,
             encoding: None,
             configured_encoding,
             code_page,
@@ -146,6 +150,7 @@ impl FileReader {
         is_final: bool,
         round: &mut PollRound<'_>,
     ) -> io::Result<()> {
+        self.turn_pause = None;
         if let Some(acknowledged) = self.ledger.as_ref().and_then(Ledger::take_lost) {
             self.offset = acknowledged;
             self.at_end = false;
@@ -186,6 +191,7 @@ impl FileReader {
             }
         }
         self.at_end = false;
+        self.turn_pause = self.ledger.as_ref().map(Ledger::pause);
         Ok(())
     }
 
@@ -359,7 +365,8 @@ impl FileReader {
 
     /// Whether a stage has paused this file because it still delays earlier lines.
     pub fn is_paused(&self) -> bool {
-        self.ledger.as_ref().is_some_and(Ledger::is_paused)
+        let own_pauses = usize::from(self.turn_pause.is_some());
+        self.ledger.as_ref().is_some_and(|ledger| ledger.pause_count() > own_pauses)
     }
 
     /// Returns whether all forwarded lines are acknowledged.

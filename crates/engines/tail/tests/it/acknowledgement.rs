@@ -72,3 +72,27 @@ fn paused_file_waits_while_other_files_are_read() {
     round();
     assert_eq!(stage.sink.lines().len(), 5002);
 }
+
+#[test]
+fn file_with_a_backlog_counts_as_paused_between_turns() {
+    let (directory, mut now) = (tempfile::tempdir().unwrap(), Instant::now());
+    let backlog = format!("held\n{}", format!("{}\n", "x".repeat(99)).repeat(15_000));
+    std::fs::write(directory.path().join("job.log"), backlog).unwrap();
+    let (mut files, stage) = (open(directory.path(), now), Stage::default());
+    let mut round = || {
+        now += Duration::from_secs(2);
+        files.poll_round(now, &stage, &mut NoopObserver)
+    };
+    round();
+    // The stage keeps the line, as for an incomplete record, but stops pausing the file.
+    let (receipt, pauses) = stage.held.lock().unwrap().pop().unwrap();
+    drop(pauses);
+
+    assert!(round().is_zero(), "the next turn is not delayed");
+    assert!(stage.sink.lines().len() < 15_001);
+    assert!(receipt.is_source_paused());
+
+    round();
+    assert_eq!(stage.sink.lines().len(), 15_001);
+    assert!(!receipt.is_source_paused());
+}
