@@ -18,7 +18,7 @@ Examples:
   collector compare --alloy /usr/bin/alloy config.alloy   start both programs and compare their output
   collector compare --duration 10m --warm-up 1m           receive from two agents that you run
 
-The exit code is 1 if the output differs. Ctrl-C ends the observation early.";
+The exit code is 1 if the output differs. Ctrl-C skips to the next phase.";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
@@ -88,18 +88,20 @@ impl Compare {
             print_stderr(format_args!("{activity} for {}", syntax::format_duration(duration)));
             tokio::select! {
                 error = session.failure() => Err(error),
-                () = tokio::time::sleep(duration) => Ok(session.snapshot()),
-                _ = signals.next() => Ok(session.snapshot()),
+                () = tokio::time::sleep(duration) => Ok(()),
+                _ = signals.next() => Ok(()),
             }
         };
         let start = if self.warm_up.is_zero() {
             Default::default()
         } else {
-            wait("Warming up", self.warm_up).await?
+            wait("Warming up", self.warm_up).await?;
+            session.snapshot()
         };
-        let end = wait("Observing", self.duration).await?;
+        wait("Observing", self.duration).await?;
+        let end = session.snapshot();
         wait("Waiting for late data", self.settle).await?;
-        session.finish(&start, &end, self.examples).await
+        session.finish(&start, end, self.examples).await
     }
 
     async fn start(&self) -> Result<Session> {

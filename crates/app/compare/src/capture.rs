@@ -54,7 +54,7 @@ struct Store {
     idle_writers: BTreeSet<String>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Seen {
     count: u64,
     latest: Fields,
@@ -79,10 +79,20 @@ impl Capture {
     /// Returns the records so far. Series, streams and metadata count once, however often they arrived.
     #[must_use]
     pub fn snapshot(&self) -> Counts {
+        let store = self.0.store.lock();
+        self.count(store.records.iter().map(|(record, seen)| (record.clone(), seen.clone())))
+    }
+
+    /// Like [`Capture::snapshot`], but moves the records out instead of copying them.
+    pub(crate) fn take(&self) -> Counts {
+        let records = std::mem::take(&mut self.0.store.lock().records);
+        self.count(records.into_iter())
+    }
+
+    fn count(&self, records: impl Iterator<Item = (Record, Seen)>) -> Counts {
         let mut counts = Counts::new();
-        for (record, seen) in &self.0.store.lock().records {
-            let mut record = record.clone();
-            record.fields.extend(seen.latest.clone());
+        for (mut record, seen) in records {
+            record.fields.extend(seen.latest);
             if let Some(record) = Ignore::apply(&self.0.ignore, record) {
                 *counts.entry(record).or_default() += seen.count;
             }

@@ -13,7 +13,7 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use crate::capture::{Capture, Precision};
-use crate::diff::{Report, unmatched};
+use crate::diff::Report;
 use crate::record::{Counts, Ignore};
 use crate::redirect::{Addresses, Redirect, Transport};
 use crate::{health, mirror};
@@ -206,8 +206,13 @@ impl Session {
     ///
     /// # Errors
     /// Fails if the data is incomplete or there is none, because that proves nothing.
-    pub async fn finish(self, start: &[Counts; 2], end: &[Counts; 2], max_examples: usize) -> Result<Report> {
-        let all = self.snapshot();
+    pub async fn finish(
+        self,
+        start: &[Counts; 2],
+        mut end: [Counts; 2],
+        max_examples: usize,
+    ) -> Result<Report> {
+        let all = self.captures.each_ref().map(Capture::take);
         let warnings = self.warnings().await;
         // An agent that is slow to stop is killed, which does not affect the result.
         join_all(self.processes.iter().map(|process| process.stop(STOP_TIMEOUT))).await;
@@ -219,16 +224,16 @@ impl Session {
                  data{causes}"
             );
         }
-        let required = [0, 1].map(|agent| {
+        for (required, warm_up) in end.iter_mut().zip(start) {
             // Series and streams count once, so the warm-up can hide only repeated items such as log lines.
-            let mut warm_up = start[agent].clone();
-            warm_up.retain(|record, _| crate::decode::EVENT_KINDS.contains(&record.kind.as_str()));
-            unmatched(&end[agent], &warm_up)
-        });
-        Ok(Report {
-            warnings,
-            ..Report::with_late_arrivals(required.each_ref(), all.each_ref(), max_examples)
-        })
+            required.retain(|record, count| {
+                if crate::decode::EVENT_KINDS.contains(&record.kind.as_str()) {
+                    *count = count.saturating_sub(warm_up.get(record).copied().unwrap_or_default());
+                }
+                *count > 0
+            });
+        }
+        Ok(Report { warnings, ..Report::with_late_arrivals(end.each_ref(), all.each_ref(), max_examples) })
     }
 }
 
