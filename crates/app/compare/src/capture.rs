@@ -170,8 +170,8 @@ impl Capture {
                 entry.insert(Seen::default())
             }
             Entry::Vacant(_) => {
-                let message = "the data exceeds 1 GiB; use a shorter --duration, --ignore or fewer targets, or \
-                               skip existing log lines with tail_from_end = true";
+                let message = "the data exceeds 1 GiB; use a shorter --duration, --ignore or fewer \
+                               targets, or skip existing log lines with tail_from_end = true";
                 store.error.get_or_insert_with(|| message.to_owned());
                 return;
             }

@@ -151,7 +151,7 @@ impl Session {
         self.captures.each_ref().map(Capture::snapshot)
     }
 
-    /// Waits until the data is incomplete or an agent that this session started exits, and returns the reason.
+    /// Waits until the data is incomplete or a started agent exits, and returns the reason.
     pub async fn failure(&self) -> anyhow::Error {
         let incomplete = async {
             loop {
