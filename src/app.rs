@@ -7,7 +7,7 @@
 mod admission;
 pub mod clustering;
 mod credentials;
-mod discovery;
+pub(crate) mod discovery;
 mod expiry;
 mod first_delivery;
 mod join_progress;

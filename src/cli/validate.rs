@@ -50,6 +50,9 @@ fn hide_irrelevant_flags(arg: Arg) -> Arg {
 impl Validate {
     pub fn execute(self) -> Result<ExitCode> {
         let flags = self.flags.validated()?;
+        if flags.cluster.enabled {
+            crate::app::discovery::check_flag(&flags.cluster.discover_peers)?;
+        }
         let results: Vec<Findings> = self
             .configs
             .iter()
@@ -119,6 +122,13 @@ mod tests {
         }
         let rejected = parse("--config.format=toml").map(|checked| checked.is_err());
         assert!(rejected.unwrap_or(true));
+    }
+
+    #[test]
+    fn unsupported_peer_discovery_provider_is_rejected() {
+        let arguments = ["x", "--cluster.enabled", "--cluster.discover-peers=provider=aws", "c.alloy"];
+        let error = TestCli::try_parse_from(arguments).unwrap().validate.execute().unwrap_err();
+        assert!(error.to_string().contains("the provider aws is not supported"), "{error}");
     }
 
     #[test]

@@ -38,15 +38,27 @@ const UNSUPPORTED_PROVIDERS: [&str; 15] = [
 /// # Errors
 /// The flag is malformed, or names an unsupported provider or argument.
 pub fn from_flag(flag: &str) -> Result<Option<Arc<dyn PeerDiscovery>>> {
+    let Some(pairs) = parse(flag)? else { return Ok(None) };
+    let environment = ::kubernetes::HostEnvironment::from_process();
+    Ok(Some(Arc::new(kubernetes::Kubernetes::new(&pairs, environment)?)))
+}
+
+/// Checks the flag's syntax and provider. The provider's arguments depend on the machine that runs the node.
+///
+/// # Errors
+/// The flag is malformed, or names an unsupported provider.
+pub fn check_flag(flag: &str) -> Result<()> {
+    parse(flag).map(drop)
+}
+
+/// Returns the arguments of the `k8s` provider, or `None` if the flag is empty.
+fn parse(flag: &str) -> Result<Option<Pairs>> {
     if flag.trim().is_empty() {
         return Ok(None);
     }
     let pairs = Pairs::parse(flag)?;
     match pairs.get("provider") {
-        "k8s" => Ok(Some(Arc::new(kubernetes::Kubernetes::new(
-            &pairs,
-            ::kubernetes::HostEnvironment::from_process(),
-        )?))),
+        "k8s" => Ok(Some(pairs)),
         "" => bail!(
             "--cluster.discover-peers: missing provider; set provider=k8s, or list peers with \
              --cluster.join-addresses"
