@@ -119,7 +119,7 @@ enum LoadtestCommand {
         #[arg(long, short, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
-    /// Run an hours-long test of metrics, aggregation, logs and OTLP on three to five nodes, with every kind of change
+    /// Run an hours-long test of metrics, aggregation, logs and OTLP with every kind of cluster change
     Endurance(Endurance),
     /// Combine restarts, kills, outages and reloads at random, and verify every sample
     Chaos(chaos::Chaos),

@@ -1,5 +1,5 @@
 //! Components that require Linux. On other platforms they load and do nothing, as in Alloy, so that one
-//! configuration works on a mixed fleet.
+//! configuration works on every operating system.
 
 use std::fmt;
 

@@ -19,8 +19,8 @@ const SELECT_FORMAT: &str = "SET SESSION explain_json_format_version = 1";
 const FUNCTIONS: &str =
     "SELECT routine_name FROM information_schema.routines WHERE routine_type = 'FUNCTION'";
 
-/// MySQL joins at most 61 tables. A longer list stays flat, because each table adds a level to the tree, which
-/// is serialized and dropped recursively.
+/// MySQL joins at most 61 tables. A longer list stays flat, because each table adds a level to the tree,
+/// which is serialized and dropped recursively.
 const MAX_JOINED_TABLES: usize = 64;
 
 impl MysqlObservability {
