@@ -166,6 +166,7 @@ impl Driver {
         let PendingCommands {
             target_update: update,
             disown_all,
+            superseded,
             commands,
             releases_before,
             releases,
@@ -180,15 +181,14 @@ impl Driver {
             let keys: Vec<u64> = self.owned_keys.keys().copied().collect();
             keys.into_iter().for_each(|key| self.disown(key));
         }
+        for (key, command) in superseded {
+            self.apply_command(key, command);
+        }
         for (key, release) in releases_before {
             self.release(key, release);
         }
         for (key, command) in commands {
-            match command {
-                Command::Own { first_slot, state } => self.own(key, first_slot, state.as_deref()),
-                Command::Disown => self.disown(key),
-                Command::Retire => self.retire(key),
-            }
+            self.apply_command(key, command);
         }
         for (key, release) in releases {
             self.release(key, release);
@@ -200,6 +200,14 @@ impl Driver {
             self.stopping = Some(reason);
             self.schedule.clear();
             self.shared.cancel.cancel();
+        }
+    }
+
+    fn apply_command(&mut self, key: u64, command: Command) {
+        match command {
+            Command::Own { first_slot, state } => self.own(key, first_slot, state.as_deref()),
+            Command::Disown => self.disown(key),
+            Command::Retire => self.retire(key),
         }
     }
 

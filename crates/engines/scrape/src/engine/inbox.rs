@@ -38,6 +38,9 @@ pub(super) struct PendingCommands {
     pub(super) target_update: Option<TargetUpdate>,
     /// Applied before [`PendingCommands::commands`].
     pub(super) disown_all: bool,
+    /// Replaced commands that carry a previous owner's state, which is the only record of the key's series.
+    /// They are applied before [`PendingCommands::releases_before`].
+    pub(super) superseded: HashMap<u64, Command>,
     pub(super) commands: HashMap<u64, Command>,
     /// Releases that preceded a command for the same key. They are applied before
     /// [`PendingCommands::commands`].
@@ -66,12 +69,17 @@ impl Inbox {
                 std::mem::take(&mut pending.releases).into_iter().partition(|(released, _)| *released == key);
             pending.releases = after;
             pending.releases_before.extend::<Vec<_>>(before);
-            pending.commands.insert(key, command);
+            if let Some(previous @ Command::Own { state: Some(_), .. }) =
+                pending.commands.insert(key, command)
+            {
+                pending.superseded.insert(key, previous);
+            }
         });
     }
 
     pub(super) fn disown_all(&self) {
         self.update(|pending| {
+            pending.superseded.clear();
             pending.commands.clear();
             pending.disown_all = true;
         });

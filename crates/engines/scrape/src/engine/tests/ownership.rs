@@ -246,6 +246,41 @@ async fn orphaned_state_is_retired_released_or_resumed() {
     assert_eq!(moved.take_samples(), Vec::<String>::new());
 }
 
+/// A key that returns after a declined handover is restarted at once, often before the driver has run.
+#[tokio::test(start_paused = true)]
+async fn inherited_state_survives_coalesced_commands() {
+    let state = released_state().await;
+    for (is_restarted, is_applied_before_retire) in [(true, true), (true, false), (false, false)] {
+        let harness = assigned_harness(|_| respond("a 1\n"));
+        harness.engine.set_targets(vec![]);
+        harness.engine.own(key("t"), slot(10), state.clone());
+        if is_restarted {
+            harness.engine.own(key("t"), slot(10), None);
+        }
+        if is_applied_before_retire {
+            harness.advance_to(1.0).await;
+        }
+        harness.engine.retire(key("t"));
+        harness.advance_to(20.0).await;
+        assert_eq!(
+            harness.take_samples(),
+            ["a @2.501 stale", "up @2.501 stale"],
+            "restarted: {is_restarted}, applied before retire: {is_applied_before_retire}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn release_includes_state_of_a_pending_command() {
+    let state = released_state().await;
+    let harness = assigned_harness(|_| respond("a 1\n"));
+    harness.engine.set_targets(vec![]);
+    harness.engine.own(key("t"), slot(10), state.clone());
+    let released = harness.engine.release(key("t"), 1 << 20);
+    harness.engine.disown(key("t"));
+    assert_eq!(released.await.state, state);
+}
+
 #[tokio::test(start_paused = true)]
 async fn target_readded_within_interval_misses_no_slot() {
     let harness = assigned_harness(|_| respond("a 1\n"));
