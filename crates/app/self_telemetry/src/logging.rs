@@ -64,6 +64,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "otlp",
     "ottl",
     "perf_events",
+    "platform",
     "profiler",
     "prometheus_components",
     "proto",
@@ -423,6 +424,7 @@ mod tests {
             ![
                 "syntax_derive",
                 "allocator",
+                "memcmp",
                 "build_info",
                 "self_metrics",
                 "testkit",
