@@ -377,13 +377,13 @@ async fn failed_service_reports_an_exit_code_and_logs_the_cause() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Wine: cargo xtask windows"]
-async fn validate_rejects_a_linux_only_component() {
+async fn validate_warns_about_a_linux_only_component() {
     let installation = Installation::new("prometheus.exporter.self \"a\" { }\n");
     let (program, config) = (windows_path(&executable()), windows_path(&installation.path("config.alloy")));
     let (code, output) = run_program(&[&program, "validate", &config]).await;
     assert_eq!(code, Some(0), "{output}");
     installation.configure("prometheus.exporter.unix \"a\" { }\n");
     let (code, output) = run_program(&[&program, "validate", &config]).await;
-    assert_eq!(code, Some(1), "{output}");
+    assert_eq!(code, Some(0), "{output}");
     assert!(output.contains("prometheus.exporter.unix") && output.contains("not available on"), "{output}");
 }
