@@ -81,6 +81,7 @@ struct StackShare {
 
 /// Starts recording stack traces for [`heap_profile`].
 pub fn enable_heap_stacks() {
+    platform::enable_backtraces();
     STACKS_ENABLED.store(true, Relaxed);
 }
 
@@ -160,7 +161,7 @@ fn insert(address: usize, size: f64) {
 }
 
 fn totals_of_current_stack(account: Account) -> &'static Totals {
-    // Unwind before locking: the unwinder can wait for the dynamic loader, whose lock holder may allocate.
+    // The unwinder has its own lock, so it runs before this function takes another.
     let mut frames = [0; MAX_FRAMES];
     let depth = platform::backtrace(&mut frames);
     let mut stack = Stack { account, frames: frames[..depth].to_vec() };

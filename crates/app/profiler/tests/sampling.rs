@@ -45,6 +45,23 @@ fn memory_is_charged_to_the_allocating_account_until_any_thread_frees_it() {
     }
 }
 
+#[inline(never)]
+fn allocate_at_depth(depth: usize) -> Vec<Vec<u8>> {
+    black_box(if depth == 0 { allocate_blocks(1, 64 << 20) } else { allocate_at_depth(depth - 1) })
+}
+
+#[test]
+fn heap_stack_of_an_unregistered_thread_has_every_call() {
+    profiler::enable_heap_stacks();
+    let account = Account::named("nested");
+    std::thread::spawn(move || account.scope(|| allocate_at_depth(9))).join().unwrap();
+    let samples = profiler::heap_profile().into_iter().filter(|(stack, _)| stack.account == account);
+    let (stack, _) = samples.max_by_key(|(_, sample)| sample.allocated_bytes).unwrap();
+    let names = profiler::symbolize(&stack.frames.iter().copied().collect());
+    let is_nested = |frame: &&u64| names.get(frame).is_some_and(|name| name.ends_with("allocate_at_depth"));
+    assert_eq!(stack.frames.iter().filter(is_nested).count(), 10, "{names:?}");
+}
+
 #[test]
 fn reallocation_replaces_the_sample() {
     let account = Account::named("growing");

@@ -6,6 +6,8 @@ mod linux;
 mod unsupported;
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
-pub use linux::{backtrace, cpu_profile, register_thread, start_cpu_sampling, symbolize};
+pub use linux::{backtrace, cpu_profile, enable_backtraces, register_thread, start_cpu_sampling, symbolize};
 #[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
-pub use unsupported::{backtrace, cpu_profile, register_thread, start_cpu_sampling, symbolize};
+pub use unsupported::{
+    backtrace, cpu_profile, enable_backtraces, register_thread, start_cpu_sampling, symbolize,
+};

@@ -24,6 +24,8 @@ pub fn symbolize(_: &BTreeSet<u64>) -> BTreeMap<u64, String> {
     BTreeMap::new()
 }
 
+pub fn enable_backtraces() {}
+
 pub fn backtrace(_: &mut [u64]) -> usize {
     0
 }

@@ -12,4 +12,4 @@ mod unwind;
 pub use recorder::cpu_profile;
 pub use signal::{register_thread, start_cpu_sampling};
 pub use symbols::symbolize;
-pub use unwind::backtrace;
+pub use unwind::{backtrace, enable_backtraces};

@@ -7,22 +7,15 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::time::{Duration, Instant};
 
 use attribution::Account;
-use framehop::{
-    CacheNative, ExplicitModuleSectionInfo, MayAllocateDuringUnwind, Module, UnwindRegsNative, Unwinder as _,
-    UnwinderNative,
-};
 
-use super::loader::loaded_objects;
 use super::signal::{DROPPED_NANOS, IS_RECORDING, IS_SAMPLING, Registers, SNAPSHOTS, Snapshot};
+use super::unwind::Unwinder;
 use crate::{CPU_PERIOD, CpuProfileError, CpuSample, MAX_FRAMES, MAX_STACKS, Stack};
 
 /// The maximum number of stack bytes in a snapshot. Frames beyond them are omitted.
 const SNAPSHOT_BYTES: usize = 128 << 10;
 
 static IS_BUSY: AtomicBool = AtomicBool::new(false);
-
-type NativeUnwinder = UnwinderNative<&'static [u8], MayAllocateDuringUnwind>;
-type NativeCache = CacheNative<MayAllocateDuringUnwind>;
 
 /// Exclusive use of the snapshots. Dropping it stops the recording and frees the buffers.
 struct Recording;
@@ -67,7 +60,7 @@ pub fn cpu_profile(
         return Err(CpuProfileError::NotSampling);
     }
     let _recording = Recording::start().ok_or(CpuProfileError::Busy)?;
-    let (unwinder, mut cache) = (new_unwinder(), NativeCache::new());
+    let mut unwinder = Unwinder::new();
     let mut profile = BTreeMap::<Stack, CpuSample>::new();
     let started = Instant::now();
     while started.elapsed() < duration && !is_cancelled() {
@@ -75,7 +68,7 @@ pub fn cpu_profile(
         for slot in &SNAPSHOTS {
             let mut snapshot = slot.lock().unwrap_or_else(PoisonError::into_inner);
             let Some(registers) = snapshot.registers.take() else { continue };
-            let frames = unwind(&unwinder, &mut cache, registers, &snapshot.buffer[..snapshot.length]);
+            let frames = unwind(&mut unwinder, registers, &snapshot.buffer[..snapshot.length]);
             let mut stack = Stack { account: snapshot.account, frames };
             if profile.len() >= MAX_STACKS && !profile.contains_key(&stack) {
                 stack.frames = Vec::new();
@@ -94,43 +87,13 @@ pub fn cpu_profile(
     Ok(profile)
 }
 
-fn new_unwinder() -> NativeUnwinder {
-    let mut unwinder = NativeUnwinder::new();
-    for object in loaded_objects() {
-        let Some((index, frames)) = object.unwind_tables else { continue };
-        let file_addresses = |section: &[u8]| {
-            let start = (section.as_ptr().addr() as u64).wrapping_sub(object.bias);
-            start..start + section.len() as u64
-        };
-        let sections = ExplicitModuleSectionInfo {
-            eh_frame_hdr_svma: Some(file_addresses(index)),
-            eh_frame_hdr: Some(index),
-            eh_frame_svma: Some(file_addresses(frames)),
-            eh_frame: Some(frames),
-            ..ExplicitModuleSectionInfo::default()
-        };
-        unwinder.add_module(Module::new(object.path, object.addresses, object.bias, sections));
-    }
-    unwinder
-}
-
-/// Unwinds a copy of a stack. Reads are bounds-checked, so wrong unwind tables only shorten the result.
-fn unwind(
-    unwinder: &NativeUnwinder,
-    cache: &mut NativeCache,
-    registers: Registers,
-    stack: &[u8],
-) -> Vec<u64> {
-    let mut read_word = |address: u64| -> Result<u64, ()> {
-        let offset = address.checked_sub(registers.stack).ok_or(())? as usize;
-        let word = stack.get(offset..).and_then(|rest| rest.first_chunk::<8>()).ok_or(())?;
-        Ok(u64::from_ne_bytes(*word))
+/// Unwinds a copy of a stack.
+fn unwind(unwinder: &mut Unwinder, registers: Registers, stack: &[u8]) -> Vec<u64> {
+    let read_word = |address: u64| {
+        let offset = address.checked_sub(registers.stack)? as usize;
+        Some(u64::from_ne_bytes(*stack.get(offset..)?.first_chunk::<8>()?))
     };
-    #[cfg(target_arch = "x86_64")]
-    let initial = UnwindRegsNative::new(registers.instruction, registers.stack, registers.frame);
-    #[cfg(target_arch = "aarch64")]
-    let initial = UnwindRegsNative::new(registers.link, registers.stack, registers.frame);
-    let mut iterator = unwinder.iter_frames(registers.instruction, initial, cache, &mut read_word);
-    let frames = std::iter::from_fn(|| iterator.next().ok().flatten());
-    frames.take(MAX_FRAMES).map(|frame| frame.address_for_lookup()).collect()
+    let mut frames = [0; MAX_FRAMES];
+    let depth = unwinder.unwind(registers, read_word, &mut frames);
+    frames[..depth].to_vec()
 }

@@ -4,6 +4,7 @@
 //! allocates, waits or unwinds. For a profile, it copies the registers and the top of the stack to a buffer.
 
 use std::ffi::{c_int, c_void};
+use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -102,6 +103,14 @@ pub fn register_thread() {
     }
 }
 
+/// Returns the addresses from `stack_pointer` to the end of the calling thread's stack, if the pointer is
+/// within the registered bounds.
+pub fn used_stack(stack_pointer: u64) -> Option<Range<u64>> {
+    let end = STACK_END.with(|bound| bound.load(Acquire));
+    let start = STACK_START.with(|bound| bound.load(Relaxed));
+    (start..end).contains(&stack_pointer).then_some(stack_pointer..end)
+}
+
 extern "C" fn handle_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     // SAFETY: the location of `errno` is valid for the lifetime of the thread.
     let errno = unsafe { *libc::__errno_location() };
@@ -141,11 +150,9 @@ fn take_snapshot(registers: Registers, account: Account, nanos: u64) {
         DROPPED_NANOS.fetch_add(nanos, Relaxed);
         return;
     };
-    let end = STACK_END.with(|bound| bound.load(Acquire));
-    let start = STACK_START.with(|bound| bound.load(Relaxed));
     snapshot.length = 0;
-    if (start..end).contains(&registers.stack) {
-        let length = snapshot.buffer.len().min((end - registers.stack) as usize);
+    if let Some(stack) = used_stack(registers.stack) {
+        let length = snapshot.buffer.len().min((stack.end - stack.start) as usize);
         // SAFETY: the source is the used part of this thread's stack, which is mapped. The destination is a
         // heap buffer of at least `length` bytes. The copy is only interpreted as integers.
         unsafe {
