@@ -54,6 +54,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         };
         eprintln!("verifying {}", binary.display());
         verify::check_static(arch, &binary)?;
+        verify::check_symbols(&binary)?;
         if !options.skip_scrape_test {
             scrape_test::run(verify::command(arch, &binary), &release.staging.join(arch.name))
                 .with_context(|| format!("{} failed the scrape test", binary.display()))?;
@@ -126,6 +127,8 @@ fn epoch() -> Result<u64> {
 fn build(arch: Arch, profile: &str, target_dir: &Path) -> Result<PathBuf> {
     let mut cargo = cross::cargo("build", arch.target)?;
     cargo.args(["--locked", "--package", "collector", "--bin", "collector", "--profile", profile]);
+    // Zig's linker also removes the symbol table when it removes debug information.
+    cargo.args(["--config", &format!("profile.{profile}.package.collector.strip=false")]);
     run::succeed(cargo.env("CARGO_TARGET_DIR", target_dir))?;
     let directory = match profile {
         "dev" | "test" => "debug",

@@ -1,4 +1,4 @@
-//! Checks that a binary is static, and selects the emulator that runs it.
+//! Checks that a binary is static and has symbols, and selects the emulator that runs it.
 
 use std::path::Path;
 use std::process::Command;
@@ -24,6 +24,17 @@ pub fn check_static(arch: Arch, binary: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Checks that a binary has the symbol table, from which profiles take their function names.
+pub fn check_symbols(binary: &Path) -> Result<()> {
+    let sections = run::output(Command::new("readelf").args(["--wide", "--section-headers"]).arg(binary))?;
+    ensure!(
+        sections.contains(" .symtab "),
+        "{} has no symbol table, which /debug/pprof needs; build it with `strip = false`",
+        binary.display()
+    );
+    Ok(())
+}
+
 /// Returns the emulator that this machine needs for an architecture, if any.
 pub fn emulator(arch: Arch) -> Option<String> {
     (arch.machine != std::env::consts::ARCH).then(|| format!("qemu-{}", arch.machine))
@@ -40,6 +51,17 @@ pub fn command(arch: Arch, binary: &Path) -> Command {
 #[cfg(all(test, target_os = "linux", target_env = "gnu"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stripped_binary_is_rejected() {
+        let binary = std::env::current_exe().unwrap();
+        check_symbols(&binary).unwrap();
+        let stripped = std::env::temp_dir().join(format!("xtask-stripped-{}", std::process::id()));
+        run::succeed(Command::new("strip").arg("-o").arg(&stripped).arg(&binary)).unwrap();
+        let result = check_symbols(&stripped);
+        std::fs::remove_file(stripped).unwrap();
+        assert!(result.unwrap_err().to_string().contains("has no symbol table"));
+    }
 
     #[test]
     fn dynamic_and_foreign_binaries_are_rejected() {
