@@ -14,6 +14,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 use tokio::time::Instant;
 
+use super::resolve_fallback;
+
 /// How long addresses are cached. This is below typical TTLs but covers the connections of one scrape
 /// interval or burst.
 const CACHE_TTL: Duration = Duration::from_secs(5);
@@ -115,9 +117,13 @@ impl Resolver {
 fn system_lookup(host: String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> {
     // The port is irrelevant for the lookup.
     Box::pin(async move {
-        tokio::net::lookup_host((host, 0))
+        let result: io::Result<Vec<IpAddr>> = tokio::net::lookup_host((host.as_str(), 0))
             .await
-            .map(|addresses| addresses.map(|address| address.ip()).collect())
+            .map(|addresses| addresses.map(|address| address.ip()).collect());
+        match result {
+            Err(error) if cfg!(target_env = "musl") => resolve_fallback::lookup(&host).await.ok_or(error),
+            result => result,
+        }
     })
 }
 

@@ -1,0 +1,111 @@
+//! Retries host names that musl's `getaddrinfo` fails to resolve.
+//!
+//! musl fails in several cases in which glibc and Go succeed:
+//!
+//! - It stops searching at the first search domain that returns an empty response or an error.
+//! - It does not search for names with at least `ndots` dots, and ignores a `search` line above 255 bytes.
+//! - It discards the A records if the AAAA query fails.
+//! - It queries all name servers in parallel, and accepts the first `NXDOMAIN`.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use hickory_resolver::TokioResolver;
+use hickory_resolver::config::{
+    LookupIpStrategy, ResolveHosts, ResolverConfig, ResolverOpts, ServerOrderingStrategy,
+};
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::proto::rr::Name;
+use hickory_resolver::system_conf::read_system_conf;
+
+/// The maximum time that the fallback adds to a failed lookup.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Resolves `host` with the name servers and search domains in `/etc/resolv.conf`.
+///
+/// Returns `None` on any failure, because the caller reports the error of the system resolver.
+pub(super) async fn lookup(host: &str) -> Option<Vec<IpAddr>> {
+    // The file is read every time because it can change. Logging is disabled because hickory would repeat a
+    // warning for each option that it does not recognize.
+    let read = || tracing::dispatcher::with_default(&tracing::Dispatch::none(), || read_system_conf().ok());
+    let (config, options) = tokio::task::spawn_blocking(read).await.ok()??;
+    tokio::time::timeout(TIMEOUT, lookup_with(config, options, host)).await.ok()?
+}
+
+async fn lookup_with(config: ResolverConfig, mut options: ResolverOpts, host: &str) -> Option<Vec<IpAddr>> {
+    options.cache_size = 0;
+    // The system resolver has already checked the hosts file.
+    options.use_hosts_file = ResolveHosts::Never;
+    options.ip_strategy = LookupIpStrategy::Ipv4thenIpv6;
+    options.server_ordering_strategy = ServerOrderingStrategy::UserProvidedOrder;
+    options.num_concurrent_reqs = 1;
+    let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+    let resolver = builder.with_options(options).build().ok()?;
+    // Strict parsing rejects underscores, as in Docker's `tasks.stack_service`.
+    let name = Name::from_str_relaxed(host).ok()?;
+    let addresses: Vec<IpAddr> = resolver.lookup_ip(name).await.ok()?.iter().collect();
+    (!addresses.is_empty()).then_some(addresses)
+}
+
+#[cfg(test)]
+mod tests {
+    use hickory_resolver::config::{ConnectionConfig, NameServerConfig};
+    use hickory_resolver::proto::op::{Message, ResponseCode};
+    use hickory_resolver::proto::rr::rdata::A;
+    use hickory_resolver::proto::rr::{RData, Record, RecordType};
+    use tokio::net::UdpSocket;
+
+    use super::*;
+
+    /// Starts a name server that resolves `app.ns.found.test` to 192.0.2.`number` and fails its AAAA query.
+    async fn mock_server(number: u8) -> NameServerConfig {
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let address = socket.local_addr().unwrap();
+        tokio::spawn(async move {
+            let mut buffer = [0; 4096];
+            while let Ok((len, client)) = socket.recv_from(&mut buffer).await {
+                let request = Message::from_vec(&buffer[..len]).unwrap();
+                let query = request.queries[0].clone();
+                let mut response = Message::response(request.metadata.id, request.metadata.op_code);
+                response.metadata.recursion_available = true;
+                response.add_query(query.clone());
+                let name = query.name().to_ascii().to_lowercase();
+                let exists = name == "app.ns.found.test.";
+                if exists && query.query_type() == RecordType::A {
+                    let data = RData::A(A::new(192, 0, 2, number));
+                    response.add_answers([Record::from_rdata(query.name().clone(), 60, data)]);
+                } else if exists || name.ends_with(".failing.test.") {
+                    response.metadata.response_code = ResponseCode::ServFail;
+                } else if !name.ends_with(".empty.test.") {
+                    response.metadata.response_code = ResponseCode::NXDomain;
+                }
+                socket.send_to(&response.to_vec().unwrap(), client).await.unwrap();
+            }
+        });
+        let mut connection = ConnectionConfig::udp();
+        connection.port = address.port();
+        NameServerConfig::new(address.ip(), true, vec![connection])
+    }
+
+    async fn resolve(search: &[&str], ndots: usize, host: &str) -> Option<Vec<IpAddr>> {
+        let search = search.iter().map(|domain| Name::from_ascii(domain).unwrap()).collect();
+        let servers = vec![mock_server(1).await, mock_server(2).await];
+        let mut options = ResolverOpts::default();
+        options.ndots = ndots;
+        lookup_with(ResolverConfig::from_parts(None, search, servers), options, host).await
+    }
+
+    #[tokio::test]
+    async fn resolves_names_that_musl_rejects() {
+        let expected = Some(vec![IpAddr::from([192, 0, 2, 1])]);
+        assert_eq!(resolve(&[], 1, "app.ns.found.test").await, expected);
+        assert_eq!(resolve(&["found.test."], 1, "app.ns").await, expected);
+        assert_eq!(resolve(&["empty.test."], 5, "app.ns.found.test").await, expected);
+        assert_eq!(resolve(&["failing.test.", "found.test."], 5, "app.ns").await, expected);
+    }
+
+    #[tokio::test]
+    async fn unknown_names_have_no_addresses() {
+        assert_eq!(resolve(&["empty.test.", "found.test."], 5, "other").await, None);
+    }
+}
