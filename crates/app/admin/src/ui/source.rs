@@ -2,6 +2,8 @@
 //! components.
 
 use std::collections::HashMap;
+use std::fmt::Display;
+use std::io::{Cursor, Write as _};
 
 use runtime::{ComponentDetail, ComponentInfo};
 use syntax::Statement;
@@ -63,18 +65,23 @@ fn collect_values(body: &Body, statements: &[Statement], values: &mut Vec<(usize
             }
             Stmt::Attribute(attribute) if !is_literal(&attribute.value) => {
                 let value = statements.iter().find_map(|statement| match statement {
-                    Statement::Attribute { name, value } if **name == *attribute.name.name => {
-                        Some(value.to_string())
-                    }
+                    Statement::Attribute { name, value } if **name == *attribute.name.name => Some(value),
                     _ => None,
                 });
-                let short =
-                    value.filter(|value| value.len() <= MAX_VALUE_BYTES && !value.contains(['\n', '(']));
+                let short = value.and_then(format_short).filter(|value| !value.contains(['\n', '(']));
                 values.extend(short.map(|value| (attribute.value.span.end.line as usize, value)));
             }
             Stmt::Attribute(_) => {}
         }
     }
+}
+
+/// Formats a value of at most [`MAX_VALUE_BYTES`]. Formatting stops at that size, because the text of a target
+/// list can exceed the memory limit.
+fn format_short(value: impl Display) -> Option<String> {
+    let mut buffer = Cursor::new([0; MAX_VALUE_BYTES]);
+    write!(buffer, "{value}").ok()?;
+    String::from_utf8(buffer.get_ref()[..buffer.position() as usize].to_vec()).ok()
 }
 
 /// Whether an expression consists only of literals.
@@ -113,6 +120,18 @@ fn push_with_links(mut text: &str, info: &ComponentInfo, line: &mut Line) {
 mod tests {
     use super::*;
     use syntax::Value;
+
+    #[test]
+    fn formatting_stops_at_the_size_limit() {
+        let longest = "a".repeat(MAX_VALUE_BYTES);
+        assert_eq!(format_short(&longest), Some(longest.clone()));
+        let written = std::cell::Cell::new(0);
+        let list = std::fmt::from_fn(|f| {
+            (0..100_000).try_for_each(|index| f.write_str("a").map(|()| written.set(index + 1)))
+        });
+        assert_eq!(format_short(list), None);
+        assert_eq!(written.get(), MAX_VALUE_BYTES);
+    }
 
     #[test]
     fn collects_values_of_non_literal_attributes() {
