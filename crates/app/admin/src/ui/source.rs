@@ -76,8 +76,8 @@ fn collect_values(body: &Body, statements: &[Statement], values: &mut Vec<(usize
     }
 }
 
-/// Formats a value of at most [`MAX_VALUE_BYTES`]. Formatting stops at that size, because the text of a target
-/// list can exceed the memory limit.
+/// Formats a value of at most [`MAX_VALUE_BYTES`]. Formatting stops at that size, because the text of a
+/// target list can exceed the memory limit.
 fn format_short(value: impl Display) -> Option<String> {
     let mut buffer = Cursor::new([0; MAX_VALUE_BYTES]);
     write!(buffer, "{value}").ok()?;

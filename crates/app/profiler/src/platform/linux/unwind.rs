@@ -1,7 +1,7 @@
 //! Stack unwinding with framehop.
 //!
-//! The unwinder that the standard library links is too slow in musl builds. Each stack ends in a frame without
-//! unwind information, for which LLVM's libunwind searches all tables linearly.
+//! The unwinder that the standard library links is too slow in musl builds. Each stack ends in a frame
+//! without unwind information, for which LLVM's libunwind searches all tables linearly.
 
 use std::arch::asm;
 use std::sync::{Mutex, OnceLock, PoisonError};
