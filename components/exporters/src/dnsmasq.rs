@@ -122,9 +122,9 @@ async fn query_txt(address: &str, name: &str) -> Result<Vec<String>, String> {
     message.metadata.recursion_desired = true;
     message.add_query(query);
     let request = message.to_vec().map_err(|error| to_message(&error))?;
-    let addresses = tokio::net::lookup_host(address).await.map_err(|error| to_message(&error))?;
-    let address =
-        addresses.into_iter().next().ok_or_else(|| format!("{address} did not resolve to an IP address"))?;
+    let (host, port) = crate::host_and_port(address, 53)?;
+    let mut addresses = net::lookup_host(&host, port).await.map_err(|error| to_message(&error))?;
+    let address = addresses.next().ok_or_else(|| format!("{address} did not resolve to an IP address"))?;
     let bind_address = if address.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
     let socket = UdpSocket::bind(bind_address).await.map_err(|error| to_message(&error))?;
     socket.connect(address).await.map_err(|error| to_message(&error))?;

@@ -47,7 +47,7 @@ pub async fn resolve(
 ) -> Result<(IpAddr, f64), String> {
     let mut lookup = Lookup { out, start: Instant::now(), address: None };
     let host = host.trim_matches(['[', ']']);
-    let addresses = tokio::net::lookup_host((host, 0)).await.map_err(|error| format!("{host}: {error}"))?;
+    let addresses = net::lookup_host(host, 0).await.map_err(|error| format!("{host}: {error}"))?;
     let addresses: Vec<IpAddr> = addresses.map(|address| address.ip().to_canonical()).collect();
     let prefers_ipv6 = matches!(preferred, "" | "ip6");
     let fallback = if allow_fallback { addresses.last() } else { None };

@@ -15,7 +15,7 @@ pub struct LenientUdp(UdpHandle);
 
 impl LenientUdp {
     pub async fn open(host: &str, port: u16) -> Result<Self, String> {
-        let device = tokio::net::lookup_host((host, port))
+        let device = net::lookup_host(host, port)
             .await
             .map_err(|error| format!("failed to resolve {host}: {error}"))?
             .next()

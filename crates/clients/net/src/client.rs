@@ -19,7 +19,6 @@ pub mod probe;
 pub(crate) mod proxy;
 pub(crate) mod redirect;
 pub(crate) mod resolve;
-mod resolve_fallback;
 pub(crate) mod round_robin;
 pub(crate) mod stream;
 

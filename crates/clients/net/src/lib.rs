@@ -19,6 +19,7 @@ mod error;
 mod executor;
 mod file;
 pub mod grpc;
+mod lookup;
 pub mod server;
 #[cfg(test)]
 #[path = "../tests/it/support/mod.rs"]
@@ -55,6 +56,7 @@ pub use config::{
 };
 pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};
+pub use lookup::lookup_host;
 pub use tls::mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
 pub use tls::policy::TlsPolicy;
 pub use url::{HttpUrl, OptionalUrl, ProxyUrl};

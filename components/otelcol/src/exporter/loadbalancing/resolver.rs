@@ -284,7 +284,7 @@ impl Resolver {
 
 async fn lookup(dns: Dns) -> Resolution {
     let port = dns.port.parse().unwrap_or(4317_u16);
-    let result = tokio::time::timeout(dns.timeout, tokio::net::lookup_host((&*dns.hostname, port))).await;
+    let result = tokio::time::timeout(dns.timeout, net::lookup_host(&dns.hostname, port)).await;
     let response = result.map_err(|_| format!("{}: DNS lookup timed out", dns.hostname))?;
     let addresses = response.map_err(|error| format!("{}: {error}", dns.hostname))?;
     Ok(addresses.map(|address| address.to_string()).collect())

@@ -152,7 +152,7 @@ impl Sender {
 
     async fn send_datagrams(&self, messages: &[String]) -> io::Result<()> {
         // Prefer IPv4, as Go does, because UDP cannot detect which address a server listens on.
-        let addresses = tokio::net::lookup_host((self.arguments.host(), self.arguments.port)).await?;
+        let addresses = net::lookup_host(self.arguments.host(), self.arguments.port).await?;
         let address = addresses.min_by_key(SocketAddr::is_ipv6);
         let address = address.ok_or_else(|| io::Error::other("the host has no address"))?;
         let local = match address {

@@ -221,7 +221,7 @@ impl ConnectorState {
             // This is an IPv6 address with a zone, which only the system resolver can map to an interface
             // index.
             let addresses: Vec<_> =
-                tokio::net::lookup_host((host, port)).await.map_err(|error| dns_error(&error))?.collect();
+                crate::lookup_host(host, port).await.map_err(|error| dns_error(&error))?.collect();
             return dial(&addresses, deadline).await;
         }
         let resolved = self.resolver.resolve(host).await.map_err(|error| dns_error(&error))?;

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 use tokio::time::Instant;
 
-use super::resolve_fallback;
+use crate::lookup_host;
 
 /// How long addresses are cached. This is below typical TTLs but covers the connections of one scrape
 /// interval or burst.
@@ -116,15 +116,7 @@ impl Resolver {
 
 fn system_lookup(host: String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> {
     // The port is irrelevant for the lookup.
-    Box::pin(async move {
-        let result: io::Result<Vec<IpAddr>> = tokio::net::lookup_host((host.as_str(), 0))
-            .await
-            .map(|addresses| addresses.map(|address| address.ip()).collect());
-        match result {
-            Err(error) if cfg!(target_env = "musl") => resolve_fallback::lookup(&host).await.ok_or(error),
-            result => result,
-        }
-    })
+    Box::pin(async move { Ok(lookup_host(&host, 0).await?.map(|address| address.ip()).collect()) })
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Retries host names that musl's `getaddrinfo` fails to resolve.
+//! Resolves host names with the system resolver, and retries those that musl's `getaddrinfo` rejects.
 //!
 //! musl fails in several cases in which glibc and Go succeed:
 //!
@@ -7,8 +7,9 @@
 //! - It discards the A records if the AAAA query fails.
 //! - It queries all name servers in parallel, and accepts the first `NXDOMAIN`.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use std::{io, vec};
 
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{
@@ -21,10 +22,27 @@ use hickory_resolver::system_conf::read_system_conf;
 /// The maximum time that the fallback adds to a failed lookup.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Returns the addresses of a host name or IP address. Results are not cached.
+///
+/// # Errors
+/// Returns the error of the system resolver.
+pub async fn lookup_host(host: &str, port: u16) -> io::Result<vec::IntoIter<SocketAddr>> {
+    #[allow(clippy::disallowed_methods, reason = "this function is the replacement")]
+    let addresses: Vec<_> = match tokio::net::lookup_host((host, port)).await {
+        Ok(addresses) => addresses.collect(),
+        Err(error) if cfg!(target_env = "musl") => {
+            let addresses = fallback(host).await.ok_or(error)?;
+            addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect()
+        }
+        Err(error) => return Err(error),
+    };
+    Ok(addresses.into_iter())
+}
+
 /// Resolves `host` with the name servers and search domains in `/etc/resolv.conf`.
 ///
 /// Returns `None` on any failure, because the caller reports the error of the system resolver.
-pub(super) async fn lookup(host: &str) -> Option<Vec<IpAddr>> {
+async fn fallback(host: &str) -> Option<Vec<IpAddr>> {
     // The file is read every time because it can change. Logging is disabled because hickory would repeat a
     // warning for each option that it does not recognize.
     let read = || tracing::dispatcher::with_default(&tracing::Dispatch::none(), || read_system_conf().ok());
