@@ -70,8 +70,8 @@ impl Unwinder {
     }
 }
 
-/// Loads the unwind tables for [`backtrace`]. This takes the dynamic loader's lock, whose holder may allocate,
-/// so it must not happen inside the allocator.
+/// Loads the unwind tables for [`backtrace`]. This takes the dynamic loader's lock, whose holder may
+/// allocate, so it must not happen inside the allocator.
 pub fn enable_backtraces() {
     SHARED.get_or_init(|| Mutex::new(Unwinder::new()));
 }
@@ -89,8 +89,8 @@ pub fn backtrace(frames: &mut [u64]) -> usize {
     let Some(stack) = stack else { return 0 };
     let read_word = |address: u64| {
         let is_valid = stack.contains(&address) && stack.end - address >= 8 && address.is_multiple_of(8);
-        // SAFETY: the word is aligned and in the used part of this thread's stack, which is mapped. It is only
-        // interpreted as an integer.
+        // SAFETY: the word is aligned and in the used part of this thread's stack, which is mapped. It is
+        // only interpreted as an integer.
         is_valid.then(|| unsafe { (address as *const u64).read_volatile() })
     };
     unwinder.lock().unwrap_or_else(PoisonError::into_inner).unwind(registers, read_word, frames)
