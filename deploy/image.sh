@@ -1,7 +1,7 @@
 #!/bin/bash
 # Writes an OCI image archive without a container engine or a base image.
 #
-#   image.sh [--gzip LEVEL] [--program PATH --config JSON] NAME:TAG ARCHIVE BINARY...
+#   image.sh [--gzip LEVEL] [--license FILE]... [--program PATH --config JSON] NAME:TAG ARCHIVE BINARY...
 #
 # The archive has one image for each binary's architecture. By default, an image has the layout, user and entry point of
 # the one that the Dockerfile builds. SOURCE_DATE_EPOCH sets all timestamps.
@@ -10,6 +10,7 @@ export LC_ALL=C
 umask 022
 
 level=6
+licenses=()
 program=/usr/bin/collector
 config='{"User": "473:473", "WorkingDir": "/home/nonroot", "Env": ["PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
 	"Volumes": {"/var/lib/collector": {}}, "ExposedPorts": {"12345/tcp": {}}, "Entrypoint": ["/usr/bin/collector"],
@@ -17,6 +18,7 @@ config='{"User": "473:473", "WorkingDir": "/home/nonroot", "Env": ["PATH=/usr/lo
 while [ $# -ge 2 ]; do
 	case $1 in
 	--gzip) level=$2 ;; # 0 disables compression
+	--license) licenses+=("$2") ;;
 	--program) program=$2 ;;
 	--config) config=$2 ;;
 	*) break ;;
@@ -44,6 +46,7 @@ store() { # FILE MEDIA_TYPE
 populate() { # ROOT BINARY
 	local root=$1 binary=$2 library certificates=/usr/share/ca-certificates/mozilla
 	install -D "$binary" "$root$program"
+	[ ${#licenses[@]} = 0 ] || install -D -m 644 -t "$root/usr/share/licenses/collector" "${licenses[@]}"
 	# Release binaries are static, but the end-to-end suite also uses local builds.
 	if [[ $(readelf --program-headers "$binary") = *' INTERP '* ]]; then
 		for library in $(ldd "$binary" | grep -o '/[^ ]*'); do install -D "$library" "$root$library"; done

@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use super::options::Arch;
-use super::{Release, VERSION, install};
+use super::{LICENSES, Release, VERSION, install};
 use crate::{run, tools};
 
 pub fn binary(release: &Release, arch: Arch, binary: &Path) -> Result<()> {
@@ -17,12 +17,15 @@ pub fn binary(release: &Release, arch: Arch, binary: &Path) -> Result<()> {
     for file in ["LICENSE", "README.md"] {
         install(file, "644", &directory.join(file))?;
     }
+    install(&release.licenses, "644", &directory.join(LICENSES))?;
     compress(release, &[name.as_str()], &format!("{name}.tar.gz"))
 }
 
 pub fn image<'a>(release: &Release, binaries: impl Iterator<Item = &'a Path>) -> Result<()> {
     let mut script = Command::new(run::root().join("deploy/image.sh"));
-    script.env("SOURCE_DATE_EPOCH", release.epoch.to_string()).arg(format!("localhost/collector:{VERSION}"));
+    script.env("SOURCE_DATE_EPOCH", release.epoch.to_string());
+    script.arg("--license").arg(run::root().join("LICENSE")).arg("--license").arg(&release.licenses);
+    script.arg(format!("localhost/collector:{VERSION}"));
     run::succeed(script.arg(release.output.join(format!("collector-{VERSION}-image.tar"))).args(binaries))
 }
 

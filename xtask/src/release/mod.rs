@@ -2,6 +2,8 @@
 //! (docs/development/releasing.md).
 
 mod archives;
+mod crates;
+mod licenses;
 mod options;
 mod packages;
 mod sbom;
@@ -21,12 +23,17 @@ use options::{Arch, Options};
 /// The workspace's version, which xtask shares with the collector.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The name of [`Release::licenses`] in the artifacts.
+const LICENSES: &str = "THIRD-PARTY-LICENSES";
+
 /// The locations and the timestamp that all artifacts share.
 struct Release {
     /// The directory of the finished artifacts.
     output: PathBuf,
     /// The directory of intermediate files.
     staging: PathBuf,
+    /// The license texts of the dependencies, which accompany each binary.
+    licenses: PathBuf,
     /// The modification time of every packaged file, in seconds since the Unix epoch.
     epoch: u64,
 }
@@ -42,9 +49,16 @@ pub fn run(arguments: &[String]) -> Result<()> {
     check_prerequisites(&options)?;
     let target_dir = std::path::absolute(run::target_dir())?;
     let work = target_dir.join("release-staging");
-    let release = Release { output: work.join("artifacts"), staging: work.join("files"), epoch: epoch()? };
+    let release = Release {
+        output: work.join("artifacts"),
+        staging: work.join("files"),
+        licenses: work.join(LICENSES),
+        epoch: epoch()?,
+    };
     remove_dir(&work)?;
     fs::create_dir_all(&release.output)?;
+    let crates = crates::linked(&options.architectures)?;
+    licenses::write(&crates, &release.licenses)?;
 
     let mut binaries = Vec::new();
     for &arch in &options.architectures {
@@ -70,7 +84,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     eprintln!("packaging the image, the chart and the SBOM");
     archives::image(&release, binaries.iter().map(|(_, binary)| binary.as_path()))?;
     archives::chart(&release)?;
-    sbom::write(&options.architectures, &release.output.join(format!("collector-{VERSION}.cdx.json")))?;
+    sbom::write(&crates, &release.output.join(format!("collector-{VERSION}.cdx.json")))?;
     let checksums = write_checksums(&release.output)?;
 
     // The previous artifacts are replaced only by a complete set.

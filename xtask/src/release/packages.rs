@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use super::options::Arch;
-use super::{Release, VERSION, install};
+use super::{LICENSES, Release, VERSION, install};
 use crate::run;
 
 /// Both formats sort `1.0.0~rc.1` before `1.0.0`, and reserve `-` for the package's revision.
@@ -15,9 +15,16 @@ fn package_version() -> String {
     VERSION.replace('-', "~")
 }
 
-/// Installs the files of a package. The formats differ in the locations of two files.
-fn install_files(root: &Path, binary: &Path, environment: &str, license: &str) -> Result<()> {
+/// Installs the files of a package. The formats differ in the locations of the environment and licenses.
+fn install_files(
+    release: &Release,
+    root: &Path,
+    binary: &Path,
+    environment: &str,
+    license: &str,
+) -> Result<()> {
     install(binary, "755", &root.join("usr/bin/collector"))?;
+    install(&release.licenses, "644", &root.join(license).with_file_name(LICENSES))?;
     [
         ("deploy/packages/collector.service", "644", "usr/lib/systemd/system/collector.service"),
         ("deploy/packages/config.alloy", "644", "etc/collector/config.alloy"),
@@ -30,7 +37,7 @@ fn install_files(root: &Path, binary: &Path, environment: &str, license: &str) -
 
 pub fn deb(release: &Release, arch: Arch, binary: &Path) -> Result<()> {
     let root = release.staging.join(format!("deb-{}", arch.name));
-    install_files(&root, binary, "etc/default/collector", "usr/share/doc/collector/copyright")?;
+    install_files(release, &root, binary, "etc/default/collector", "usr/share/doc/collector/copyright")?;
     for script in ["postinst", "prerm", "postrm"] {
         install(format!("deploy/packages/scripts/{script}"), "755", &root.join("DEBIAN").join(script))?;
     }
@@ -54,7 +61,13 @@ pub fn deb(release: &Release, arch: Arch, binary: &Path) -> Result<()> {
 pub fn rpm(release: &Release, arch: Arch, binary: &Path) -> Result<()> {
     let top = release.staging.join(format!("rpm-{}", arch.name));
     let files = top.join("files");
-    install_files(&files, binary, "etc/sysconfig/collector", "usr/share/licenses/collector/LICENSE")?;
+    install_files(
+        release,
+        &files,
+        binary,
+        "etc/sysconfig/collector",
+        "usr/share/licenses/collector/LICENSE",
+    )?;
     let mut rpmbuild = Command::new("rpmbuild");
     rpmbuild.env("SOURCE_DATE_EPOCH", release.epoch.to_string());
     rpmbuild.args(["-bb", "--quiet", "--target", &format!("{}-linux", arch.machine)]);
