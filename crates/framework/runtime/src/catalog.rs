@@ -7,6 +7,20 @@ use component::Registration;
 /// The static component lists, one per family.
 pub type Families = &'static [&'static [Registration]];
 
+/// The name prefixes of the components that a build without the default Cargo features omits.
+const OPTIONAL_PREFIXES: &[&str] = &[
+    "beyla.",
+    "database_observability.",
+    "faro.",
+    "local.",
+    "loki.",
+    "mimir.",
+    "otelcol.",
+    "prometheus.exporter.",
+    "pyroscope.",
+    "remote.",
+];
+
 /// All components by name.
 pub(crate) struct Catalog(HashMap<&'static str, &'static Registration>);
 
@@ -30,5 +44,11 @@ impl Catalog {
     /// Iterates over all names in arbitrary order.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         self.0.keys().copied()
+    }
+
+    /// Returns the prefix of `name` if this build omits all components with that prefix.
+    pub fn omitted_prefix(&self, name: &str) -> Option<&'static str> {
+        let prefix = OPTIONAL_PREFIXES.iter().copied().find(|prefix| name.starts_with(prefix))?;
+        (!self.names().any(|known| known.starts_with(prefix))).then_some(prefix)
     }
 }

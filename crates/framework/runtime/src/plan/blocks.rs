@@ -248,7 +248,12 @@ impl Classifier<'_> {
             let defined = self.definitions.names();
             let mut known: Vec<&str> = self.rules.catalog.names().chain(setting::names()).collect();
             known.extend(defined.iter().map(String::as_str));
-            let help = nearest(known.into_iter().map(|known| (name, known)));
+            let help = match self.rules.catalog.omitted_prefix(name) {
+                Some(prefix) => Some(format!(
+                    "this build has no `{prefix}*` components; build with the default Cargo features"
+                )),
+                None => nearest(known.into_iter().map(|known| (name, known))),
+            };
             self.error(block, format!("cannot find the definition of component name {name:?}"), help);
             return BlockClass::Unusable;
         };

@@ -194,6 +194,13 @@ async fn rendered_error_includes_the_location() {
 }
 
 #[test]
+fn component_of_an_omitted_family_suggests_the_default_features() {
+    let actual = render(&validate_source(&Source::text("test.alloy", "prometheus.exporter.unix \"a\" { }")));
+    let help = "this build has no `prometheus.exporter.*` components; build with the default Cargo features";
+    assert!(actual.contains(help), "{actual}");
+}
+
+#[test]
 fn exponential_module_expansion_yields_one_error() {
     let level = |depth: usize| {
         let uses: String = (0..10).map(|label| format!("d{} \"a{label}\" {{ }}\n", depth - 1)).collect();
