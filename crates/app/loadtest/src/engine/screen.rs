@@ -147,8 +147,11 @@ fn cells([node, state, targets, rate, gaps, duplicates, rss]: [String; 7]) -> St
 
 /// Renders a single status line.
 fn plain(view: &ClusterView) -> String {
-    let states: Vec<String> =
-        view.rows.iter().map(|r| format!("{} {} {}", r.name, r.state, r.targets.unwrap_or(0))).collect();
+    let state = |row: &NodeRow| match row.targets {
+        Some(targets) => format!("{} {} {targets}", row.name, row.state),
+        None => format!("{} {}", row.name, row.state),
+    };
+    let states: Vec<String> = view.rows.iter().map(state).collect();
     format!(
         "{}  targets {}  samples/s {}  gaps {}  duplicates {}  late {}  [{}]\n",
         mm_ss(view.elapsed),
@@ -227,7 +230,7 @@ total                         31      15.1k      3           0
 
     #[test]
     fn plain_status_is_one_line() {
-        let expected = "01:05  targets 31  samples/s 15.1k  gaps 3  duplicates 0  late 29  [node-1 participant 31, node-2 killed 0]\n";
+        let expected = "01:05  targets 31  samples/s 15.1k  gaps 3  duplicates 0  late 29  [node-1 participant 31, node-2 killed]\n";
         assert_eq!(plain(&view()), expected);
     }
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::{Growth, GuaranteeCheck, NodeCost, Report, StepReport};
+use crate::scenario::Limit;
 use crate::verifier::TargetScore;
 
 /// The maximum number of targets listed when a guarantee is violated.
@@ -14,6 +15,7 @@ const MAX_WORST_TARGETS: usize = 5;
 pub fn table(report: &Report) -> String {
     let mut lines = vec![summary_line(report)];
     lines.extend(steps(report));
+    lines.extend(report.steps.iter().filter_map(allowed_gaps_line));
     lines.push(String::new());
     lines.extend(nodes(&report.nodes));
     lines.extend(growth(&report.growth));
@@ -100,6 +102,20 @@ fn step(step: &StepReport) -> [String; 12] {
         counts.moved.to_string(),
         if step.all_held() { "held".to_owned() } else { "VIOLATED".to_owned() },
     ]
+}
+
+/// Explains why the guarantees of a step held although it has gaps.
+fn allowed_gaps_line(step: &StepReport) -> Option<String> {
+    let gaps = step.figures.gaps;
+    if gaps == 0 || !step.all_held() {
+        return None;
+    }
+    let gap_checks = step.promises.iter().filter(|check| check.of.starts_with("gaps"));
+    let allowed = match gap_checks.map(|check| check.limit).reduce(Limit::or)? {
+        Limit::AtMost(limit) => format!("up to {limit} per affected target"),
+        Limit::Any => "any number".to_owned(),
+    };
+    Some(format!("{}: {gaps} gaps (missed scrapes); this step allows {allowed}", step.what))
 }
 
 fn growth(nodes: &[Growth]) -> Vec<String> {
@@ -224,7 +240,6 @@ pub(crate) fn short_rate(rate: f64) -> String {
 mod tests {
     use super::*;
     use crate::report::PeriodCounts;
-    use crate::scenario::Limit;
 
     fn check(quantity: &'static str, found: u64) -> GuaranteeCheck {
         GuaranteeCheck {
@@ -319,6 +334,15 @@ FAILED: 2 of 3 guarantees held";
             *warning,
             "this machine was overloaded: a process waited 1.2 s for a CPU, which may be the cause"
         );
+    }
+
+    #[test]
+    fn allowed_gaps_are_explained() {
+        let mut report = report();
+        report.steps[1].promises[0] = check("gaps of a target that is hit", 1);
+        let text = table(&report);
+        let notes: Vec<&str> = text.lines().filter(|line| line.contains("allows")).collect();
+        assert_eq!(notes, ["kill: 4 gaps (missed scrapes); this step allows up to 3 per affected target"]);
     }
 
     #[test]
