@@ -39,22 +39,35 @@ pub fn inherit<F: Future>(future: F) -> Attributed<F> {
 }
 
 /// Like `tokio::spawn`, but the task keeps the current account.
+///
+/// The future is boxed, so that tokio's task code is compiled once per output type instead of once per
+/// caller. Use [`inherit`] for a task that is spawned per scrape.
 #[track_caller]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    spawn_boxed(Box::pin(future))
+}
+
+#[track_caller]
+fn spawn_boxed<T: Send + 'static>(future: Pin<Box<dyn Future<Output = T> + Send>>) -> JoinHandle<T> {
     tokio::spawn(inherit(future))
 }
 
-/// Like `tokio::task::spawn_blocking`, but the work keeps the current account.
+/// Like `tokio::task::spawn_blocking`, but the work keeps the current account. It is boxed as in [`spawn`].
 #[track_caller]
 pub fn spawn_blocking<F, T>(work: F) -> JoinHandle<T>
 where
     F: FnOnce() -> T + Send + 'static,
     T: Send + 'static,
 {
+    spawn_blocking_boxed(Box::new(work))
+}
+
+#[track_caller]
+fn spawn_blocking_boxed<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
     let account = Account::current();
     tokio::task::spawn_blocking(move || account.scope(work))
 }

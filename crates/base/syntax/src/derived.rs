@@ -15,9 +15,20 @@ pub fn push_attribute(body: &mut Vec<Statement>, name: &str, value: Value, defau
 
 /// Adds a block unless it equals its default.
 pub fn push_block<T: Block>(body: &mut Vec<Statement>, name: &str, block: &T, default: Option<T>) {
-    let nested = block.to_body();
-    if default.is_none_or(|default| default.to_body() != nested) {
-        body.push(Statement::block(name, block.label_text(), nested));
+    let default_body = default.map(|default| default.to_body());
+    push_body(body, name, block.label_text(), block.to_body(), default_body);
+}
+
+/// The part of [`push_block`] that is compiled only once.
+fn push_body(
+    body: &mut Vec<Statement>,
+    name: &str,
+    label: Option<String>,
+    nested: Vec<Statement>,
+    default: Option<Vec<Statement>>,
+) {
+    if default.is_none_or(|default| default != nested) {
+        body.push(Statement::block(name, label, nested));
     }
 }
 

@@ -11,6 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use std::{io, vec};
 
+use futures_util::future::BoxFuture;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{
     LookupIpStrategy, ResolveHosts, ResolverConfig, ResolverOpts, ServerOrderingStrategy,
@@ -26,17 +27,19 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// Returns the error of the system resolver.
-pub async fn lookup_host(host: &str, port: u16) -> io::Result<vec::IntoIter<SocketAddr>> {
-    #[allow(clippy::disallowed_methods, reason = "this function is the replacement")]
-    let addresses: Vec<_> = match tokio::net::lookup_host((host, port)).await {
-        Ok(addresses) => addresses.collect(),
-        Err(error) if cfg!(target_env = "musl") => {
-            let addresses = fallback(host).await.ok_or(error)?;
-            addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect()
-        }
-        Err(error) => return Err(error),
-    };
-    Ok(addresses.into_iter())
+pub fn lookup_host(host: &str, port: u16) -> BoxFuture<'_, io::Result<vec::IntoIter<SocketAddr>>> {
+    Box::pin(async move {
+        #[allow(clippy::disallowed_methods, reason = "this function is the replacement")]
+        let addresses: Vec<_> = match tokio::net::lookup_host((host, port)).await {
+            Ok(addresses) => addresses.collect(),
+            Err(error) if cfg!(target_env = "musl") => {
+                let addresses = fallback(host).await.ok_or(error)?;
+                addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect()
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(addresses.into_iter())
+    })
 }
 
 /// Resolves `host` with the name servers and search domains in `/etc/resolv.conf`.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use attribution::Account;
+use futures_util::future::BoxFuture;
 use prometheus::Registry;
 use self_metrics::Metrics;
 use syntax::{Block, Diagnostic, Diagnostics, FromValue as _, Schema, Scope, Stability, Value, ast};
@@ -14,8 +15,8 @@ use tokio::sync::{mpsc, watch};
 use tracing::Instrument as _;
 
 use crate::availability::Unavailable;
-use crate::component::{BuildError, Component, UnstableFeature};
-use crate::context::{Context, ResourceHold, Setup};
+use crate::component::{BuildError, Component, RunError, UnstableFeature};
+use crate::context::{Context, DebugReply, ResourceHold, Setup, Stop};
 use crate::exporter;
 use crate::health::HealthCell;
 use crate::instance::{ErasedArguments, Instance, InstanceControl, MAX_DEBUG_REQUESTS, SendUpdate};
@@ -47,6 +48,9 @@ pub struct Host {
 
 /// Evaluates a block to arguments.
 type Decode = fn(&ast::Block, &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics>;
+
+/// The run loop of an instance.
+type RunLoop = BoxFuture<'static, Result<(), RunError>>;
 
 /// Builds an instance.
 type Build = fn(&Arc<dyn ErasedArguments>, Host, Supervisor) -> Result<Instance, BuildError>;
@@ -274,29 +278,67 @@ fn start<C: Component>(
     setup: Setup,
     on_export: Arc<dyn Fn(Value) + Send + Sync>,
 ) -> Result<Instance, BuildError> {
-    // The span adds the component ID to log events, and uses the error level so that it is enabled at every
-    // log level. It has no parent, because it would keep the parent open until the component ends.
-    let span = tracing::error_span!(parent: None, "component", component_id = setup.id());
-    // A subcomponent is started by its parent, whose account it shares.
-    let account = if setup.supervisor.is_child() { Account::current() } else { Account::named(setup.id()) };
-    let build = || account.scope(|| C::build(arguments, &setup));
-    let (component, exports) = span.in_scope(|| setup.supervisor.build(build))?;
+    let scope = ComponentScope::new(&setup);
+    let build = || scope.account.scope(|| C::build(arguments, &setup));
+    let (component, exports) = scope.span.in_scope(|| setup.supervisor.build(build))?;
+
     let exports = (!setup.defer_exports.load(Ordering::Relaxed)).then_some(exports);
     let value = exports.as_ref().map(Block::to_value);
-    let (debug, debug_receiver) = mpsc::channel(MAX_DEBUG_REQUESTS);
-    let (stop, stop_receiver) = watch::channel(None);
-    let context =
-        Context::<C>::new(setup.clone(), updates.clone(), debug_receiver, stop_receiver, exports, on_export);
-    let update: SendUpdate = |updates, arguments| {
-        let has_expected_type = (*arguments).as_any_ref().is::<C::Arguments>();
-        if has_expected_type {
-            updates.send(arguments);
-        }
-        has_expected_type
-    };
-    let run = setup.supervisor.clone().run(Box::pin(component.run(context)));
-    let control = InstanceControl { setup, update, updates, debug, stop };
-    Ok(Instance { run: Box::pin(account.attach(run.instrument(span))), exports: value, control })
+
+    let (control, debug_requests, stop) =
+        control(setup.clone(), updates.clone(), send_update::<C::Arguments>);
+    let context = Context::<C>::new(setup, updates, debug_requests, stop, exports, on_export);
+    let run = scope.attach(&control.setup, Box::pin(component.run(context)));
+
+    Ok(Instance { run, exports: value, control })
+}
+
+/// Sends new arguments to a component whose arguments have the type `A`. Returns false for another type.
+fn send_update<A: 'static>(updates: &Updates, arguments: Arc<dyn ErasedArguments>) -> bool {
+    let has_expected_type = (*arguments).as_any_ref().is::<A>();
+    if has_expected_type {
+        updates.send(arguments);
+    }
+    has_expected_type
+}
+
+/// Returns the control of a new instance, and the receivers of its debug requests and its stop signal.
+fn control(
+    setup: Setup,
+    updates: Updates,
+    update: SendUpdate,
+) -> (InstanceControl, mpsc::Receiver<DebugReply>, watch::Receiver<Option<Stop>>) {
+    let (debug, debug_requests) = mpsc::channel(MAX_DEBUG_REQUESTS);
+    let (stop, stop_signal) = watch::channel(None);
+
+    (InstanceControl { setup, update, updates, debug, stop }, debug_requests, stop_signal)
+}
+
+/// Attributes the logs and the work of an instance to its component. It is not generic, so it is compiled
+/// once instead of once per component type.
+struct ComponentScope {
+    span: tracing::Span,
+    account: Account,
+}
+
+impl ComponentScope {
+    fn new(setup: &Setup) -> Self {
+        // The span adds the component ID to log events, and uses the error level so that it is enabled at
+        // every log level. It has no parent, because it would keep the parent open until the component ends.
+        let span = tracing::error_span!(parent: None, "component", component_id = setup.id());
+
+        // A subcomponent is started by its parent, whose account it shares.
+        let account =
+            if setup.supervisor.is_child() { Account::current() } else { Account::named(setup.id()) };
+
+        Self { span, account }
+    }
+
+    /// Supervises the run loop of the instance within this scope.
+    fn attach(self, setup: &Setup, run: RunLoop) -> RunLoop {
+        let supervised = setup.supervisor.clone().run(run);
+        Box::pin(self.account.attach(supervised.instrument(self.span)))
+    }
 }
 
 /// Whether `id` is the component `parent` or one of its subcomponents.

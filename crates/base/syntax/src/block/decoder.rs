@@ -7,7 +7,7 @@ use super::check::literal_error;
 use super::structure::{Structure, label_error};
 use super::{Block, BlockEnum, Schema, pending, unset};
 use crate::ast;
-use crate::convert::{FromValue, TypeInfo};
+use crate::convert::{FromValue, TypeInfo, ValueError};
 use crate::diagnostics::{Diagnostic, Diagnostics};
 use crate::eval;
 use crate::position::Span;
@@ -134,11 +134,27 @@ impl<'a> Decoder<'a> {
         attribute: &ast::Attribute,
         required: bool,
     ) -> Result<Option<T>, Diagnostic> {
+        let mut converted = None;
+        let mut convert = |value: &Value| T::from_value(value).map(|value| converted = Some(value));
+
+        self.evaluate_with(attribute, required, TypeInfo::of::<T>, &mut convert)?;
+        Ok(converted)
+    }
+
+    /// The part of [`Decoder::evaluate_attribute`] that is compiled only once.
+    fn evaluate_with(
+        &self,
+        attribute: &ast::Attribute,
+        required: bool,
+        type_info: fn() -> TypeInfo,
+        convert: &mut dyn FnMut(&Value) -> Result<(), ValueError>,
+    ) -> Result<(), Diagnostic> {
         let value = eval::evaluate(&attribute.value, self.scope).map_err(|diagnostic| *diagnostic)?;
-        match T::from_value(&value) {
-            Ok(converted) => Ok(Some(converted)),
-            Err(_) if value.is_null() && !required => Ok(None),
-            Err(error) if TypeInfo::of::<T>().is_secret() => {
+
+        match convert(&value) {
+            Ok(()) => Ok(()),
+            Err(_) if value.is_null() && !required => Ok(()),
+            Err(error) if type_info().is_secret() => {
                 Err(eval::secret_error(&attribute.name.name, &attribute.value, &error))
             }
             Err(error) => Err(eval::conversion_error(&attribute.value, &error)),
@@ -199,8 +215,7 @@ impl<'a> Decoder<'a> {
 
     /// Decodes an optional single block. Returns `Some(None)` if it is absent, and `None` if it is invalid.
     pub fn optional_block<T: Block>(&mut self, name: &str) -> Option<Option<T>> {
-        match self.structure.blocks.iter().find(|(block_name, _)| block_name == name).map(|(_, block)| *block)
-        {
+        match self.blocks_named(name).first() {
             Some(block) => self.nested(block, T::decode_block).map(Some),
             None => Some(None),
         }
@@ -208,13 +223,7 @@ impl<'a> Decoder<'a> {
 
     /// Decodes all blocks with one name, in source order.
     pub fn repeated_block<T: Block>(&mut self, name: &str, required: bool) -> Option<Vec<T>> {
-        let blocks: Vec<&ast::Block> = self
-            .structure
-            .blocks
-            .iter()
-            .filter(|(block_name, _)| block_name == name)
-            .map(|(_, block)| *block)
-            .collect();
+        let blocks = self.blocks_named(name);
         if blocks.is_empty() && required {
             self.report_missing("block", name);
             return None;
@@ -222,6 +231,12 @@ impl<'a> Decoder<'a> {
         let decoded: Vec<Option<T>> =
             blocks.into_iter().map(|block| self.nested(block, T::decode_block)).collect();
         decoded.into_iter().collect()
+    }
+
+    /// Returns the blocks with one name, in source order.
+    fn blocks_named(&self, name: &str) -> Vec<&'a ast::Block> {
+        let matching = self.structure.blocks.iter().filter(|(block_name, _)| block_name == name);
+        matching.map(|(_, block)| *block).collect()
     }
 
     /// Decodes the blocks of an enum, in source order.

@@ -11,6 +11,7 @@ mod transport;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::Request;
 use http::request::Parts;
 use http_body_util::{BodyExt, Full};
@@ -70,14 +71,17 @@ pub fn endpoint(service: &str, region: &str) -> String {
 ///
 /// # Errors
 /// Fails if none of them provides a region.
-pub async fn region(config: &SigV4Config) -> Result<String, String> {
-    let chain = Chain::new(config, &ClientOptions::default()).map_err(|error| error.to_string())?;
-    match chain.region() {
-        Ok(region) => Ok(region),
-        Err(_) => {
-            chain.instance_region().await.map_err(|error| format!("no region is configured: {}", error.cause))
+pub fn region(config: &SigV4Config) -> BoxFuture<'_, Result<String, String>> {
+    Box::pin(async move {
+        let chain = Chain::new(config, &ClientOptions::default()).map_err(|error| error.to_string())?;
+        match chain.region() {
+            Ok(region) => Ok(region),
+            Err(_) => chain
+                .instance_region()
+                .await
+                .map_err(|error| format!("no region is configured: {}", error.cause)),
         }
-    }
+    })
 }
 
 /// Signs a request that this process does not send itself, such as a proof of identity that another server
@@ -85,36 +89,42 @@ pub async fn region(config: &SigV4Config) -> Result<String, String> {
 ///
 /// # Errors
 /// Fails if the credentials or the region are missing or currently unavailable.
-pub async fn sign_request(
+pub fn sign_request<'a>(
     request: Request<Full<Bytes>>,
-    config: &SigV4Config,
-    options: &ClientOptions,
-) -> Result<Request<Full<Bytes>>, String> {
-    let signer = Signer::new(config, options).map_err(|error| error.to_string())?;
-    let (mut parts, body) = request.into_parts();
-    signer.sign(&mut parts, &body).await.map_err(|error| error.cause)?;
-    Ok(Request::from_parts(parts, body))
+    config: &'a SigV4Config,
+    options: &'a ClientOptions,
+) -> BoxFuture<'a, Result<Request<Full<Bytes>>, String>> {
+    Box::pin(async move {
+        let signer = Signer::new(config, options).map_err(|error| error.to_string())?;
+        let (mut parts, body) = request.into_parts();
+        signer.sign(&mut parts, &body).await.map_err(|error| error.cause)?;
+        Ok(Request::from_parts(parts, body))
+    })
 }
 
-/// Returns the access key ID, the secret key and the session token from the default sources, for protocols
-/// other than HTTP. The credentials are not cached.
+/// The access key ID, the secret key and the session token.
+pub type AccessKeys = (String, Secret, Option<Secret>);
+
+/// Returns the credentials from the default sources, for protocols other than HTTP. They are not cached.
 ///
 /// # Errors
 /// Fails if the credentials are missing or currently unavailable.
-pub async fn credentials(region: &str) -> Result<(String, Secret, Option<Secret>), String> {
-    let config = SigV4Config {
-        region: region.to_owned(),
-        access_key: String::new(),
-        secret_key: Secret::default(),
-        profile: String::new(),
-        role_arn: String::new(),
-        external_id: String::new(),
-        use_fips_sts_endpoint: false,
-        service_name: String::new(),
-    };
-    let signer = Signer::new(&config, &ClientOptions::default()).map_err(|error| error.to_string())?;
-    let keys = signer.keys.get(|_| true, || signer.chain.keys()).await.map_err(|error| error.cause)?;
-    Ok((keys.id, keys.secret, keys.session_token))
+pub fn credentials(region: &str) -> BoxFuture<'_, Result<AccessKeys, String>> {
+    Box::pin(async move {
+        let config = SigV4Config {
+            region: region.to_owned(),
+            access_key: String::new(),
+            secret_key: Secret::default(),
+            profile: String::new(),
+            role_arn: String::new(),
+            external_id: String::new(),
+            use_fips_sts_endpoint: false,
+            service_name: String::new(),
+        };
+        let signer = Signer::new(&config, &ClientOptions::default()).map_err(|error| error.to_string())?;
+        let keys = signer.keys.get(|_| true, || signer.chain.keys()).await.map_err(|error| error.cause)?;
+        Ok((keys.id, keys.secret, keys.session_token))
+    })
 }
 
 /// Signs the requests of a client.

@@ -5,6 +5,7 @@ mod identity;
 use std::path::Path;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use http::HeaderValue;
 use syntax::Secret;
 
@@ -162,19 +163,22 @@ impl AzureTokens {
 ///
 /// # Errors
 /// Fails if no token can be obtained.
-pub async fn access_token(scope: &str) -> Result<Secret, String> {
-    let config = AzureAdConfig {
-        managed_identity: None,
-        workload_identity: None,
-        oauth: None,
-        sdk: None,
-        cloud: AzureCloud::Public,
-        scope: scope.to_owned(),
-    };
-    let tokens = AzureTokens::new(&config, &ClientOptions::default()).map_err(|error| error.to_string())?;
-    let header = tokens.header().await.map_err(|error| error.cause)?;
-    let token = header.to_str().ok().and_then(|header| header.rsplit(' ').next());
-    token.map(Secret::from).ok_or_else(|| format!("{ERROR_PREFIX}: the access token is not ASCII"))
+pub fn access_token(scope: &str) -> BoxFuture<'_, Result<Secret, String>> {
+    Box::pin(async move {
+        let config = AzureAdConfig {
+            managed_identity: None,
+            workload_identity: None,
+            oauth: None,
+            sdk: None,
+            cloud: AzureCloud::Public,
+            scope: scope.to_owned(),
+        };
+        let tokens =
+            AzureTokens::new(&config, &ClientOptions::default()).map_err(|error| error.to_string())?;
+        let header = tokens.header().await.map_err(|error| error.cause)?;
+        let token = header.to_str().ok().and_then(|header| header.rsplit(' ').next());
+        token.map(Secret::from).ok_or_else(|| format!("{ERROR_PREFIX}: the access token is not ASCII"))
+    })
 }
 
 fn read_federated_token(path: &str) -> Result<Secret, StepError> {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use http::{HeaderName, Request, Uri};
 use serde_json::Value;
 use url::Url;
@@ -95,20 +96,27 @@ impl Api {
     ///
     /// # Errors
     /// Fails if the request fails or times out, or the response is not JSON.
-    pub async fn get_url(&self, url: Uri, timeout: Duration) -> Result<(BufferedResponse, Value), ApiError> {
-        let path = url.path().to_owned();
-        let mut request = Request::new(Default::default());
-        *request.uri_mut() = url;
-        for (name, value) in &self.headers {
-            // These are usually tokens. Marking them as sensitive removes them from redirects to other hosts.
-            let value = sensitive(value)
-                .ok_or_else(|| ApiError::Invalid(format!("invalid value for header {name}")))?;
-            request.headers_mut().insert(name, value);
-        }
-        let response = self.client.fetch(request, timeout).await?;
-        let value = serde_json::from_slice(&response.body);
-        let value = value.map_err(|error| ApiError::Invalid(format!("{path}: invalid JSON: {error}")))?;
-        Ok((response, value))
+    pub fn get_url(
+        &self,
+        url: Uri,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<(BufferedResponse, Value), ApiError>> {
+        Box::pin(async move {
+            let path = url.path().to_owned();
+            let mut request = Request::new(Default::default());
+            *request.uri_mut() = url;
+            for (name, value) in &self.headers {
+                // These are usually tokens. Marking them as sensitive removes them from redirects to other
+                // hosts.
+                let value = sensitive(value)
+                    .ok_or_else(|| ApiError::Invalid(format!("invalid value for header {name}")))?;
+                request.headers_mut().insert(name, value);
+            }
+            let response = self.client.fetch(request, timeout).await?;
+            let value = serde_json::from_slice(&response.body);
+            let value = value.map_err(|error| ApiError::Invalid(format!("{path}: invalid JSON: {error}")))?;
+            Ok((response, value))
+        })
     }
 }
 

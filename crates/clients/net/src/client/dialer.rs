@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use rustls_pki_types::CertificateDer;
 use tokio::time::Instant;
 
@@ -115,13 +116,20 @@ impl Dialer {
     ///
     /// # Errors
     /// The error names the host, the port and the step that failed.
-    pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<BoxedStream, Error> {
-        let result = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
-        let timed_out = || Err(StepError::new(Step::Connect, "connection timed out"));
-        match result.unwrap_or_else(|_| timed_out()) {
-            Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => Err(error.with_address(format!("{host}:{port}"))),
-        }
+    pub fn connect<'a>(
+        &'a self,
+        host: &'a str,
+        port: u16,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<BoxedStream, Error>> {
+        Box::pin(async move {
+            let result = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
+            let timed_out = || Err(StepError::new(Step::Connect, "connection timed out"));
+            match result.unwrap_or_else(|_| timed_out()) {
+                Ok(stream) => Ok(Box::new(stream) as BoxedStream),
+                Err(error) => Err(error.with_address(format!("{host}:{port}"))),
+            }
+        })
     }
 
     /// Connects to a Unix socket.
@@ -139,34 +147,36 @@ impl Dialer {
     ///
     /// # Errors
     /// Fails if the handshake fails or times out.
-    pub async fn start_tls(
-        &self,
+    pub fn start_tls<'a>(
+        &'a self,
         io: BoxedStream,
-        host: &str,
-        alpn_protocols: &[&[u8]],
+        host: &'a str,
+        alpn_protocols: &'a [&'a [u8]],
         deadline: Instant,
-    ) -> Result<(BoxedStream, TlsInfo), Error> {
-        let handshake = async {
-            let mut config = rustls::ClientConfig::clone(&*self.0.tls_config()?);
-            config.alpn_protocols = alpn_protocols.iter().map(|protocol| protocol.to_vec()).collect();
-            self.0.handshake(io, without_zone(host), Arc::new(config)).await
-        };
-        let timed_out = || Err(StepError::new(Step::Tls, "handshake timed out"));
-        let stream = tokio::time::timeout_at(deadline, handshake).await.unwrap_or_else(|_| timed_out());
-        let stream = stream.map_err(|error| error.with_address(host))?;
-        let session = &stream.get_ref().1;
-        let tls_info = TlsInfo {
-            version: match session.protocol_version() {
-                Some(rustls::ProtocolVersion::TLSv1_3) => "TLS 1.3",
-                _ => "TLS 1.2",
-            },
-            cipher: session
-                .negotiated_cipher_suite()
-                .map(|suite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_"))
-                .unwrap_or_default(),
-            chain: session.peer_certificates().unwrap_or_default().to_vec(),
-            protocol: session.alpn_protocol().map(<[u8]>::to_vec),
-        };
-        Ok((Box::new(stream), tls_info))
+    ) -> BoxFuture<'a, Result<(BoxedStream, TlsInfo), Error>> {
+        Box::pin(async move {
+            let handshake = async {
+                let mut config = rustls::ClientConfig::clone(&*self.0.tls_config()?);
+                config.alpn_protocols = alpn_protocols.iter().map(|protocol| protocol.to_vec()).collect();
+                self.0.handshake(io, without_zone(host), Arc::new(config)).await
+            };
+            let timed_out = || Err(StepError::new(Step::Tls, "handshake timed out"));
+            let stream = tokio::time::timeout_at(deadline, handshake).await.unwrap_or_else(|_| timed_out());
+            let stream = stream.map_err(|error| error.with_address(host))?;
+            let session = &stream.get_ref().1;
+            let tls_info = TlsInfo {
+                version: match session.protocol_version() {
+                    Some(rustls::ProtocolVersion::TLSv1_3) => "TLS 1.3",
+                    _ => "TLS 1.2",
+                },
+                cipher: session
+                    .negotiated_cipher_suite()
+                    .map(|suite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_"))
+                    .unwrap_or_default(),
+                chain: session.peer_certificates().unwrap_or_default().to_vec(),
+                protocol: session.alpn_protocol().map(<[u8]>::to_vec),
+            };
+            Ok((Box::new(stream) as BoxedStream, tls_info))
+        })
     }
 }

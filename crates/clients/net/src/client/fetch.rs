@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::Full;
 
@@ -46,25 +47,31 @@ impl Client {
     ///
     /// # Errors
     /// Any status other than 2xx is an error. Messages contain the URL without userinfo and query.
-    pub async fn fetch(
+    pub fn fetch(
         &self,
         request: Request<Full<Bytes>>,
         timeout: Duration,
-    ) -> Result<BufferedResponse, FetchError> {
-        let url = crate::error::redacted_url(request.uri());
-        let fetch_error = |error: &dyn Display| FetchError::Failed(format!("{url}: {error}"));
-        let exchange = async {
-            let response = self.send(request).await.map_err(|error| FetchError::Failed(error.to_string()))?;
-            let (status, headers) = (response.status(), response.headers().clone());
-            let body = read_body(response, MAX_RESPONSE_SIZE).await;
-            if status.is_success() {
-                return Ok(BufferedResponse { headers, body: body.map_err(|error| fetch_error(&error))? });
-            }
-            let body_excerpt = excerpt(&body.unwrap_or_default());
-            Err(FetchError::Rejected { url: url.clone(), status, body_excerpt })
-        };
-        let timed_out = || Err(fetch_error(&format_args!("no response within {timeout:?}")));
-        tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| timed_out())
+    ) -> BoxFuture<'_, Result<BufferedResponse, FetchError>> {
+        Box::pin(async move {
+            let url = crate::error::redacted_url(request.uri());
+            let fetch_error = |error: &dyn Display| FetchError::Failed(format!("{url}: {error}"));
+            let exchange = async {
+                let response =
+                    self.send(request).await.map_err(|error| FetchError::Failed(error.to_string()))?;
+                let (status, headers) = (response.status(), response.headers().clone());
+                let body = read_body(response, MAX_RESPONSE_SIZE).await;
+                if status.is_success() {
+                    return Ok(BufferedResponse {
+                        headers,
+                        body: body.map_err(|error| fetch_error(&error))?,
+                    });
+                }
+                let body_excerpt = excerpt(&body.unwrap_or_default());
+                Err(FetchError::Rejected { url: url.clone(), status, body_excerpt })
+            };
+            let timed_out = || Err(fetch_error(&format_args!("no response within {timeout:?}")));
+            tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| timed_out())
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{HeaderName, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::Full;
 use syntax::Block;
@@ -90,10 +91,12 @@ impl UrlPoller {
     ///
     /// # Errors
     /// The message contains the redacted URL and the cause.
-    pub async fn fetch(&mut self) -> Result<Option<Bytes>, String> {
-        let timeout = self.config.poll_timeout;
-        let fetched = tokio::time::timeout(timeout, self.send_request()).await;
-        fetched.unwrap_or_else(|_| Err(format!("{}: no response within {timeout:?}", self.config.url)))
+    pub fn fetch(&mut self) -> BoxFuture<'_, Result<Option<Bytes>, String>> {
+        Box::pin(async move {
+            let timeout = self.config.poll_timeout;
+            let fetched = tokio::time::timeout(timeout, self.send_request()).await;
+            fetched.unwrap_or_else(|_| Err(format!("{}: no response within {timeout:?}", self.config.url)))
+        })
     }
 
     async fn send_request(&mut self) -> Result<Option<Bytes>, String> {

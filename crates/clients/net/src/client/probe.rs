@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::header::{AUTHORIZATION, CONNECTION, CONTENT_LENGTH, HOST, PROXY_AUTHORIZATION};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
@@ -65,6 +66,9 @@ pub struct RequestOptions<'a> {
     pub deadline: Instant,
 }
 
+/// A response whose body is unread, and the TLS parameters of its connection.
+pub type Exchanged = (Response<ResponseBody>, Option<TlsInfo>);
+
 /// A client that does not reuse connections.
 pub struct ProbeClient {
     dialer: Dialer,
@@ -110,14 +114,16 @@ impl ProbeClient {
     ///
     /// # Errors
     /// Fails if no response arrives. The error names the failed step.
-    pub async fn send(
-        &self,
+    pub fn send<'a>(
+        &'a self,
         request: Request<Full<Bytes>>,
-        options: RequestOptions<'_>,
-        timings: &mut Timings,
-    ) -> Result<(Response<ResponseBody>, Option<TlsInfo>), Error> {
-        let uri = request.uri().clone();
-        Box::pin(self.exchange(request, options, timings)).await.map_err(|error| error.with_uri(&uri))
+        options: RequestOptions<'a>,
+        timings: &'a mut Timings,
+    ) -> BoxFuture<'a, Result<Exchanged, Error>> {
+        Box::pin(async move {
+            let uri = request.uri().clone();
+            self.exchange(request, options, timings).await.map_err(|error| error.with_uri(&uri))
+        })
     }
 
     async fn exchange(
@@ -125,7 +131,7 @@ impl ProbeClient {
         request: Request<Full<Bytes>>,
         options: RequestOptions<'_>,
         timings: &mut Timings,
-    ) -> Result<(Response<ResponseBody>, Option<TlsInfo>), StepError> {
+    ) -> Result<Exchanged, StepError> {
         let mut request = self.complete(request, options.is_trusted).await?;
         let uri = request.uri().clone();
         let destination = match options.address {
