@@ -177,10 +177,10 @@ pub use config::{
     DEFAULT_REJOIN_INTERVAL,
 };
 pub use discovery::{DiscoveryError, PeerDiscovery, ServiceEndpoints};
-pub use membership::{MAX_NAME_BYTES, State};
+pub use membership::{Backlogs, MAX_NAME_BYTES, QueueId, State};
 pub use node::{
     Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteDiscovery, JoinEvent, Leadership,
-    LeaveReport, LostNode, MoveEntry, MoveLog, MovedWay, NextOwner, Peer, StartError, StatusReader,
+    LeaveReport, LostNode, MoveEntry, MoveLog, MovedWay, NextOwner, Obstacle, Peer, StartError, StatusReader,
 };
 pub use placement::{
     Basis, Forecast, MAX_RANKS, Move as PlannedMove, Version as PlacementVersion, domain_of_rank,

@@ -5,10 +5,10 @@
 //! that the peers share, or a cluster without a working peer, delays nothing: waiting would protect no
 //! target. See `docs/development/adr/0036-joining-needs-current-information.md`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cluster::{Cluster, IncompleteDiscovery, Peer, RequestError, State};
+use cluster::{Cluster, IncompleteDiscovery, Obstacle, Peer, RequestError, State};
 use component::HealthState;
 use futures_util::future::join_all;
 use runtime::Controller;
@@ -34,6 +34,10 @@ const COMPARED_PEERS: usize = 3;
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// A discovery that is merely slow is logged after this time.
 const LOG_AFTER: Duration = Duration::from_secs(2);
+/// How often a participant checks whether one of its discoveries fails.
+const STALENESS_INTERVAL: Duration = Duration::from_millis(500);
+/// How often it compares a failing discovery with those of its peers.
+const STALENESS_COMPARE_INTERVAL: Duration = Duration::from_secs(5);
 /// The cause while a first refresh is running.
 const NO_RESULT: &str = "no result yet";
 
@@ -90,7 +94,47 @@ impl Admission {
             self.wait().await;
             self.phase.set_waiting(None);
             self.cluster.set_discovering(false);
+
+            tokio::select! {
+                () = self.watch_staleness() => {}
+                () = self.controller.stopped() => {}
+            }
         });
+    }
+
+    /// Marks components as stale while their discovery fails only on some nodes. This node would otherwise
+    /// take over every target that the others have seen deleted.
+    async fn watch_staleness(&self) {
+        let mut previous = BTreeSet::new();
+        loop {
+            let mut failed = self.incomplete();
+            failed.retain(|discovery| {
+                discovery.obstacle == Obstacle::Discovery && discovery.cause != NO_RESULT
+            });
+
+            let is_stale = !failed.is_empty() && self.is_behind(&self.working_peers(), &failed).await;
+            let stale = if is_stale {
+                let sources: Vec<&str> =
+                    failed.iter().map(|discovery| discovery.component.as_str()).collect();
+                self.controller.clustered_dependents(&sources)
+            } else {
+                BTreeSet::new()
+            };
+
+            if stale != previous {
+                previous.clone_from(&stale);
+                self.cluster.set_stale(stale);
+                match failed.first().filter(|_| is_stale) {
+                    Some(discovery) => tracing::warn!(
+                        component_id = discovery.component,
+                        "discovery fails only on some nodes; this node takes no targets that others have dropped"
+                    ),
+                    None => tracing::info!("this node's discovery is no longer behind that of other nodes"),
+                }
+            }
+
+            sleep(if failed.is_empty() { STALENESS_INTERVAL } else { STALENESS_COMPARE_INTERVAL }).await;
+        }
     }
 
     /// Returns when the node has no reason to stay a viewer, or has stopped being one.
@@ -106,7 +150,8 @@ impl Admission {
             let is_converged = is_complete && self.controller.is_converged().await;
             let incomplete = self.incomplete();
             let failed = incomplete.iter().find(|discovery| discovery.cause != NO_RESULT);
-            let Some(IncompleteDiscovery { component, cause, .. }) = failed.or(incomplete.first()) else {
+            let Some(IncompleteDiscovery { component, cause, obstacle, .. }) = failed.or(incomplete.first())
+            else {
                 if is_converged
                     || propagating_since.get_or_insert_with(Instant::now).elapsed() >= PROPAGATION_TIMEOUT
                 {
@@ -130,10 +175,7 @@ impl Admission {
             }
             let peers = self.working_peers();
             if !peers.is_empty() && Instant::now() >= next_comparison {
-                self.phase.set_waiting(Some(format!(
-                    "{component} has not discovered its targets ({cause}); the other nodes keep collecting \
-                     them, and this node takes none until its discovery succeeds"
-                )));
+                self.phase.set_waiting(Some(waiting_reason(*obstacle, component, cause)));
                 if !self.is_behind(&peers, &incomplete).await {
                     tracing::info!(
                         component_id = component,
@@ -146,11 +188,13 @@ impl Admission {
                 let state = Some((component.clone(), failed.is_some()));
                 if last_logged != state && (failed.is_some() || started.elapsed() >= LOG_AFTER) {
                     last_logged = state;
-                    tracing::warn!(
-                        component_id = component,
-                        cause,
-                        "node is not ready and accepts no targets until discovery is complete"
-                    );
+                    let message = match obstacle {
+                        Obstacle::Discovery => {
+                            "node is not ready and accepts no targets until discovery is complete"
+                        }
+                        Obstacle::Delivery => "node is not ready and accepts no targets until it can deliver",
+                    };
+                    tracing::warn!(component_id = component, cause, "{message}");
                 }
             }
             sleep(POLL_INTERVAL).await;
@@ -179,6 +223,7 @@ impl Admission {
             component,
             cause: cause(health),
             targets,
+            obstacle: Obstacle::Discovery,
         });
         let reported = self.cluster.incomplete_discoveries().into_iter().map(|discovery| {
             IncompleteDiscovery { cause: syntax::redact_urls(&discovery.cause).into_owned(), ..discovery }
@@ -209,13 +254,32 @@ impl Admission {
     }
 }
 
+/// Returns the reason that `/-/ready` reports.
+fn waiting_reason(obstacle: Obstacle, component: &str, cause: &str) -> String {
+    match obstacle {
+        Obstacle::Discovery => format!(
+            "{component} has not discovered its targets ({cause}); the other nodes keep collecting them, and \
+             this node takes none until its discovery succeeds"
+        ),
+        Obstacle::Delivery => format!(
+            "{component} cannot deliver ({cause}), but the other nodes can; check this node's URL, credentials \
+             and network"
+        ),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn peer_is_ahead_unless_idle_or_failing_identically() {
-        let own = [IncompleteDiscovery { component: "a".into(), cause: "403".into(), targets: 1 }];
+        let own = [IncompleteDiscovery {
+            component: "a".into(),
+            cause: "403".into(),
+            targets: 1,
+            obstacle: Obstacle::Discovery,
+        }];
         let failing =
             |id: &str, targets| DiscoveryStatus { idle: false, incomplete: [(id.into(), targets)].into() };
         assert!(DiscoveryStatus::default().is_ahead_of(&own));

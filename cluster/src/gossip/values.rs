@@ -3,7 +3,7 @@
 use chitchat::NodeState;
 
 use crate::{
-    membership::{Identity, MAX_NAME_BYTES, Phase, Record, State},
+    membership::{Backlogs, Identity, MAX_NAME_BYTES, Phase, Record, State},
     ownership::KeysDigest,
     placement::Version,
     transport::wire::sanitize,
@@ -25,6 +25,7 @@ pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
         ("zone", record.zone.clone()),
         ("internal_keys", record.internal_keys.to_string()),
         ("policy", record.policy.to_string()),
+        ("backlogs", record.backlogs.to_string()),
         ("counter", record.counter.to_string()),
     ];
     targets.into_iter().chain(others).map(|(key, value)| (key.to_owned(), value)).collect()
@@ -57,6 +58,7 @@ pub(super) fn record(identity: Identity, state: &NodeState) -> Option<Record> {
         targets: state.get("targets").and_then(digest),
         internal_keys: state.get("internal_keys").and_then(|keys| keys.parse().ok()).unwrap_or_default(),
         policy: state.get("policy").and_then(|policy| policy.parse().ok()).unwrap_or_default(),
+        backlogs: state.get("backlogs").map_or(Backlogs::Unknown, Backlogs::parse),
     })
 }
 

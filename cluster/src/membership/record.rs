@@ -2,6 +2,7 @@
 
 use std::{fmt, net::SocketAddr, sync::Arc};
 
+use super::Backlogs;
 use crate::ownership::KeysDigest;
 use crate::placement::Version as Placement;
 use crate::quorum::PartitionPolicy;
@@ -123,6 +124,7 @@ pub(crate) struct Record {
     /// How many of the discovered keys are not targets. 0 for versions that do not publish it.
     pub(crate) internal_keys: u64,
     pub(crate) policy: PartitionPolicy,
+    pub(crate) backlogs: Backlogs,
 }
 
 impl Record {
@@ -143,6 +145,7 @@ impl Record {
             targets: Some(KeysDigest::default()),
             internal_keys: 0,
             policy: PartitionPolicy::default(),
+            backlogs: Backlogs::default(),
         }
     }
 

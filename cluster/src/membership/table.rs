@@ -16,7 +16,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Identity, Record, State};
+use super::{Backlogs, Identity, Record, State};
 
 /// The window within which two observations of a refusing address confirm each other.
 pub(crate) const WITNESS_WINDOW: Duration = Duration::from_secs(5);
@@ -110,7 +110,7 @@ pub(crate) enum Change {
     /// A node left gracefully.
     Left(Identity),
     /// A node was lost.
-    Lost { identity: Identity, reason: &'static str },
+    Lost { identity: Identity, reason: &'static str, backlogs: Backlogs },
     /// Another process with this node's name and a higher generation is in the cluster.
     Superseded(Identity),
 }
@@ -452,8 +452,9 @@ impl Members {
             if let Some(entry) = self.entries.get_mut(&name) {
                 entry.set(Liveness::Lost, now);
                 let identity = entry.record.identity.clone();
+                let backlogs = entry.record.backlogs.clone();
                 self.summary.remove(&identity);
-                self.record_change(Change::Lost { identity, reason });
+                self.record_change(Change::Lost { identity, reason, backlogs });
             }
         }
     }

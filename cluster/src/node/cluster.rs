@@ -2,9 +2,9 @@
 //! to components and exposes the membership.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -41,8 +41,9 @@ use crate::{
     claims::Claims,
     clock::Clock,
     config::{Config, ConfigError},
+    membership::QueueId,
     metrics::Metrics,
-    ownership::{CandidateInfo, Name, Owner},
+    ownership::{CandidateInfo, Name, Owner, StaleDomains},
     placement::Forecast,
     resolve::{Dns, SystemDns},
     transport::{
@@ -80,6 +81,8 @@ struct Shared {
     next_claim: AtomicU64,
     discoveries: DiscoveryStatuses,
     next_owners: ArcSwap<HashMap<u64, NextOwner>>,
+    backlogs: Mutex<BTreeSet<QueueId>>,
+    exit_deadline: OnceLock<Instant>,
     tasks: Mutex<Vec<AbortHandle>>,
 }
 
@@ -167,6 +170,8 @@ impl Cluster {
             next_claim: AtomicU64::new(1),
             discoveries: DiscoveryStatuses::default(),
             next_owners: ArcSwap::default(),
+            backlogs: Mutex::default(),
+            exit_deadline: OnceLock::new(),
         };
         Ok(Self { shared: Arc::new(shared) })
     }
@@ -218,6 +223,34 @@ impl Cluster {
     /// effect on a participant, so it must be set before [`Self::participate`].
     pub fn set_discovering(&self, is_discovering: bool) {
         self.command(Input::Join(JoinInput::Discovering(is_discovering)));
+    }
+
+    /// Makes the node claim only its own share of the keys of these components. It leaves a key that the
+    /// proposed owner no longer discovers to other nodes, because the key was probably deleted.
+    pub fn set_stale(&self, components: BTreeSet<String>) {
+        self.command(Input::Join(JoinInput::Stale(StaleDomains(components))));
+    }
+
+    /// Publishes whether a queue of this node is behind; see [`crate::Backlogs`].
+    pub fn set_backlog(&self, queue: QueueId, is_behind: bool) {
+        // The lock is held while the command is sent, so that the latest list arrives last.
+        let mut backlogs = self.shared.backlogs.lock();
+        let has_changed = if is_behind { backlogs.insert(queue) } else { backlogs.remove(&queue) };
+
+        if has_changed {
+            self.command(Input::Backlogs(backlogs.iter().copied().collect()));
+        }
+    }
+
+    /// Sets the time by which components must have transferred their data. Only the first call counts.
+    pub fn set_exit_deadline(&self, deadline: Instant) {
+        self.shared.exit_deadline.get_or_init(|| deadline);
+    }
+
+    /// Returns the time from [`Self::set_exit_deadline`].
+    #[must_use]
+    pub fn exit_deadline(&self) -> Option<Instant> {
+        self.shared.exit_deadline.get().copied()
     }
 
     /// The components that report an incomplete discovery through a [`DiscoveryStatus`].

@@ -1,4 +1,5 @@
-//! Lets a component that discovers its own keys report that its discovery is incomplete.
+//! Lets a component that discovers its own keys report that its discovery is incomplete, and a writer
+//! that it cannot deliver.
 
 use std::sync::{Arc, Weak};
 
@@ -13,6 +14,17 @@ pub struct IncompleteDiscovery {
     pub cause: String,
     /// The number of targets that the component has nevertheless.
     pub targets: usize,
+    /// What the component lacks.
+    pub obstacle: Obstacle,
+}
+
+/// What keeps a starting node from taking targets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// It does not know all targets.
+    Discovery,
+    /// It could not deliver their data.
+    Delivery,
 }
 
 type Slot = Mutex<Option<IncompleteDiscovery>>;
@@ -51,7 +63,17 @@ impl DiscoveryStatus {
     /// Reports that the component has only `targets` targets so far. `errors` is empty while it is loading.
     pub fn incomplete(&self, errors: &[String], targets: usize) {
         let cause = if errors.is_empty() { "no result yet".to_owned() } else { errors.join("; ") };
-        *self.slot.lock() = Some(IncompleteDiscovery { component: self.component.clone(), cause, targets });
+        self.report(Obstacle::Discovery, cause, targets);
+    }
+
+    /// Reports that the component cannot reach a receiver that other nodes reach.
+    pub fn cannot_deliver(&self, cause: String) {
+        self.report(Obstacle::Delivery, cause, 0);
+    }
+
+    fn report(&self, obstacle: Obstacle, cause: String, targets: usize) {
+        let component = self.component.clone();
+        *self.slot.lock() = Some(IncompleteDiscovery { component, cause, targets, obstacle });
     }
 }
 
@@ -67,7 +89,12 @@ mod tests {
         status.complete();
         assert_eq!(statuses.incomplete(), []);
         status.incomplete(&["forbidden".to_owned()], 2);
-        let listed = IncompleteDiscovery { component: "a".into(), cause: "forbidden".into(), targets: 2 };
+        let listed = IncompleteDiscovery {
+            component: "a".into(),
+            cause: "forbidden".into(),
+            targets: 2,
+            obstacle: Obstacle::Discovery,
+        };
         assert_eq!(statuses.incomplete(), [listed]);
         drop(status);
         assert_eq!(statuses.incomplete(), []);

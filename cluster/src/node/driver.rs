@@ -122,6 +122,7 @@ impl Driver {
             Input::Keys(input) => keys.receive(cx, input),
             Input::Leave(input) => leave.receive(cx, input, keys.held_targets()),
             Input::ConfigHash(hash) => cx.change_record(|record| record.config_hash = hash),
+            Input::Backlogs(backlogs) => cx.change_record(|record| record.backlogs = backlogs),
             Input::Tick => {
                 self.step(|driver| driver.quorum.tick(&mut driver.cx));
                 self.keys.tick(&mut self.cx);

@@ -14,8 +14,8 @@ use super::{
 use crate::{
     claims::{NodeSender, Request},
     gossip::GossipedNode,
-    membership::{Identity, Record},
-    ownership::{CandidateInfo, Name, Owner},
+    membership::{Backlogs, Identity, Record},
+    ownership::{CandidateInfo, Name, Owner, StaleDomains},
     placement::Table,
     resolve::ResolveError,
     transport::{DialError, event::Event, wire::Nodes},
@@ -42,6 +42,8 @@ pub(super) enum Input {
     Leave(LeaveInput),
     /// The hash of the configuration, for peers to compare.
     ConfigHash(String),
+    /// The queues that are behind.
+    Backlogs(Backlogs),
     Tick,
     /// Follows every tenth tick.
     Second,
@@ -56,6 +58,8 @@ pub(super) enum JoinInput {
     Participate,
     /// Whether the components are still discovering their keys.
     Discovering(bool),
+    /// The domains whose discovered keys are older than those of other nodes.
+    Stale(StaleDomains),
     Resolved {
         index: usize,
         result: Result<Vec<SocketAddr>, ResolveError>,

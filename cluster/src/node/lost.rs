@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{membership::table::Change, ownership::Name};
+use crate::{
+    membership::{Backlogs, table::Change},
+    ownership::Name,
+};
 
 /// How long a lost node is remembered.
 const RETENTION: Duration = Duration::from_secs(3600);
@@ -22,19 +25,29 @@ pub struct LostNode {
     pub addr: SocketAddr,
     /// The time since this node declared it lost.
     pub ago: Duration,
+    /// Its queues that were behind.
+    pub backlogs: Backlogs,
+}
+
+/// The last known state of a lost node.
+struct Loss {
+    addr: SocketAddr,
+    at: Instant,
+    backlogs: Backlogs,
 }
 
 /// The recently lost nodes.
 #[derive(Default)]
-pub(super) struct LostNodes(Mutex<BTreeMap<Name, (SocketAddr, Instant)>>);
+pub(super) struct LostNodes(Mutex<BTreeMap<Name, Loss>>);
 
 impl LostNodes {
     /// Applies a membership change.
     pub(super) fn record(&self, change: &Change, now: Instant) {
         let mut lost = self.0.lock();
         match change {
-            Change::Lost { identity, .. } => {
-                lost.insert(identity.name.clone(), (identity.addr, now));
+            Change::Lost { identity, backlogs, .. } => {
+                let loss = Loss { addr: identity.addr, at: now, backlogs: backlogs.clone() };
+                lost.insert(identity.name.clone(), loss);
             }
             Change::Joined(identity) | Change::Left(identity) | Change::Replaced { new: identity, .. } => {
                 lost.remove(&identity.name);
@@ -42,7 +55,7 @@ impl LostNodes {
             Change::Updated(_) | Change::Superseded(_) => {}
         }
         if lost.len() > MAX_LOST
-            && let Some(oldest) = lost.iter().min_by_key(|(_, (_, at))| *at).map(|(name, _)| name.clone())
+            && let Some(oldest) = lost.iter().min_by_key(|(_, loss)| loss.at).map(|(name, _)| name.clone())
         {
             lost.remove(&oldest);
         }
@@ -51,12 +64,13 @@ impl LostNodes {
     /// Returns the nodes lost within the last hour, ordered by name.
     pub(super) fn list(&self, now: Instant) -> Vec<LostNode> {
         let mut lost = self.0.lock();
-        lost.retain(|_, (_, at)| now.duration_since(*at) < RETENTION);
+        lost.retain(|_, loss| now.duration_since(loss.at) < RETENTION);
         lost.iter()
-            .map(|(name, (addr, at))| LostNode {
+            .map(|(name, loss)| LostNode {
                 name: name.to_string(),
-                addr: *addr,
-                ago: now.duration_since(*at),
+                addr: loss.addr,
+                ago: now.duration_since(loss.at),
+                backlogs: loss.backlogs.clone(),
             })
             .collect()
     }
@@ -80,7 +94,10 @@ mod tests {
         let lost = LostNodes::default();
         let start = Instant::now();
         for name in ["a", "b", "c", "d"] {
-            lost.record(&Change::Lost { identity: identity(name), reason: "" }, start);
+            lost.record(
+                &Change::Lost { identity: identity(name), reason: "", backlogs: Backlogs::Unknown },
+                start,
+            );
         }
         lost.record(&Change::Left(identity("b")), start);
         lost.record(&Change::Joined(identity("c")), start);
@@ -96,7 +113,11 @@ mod tests {
         let start = Instant::now();
         for index in 0..2 * MAX_LOST {
             lost.record(
-                &Change::Lost { identity: identity(&format!("{index:04}")), reason: "" },
+                &Change::Lost {
+                    identity: identity(&format!("{index:04}")),
+                    reason: "",
+                    backlogs: Backlogs::Unknown,
+                },
                 start + Duration::from_millis(index as u64),
             );
         }

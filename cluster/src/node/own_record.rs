@@ -7,7 +7,7 @@
 //! | `state`, `ready` | `join::readiness` |
 //! | `placement`, `load`, `targets`, `internal_keys` | `keys` |
 //! | `left` | `leave` |
-//! | `config_hash` | The application |
+//! | `config_hash`, `backlogs` | The application |
 
 use crate::{
     membership::Record,

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use crate::membership::{Record, State};
+use crate::membership::{Backlogs, Record, State};
 use crate::placement::Version;
 
 /// A node as exposed in the API and the UI.
@@ -43,6 +43,8 @@ pub struct Peer {
     pub keys_differ: bool,
     /// Milliseconds by which its clock is ahead of this node's, once that was measured; `None` for this node.
     pub clock_ahead_ms: Option<i64>,
+    /// Its queues that are behind.
+    pub backlogs: Backlogs,
 }
 
 /// This node's observations of a peer, in addition to the peer's own record.
@@ -70,6 +72,7 @@ impl Peer {
             target_keys: record.target_keys(),
             keys_differ: observations.keys_differ,
             clock_ahead_ms: observations.clock_ahead_ms,
+            backlogs: record.backlogs.clone(),
         }
     }
 }

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     membership::{Record, State},
-    ownership::{Node, NodeState, View},
+    ownership::{Node, NodeState, StaleDomains, View},
 };
 
 /// The minimum interval between views for the ownership machine. Each view may build a ring, and a starting
@@ -32,11 +32,12 @@ pub(super) struct Parts<'a> {
 }
 
 /// The versions of a view's inputs. Comparing numbers instead of lists keeps events cheap in large clusters.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 struct Versions {
     members: u64,
     record: u64,
     name_conflict: bool,
+    stale: StaleDomains,
     resync: u64,
     quorum: u64,
 }
@@ -57,16 +58,19 @@ impl ViewPublisher {
             members: cx.members.version(),
             record: cx.me().counter,
             name_conflict: cx.record.has_name_conflict(),
+            stale: parts.join.stale().clone(),
             resync: parts.join.resync_version(),
             quorum: parts.quorum.version(),
         });
-        if self.published != versions && cx.now >= self.next {
+        let mut is_outdated = self.published != versions;
+        if is_outdated && cx.now >= self.next {
+            is_outdated = false;
             self.published = versions;
             self.next = cx.now + MIN_VIEW_INTERVAL;
             cx.signal(Signal::View(parts.view(cx)));
             parts.publish_status(cx);
         }
-        cx.metrics.updating.set(i64::from(self.published != versions));
+        cx.metrics.updating.set(i64::from(is_outdated));
     }
 }
 
@@ -79,6 +83,7 @@ impl Parts<'_> {
             zones: zoned.map(|record| (record.identity.name.clone(), record.zone.as_str().into())).collect(),
             synced: self.join.is_synced(cx) && self.quorum.may_work(),
             ready: cx.me().ready,
+            stale: self.join.stale().clone(),
         }
     }
 

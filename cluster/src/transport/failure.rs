@@ -242,8 +242,8 @@ impl DialError {
         matches!(self, Self::Connect(ConnectError::Unreachable(_)))
     }
 
-    /// Returns whether a collector rejected this node's key, certificate, name or version. Retrying does not
-    /// help, and the rejection shows that a cluster exists.
+    /// Returns whether a collector rejected this node's key, certificate, name, version or address.
+    /// Retrying does not help, and the rejection shows that a cluster exists.
     pub(crate) fn is_rejection(&self) -> bool {
         match self {
             Self::Rejected { reason, .. } => {
@@ -254,6 +254,7 @@ impl DialError {
                         | RejectReason::Key
                         | RejectReason::Conflict
                         | RejectReason::Tls
+                        | RejectReason::Advertise
                 )
             }
             Self::Connect(ConnectError::Tls { rejected, .. }) => *rejected,

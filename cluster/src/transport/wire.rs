@@ -9,7 +9,9 @@ use prost::{
     encoding::{DecodeContext, decode_key, skip_field},
 };
 
-use crate::membership::{Identity, MAX_NAME_BYTES, Phase, Record, State, table::MAX_NODES};
+use crate::membership::{
+    Backlogs, Identity, MAX_NAME_BYTES, Phase, QueueId, Record, State, table::MAX_NODES,
+};
 use crate::ownership::KeysDigest;
 use crate::placement::Version;
 use crate::quorum::PartitionPolicy;
@@ -56,6 +58,16 @@ pub(crate) struct Node {
     /// How many of the digest's keys are not targets. Older releases omit it.
     #[prost(uint64, tag = "21")]
     pub(crate) internal_keys: u64,
+    /// Omitted for [`Backlogs::Unknown`], and by older releases.
+    #[prost(message, optional, tag = "22")]
+    pub(crate) backlogs: Option<Queues>,
+}
+
+/// A list of [`QueueId`].
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(crate) struct Queues {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub(crate) ids: Vec<u64>,
 }
 
 /// The keys that a process has discovered, see [`KeysDigest`].
@@ -339,6 +351,10 @@ impl Node {
             targets: self.targets_digest.map(|Digest { count, sum }| KeysDigest { count, sum }),
             internal_keys: self.internal_keys,
             policy: PartitionPolicy::from_number(self.policy),
+            backlogs: match &self.backlogs {
+                Some(queues) => queues.ids.iter().copied().map(QueueId).collect(),
+                None => Backlogs::Unknown,
+            },
         })
     }
 }
@@ -363,6 +379,12 @@ impl From<&Record> for Node {
             targets_digest: record.targets.map(|KeysDigest { count, sum }| Digest { count, sum }),
             internal_keys: record.internal_keys,
             policy: record.policy.number(),
+            backlogs: match &record.backlogs {
+                Backlogs::Listed(queues) => {
+                    Some(Queues { ids: queues.iter().map(|queue| queue.0).collect() })
+                }
+                Backlogs::Unknown => None,
+            },
         }
     }
 }
@@ -399,6 +421,7 @@ mod tests {
             targets_digest: Some(Digest { count: 3, sum: 1 << 63 }),
             internal_keys: 2,
             policy: PartitionPolicy::Majority.number(),
+            backlogs: Some(Queues { ids: vec![6] }),
         }
     }
 
@@ -407,7 +430,7 @@ mod tests {
         let record = node().record().unwrap();
         assert_eq!(Node::from(&record), node());
         assert_eq!(record.target_keys(), Some(1));
-        let silent = Node { targets_digest: None, ..node() };
+        let silent = Node { targets_digest: None, backlogs: None, ..node() };
         assert_eq!(Node::from(&silent.record().unwrap()), silent);
     }
 

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use super::action::Counters;
-use super::entry::Entry;
+use super::entry::{Entry, TokenState};
 use super::mutant::Mutant;
 use super::outbox::Outbox;
 use super::peers::{PeerId, Peers};
-use super::view::{Name, NodeState, Now, Settings};
+use super::view::{Name, NodeState, Now, Settings, StaleDomains};
 use crate::placement::{KeyPlacement, Proposal, Rank};
 
 /// A timestamp further ahead of the local clock than this indicates a faulty clock and is clamped.
@@ -64,6 +64,7 @@ pub(super) struct Context<'a> {
     pub(super) now: Now,
     pub(super) settings: &'a Settings,
     pub(super) status: NodeStatus,
+    pub(super) stale: &'a StaleDomains,
     pub(super) peers: &'a Peers,
     pub(super) placement: &'a Placement,
     pub(super) out: &'a mut Outbox,
@@ -84,6 +85,19 @@ impl Context<'_> {
     /// Returns whether this node may claim keys and report them as discovered.
     pub(super) fn may_own(&self) -> bool {
         self.status.state == Some(NodeState::Participant) && self.status.synced && self.status.ready
+    }
+
+    /// Returns whether this node may claim this key and report it as discovered.
+    pub(super) fn may_own_key(&self, domain: &str, key: u64, entry: &Entry) -> bool {
+        if !self.may_own() {
+            return false;
+        }
+        if !self.stale.contains(domain) || matches!(entry.token, TokenState::Held(_)) {
+            return true;
+        }
+
+        let proposed = self.placement.proposal.first_accepted(key, &entry.key_placement, |_| true);
+        proposed.is_some_and(|index| self.placement.ids[index].is_none())
     }
 
     /// Returns whether this node is terminating.

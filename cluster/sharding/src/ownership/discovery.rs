@@ -20,7 +20,7 @@ impl Domain {
         let (mut held, mut known, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
         for key in keys {
             let list = match self.keys.get_mut(key) {
-                Some(entry) if entry.discovered() && cx.may_own() => {
+                Some(entry) if entry.discovered() && cx.may_own_key(&self.name, *key, entry) => {
                     entry.announced = true;
                     entry.undiscovered_by.retain(|peer| *peer != from);
                     let is_final_owner = matches!(entry.token, TokenState::Held(_))

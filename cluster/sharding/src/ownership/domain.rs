@@ -281,7 +281,7 @@ impl Entry {
                 }
                 !has_ended
             }
-            (TokenState::Wanting(_), Candidate::Me) if cx.may_own() => {
+            (TokenState::Wanting(_), Candidate::Me) if cx.may_own_key(domain, key, self) => {
                 self.advance_claim(cx, domain, key);
                 matches!(self.token, TokenState::Wanting(_))
             }
@@ -299,7 +299,7 @@ impl Entry {
             return !matches!(self.token, TokenState::Idle);
         }
         match (&self.token, cx.candidate(key, self)) {
-            (TokenState::Idle, Candidate::Me) if cx.may_own() => {
+            (TokenState::Idle, Candidate::Me) if cx.may_own_key(domain, key, self) => {
                 self.begin_claim(cx, domain, key);
                 matches!(self.token, TokenState::Wanting(_))
             }

@@ -79,6 +79,7 @@ impl Ownership {
         let fences = self.counters.fences;
         let mut out = self.begin_input(now);
         let before = (self.status.state, self.status.synced, self.status.ready);
+        let has_staleness_changed = self.view.stale != view.stale;
         // A view passed in the call that detects a stall predates the fence.
         self.status.synced = view.synced && self.counters.fences == fences;
         self.status.ready |= view.ready;
@@ -92,7 +93,7 @@ impl Ownership {
             self.status.leaving_since = None;
         }
         self.view = view;
-        let changed = self.apply_view();
+        let changed = self.apply_view() || has_staleness_changed;
         if changed || before != (self.status.state, self.status.synced, self.status.ready) {
             self.refresh(&mut out);
         }
@@ -302,6 +303,7 @@ impl Ownership {
             now: self.last_input,
             settings: &self.settings,
             status: self.status,
+            stale: &self.view.stale,
             peers: &self.peers,
             placement: &self.placement,
             out,

@@ -42,4 +42,4 @@ pub use message::{
     Envelope, Grant, MAX_FRAME_BYTES, MAX_KEYS, MAX_NAME_BYTES, MAX_POINTERS, MAX_STATE_BYTES, Message,
     Pointer, WantResponse,
 };
-pub use view::{KeySpec, Name, Node, NodeState, Now, Settings, View};
+pub use view::{KeySpec, Name, Node, NodeState, Now, Settings, StaleDomains, View};

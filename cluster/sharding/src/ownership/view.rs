@@ -1,9 +1,10 @@
 //! The input types of an ownership machine: the membership view, the keys of a domain and the two clocks.
 //! Membership builds the view from gossip and failure detection.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use crate::Name;
+use crate::placement::Rank;
 use crate::ring::TOKENS;
 
 /// One reading of both clocks, taken by the caller at the moment of the input that it accompanies.
@@ -52,6 +53,22 @@ pub struct View {
     /// Whether a new cluster has reached its minimum size. This only delays the first claim: the value is
     /// latched once true, so a shrinking cluster does not stop scraping.
     pub ready: bool,
+    /// The domains whose discovery is older on this node than on others. In those, it claims no key that is
+    /// proposed for another node, because that node lacks the key if it was deleted.
+    pub stale: StaleDomains,
+}
+
+/// A set of component IDs. Each stands for the domains of that component, its replicas and its children.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StaleDomains(pub BTreeSet<String>);
+
+impl StaleDomains {
+    pub(super) fn contains(&self, domain: &str) -> bool {
+        self.0.iter().any(|component| {
+            let rest = Rank::parse(domain).base().strip_prefix(component.as_str());
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        })
+    }
 }
 
 /// A key that this node has discovered.

@@ -11,6 +11,7 @@ mod name_conflict;
 mod progress;
 mod readiness;
 mod resync;
+mod stalls;
 #[cfg(test)]
 mod tests;
 
@@ -30,10 +31,15 @@ use super::{
 };
 use crate::{
     membership::{Identity, Phase, Record},
+    ownership::StaleDomains,
     quorum::PartitionPolicy,
     resolve::ResolveError,
     transport::{ConnectError, DialError, wire::Nodes},
 };
+
+/// The problem that a node reports while it leaves its keys to others.
+const STALLS_REPEATEDLY: &str =
+    "this node stalls repeatedly and leaves its targets to the other nodes; check its CPU limit and memory";
 
 /// The parts of joining.
 pub(super) struct Join {
@@ -42,6 +48,7 @@ pub(super) struct Join {
     resync: Resync,
     readiness: Readiness,
     progress: JoinProgress,
+    stale: StaleDomains,
 }
 
 impl Join {
@@ -55,12 +62,18 @@ impl Join {
             resync: Resync::default(),
             readiness: Readiness::new(cx),
             progress: JoinProgress::default(),
+            stale: StaleDomains::default(),
         }
     }
 
     /// Whether this node knows enough of its cluster to claim keys.
     pub(super) fn is_synced(&self, cx: &Context) -> bool {
         cx.has_joined() && !cx.record.has_name_conflict() && self.resync.is_done()
+    }
+
+    /// The domains whose discovered keys are older than those of other nodes.
+    pub(super) fn stale(&self) -> &StaleDomains {
+        &self.stale
     }
 
     pub(super) fn resync_version(&self) -> u64 {
@@ -77,6 +90,9 @@ impl Join {
         }
         self.resync.poll(cx);
         self.progress.emit_ring(cx, configured);
+        if let Some(is_resting) = self.readiness.update_rest(cx) {
+            self.progress.set_problem(cx, is_resting.then(|| STALLS_REPEATEDLY.to_owned()));
+        }
         if let Some(event) = self.readiness.poll(cx, leaving, self.resync.is_done()) {
             self.progress.emit(cx, event);
         }
@@ -88,6 +104,7 @@ impl Join {
             JoinInput::Participate if self.readiness.participate(cx) => self.bootstrap.restart(cx.now),
             JoinInput::Participate => {}
             JoinInput::Discovering(is_discovering) => self.readiness.set_discovering(is_discovering),
+            JoinInput::Stale(stale) => self.stale = stale,
             JoinInput::Resolved { index, result } => {
                 self.resolved(cx, index, result);
                 self.lookup.record_result();
@@ -126,6 +143,7 @@ impl Join {
     }
 
     pub(super) fn fenced(&mut self, cx: &Context) {
+        self.readiness.record_stall(cx);
         self.resync.require(cx);
     }
 

@@ -3,6 +3,7 @@
 
 use tokio::time::Instant;
 
+use super::stalls::Stalls;
 use crate::{
     membership::{Record, State},
     node::{context::Context, join_event::JoinEvent},
@@ -15,6 +16,9 @@ pub(super) struct Readiness {
     /// The components do not know all their keys yet.
     is_discovering: bool,
     has_logged_size_wait: bool,
+    stalls: Stalls,
+    /// The node leaves its keys to others because it stalls repeatedly.
+    is_resting: bool,
 }
 
 impl Readiness {
@@ -24,6 +28,8 @@ impl Readiness {
             wants_to_participate: false,
             is_discovering: false,
             has_logged_size_wait: false,
+            stalls: Stalls::default(),
+            is_resting: false,
         }
     }
 
@@ -51,16 +57,36 @@ impl Readiness {
     /// Whether the node leaves the work to its peers until it has discovered its keys. Before it has the list
     /// of members, it must assume that one of them works.
     fn defers_to_peers(&self, cx: &Context, knows_members: bool) -> bool {
-        let is_active = |record: &Record| record.state == State::Participant && record.ready;
         self.is_discovering
             && cx.me().state == State::Viewer
             && (!knows_members || cx.members.alive().any(is_active))
     }
 
+    pub(super) fn record_stall(&mut self, cx: &Context) {
+        self.stalls.record(cx.now);
+    }
+
+    /// Decides whether the node rests. Returns the new value if it has changed.
+    pub(super) fn update_rest(&mut self, cx: &Context) -> Option<bool> {
+        let should_rest = self.stalls.is_impaired(cx.now) && can_spare_this_node(cx);
+        if should_rest == self.is_resting {
+            return None;
+        }
+
+        self.is_resting = should_rest;
+        if should_rest {
+            tracing::warn!("this node stalls repeatedly; leaving its targets to the other nodes");
+        } else {
+            tracing::info!("this node accepts targets again");
+        }
+        Some(should_rest)
+    }
+
     /// Updates the record and returns an event to report, if any.
     pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, knows_members: bool) -> Option<JoinEvent> {
         let joined = cx.has_joined() && !cx.record.has_name_conflict();
-        let may_participate = joined && self.wants_to_participate && !self.defers_to_peers(cx, knows_members);
+        let leaves_work_to_peers = self.is_resting || self.defers_to_peers(cx, knows_members);
+        let may_participate = joined && self.wants_to_participate && !leaves_work_to_peers;
         let state = match (leaving, may_participate) {
             (true, _) => State::Terminating,
             (false, true) => State::Participant,
@@ -96,4 +122,16 @@ impl Readiness {
         }
         None
     }
+}
+
+fn is_active(record: &Record) -> bool {
+    record.state == State::Participant && record.ready
+}
+
+/// Returns whether at least half of the nodes work without this one. If more nodes stall, the cause is
+/// probably overload, and moving their keys would stall the rest.
+fn can_spare_this_node(cx: &Context) -> bool {
+    let nodes = cx.members.alive().count() + 1;
+    let active = cx.members.alive().filter(|record| is_active(record)).count();
+    2 * active >= nodes
 }

@@ -233,3 +233,43 @@ fn node_without_peers_or_targets_starts_no_cluster() {
     node.send_input(JoinInput::Discovering(false));
     assert_eq!(node.cx.me().state, State::Participant);
 }
+
+#[test]
+fn node_that_peers_cannot_reach_starts_no_cluster() {
+    let mut node = Fixture::new();
+    node.round(Err(rejection(RejectReason::Advertise, 0)));
+
+    node.after(600_000);
+    assert_eq!(node.cx.me().phase, Phase::Searching);
+}
+
+#[test]
+fn repeatedly_stalling_node_is_a_viewer_until_it_recovers() {
+    let mut node = Fixture::new();
+    node.round(accepted());
+
+    node.join.fenced(&node.cx);
+    node.after(4_000);
+    assert_eq!(node.cx.me().state, State::Participant, "one stall may be an accident");
+
+    node.join.fenced(&node.cx);
+    node.after(19_000);
+    assert_eq!(node.cx.me().state, State::Viewer);
+
+    node.after(1_000);
+    assert_eq!(node.cx.me().state, State::Participant);
+}
+
+#[test]
+fn stalling_node_keeps_working_without_active_peers() {
+    let cx = &mut Context::with_peers(&[]);
+    let mut join = Join::new(cx);
+    join.receive(cx, JoinInput::Participate, &|_| false);
+
+    for _ in 0..3 {
+        cx.advance(4_000);
+        join.fenced(cx);
+        join.poll(cx, false, &|_| false);
+    }
+    assert_eq!(cx.me().state, State::Participant);
+}

@@ -60,7 +60,7 @@ impl MemberLog {
             Change::Left(identity) => {
                 tracing::info!(node = %identity.name, addr = %identity.addr, "node left the cluster")
             }
-            Change::Lost { identity, reason } => {
+            Change::Lost { identity, reason, .. } => {
                 tracing::warn!(node = %identity.name, addr = %identity.addr, reason, "node lost without leaving gracefully")
             }
             Change::Updated(_) | Change::Superseded(_) => {}

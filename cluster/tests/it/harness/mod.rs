@@ -51,12 +51,14 @@ impl Drop for Node {
 /// The host that certificates of these tests are signed for.
 pub const CERTIFIED_HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
-/// Binds an address without serving it yet. Each node of the process gets its own IP, because concurrent
-/// tests share a cluster name and the port of a killed node may be reused.
+/// Binds an address without serving it yet. Each node gets its own IP, because concurrent tests share a
+/// cluster name and the port of a killed node may be reused. Tests also run in separate processes.
 pub async fn bind() -> (TcpListener, SocketAddr) {
     static HOSTS: AtomicU16 = AtomicU16::new(1);
     let [high, low] = HOSTS.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-    bind_at(Ipv4Addr::new(127, 77, high, low)).await
+    let [process_high, process_low] = (std::process::id() as u16).to_be_bytes();
+
+    bind_at(Ipv4Addr::new(127, process_low.max(1), process_high.wrapping_add(high), low)).await
 }
 
 /// Like `bind`, on the given host.

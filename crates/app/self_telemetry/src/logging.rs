@@ -82,6 +82,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "syslog",
     "tail",
     "target_groups",
+    "transfer",
 ];
 
 /// A crate that warns about every invalid peer message, which would let a peer flood the log. `cluster`
@@ -432,6 +433,7 @@ mod tests {
                 "conformance",
                 "aggregate_verifier",
                 "e2e",
+                "workspace_hack",
                 "xtask",
             ]
             .contains(&name.as_str())

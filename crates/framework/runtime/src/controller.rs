@@ -1,6 +1,7 @@
 //! The handle to a running graph. A single task, the [`crate::engine`], makes all changes to the graph. Reads
 //! do not go through that task.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -317,6 +318,12 @@ impl Controller {
     #[must_use]
     pub fn pending_discoveries(&self) -> Vec<PendingDiscovery> {
         discoveries::pending(&self.graph())
+    }
+
+    /// The clustered components among `sources` and those that depend on them.
+    #[must_use]
+    pub fn clustered_dependents(&self, sources: &[&str]) -> BTreeSet<String> {
+        discoveries::clustered_dependents(&self.graph(), sources)
     }
 
     /// Routes a `path` under `/api/v0/component/` to the component with the longest matching ID. Returns its

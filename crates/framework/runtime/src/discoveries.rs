@@ -1,6 +1,6 @@
 //! Finds the discovery components that clustered components depend on, and whether they have a result.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use component::{Health, HealthState};
 use syntax::{Statement, Value};
@@ -21,6 +21,12 @@ pub struct PendingDiscovery {
 
 /// Returns the pending discoveries that a clustered component refers to, directly or through other blocks.
 pub(crate) fn pending(graph: &Graph) -> Vec<PendingDiscovery> {
+    // The check for clustering copies targets, and this function is polled.
+    let is_pending = |node: &Node| is_discovery(node) && node.live.health().state != HealthState::Healthy;
+    if !graph.nodes().iter().any(|node| is_pending(node)) {
+        return Vec::new();
+    }
+
     let mut needed: HashSet<&str> = HashSet::new();
     let mut pending = Vec::new();
     // In reverse evaluation order, each node comes before its dependencies.
@@ -40,6 +46,23 @@ pub(crate) fn pending(graph: &Graph) -> Vec<PendingDiscovery> {
     }
     pending.reverse();
     pending
+}
+
+/// Returns the clustered components among `sources` and those that depend on them.
+pub(crate) fn clustered_dependents(graph: &Graph, sources: &[&str]) -> BTreeSet<String> {
+    let mut affected: HashSet<&str> = sources.iter().copied().collect();
+    let mut clustered = BTreeSet::new();
+
+    // In evaluation order, each node comes after its dependencies.
+    for node in graph.nodes() {
+        if node.dependencies.iter().any(|dependency| affected.contains(&*dependency.id)) {
+            affected.insert(&node.id);
+        }
+        if affected.contains(&*node.id) && is_clustered(node) {
+            clustered.insert(node.id.to_string());
+        }
+    }
+    clustered
 }
 
 fn is_discovery(node: &Node) -> bool {

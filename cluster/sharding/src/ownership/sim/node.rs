@@ -121,7 +121,7 @@ impl Node {
 
     /// The view for the machine.
     pub(super) fn view(&self) -> View {
-        View { nodes: self.membership.nodes(), zones: Default::default(), synced: self.synced, ready: true }
+        View { nodes: self.membership.nodes(), synced: self.synced, ready: true, ..View::default() }
     }
 
     /// The discovered keys of a domain.

@@ -19,7 +19,7 @@ fn large_view(nodes: usize) -> View {
         incarnation: 1,
         state: NodeState::Participant,
     };
-    View { nodes: (0..nodes).map(node).collect(), zones: Default::default(), synced: true, ready: true }
+    View { nodes: (0..nodes).map(node).collect(), synced: true, ready: true, ..View::default() }
 }
 
 fn sends(actions: &[Action]) -> impl Iterator<Item = (&Name, &Message)> {

@@ -1,7 +1,7 @@
 //! Tests of keys that only some nodes have discovered.
 
-use super::harness::{DOMAIN, Harness, clock, keys_owned_by};
-use crate::ownership::{Message, Phase, StartReason, StopReason};
+use super::harness::{DOMAIN, Harness, clock, keys_owned_by, view};
+use crate::ownership::{Message, NodeState, Phase, StaleDomains, StartReason, StopReason, View};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -225,4 +225,41 @@ fn duplicate_from_link_failure_ends_after_reconnect() {
     harness.keys("a", [key, 1_000_000]);
     harness.advance(65_000);
     assert_eq!(harness.owners(key), ["a"], "a is reachable again");
+}
+
+fn set_stale(harness: &mut Harness, name: &str, components: &[&str]) {
+    let stale = StaleDomains(components.iter().map(|&id| id.to_owned()).collect());
+    let view = View { stale, ..view(&NAMES.map(|name| (name, NodeState::Participant))) };
+    harness.input(name, |machine, now| machine.set_view(now, view));
+}
+
+#[test]
+fn stale_node_claims_only_its_share_until_it_recovers() {
+    let own = keys_owned_by("c", &NAMES, 1)[0];
+    let deleted = keys_owned_by("a", &NAMES, 1)[0];
+    let mut harness = Harness::cluster(&NAMES);
+
+    set_stale(&mut harness, "c", &[DOMAIN]);
+    harness.keys("c", [own, deleted]);
+    harness.advance(5_000);
+    assert_eq!(harness.owners(own), ["c"]);
+    assert!(harness.owners(deleted).is_empty());
+
+    // The failing discovery of another component does not matter.
+    set_stale(&mut harness, "c", &["prometheus.scrape.pod"]);
+    harness.advance(1_000);
+    assert_eq!(harness.owners(deleted), ["c"]);
+}
+
+#[test]
+fn stale_node_does_not_keep_a_key_from_a_fallback_owner() {
+    for key in keys_owned_by("a", &NAMES, 20) {
+        let mut harness = Harness::cluster(&NAMES);
+        set_stale(&mut harness, "c", &[DOMAIN]);
+
+        harness.keys("b", [key]);
+        harness.keys("c", [key]);
+        harness.advance(1_000);
+        assert_eq!(harness.owners(key), ["b"]);
+    }
 }

@@ -211,7 +211,7 @@ impl Harness {
 pub(super) fn view(nodes: &[(&str, NodeState)]) -> View {
     let node =
         |(name, state): &(&str, NodeState)| Node { name: Name::from(*name), incarnation: 1, state: *state };
-    View { nodes: nodes.iter().map(node).collect(), zones: Default::default(), synced: true, ready: true }
+    View { nodes: nodes.iter().map(node).collect(), synced: true, ready: true, ..View::default() }
 }
 
 /// The slots of a key.

@@ -131,6 +131,14 @@ pub(crate) fn max_lag_seconds(controller: &Controller) -> u64 {
     endpoints.iter().filter_map(|endpoint| endpoint["behindSeconds"].as_u64()).max().unwrap_or(0)
 }
 
+/// Like [`max_lag_seconds`], but without endpoints that have never delivered. Their lag grows whatever the
+/// number of nodes is.
+pub(crate) fn max_lag_of_working_endpoints(controller: &Controller) -> u64 {
+    let endpoints = endpoints(&controller.gather_receivers());
+    let working = endpoints.iter().filter(|endpoint| endpoint["sentSamples"].as_u64() > Some(0));
+    working.filter_map(|endpoint| endpoint["behindSeconds"].as_u64()).max().unwrap_or(0)
+}
+
 /// The statistics of an endpoint.
 #[derive(Default)]
 struct Endpoint {

@@ -70,5 +70,5 @@ async fn node_loads(api: &Api) -> Vec<Option<Load>> {
 }
 
 fn local_load(api: &Api) -> Load {
-    api.node.load(delivery::max_lag_seconds(&api.controller))
+    api.node.load(delivery::max_lag_of_working_endpoints(&api.controller))
 }

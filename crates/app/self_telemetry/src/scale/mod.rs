@@ -21,6 +21,9 @@ const SERIES_BYTES: f64 = 250.0;
 const SAMPLE_SECONDS: f64 = 1e-6;
 /// The target utilization, which leaves headroom for a crash or rollout.
 const TARGET_UTILIZATION: f64 = 0.7;
+/// Below this load, a node's targets are not the cause of its memory pressure. Every node keeps the list of
+/// all targets, for example, so more nodes would not relieve it.
+const MIN_DIVISIBLE_LOAD: f64 = 0.25;
 /// A node with a longer delivery lag prevents scaling down.
 const MAX_LAG_SECONDS: u64 = 60;
 
@@ -104,8 +107,7 @@ impl Node {
         let memory_pressure = !memory::budget().admits_input();
         let (load, targets) = self.measure();
         Load {
-            // A node that sheds load is at its capacity, however few series it has.
-            load: if memory_pressure { load.max(1.0) } else { load },
+            load: if memory_pressure { load_under_pressure(load) } else { load },
             strained: memory_pressure || lag_seconds > MAX_LAG_SECONDS,
             memory_pressure,
             targets: Some(targets),
@@ -127,6 +129,12 @@ impl Node {
         }
         ((series / self.capacity.series).max(samples / self.capacity.samples), targets)
     }
+}
+
+/// Returns the load to report under memory pressure. A node whose targets cause the pressure is at its
+/// capacity.
+fn load_under_pressure(measured: f64) -> f64 {
+    if measured >= MIN_DIVISIBLE_LOAD { measured.max(1.0) } else { measured }
 }
 
 /// A scaling recommendation.
@@ -154,7 +162,7 @@ impl Recommendation {
         };
         let strained = responses.iter().filter(|node| node.strained).count();
         let unresponsive = nodes.len() - responses.len();
-        let pressured = responses.iter().filter(|node| node.memory_pressure).count();
+        let pressured = responses.iter().filter(|node| node.memory_pressure && node.load >= 1.0).count();
         // The lowest load that keeps the current nodes, and adds one for each node under memory pressure.
         let min_nodes = if strained + unresponsive > 0 { node_count + pressured as f64 } else { 0.0 };
         let min_load = TARGET_UTILIZATION * min_nodes;
@@ -189,7 +197,7 @@ impl LoadMetric {
     /// Creates the metric for this node.
     pub fn new(node: Node) -> Result<Self, prometheus::Error> {
         let help = "Load of this node relative to its capacity: the higher of the ratios for series and samples \
-             per second, and at least 1 under memory pressure.";
+             per second, and at least 1 under memory pressure that its targets cause.";
         Ok(Self { gauge: Gauge::with_opts(Opts::new("collector_scale_load_ratio", help))?, node })
     }
 }
@@ -246,6 +254,17 @@ mod tests {
         let recommendation = Recommendation::from_loads(&[node(0.1), node(0.1), pressured]);
         assert_eq!(recommendation.desired_replicas, 4);
         assert!(recommendation.reason.contains("memory pressure"), "{}", recommendation.reason);
+    }
+
+    #[test]
+    fn memory_pressure_that_more_nodes_do_not_relieve_stops_the_growth() {
+        let mut nodes = 1;
+        for _ in 0..20 {
+            let load = load_under_pressure(0.6 / nodes as f64);
+            let pressured = Some(Load { load, strained: true, memory_pressure: true, targets: None });
+            nodes = Recommendation::from_loads(&vec![pressured; nodes]).desired_replicas as usize;
+        }
+        assert_eq!(nodes, 4);
     }
 
     #[test]
