@@ -26,6 +26,7 @@ use runtime::{Controller, Source};
 use scrape::TargetRegistry;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::cli::{RunFlags, print_stderr, use_color};
 use crate::registry;
@@ -44,6 +45,10 @@ const HANDOVER_DEADLINE: Duration = Duration::from_secs(10);
 /// How long components may flush at exit, unless `--feature.component-shutdown-deadline` is lower. Together
 /// with the handover, it stays below the 25 s budget for leaving and Kubernetes' 30 s grace period.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(13);
+/// The end of the grace period that is reserved for announcing the departure and stopping the runtimes.
+const GRACE_PERIOD_RESERVE: Duration = Duration::from_secs(4);
+/// A transfer ends this long before its component must have stopped, so that it can report what remains.
+const TRANSFER_RESERVE: Duration = Duration::from_secs(1);
 
 /// The options of a run.
 pub struct Options {
@@ -104,6 +109,10 @@ fn start_profiler(serves_profiles: bool) {
     }
 }
 
+/// How many tasks a busy data thread polls before it checks timers and sockets. A poll may compress or parse
+/// megabytes, so with tokio's default of 61, scrapes start late under overload.
+const DATA_EVENT_INTERVAL: u32 = 7;
+
 /// Builds the control and data runtimes. The control runtime has its own thread, so that data load never
 /// makes the node appear dead.
 fn build_runtimes() -> Result<(Runtime, Runtime)> {
@@ -116,6 +125,7 @@ fn build_runtimes() -> Result<(Runtime, Runtime)> {
         .build()?;
     let data = Builder::new_multi_thread()
         .thread_name("data")
+        .event_interval(DATA_EVENT_INTERVAL)
         .on_thread_start(profiler::register_thread)
         .enable_all()
         .build()?;
@@ -279,6 +289,9 @@ impl App {
     /// Hands targets over while the components still run, then flushes the components. The node leaves the
     /// cluster last: it transfers unsent data to peers, which hold back newer samples until it has left.
     async fn shut_down(&self, controller: &Controller, cluster: Option<&cluster::Cluster>) {
+        let flags = &self.options.flags;
+        let started = Instant::now();
+
         if let Some(cluster) = cluster {
             tracing::info!("leaving the cluster");
             let report = cluster.drain(HANDOVER_DEADLINE).await;
@@ -291,7 +304,15 @@ impl App {
         }
         self.spans.flush();
         self.logging.flush_forwarded();
-        let deadline = FLUSH_DEADLINE.min(self.options.flags.component_shutdown_deadline);
+
+        // Only a transfer to other nodes has a use for more time.
+        let grace_left = flags.grace_period.saturating_sub(GRACE_PERIOD_RESERVE + started.elapsed());
+        let deadline = if cluster.is_some() { FLUSH_DEADLINE.max(grace_left) } else { FLUSH_DEADLINE };
+        let deadline = deadline.min(flags.component_shutdown_deadline);
+        if let Some(cluster) = cluster {
+            cluster.set_exit_deadline(Instant::now() + deadline.saturating_sub(TRANSFER_RESERVE));
+        }
+
         let unfinished = controller.shutdown(deadline).await;
         if !unfinished.is_empty() {
             tracing::warn!(components = unfinished.join(", "), "components did not stop before the deadline");

@@ -450,6 +450,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: COLLECTOR_SHUTDOWN_GRACE_PERIOD
+              value: "60s"
             - name: COLLECTOR_CLUSTER_ADVERTISE_ADDRESS
               valueFrom:
                 fieldRef:

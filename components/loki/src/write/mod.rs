@@ -25,7 +25,7 @@ use model::logs::{Lines, Logs};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
     EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint,
-    Transfer, Writer,
+    TransferScope, Transfers, Writer,
 };
 use syntax::ByteSize;
 use tokio::runtime::Handle;
@@ -49,6 +49,8 @@ pub struct Exports {
 /// What the endpoints of a component share.
 pub struct Write {
     blocks: Arc<OpenBlocks>,
+    /// Set only in a cluster.
+    transfers: Option<Arc<Transfers<Block>>>,
 }
 
 /// The configuration of an endpoint.
@@ -87,11 +89,11 @@ impl Writer for Write {
 
     fn new(
         arguments: &Arguments,
-        _: &Setup,
+        setup: &Setup,
         outputs: Arc<Outputs<Blocks>>,
     ) -> Result<(Self, impl Consume<Logs> + 'static), BuildError> {
         let blocks = Arc::new(OpenBlocks::new(outputs));
-        let writer = Self { blocks: blocks.clone() };
+        let writer = Self { blocks: blocks.clone(), transfers: Transfers::new(setup) };
         writer.update(arguments);
         Ok((writer, WriteInput(blocks)))
     }
@@ -140,7 +142,8 @@ impl Writer for Write {
         let opened =
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
-        let transfer = Transfer::register(setup, name, options.tenant.as_ref(), &queue);
+        let scope = TransferScope::new(name, options.tenant.as_ref());
+        let transfer = self.transfers.as_ref().map(|transfers| transfers.register(scope, &queue));
         let default_tenant = options.default_tenant();
         let request_metrics = request_metrics.with_default_tenant(default_tenant);
         let loki = Arc::new(Loki { poster, metrics: request_metrics.clone(), options });
@@ -210,6 +213,7 @@ fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
             sample_age_limit: Duration::ZERO,
             // Alloy counts the first attempt too.
             retry_limit: RetryLimit { retries: endpoint.max_backoff_retries.checked_sub(1), elapsed: None },
+            order: delivery::SendOrder::Strict,
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES.max(size(queue.capacity)),

@@ -38,7 +38,7 @@ use model::flow::Consume;
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
     EndpointIdentity, EndpointState, NamedConsumer, Outputs, Poster, PosterConfig, RunningDelivery,
-    StartedEndpoint, Transfer, Writer,
+    StartedEndpoint, Transfer, TransferScope, Transfers, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -123,6 +123,8 @@ impl EndpointIdentity for Target {
 /// Adapts an OTLP exporter to the `Writer` trait.
 pub struct ExportWriter<E> {
     router: Option<Arc<Router>>,
+    /// Set only in a cluster.
+    transfers: Option<Arc<Transfers<QueuedTelemetry>>>,
     kind: PhantomData<E>,
 }
 
@@ -142,7 +144,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
 
     fn new(
         _: &E::Arguments,
-        _: &Setup,
+        setup: &Setup,
         outputs: Arc<Outputs<Otlp>>,
     ) -> Result<(Self, impl Consume<Otlp> + 'static), BuildError> {
         let router = E::IS_LOAD_BALANCED.then(Arc::<Router>::default);
@@ -150,7 +152,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             Some(router) => ExporterInput::Routed(router.clone()),
             None => ExporterInput::All(outputs),
         };
-        Ok((Self { router, kind: PhantomData }, input))
+        Ok((Self { router, transfers: Transfers::new(setup), kind: PhantomData }, input))
     }
 
     fn set_consumers(&self, arguments: &E::Arguments, outputs_by_name: &[NamedConsumer<'_, Otlp>]) {
@@ -235,8 +237,9 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         };
         // Metrics need their order, and forwarded headers may hold credentials, which stay on this node.
         let is_transferable = target.kind == Kind::Logs && !target.forwards_metadata();
-        let transfer =
-            if is_transferable { Transfer::register(setup, name, tenant.as_ref(), &queue) } else { None };
+        let scope = TransferScope { name, tenant: tenant.as_ref(), is_partitioned: Self::PARTITIONS_DATA };
+        let transfers = self.transfers.as_ref().filter(|_| is_transferable);
+        let transfer = transfers.map(|transfers| transfers.register(scope, &queue));
         let delivery = RunningEndpoint {
             transfer,
             delivery: opened.start(Arc::new(sender), &Handle::current()),
@@ -304,7 +307,7 @@ pub struct RunningEndpoint {
     /// The router that redistributes undelivered data if this backend is removed.
     redistribution: Option<(Arc<Router>, Target)>,
     /// Moves the backlog to another node when this one leaves its cluster.
-    transfer: Option<Transfer>,
+    transfer: Option<Transfer<QueuedTelemetry>>,
     /// The endpoint's metrics, which are unregistered when it is dropped.
     _metrics: MetricSets,
 }
@@ -317,9 +320,9 @@ impl RunningDelivery for RunningEndpoint {
     async fn shutdown(self, deadline: Duration) -> DrainResult {
         let removed = self.redistribution.filter(|(router, target)| !router.contains(&target.address));
         let Some((router, target)) = removed else { return self.delivery.shutdown(deadline).await };
-        let Undelivered { mut drained, log, partitions } =
+        let Undelivered { mut drained, logs, .. } =
             self.delivery.shutdown_for_handover(deadline.min(REMOVED_BACKEND_TIMEOUT)).await;
-        for log in partitions.into_iter().chain(log) {
+        for log in logs {
             let (router, target) = (router.clone(), target.clone());
             let requeue = move |log: &mut _| redistribute::redistribute_log(log, &router, &target);
             let moved = delivery::with_log_blocking(&mut Some(log), requeue).await.and_then(Result::ok);

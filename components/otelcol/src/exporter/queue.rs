@@ -166,6 +166,7 @@ impl SendingQueue {
                     retries: (!retry.enabled).then_some(0),
                     elapsed: Some(retry.max_elapsed_time).filter(|limit| !limit.is_zero()),
                 },
+                order: delivery::SendOrder::Strict,
             },
             buffer: BufferConfig { memory_bytes: DEFAULT_MEMORY_BYTES.max(memory), disk: Some(disk) },
             when_full: if self.block_on_overflow { WhenFull::StopAll } else { WhenFull::Reject },

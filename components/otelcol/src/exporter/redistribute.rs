@@ -6,7 +6,7 @@
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use delivery::{Log, Losses, Payload as _};
+use delivery::{Log, Payload as _};
 use model::Receipt;
 use model::flow::Consume as _;
 use otlp::Kind;
@@ -28,7 +28,7 @@ pub(super) fn redistribute_log(log: &mut Log<QueuedTelemetry>, router: &Router, 
     log.rewind();
     // Data that the other queues do not accept stays on disk, for the next start or the backend's return.
     while wait_for_capacity(router, target.kind) {
-        let read = log.read_remaining(READ_WINDOW_BYTES, &mut Losses::default(), |_| true);
+        let read = log.read_remaining(READ_WINDOW_BYTES);
         let (records, payloads): (Vec<u64>, Vec<QueuedTelemetry>) = read.into_iter().unzip();
         if payloads.is_empty() || !reroute(router, target.kind, &target.auth.from_origin, &payloads) {
             break;

@@ -60,6 +60,11 @@ pub struct Endpoint {
     /// `snappy` if the server does not accept `zstd`. Not available in Alloy.
     #[syntax(default = "snappy".to_owned())]
     pub compression: String,
+    /// Whether the receiver accepts a sample that is older than the newest of its series, as VictoriaMetrics
+    /// does, and Mimir and Prometheus with an out-of-order window. If so, new samples are sent before a
+    /// backlog, and never wait for other nodes. The receiver rejects a backlog that is older than its window.
+    /// Not available in Alloy.
+    pub accepts_out_of_order: bool,
     /// HTTP client settings. HTTP/2 is off by default, as in Alloy.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,

@@ -3,7 +3,6 @@
 //! connects them to the arguments and the input.
 
 mod arguments;
-mod backlog_transfer;
 mod deduplication;
 mod ordering;
 mod post;
@@ -22,15 +21,17 @@ use model::flow::{Consume, QueueControl, Samples};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
     BufferConfig, Config, Content, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig, QueuedBatch,
-    Retention, Status,
+    Retention, SendOrder, Status,
 };
-use sink::{EndpointIdentity, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Writer};
+use sink::{
+    EndpointIdentity, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Transfer, TransferScope,
+    Transfers, Writer,
+};
 use syntax::Block;
 use tokio::runtime::Handle;
 
 pub use arguments::Arguments;
 use arguments::Endpoint;
-use backlog_transfer::{BacklogTransfer, TransferRegistration};
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
@@ -49,7 +50,7 @@ pub struct RemoteWrite {
     metrics: Metrics,
     series: Arc<ActiveSeries>,
     /// Set only in a cluster.
-    backlog_transfer: Option<Arc<BacklogTransfer>>,
+    transfers: Option<Arc<Transfers<QueuedBatch>>>,
     /// Set only in a cluster.
     ordering: Option<SampleOrdering>,
 }
@@ -100,9 +101,9 @@ impl Writer for RemoteWrite {
         let wait = setup.services().get::<BacklogWait>().map_or_else(BacklogWait::default, |wait| *wait);
         let ordering =
             cluster.as_deref().map(|cluster| SampleOrdering::new(cluster.clone(), setup.id(), wait));
-        let backlog_transfer = cluster.map(|cluster| BacklogTransfer::new((*cluster).clone(), setup.id()));
+        let transfers = Transfers::for_samples(setup);
         Ok((
-            Self { metrics, series: series.clone(), backlog_transfer, ordering },
+            Self { metrics, series: series.clone(), transfers, ordering },
             RemoteWriteInput { series, outputs },
         ))
     }
@@ -145,15 +146,15 @@ impl Writer for RemoteWrite {
             relabel,
             external,
         );
-        let transfer_registration = self
-            .backlog_transfer
-            .as_ref()
-            .map(|transfer| transfer.register(name, delivery.backlog_receiver()));
+        let transfer = self.transfers.as_ref().map(|transfers| {
+            transfers.register_with(
+                TransferScope::new(name, None),
+                &delivery.queue(),
+                delivery.backlog_adapter(),
+            )
+        });
         let ordering = self.ordering.as_ref().map(|ordering| ordering.register(name, &delivery, dir));
-        Ok(StartedEndpoint {
-            delivery: RunningEndpoint { delivery, transfer_registration, ordering },
-            consumer,
-        })
+        Ok(StartedEndpoint { delivery: RunningEndpoint { delivery, transfer, ordering }, consumer })
     }
 
     fn tick(&self) {
@@ -169,7 +170,7 @@ impl Writer for RemoteWrite {
 pub struct RunningEndpoint {
     delivery: Delivery,
     /// Its registration for sending and receiving backlog transfers.
-    transfer_registration: Option<TransferRegistration>,
+    transfer: Option<Transfer<QueuedBatch>>,
     ordering: Option<OrderingRegistration>,
 }
 
@@ -179,7 +180,7 @@ impl RunningDelivery for RunningEndpoint {
     }
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {
-        drop(self.transfer_registration);
+        drop(self.transfer);
         match &self.ordering {
             // Only a replacement stops an endpoint without time to send. It inherits the held samples.
             Some(ordering) if deadline.is_zero() => ordering.stop_for_replacement(self.delivery).await,
@@ -188,17 +189,13 @@ impl RunningDelivery for RunningEndpoint {
     }
 
     async fn exit(self) -> DrainResult {
-        match self.transfer_registration.and_then(TransferRegistration::leave) {
-            Some(leaving) => {
-                let transfer = leaving.hand_over(self.delivery);
-                match &self.ordering {
-                    Some(ordering) => ordering.announce_remainder(transfer).await,
-                    None => _ = transfer.await,
-                }
-                DrainResult::default()
-            }
-            None => self.delivery.shutdown(sink::EXIT_DEADLINE - remote_write::FINAL_RESPONSE_TIMEOUT).await,
+        let (queue, _metrics) = self.delivery.into_queue();
+        let remaining = Transfer::exit(self.transfer, queue).await;
+
+        if let Some(ordering) = self.ordering.filter(|_| remaining.on_disk > 0) {
+            ordering.announce_backlog().await;
         }
+        remaining
     }
 }
 
@@ -247,6 +244,7 @@ fn config(
             max_backoff: queue.max_backoff.max(queue.min_backoff),
             retry_on_http_429: queue.retry_on_http_429,
             sample_age_limit: queue.sample_age_limit,
+            order: if endpoint.accepts_out_of_order { SendOrder::LiveFirst } else { SendOrder::Strict },
             ..QueueConfig::default()
         },
         buffer: BufferConfig { disk: Some(endpoint.disk_queue.config(dir)), ..BufferConfig::default() },

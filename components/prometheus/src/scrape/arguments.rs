@@ -130,6 +130,7 @@ pub struct Arguments {
 
 /// Distributes the targets across the nodes of the cluster.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
+#[syntax(warnings = "Clustering::warnings")]
 pub struct Clustering {
     /// Whether this node scrapes only the targets assigned to it. Requires `--cluster.enabled`; otherwise
     /// this node scrapes all targets.
@@ -151,6 +152,19 @@ pub struct Clustering {
     /// empty or `replication_factor` is 1.
     #[syntax(default = "__replica__".to_owned())]
     pub replica_label: String,
+}
+
+impl Clustering {
+    fn warnings(&self) -> Vec<(&'static str, String)> {
+        if !self.enabled || self.replication_factor < 2 || self.replica_label != "__replica__" {
+            return Vec::new();
+        }
+
+        let message = "the HA tracker of Mimir and Cortex keeps one replica for the whole cluster and does not fail \
+                       over when one node is lost, so replication leaves the same gap there; deduplicate by series \
+                       instead, and set replica_label to the label that the receiver uses for that";
+        vec![("replication_factor", message.to_owned())]
+    }
 }
 
 impl Arguments {

@@ -3,6 +3,7 @@
 
 mod arguments;
 mod checks;
+mod continuation;
 mod debug;
 mod downstream_state;
 mod handover_order;
@@ -268,6 +269,12 @@ fn degraded_message(overview: &JobOverview) -> Option<String> {
 
 /// The destination of scraped batches. It is swapped when `forward_to` changes.
 struct Sink(ArcSwap<Fanout>);
+
+impl Sink {
+    fn receiver_ids(&self) -> Vec<String> {
+        self.0.load().receiver_ids().map(str::to_owned).collect()
+    }
+}
 
 impl Consume<Samples> for Sink {
     fn consume(&self, batch: Batch) {

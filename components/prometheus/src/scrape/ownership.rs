@@ -9,8 +9,9 @@ use cluster::{Clock, Cluster, Handover, Lease};
 use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::SourceId;
 use parking_lot::{Mutex, RwLock};
-use scrape::{Engine, KeyAlias, KeyHint, Slots};
+use scrape::{Engine, KeyAlias, KeyHint, Slots, Target};
 
+use super::continuation::Continuations;
 use super::identity::{ReplicaClaims, ReplicaKeys};
 use super::{Arguments, downstream_state};
 
@@ -18,6 +19,7 @@ use super::{Arguments, downstream_state};
 pub(super) struct TargetShare {
     cluster: Option<Cluster>,
     keys: Option<Arc<ReplicaKeys>>,
+    continuations: Option<Continuations>,
     clock: Clock,
     leases: RwLock<HashMap<u64, Lease>>,
     /// Whether this node scrapes only targets with a lease, rather than all.
@@ -28,12 +30,24 @@ impl TargetShare {
     /// Creates a share without leases.
     pub(super) fn new(cluster: Option<Cluster>) -> Self {
         let clock = cluster.as_ref().map_or_else(Clock::system, |cluster| cluster.clock().clone());
-        Self { cluster, keys: None, clock, leases: RwLock::default(), assigned: AtomicBool::new(false) }
+        Self {
+            cluster,
+            keys: None,
+            continuations: None,
+            clock,
+            leases: RwLock::default(),
+            assigned: AtomicBool::new(false),
+        }
     }
 
     /// Connects the share to the node's claim directory.
     pub(super) fn with_keys(self, keys: Option<ReplicaKeys>) -> Self {
         Self { keys: keys.map(Arc::new), ..self }
+    }
+
+    /// Connects the share to the other scraping components of the process.
+    pub(super) fn with_continuations(self, continuations: Option<Continuations>) -> Self {
+        Self { continuations, ..self }
     }
 
     /// Whether clustering is enabled in both the arguments and the process.
@@ -91,6 +105,10 @@ impl Slots for TargetShare {
             // The engine may call this once more before it learns that a lease was lost.
             None => !self.assigned.load(Ordering::Acquire),
         }
+    }
+
+    fn is_continued_elsewhere(&self, target: &Target) -> bool {
+        self.continuations.as_ref().is_some_and(|continuations| continuations.is_continued(target))
     }
 
     fn network_state(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::NetworkState {

@@ -12,12 +12,13 @@ use futures_util::future::select_all;
 use model::source_state::{self, SourceId};
 use scrape::fetch::Transport;
 use scrape::{
-    Dependencies, Engine, Metrics, PoolTargets, Registration, StopReason, TargetEvent, TargetJournal,
+    Dependencies, Engine, Metrics, PoolTargets, Registration, StopReason, Target, TargetEvent, TargetJournal,
     TargetRegistry, TargetSource,
 };
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use super::continuation::Continuations;
 use super::handover_order::HandoverOrder;
 use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, TargetShare};
@@ -76,9 +77,12 @@ impl Replica {
     ) -> Result<Self, BuildError> {
         let cluster = setup.services().get::<Cluster>().as_deref().cloned();
         let domain = domain_of_rank(setup.id(), rank);
-        let share = Arc::new(
-            TargetShare::new(cluster.clone()).with_keys(pool.map(|pool| ReplicaKeys::new(pool, rank))),
-        );
+        let registry = setup.services().get::<TargetRegistry>().as_deref().cloned();
+        let continuations = registry.clone().map(|registry| Continuations { registry, sink: sink.clone() });
+        let keys = pool.map(|pool| ReplicaKeys::new(pool, rank));
+        let share =
+            Arc::new(TargetShare::new(cluster.clone()).with_keys(keys).with_continuations(continuations));
+
         let deps = Dependencies {
             sink: sink.clone(),
             transport: job::transport(arguments, setup)?,
@@ -91,10 +95,13 @@ impl Replica {
         let engine =
             Engine::start(job::config(arguments, setup, assigned, rank)?, deps).map_err(BuildError::new)?;
         let engine = Arc::new(engine);
-        let source =
-            Arc::new(ReplicaTargets { domain: domain.clone(), engine: engine.clone(), share: share.clone() });
-        let registration =
-            setup.services().get::<TargetRegistry>().map(|registry| registry.register(&domain, source));
+        let source = Arc::new(ReplicaTargets {
+            domain: domain.clone(),
+            engine: engine.clone(),
+            share: share.clone(),
+            sink: sink.clone(),
+        });
+        let registration = registry.map(|registry| registry.register(&domain, source));
         let handover_order = cluster.map(|cluster| HandoverOrder::new(cluster, &domain, sink.clone()));
         Ok(Self {
             domain,
@@ -273,6 +280,7 @@ struct ReplicaTargets {
     domain: String,
     engine: Arc<Engine>,
     share: Arc<TargetShare>,
+    sink: Arc<Sink>,
 }
 
 impl TargetSource for ReplicaTargets {
@@ -285,5 +293,9 @@ impl TargetSource for ReplicaTargets {
     fn counts(&self) -> (usize, usize) {
         let overview = self.engine.overview();
         (overview.owned, overview.targets)
+    }
+
+    fn receivers_of(&self, target: &Target) -> Vec<String> {
+        if self.engine.has_equivalent(target) { self.sink.receiver_ids() } else { Vec::new() }
     }
 }

@@ -22,7 +22,7 @@ use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
     EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint,
-    Transfer, Writer,
+    TransferScope, Transfers, Writer,
 };
 use tokio::runtime::Handle;
 
@@ -52,6 +52,8 @@ pub struct Exports {
 /// The state that all endpoints of a component share.
 pub struct Write {
     external_labels: Arc<ArcSwap<Vec<(String, String)>>>,
+    /// Set only in a cluster.
+    transfers: Option<Arc<Transfers<QueuedProfile>>>,
 }
 
 impl EndpointIdentity for Endpoint {
@@ -78,10 +80,10 @@ impl Writer for Write {
 
     fn new(
         arguments: &Arguments,
-        _: &Setup,
+        setup: &Setup,
         outputs: Arc<Outputs<Profiles>>,
     ) -> Result<(Self, impl Consume<Profiles> + 'static), BuildError> {
-        let writer = Self { external_labels: Arc::default() };
+        let writer = Self { external_labels: Arc::default(), transfers: Transfers::new(setup) };
         writer.update(arguments);
         let external_labels = writer.external_labels.clone();
         Ok((writer, WriteInput { external_labels, outputs }))
@@ -128,7 +130,8 @@ impl Writer for Write {
         let queue = opened.endpoint().clone();
         let pyroscope =
             Pyroscope { poster, metrics: metrics.clone(), remote_timeout: endpoint.remote_timeout };
-        let transfer = Transfer::register(setup, name, tenant.as_ref(), &queue);
+        let scope = TransferScope::new(name, tenant.as_ref());
+        let transfer = self.transfers.as_ref().map(|transfers| transfers.register(scope, &queue));
         let delivery = QueuedEndpoint::new(
             opened.start(Arc::new(pyroscope), &Handle::current()),
             transfer,
@@ -162,6 +165,7 @@ fn config(name: &str, endpoint: &Endpoint, dir: &Path) -> Config {
             retry_on_http_429: endpoint.retry_on_http_429,
             sample_age_limit: Duration::ZERO,
             retry_limit: RetryLimit::from_retries(endpoint.max_backoff_retries),
+            order: delivery::SendOrder::Strict,
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES,

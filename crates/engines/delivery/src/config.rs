@@ -54,6 +54,18 @@ pub struct QueueConfig {
     pub sample_age_limit: Duration,
     /// When a failing request is dropped.
     pub retry_limit: RetryLimit,
+    /// Whether new data may overtake a backlog.
+    pub order: SendOrder,
+}
+
+/// The order in which a queue sends the data of a source.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SendOrder {
+    /// Oldest first.
+    #[default]
+    Strict,
+    /// New data first, and the backlog with the remaining capacity. Nothing is held for other nodes.
+    LiveFirst,
 }
 
 /// Limits on the retries of one request. By default there are none.
@@ -121,6 +133,7 @@ impl Default for QueueConfig {
             retry_on_http_429: true,
             sample_age_limit: Duration::ZERO,
             retry_limit: RetryLimit::default(),
+            order: SendOrder::default(),
         }
     }
 }

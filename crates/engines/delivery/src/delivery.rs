@@ -8,17 +8,18 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use crate::budget::Quota;
-use crate::config::{Config, ConfigError, DiskConfig, MAX_SHARDS};
+use crate::config::{Config, ConfigError, DiskConfig, MAX_SHARDS, SendOrder};
 use crate::counters::Counters;
 use crate::endpoint::Endpoint;
-use crate::partitions::{PartitionKey, PartitionOpener, Partitions, StartFn};
+use crate::partition_key::PartitionKey;
+use crate::partitions::{PartitionOpener, Partitions, StartFn};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
 use crate::queue::{Coordination, Limits, Queue, Wake};
 use crate::shards::ShardContext;
 use crate::size_limit::LearnedSizeLimit;
 use crate::spool::Log;
-use crate::worker::{DrainResult, UnstartedQueue, Worker};
+use crate::worker::{DrainResult, Undelivered, UnstartedQueue, Worker};
 
 /// The time after which an unacknowledged batch is written to disk. It bounds the data lost in a crash.
 const SPILL_AFTER: Duration = Duration::from_millis(500);
@@ -44,16 +45,6 @@ pub struct OpenedDelivery<P: Payload> {
     main: UnstartedQueue<P>,
     opener: PartitionOpener<P>,
     partitions: Vec<(PartitionKey, UnstartedQueue<P>)>,
-}
-
-/// What an endpoint had not delivered when it stopped.
-pub struct Undelivered<P: Payload> {
-    /// The amounts, over all queues.
-    pub drained: DrainResult,
-    /// The log of the main queue.
-    pub log: Option<Log<P>>,
-    /// The logs of partitions. For each source, they hold older data than the main queue.
-    pub partitions: Vec<Log<P>>,
 }
 
 /// Why an endpoint did not start.
@@ -97,11 +88,16 @@ impl<P: Payload> OpenedDelivery<P> {
         counters.disk_max_bytes.set(i64::try_from(max_bytes).unwrap_or(i64::MAX));
         counters.shards_desired.set(config.queue.min_shards as i64);
         counters.shards.set(config.queue.min_shards as i64);
-        let queue = Queue::new(
+
+        let mut queue = Queue::new(
             limits(&config, max_memory),
             config.queue.min_shards,
             config.queue.max_samples_per_send,
         );
+        if !log.as_ref().is_some_and(Log::has_segments) {
+            queue.mark_log_empty();
+        }
+
         let endpoint = Arc::new(Endpoint::new(&config, url, counters, queue));
         let quota = log.as_ref().map(|log| log.quota().clone());
         let main = UnstartedQueue { endpoint: endpoint.clone(), config: config.queue.clone(), log };
@@ -116,8 +112,12 @@ impl<P: Payload> OpenedDelivery<P> {
     }
 
     /// Makes the endpoint keep each source in order across a cluster. The caller must then run the rounds
-    /// that release held data; see [`Endpoint::begin_round`].
+    /// that release held data; see [`Endpoint::begin_round`]. It has no effect with [`SendOrder::LiveFirst`].
     pub fn enable_coordination(&self) {
+        if self.main.config.order == SendOrder::LiveFirst {
+            return;
+        }
+
         self.main.endpoint.with_queue(|queue| queue.set_coordination(Coordination::Holds));
         for (_, partition) in &self.partitions {
             partition.endpoint.with_queue(|queue| queue.set_coordination(Coordination::Reports));
@@ -146,7 +146,7 @@ impl<P: Payload> OpenedDelivery<P> {
                     resume_at,
                     denied_since: <_>::default(),
                 };
-                Worker::start(context, log, &handle)
+                context.start(log, &handle)
             });
         let (partitions, main) = Partitions::start(self.opener, start, self.partitions, self.main);
         Delivery { main, partitions }
@@ -177,11 +177,12 @@ impl<P: Payload> Delivery<P> {
     async fn stop(mut self, deadline: Duration, close: fn(&mut Queue<P>) -> Wake) -> Undelivered<P> {
         let until = Instant::now() + deadline;
         // The main queue stops first, because it moves data to the partitions until then.
-        let (mut drained, log) = self.main.stop(deadline, close).await;
-        let (partitions_drained, partitions) = self.partitions.stop(until).await;
-        drained += partitions_drained;
+        let main = self.main.stop(deadline, close).await;
+        let mut undelivered = self.partitions.stop(until).await;
+        undelivered.append(main);
+
         self.endpoint().log_suppressed_losses();
-        Undelivered { drained, log, partitions }
+        undelivered
     }
 }
 
@@ -206,6 +207,7 @@ fn limits(config: &Config, max_memory: usize) -> Limits {
         deadline: config.queue.batch_send_deadline,
         spill_after: SPILL_AFTER,
         disk,
+        order: config.queue.order,
     }
 }
 

@@ -9,19 +9,24 @@ mod config;
 mod counters;
 mod delivery;
 mod endpoint;
+mod files;
 mod ordering;
-mod partition_set;
+mod partition_key;
 mod partitions;
 mod payload;
 mod protocol;
 mod queue;
-mod reports;
+mod records;
 mod response;
 mod retry;
 mod shards;
 mod size_limit;
+mod sizing;
 mod spool;
+mod spooler;
 mod status;
+#[cfg(test)]
+mod structure_tests;
 #[cfg(test)]
 mod testing;
 mod worker;
@@ -29,22 +34,25 @@ mod worker;
 pub use budget::Quota;
 pub use config::{
     BufferConfig, Config, ConfigError, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, MIN_DISK_BYTES,
-    QueueConfig, RetryLimit, VOLUME_PERCENT, WhenFull,
+    QueueConfig, RetryLimit, SendOrder, VOLUME_PERCENT, WhenFull,
 };
 pub use counters::{Counters, GaugeShare, Pending};
-pub use delivery::{Delivery, OpenedDelivery, StartError, Undelivered};
+pub use delivery::{Delivery, OpenedDelivery, StartError};
 pub use endpoint::Endpoint;
+pub use files::create_private_directory;
 pub use ordering::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
-pub use payload::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader, Records};
+pub use payload::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader};
 pub use protocol::{BuiltRequest, Protocol};
-pub use queue::EnqueueError;
+pub use queue::{EnqueueError, Release};
+pub use records::Records;
 pub use response::{Outcome, RejectedRows, Response, classify, is_web_page, is_wrong_url};
 pub use retry::{Backoff, retry_after};
 pub use spool::{Backlog, Cause, Inspection, Problem, inspect};
-pub use spool::{Damage, DamageCause, LostRows, create_private_directory};
-pub use spool::{Log, Losses, is_drained, is_in_use, rows_on_disk, with_log_blocking};
+pub use spool::{Damage, DamageCause, LostRows};
+pub use spool::{Log, Losses, is_drained, is_in_use, rows_on_disk};
+pub use spooler::with_log_blocking;
 pub use status::{Failure, LogRateLimiter, Status};
-pub use worker::{DrainResult, FINAL_RESPONSE_TIMEOUT};
+pub use worker::{DrainResult, FINAL_RESPONSE_TIMEOUT, Undelivered};
 
 #[doc(hidden)]
 pub use self::{

@@ -5,9 +5,6 @@
 //! shards and backoff, and a fair share of the endpoint's disk quota. It is removed once it has drained, so a
 //! healthy tenant costs no files or tasks. The isolation queue is one more partition, for rows that keep
 //! failing while others succeed.
-//!
-//! A partition is an ordinary queue directory, `partitions/<name>` in the endpoint's directory. Its name is
-//! `isolated`, or the XXH3 hash of [`Payload::partition`] as 16 hexadecimal digits.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,20 +17,16 @@ use hashbrown::HashMap;
 use memory::Budget;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use xxhash_rust::xxh3::xxh3_64;
 
 use crate::budget::Quota;
-use crate::config::{Config, WhenFull};
+use crate::config::{Config, SendOrder, WhenFull};
 use crate::endpoint::Endpoint;
+use crate::partition_key::{DIRECTORY, PartitionKey, QueueRole, directories};
 use crate::payload::Payload;
 use crate::queue::{Coordination, Limits, Queue, Resolution};
 use crate::spool::{Log, MIN_SEGMENTS, SEGMENT_BYTES};
-use crate::worker::{DrainResult, UnstartedQueue, Worker};
+use crate::worker::{Undelivered, UnstartedQueue, Worker};
 
-/// The subdirectory of a queue that contains its partitions.
-pub(crate) const DIRECTORY: &str = "partitions";
-/// The directory name of the isolation queue.
-pub(crate) const ISOLATION: &str = "isolated";
 /// The maximum number of tenant partitions per endpoint. Each has up to three open files.
 pub(crate) const MAX_TENANTS: usize = 128;
 /// The bytes that the first partition reads ahead while requests succeed; the `n`th gets `1/n` of that.
@@ -52,46 +45,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_TRACKED_AGES: usize = 100_000;
 /// An age this high belongs to a payload that has left the isolation queue.
 const STALE_AGE: Duration = Duration::from_secs(2 * 3600);
-
-/// The role of a queue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum QueueRole {
-    Main,
-    Tenant,
-    Isolation,
-}
-
-/// Identifies a partition. Tenants with the same hash share a partition, but never a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum PartitionKey {
-    Tenant(u64),
-    Isolation,
-}
-
-impl PartitionKey {
-    pub fn for_payload(payload: &impl Payload) -> Self {
-        Self::Tenant(xxh3_64(payload.partition().as_bytes()))
-    }
-
-    fn parse(name: &str) -> Option<Self> {
-        let key = u64::from_str_radix(name, 16).map_or(Self::Isolation, Self::Tenant);
-        (key.name() == name).then_some(key)
-    }
-
-    fn name(self) -> String {
-        match self {
-            Self::Tenant(hash) => format!("{hash:016x}"),
-            Self::Isolation => ISOLATION.to_owned(),
-        }
-    }
-
-    const fn role(self) -> QueueRole {
-        match self {
-            Self::Tenant(_) => QueueRole::Tenant,
-            Self::Isolation => QueueRole::Isolation,
-        }
-    }
-}
 
 /// Starts a queue with the endpoint's protocol.
 pub(crate) type StartFn<P> = Box<
@@ -133,6 +86,7 @@ impl<P: Payload> PartitionOpener<P> {
         config.queue.min_shards = 1;
         if key == PartitionKey::Isolation {
             config.queue.max_shards = 1;
+            config.queue.order = SendOrder::Strict;
             config.when_full = WhenFull::DropOldest;
         }
         let front =
@@ -145,6 +99,7 @@ impl<P: Payload> PartitionOpener<P> {
             deadline: Duration::ZERO,
             spill_after: Duration::ZERO,
             disk: log.is_some(),
+            order: config.queue.order,
         };
         let mut queue = Queue::new(limits, 1, config.queue.max_samples_per_send);
         queue.mark_failing();
@@ -162,17 +117,6 @@ impl<P: Payload> PartitionOpener<P> {
 /// Returns the read-ahead of a partition while its requests fail or memory is under pressure.
 fn front_while_failing(budget: &Budget) -> usize {
     budget.share(BUDGET_DIVISOR * MAX_TENANTS).min(MIN_FRONT_BYTES)
-}
-
-/// Returns the partition directories of the queue in `directory`.
-pub(crate) fn directories(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = match std::fs::read_dir(directory.join(DIRECTORY)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.retain(|path| path.is_dir());
-    Ok(paths)
 }
 
 /// The running partitions of one endpoint.
@@ -280,7 +224,7 @@ impl<P: Payload> Partitions<P> {
             *self.isolated_at.lock() = HashMap::new();
         }
         // Without a log, the partition could not read its directory, which may hold data.
-        if let (_, Some(log)) = worker.stop(Duration::ZERO, Queue::close).await {
+        if let Some(log) = worker.stop(Duration::ZERO, Queue::close).await.logs.pop() {
             self.delete(key, log).await;
         }
     }
@@ -339,10 +283,10 @@ impl<P: Payload> Partitions<P> {
         Duration::ZERO
     }
 
-    /// Stops all partitions, which may send until `deadline`. Returns what remains, and the logs that have
-    /// it.
-    pub async fn stop(&self, deadline: Instant) -> (DrainResult, Vec<Log<P>>) {
-        let (mut total, mut logs) = (DrainResult::default(), Vec::new());
+    /// Stops all partitions, which may send until `deadline`. Returns what remains.
+    pub async fn stop(&self, deadline: Instant) -> Undelivered<P> {
+        let mut total = Undelivered::default();
+
         // Tenants may isolate rows until they have stopped. Isolated rows are not worth waiting for.
         for role in [QueueRole::Tenant, QueueRole::Isolation] {
             let timeout = if role == QueueRole::Tenant { deadline - Instant::now() } else { Duration::ZERO };
@@ -353,15 +297,16 @@ impl<P: Payload> Partitions<P> {
                 }));
             }
             while let Some(joined) = stop_tasks.join_next().await {
-                let Ok((key, (drained, log))) = joined else { continue };
-                total += drained;
-                match log {
-                    Some(log) if drained.on_disk == 0 && !log.is_behind() => self.delete(key, log).await,
-                    log => logs.extend(log),
+                let Ok((key, mut undelivered)) = joined else { continue };
+                let is_drained = undelivered.drained.on_disk == 0;
+                if let Some(log) = undelivered.logs.pop_if(|log| is_drained && !log.is_behind()) {
+                    self.delete(key, log).await;
                 }
+                total.append(undelivered);
             }
         }
-        (total, logs)
+
+        total
     }
 }
 

@@ -4,6 +4,8 @@ use std::ops::{AddAssign, SubAssign};
 
 use model::Rejection;
 
+use crate::records::Records;
+
 /// A unit of queued data, such as a batch of samples or a block of log lines. Clones share the content.
 pub trait Payload: Clone + Send + Sync + 'static {
     /// The name of the rows in messages, such as `samples`.
@@ -112,6 +114,17 @@ pub trait Codec: Default + Send + 'static {
         Self::default()
     }
 
+    /// Returns a codec for records from another node, which validates them more strictly than those of a
+    /// file.
+    fn for_peer() -> Self {
+        Self::default()
+    }
+
+    /// Returns the memory that the supporting records take that were read so far.
+    fn state_bytes(&self) -> usize {
+        0
+    }
+
     /// Appends a record for the payload, preceded by any supporting records that the file lacks.
     fn write(&mut self, record: u64, payload: &Self::Payload, out: &mut Records);
 
@@ -146,17 +159,6 @@ pub struct RecordHeader {
 #[derive(Debug, thiserror::Error)]
 #[error("malformed record content")]
 pub struct MalformedRecord;
-
-/// Records that are about to be written.
-#[derive(Default)]
-pub struct Records(pub(crate) Vec<u8>);
-
-impl Records {
-    /// Appends a record whose content is what `put` appends.
-    pub fn put(&mut self, put: impl FnOnce(&mut Vec<u8>)) {
-        crate::spool::put_record(&mut self.0, put);
-    }
-}
 
 /// Fuzzing entry point for a codec. Each record has a length prefix of one byte.
 pub fn fuzz_codec<C: Codec>(mut data: &[u8]) {

@@ -1,6 +1,7 @@
 //! The simplest payload, for tests of the queue.
 
-use crate::payload::{Codec, MalformedRecord, Payload, RecordHeader, Records};
+use crate::payload::{Codec, MalformedRecord, Payload, RecordHeader};
+use crate::records::Records;
 
 /// The bytes charged per payload in addition to its rows.
 pub const OVERHEAD: usize = 256;

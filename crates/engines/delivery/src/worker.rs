@@ -7,22 +7,15 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
-use tracing::{info, warn};
+use tokio::time::{sleep, timeout};
 
 use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
-use crate::partitions::QueueRole;
 use crate::payload::Payload;
-use crate::protocol::Protocol;
-use crate::queue::{MAX_PAUSE, Queue, Wake};
-use crate::shards::sizing::{self, ShardSizer};
-use crate::shards::{Shard, ShardContext};
-use crate::spool::{Log, Spool};
+use crate::queue::{Queue, Wake};
+use crate::spool::Log;
+use crate::spooler::Spool;
 
-/// How long a change of the shard count waits for requests in flight. Without a limit, one slow request would
-/// block all shards.
-const RESHARD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for the last responses of a healthy receiver. A slower receiver is assumed to be
 /// failing for other nodes too.
 pub const FINAL_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -65,28 +58,46 @@ impl AddAssign for DrainResult {
     }
 }
 
+/// What an endpoint had not delivered when it stopped.
+pub struct Undelivered<P: Payload> {
+    /// The amounts.
+    pub drained: DrainResult,
+    /// The logs. For each source, an earlier log has older data.
+    pub logs: Vec<Log<P>>,
+    /// The payloads that are in no log, because the disk failed or there is none.
+    pub unwritten: Vec<P>,
+}
+
+impl<P: Payload> Default for Undelivered<P> {
+    fn default() -> Self {
+        Self { drained: DrainResult::default(), logs: Vec::new(), unwritten: Vec::new() }
+    }
+}
+
+impl<P: Payload> Undelivered<P> {
+    /// Adds what a queue with newer data has left.
+    pub(crate) fn append(&mut self, newer: Self) {
+        self.drained += newer.drained;
+        self.logs.extend(newer.logs);
+        self.unwritten.extend(newer.unwritten);
+    }
+}
+
 impl<P: Payload> Worker<P> {
-    /// Starts the tasks of a queue on `handle`.
-    pub fn start<R: Protocol<Payload = P>>(
-        context: ShardContext<R>,
-        log: Option<Log<P>>,
-        handle: &Handle,
-    ) -> Self {
-        let (endpoint, context) = (context.queue.clone(), Arc::new(context));
-        let mut tasks = JoinSet::new();
-        for lane in 0..context.config.max_shards {
-            tasks.spawn_on(
-                attribution::inherit(supervised(endpoint.clone(), Shard::new(lane, context.clone()).run())),
-                handle,
-            );
-        }
-        tasks.spawn_on(attribution::inherit(supervised(endpoint.clone(), maintain(context))), handle);
+    /// Starts the spool of a queue on `handle`. The caller adds the shards with [`Worker::spawn`].
+    pub fn start(endpoint: Arc<Endpoint<P>>, log: Option<Log<P>>, handle: &Handle) -> Self {
         let spool = log.map(|log| {
             let (finish, finished) = oneshot::channel();
             let spool = Spool::new(log, endpoint.clone()).run(finished);
             (finish, handle.spawn(attribution::inherit(supervised(endpoint.clone(), spool))))
         });
-        Self { endpoint, tasks, spool }
+
+        Self { endpoint, tasks: JoinSet::new(), spool }
+    }
+
+    /// Runs a task until the queue stops.
+    pub fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static, handle: &Handle) {
+        self.tasks.spawn_on(attribution::inherit(supervised(self.endpoint.clone(), task)), handle);
     }
 
     pub const fn endpoint(&self) -> &Arc<Endpoint<P>> {
@@ -95,11 +106,7 @@ impl<P: Payload> Worker<P> {
 
     /// Closes the queue and sends until the `deadline`. It then waits briefly for the responses of a healthy
     /// receiver.
-    pub async fn stop(
-        &mut self,
-        deadline: Duration,
-        close: fn(&mut Queue<P>) -> Wake,
-    ) -> (DrainResult, Option<Log<P>>) {
+    pub async fn stop(&mut self, deadline: Duration, close: fn(&mut Queue<P>) -> Wake) -> Undelivered<P> {
         self.endpoint.update_queue(close);
         // A lane whose shard has panicked never drains.
         let deadline = if self.endpoint.own_status().crashed.is_some() { Duration::ZERO } else { deadline };
@@ -124,9 +131,12 @@ impl<P: Payload> Worker<P> {
         };
         let unread = log.as_ref().map_or(0, Log::unread_samples);
         let first = log.as_ref().map_or(u64::MAX, Log::first_record);
-        let (rows, missing) =
-            self.endpoint.with_queue(|queue| (queue.usage().rows, queue.missing_rows(first)));
-        (DrainResult { lost: missing as u64, on_disk: unread + (rows - missing) as u64 }, log)
+        let rows = self.endpoint.with_queue(|queue| queue.usage().rows) as u64;
+        let unwritten = self.endpoint.with_queue(|queue| queue.missing_from_log(first));
+        let lost = unwritten.iter().map(P::rows).sum::<usize>() as u64;
+
+        let drained = DrainResult { lost, on_disk: unread + rows - lost };
+        Undelivered { drained, logs: Vec::from_iter(log), unwritten }
     }
 
     /// Returns when the receiver is known to be down while the disk works.
@@ -166,76 +176,4 @@ async fn supervised<P: Payload, T>(endpoint: Arc<Endpoint<P>>, task: impl Future
 
     let _guard = Guard(endpoint);
     task.await
-}
-
-/// Adjusts the number of shards, and runs the periodic work of the protocol and the partitions.
-async fn maintain<R: Protocol>(context: Arc<ShardContext<R>>) {
-    let ShardContext { queue: endpoint, protocol, config, role, partitions, .. } = &*context;
-    let mut sizer = ShardSizer::new(config.min_shards, config.max_shards);
-    let mut ticks = interval_at(Instant::now() + sizing::INTERVAL, sizing::INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        expire_pauses(endpoint);
-        if *role == QueueRole::Main
-            && let Some(partitions) = partitions.upgrade()
-        {
-            protocol.tick();
-            endpoint.log_suppressed_losses();
-            partitions.remove_drained().await;
-        }
-        let lanes = endpoint.with_queue(|queue| queue.lanes());
-        let recommendation = sizer.evaluate(lanes, endpoint.observe(config.max_samples_per_send));
-        endpoint.counters.shards_desired.set(recommendation.desired as i64);
-        if let Some(wanted) = recommendation.change {
-            endpoint.update_queue(|queue| queue.set_lanes(wanted));
-            sleep(RESHARD_TIMEOUT).await;
-            let was_canceled = endpoint.with_queue(Queue::cancel_reshard);
-            let current = endpoint.with_queue(|queue| queue.lanes());
-            endpoint.counters.shards.set(current as i64);
-            endpoint.update_queue(|_| Wake { all_lanes: was_canceled, ..Default::default() });
-            info!(
-                parent: &endpoint.span,
-                remote_name = &*endpoint.name,
-                url = &*endpoint.url,
-                from = lanes,
-                to = current,
-                wanted,
-                "changed the number of shards"
-            );
-        }
-    }
-}
-
-/// Ends the pauses that have exceeded their time limit.
-fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
-    let overtaken = endpoint.with_queue(Queue::take_overtaken);
-    if overtaken > 0 {
-        endpoint.counters.pauses_expired.inc_by(overtaken as u64);
-        warn!(
-            parent: &endpoint.span,
-            remote_name = &*endpoint.name,
-            url = &*endpoint.url,
-            sources = overtaken,
-            "held data filled the memory and was sent before older data, which the receiver may reject"
-        );
-    }
-    let mut expired = 0;
-    endpoint.update_queue(|queue| {
-        let (count, wake) = queue.age_pauses(sizing::INTERVAL);
-        expired = count;
-        wake
-    });
-    if expired > 0 {
-        endpoint.counters.pauses_expired.inc_by(expired as u64);
-        warn!(
-            parent: &endpoint.span,
-            remote_name = &*endpoint.name,
-            url = &*endpoint.url,
-            sources = expired,
-            within = ?MAX_PAUSE,
-            unit = P::ROW_NAME,
-            "timed out waiting for another node to deliver older data; the receiver may reject it as out of order"
-        );
-    }
 }

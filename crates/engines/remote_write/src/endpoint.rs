@@ -3,22 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use delivery::{DrainResult, Endpoint, OpenedDelivery, StartError, Status, Undelivered};
+use delivery::{DrainResult, Endpoint, OpenedDelivery, StartError, Status};
+use model::Batch;
 use model::flow::{Consume, QueueControl, Samples};
-use model::{Batch, Labels};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tracing::error;
+use transfer::Adapter;
 
-use crate::backlog::Backlog;
-use crate::backlog_receiver::BacklogReceiver;
+use crate::backlog::BacklogAdapter;
 use crate::batch::{QueuedBatch, validate_batch};
 use crate::config::Config;
 use crate::encode::{Content, Encoder, Message, Relabel, Tally};
 use crate::metadata::{self, FamilyTracker};
 use crate::metrics::{EndpointMetrics, Metrics};
 use crate::negotiation::Negotiation;
+use crate::probe::Prober;
 use crate::reports::Reporter;
 use crate::retention::{Retention, now_millis};
 use crate::send::{BoxedPost, Post, box_post};
@@ -36,13 +37,12 @@ pub struct Delivery {
     /// The task that sends metadata.
     _tasks: JoinSet<()>,
     input: Arc<EndpointInput>,
-    external_labels: Labels,
-    backlog_receiver: BacklogReceiver,
+    prober: Prober,
     metrics_guard: MetricsGuard,
 }
 
 /// Removes the endpoint's metrics on drop.
-pub(crate) struct MetricsGuard(pub EndpointMetrics);
+pub struct MetricsGuard(EndpointMetrics);
 
 impl Drop for MetricsGuard {
     fn drop(&mut self) {
@@ -100,16 +100,15 @@ impl Delivery {
             content: config.content,
             metrics: metrics.clone(),
         });
-        let backlog_receiver = BacklogReceiver::new(input.clone());
-        let external_labels = config.external_labels.clone();
         let sender = Arc::new(sender(config, post, reporter, families, router));
         let mut tasks = JoinSet::new();
         if let Some(config) = sender.config.metadata.clone() {
             tasks.spawn_on(attribution::inherit(metadata::run(sender.clone(), config)), handle);
         }
+        let prober = Prober(sender.clone());
         let queue = opened.start(sender, handle);
         let metrics_guard = MetricsGuard(metrics);
-        Ok(Self { queue, _tasks: tasks, input, external_labels, backlog_receiver, metrics_guard })
+        Ok(Self { queue, _tasks: tasks, input, prober, metrics_guard })
     }
 
     /// Returns the input for batches. After shutdown, it drops and counts them.
@@ -135,10 +134,17 @@ impl Delivery {
         self.queue.endpoint().status()
     }
 
-    /// Returns the receiver for the backlog of the same endpoint on a departing node.
+    /// Returns the adapter for exchanging backlogs with other nodes.
     #[must_use]
-    pub fn backlog_receiver(&self) -> BacklogReceiver {
-        self.backlog_receiver.clone()
+    pub fn backlog_adapter(&self) -> Arc<dyn Adapter<QueuedBatch>> {
+        let external_labels = self.prober.0.config.external_labels.clone();
+        Arc::new(BacklogAdapter::new(self.input.clone(), external_labels))
+    }
+
+    /// Returns a prober that uses the endpoint's client.
+    #[must_use]
+    pub fn prober(&self) -> Prober {
+        self.prober.clone()
     }
 
     /// Stops accepting data, flushes the queue and stops. See [`delivery::Delivery::shutdown`].
@@ -146,14 +152,11 @@ impl Delivery {
         self.queue.shutdown(deadline).await
     }
 
-    /// Shuts down an endpoint whose backlog other nodes can take over. Held data is not sent, and becomes
-    /// part of the backlog.
-    pub async fn shutdown_for_handover(self, deadline: Duration) -> Backlog {
-        let endpoint = self.queue.endpoint().clone();
-        let Undelivered { drained, log, partitions } = self.queue.shutdown_for_handover(deadline).await;
-        // Isolated samples stay on this node's disk.
-        let logs = partitions.into_iter().filter(|log| !log.is_isolation_queue()).chain(log).collect();
-        Backlog::new(endpoint, self.metrics_guard, self.external_labels, logs, drained)
+    /// Stops sending metadata, and returns the queue so that the caller can shut it down. The endpoint's
+    /// metrics stay exposed until the guard is dropped.
+    #[must_use]
+    pub fn into_queue(self) -> (delivery::Delivery<QueuedBatch>, MetricsGuard) {
+        (self.queue, self.metrics_guard)
     }
 }
 

@@ -6,7 +6,6 @@
 //! batches.
 
 mod backlog;
-mod backlog_receiver;
 mod batch;
 mod classify;
 mod codec;
@@ -14,10 +13,10 @@ mod config;
 #[doc(hidden)] // for benches
 pub mod encode;
 mod endpoint;
-mod frame;
 mod metadata;
 mod metrics;
 mod negotiation;
+mod probe;
 mod replica;
 mod reports;
 mod retention;
@@ -25,25 +24,29 @@ mod send;
 mod sender;
 mod tenants;
 
-pub use backlog::{Backlog, MAX_FRAME_BYTES, ShipError, ShipResult, Successors};
-pub use backlog_receiver::{BacklogReceiver, ReceiveError, ReceiveOutcome};
 pub use batch::{FIRST_PUSH_SOURCE, QueuedBatch};
 pub use config::{Config, MetadataConfig};
 pub use delivery::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use delivery::{
     BufferConfig, ConfigError, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, DrainResult,
-    FINAL_RESPONSE_TIMEOUT, Failure, MIN_DISK_BYTES, QueueConfig, StartError, Status, VOLUME_PERCENT,
+    FINAL_RESPONSE_TIMEOUT, Failure, MIN_DISK_BYTES, QueueConfig, SendOrder, StartError, Status,
+    VOLUME_PERCENT,
 };
 pub use encode::{Content, Message, Relabel, Tally};
-pub use endpoint::{Delivery, EndpointQueue};
+pub use endpoint::{Delivery, EndpointQueue, MetricsGuard};
 pub use metrics::Metrics;
 pub use negotiation::{Compression, Encoding};
+pub use probe::{ProbeResult, Prober};
 pub use retention::Retention;
 pub use send::{
     EXCERPT_BYTES, Post, PostError, RETRY_ATTEMPT, Response, VERSION, VICTORIA_METRICS_VERSION,
     WrittenCounts, written,
 };
-
-#[doc(hidden)]
-pub use frame::fuzz;
 pub use tenants::{MAX_TENANT_BYTES, TenantConfig, is_valid_tenant};
+
+/// Fuzzing entry point for transferred frames and the records of the disk queue.
+#[doc(hidden)]
+pub fn fuzz(data: &[u8]) {
+    transfer::fuzz_frame::<QueuedBatch>(data);
+    delivery::fuzz_codec::<codec::ColumnCodec>(data);
+}

@@ -345,6 +345,12 @@ impl Engine {
         self.shared.current.lock().targets.clone()
     }
 
+    /// Returns whether the set has a target with the same key and the same series as `target`.
+    #[must_use]
+    pub fn has_equivalent(&self, target: &Target) -> bool {
+        set::targets_of_key(&self.targets(), target.key).iter().any(|own| own.labels == target.labels)
+    }
+
     /// Returns up to 1,000 dropped label sets, and their total number.
     #[must_use]
     pub fn dropped(&self) -> (Arc<[DroppedTarget]>, usize) {

@@ -29,6 +29,12 @@ pub trait TargetSource: Send + Sync {
     fn targets(&self) -> PoolTargets;
     /// Returns the number of targets that this node scrapes, and the number that it knows.
     fn counts(&self) -> (usize, usize);
+
+    /// Returns the IDs of the component's receivers, if it has a target with the same series as `target`.
+    fn receivers_of(&self, target: &Target) -> Vec<String> {
+        let _ = target;
+        Vec::new()
+    }
 }
 
 /// All scraping components of the process. Clones share the same registry.
@@ -48,6 +54,13 @@ impl TargetRegistry {
     pub fn pools(&self) -> Vec<PoolTargets> {
         let sources: Vec<_> = self.0.read().values().cloned().collect();
         sources.iter().map(|source| source.targets()).collect()
+    }
+
+    /// Returns the receivers of all components that have a target with the same series as `target`.
+    #[must_use]
+    pub fn receivers_of(&self, target: &Target) -> Vec<String> {
+        let sources: Vec<_> = self.0.read().values().cloned().collect();
+        sources.iter().flat_map(|source| source.receivers_of(target)).collect()
     }
 
     /// Returns the number of targets that this node scrapes, and the number that it knows.

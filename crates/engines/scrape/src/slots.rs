@@ -8,6 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
 use crate::key::{KeyAlias, KeyHint};
+use crate::target::Target;
 
 /// The wall clock that defines the slots.
 pub trait Clock: Send + Sync {
@@ -52,6 +53,13 @@ pub trait Slots: Send + Sync {
     fn network_state(&self, start: Instant, end: Instant) -> NetworkState {
         let _ = (start, end);
         NetworkState::Working
+    }
+
+    /// Returns whether another job continues the series of a target that this job no longer has. They then
+    /// get no staleness markers.
+    fn is_continued_elsewhere(&self, target: &Target) -> bool {
+        let _ = target;
+        false
     }
 }
 

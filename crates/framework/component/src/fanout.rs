@@ -84,6 +84,11 @@ impl<S: Signal> Fanout<S> {
         self.forwarded.get()
     }
 
+    /// Returns the IDs of the components that receive the data.
+    pub fn receiver_ids(&self) -> impl Iterator<Item = &str> {
+        self.receivers.iter().map(Receiver::owner)
+    }
+
     /// Returns a copy that does not publish to live debugging.
     #[must_use]
     pub fn without_tap(&self) -> Self {

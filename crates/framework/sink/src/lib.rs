@@ -14,16 +14,16 @@ mod replacement_buffer;
 mod transfer;
 mod writer;
 
+pub use self::transfer::{Transfer, TransferScope, Transfers};
+#[doc(hidden)]
+pub use ::transfer::fuzz_frame;
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
-pub use names::{EndpointIdentity, validate_endpoints};
+pub use names::{EndpointIdentity, counterpart, validate_endpoints};
 pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
 pub use queue_dirs::endpoint_dir;
 pub use queued::QueuedEndpoint;
-pub use transfer::Transfer;
-#[doc(hidden)]
-pub use transfer::fuzz_frame;
 pub use writer::{
     EXIT_DEADLINE, EndpointState, NamedConsumer, RunningDelivery, StartedEndpoint, Writer, WriterComponent,
 };

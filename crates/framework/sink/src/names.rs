@@ -86,6 +86,22 @@ pub(crate) fn match_successors<R>(
     (replaced, removed)
 }
 
+/// Returns the endpoint of another node that corresponds to `endpoint`, given all endpoints of the component
+/// on both nodes. That is the same endpoint, or the replacement of the only one that differs, as after a
+/// change of its URL.
+pub fn counterpart<'a, E: PartialEq>(endpoint: &E, own: &[E], other: &'a [E]) -> Option<&'a E> {
+    if let Some(same) = other.iter().find(|candidate| *candidate == endpoint) {
+        return Some(same);
+    }
+
+    let only_own: Vec<&E> = own.iter().filter(|candidate| !other.contains(candidate)).collect();
+    let only_other: Vec<&E> = other.iter().filter(|candidate| !own.contains(candidate)).collect();
+    match (&only_own[..], &only_other[..]) {
+        ([replaced], [replacement]) if *replaced == endpoint => Some(replacement),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -125,5 +141,13 @@ mod tests {
         let stopping = || vec![(a.clone(), 1), (b.clone(), 2)];
         assert_eq!(match_successors(stopping(), &[&b, &c]), (vec![(1, c.clone()), (2, b.clone())], vec![]));
         assert_eq!(match_successors(stopping(), &[&b]), (vec![(2, b.clone())], vec![1]));
+    }
+
+    #[test]
+    fn counterpart_is_the_same_endpoint_or_the_only_replacement() {
+        assert_eq!(counterpart(&"a", &["a", "old"], &["new", "a"]), Some(&"a"));
+        assert_eq!(counterpart(&"old", &["a", "old"], &["new", "a"]), Some(&"new"));
+        assert_eq!(counterpart(&"removed", &["a", "removed"], &["a"]), None);
+        assert_eq!(counterpart(&"a", &["a", "b"], &["c", "d"]), None);
     }
 }

@@ -11,14 +11,14 @@ use crate::writer::RunningDelivery;
 /// A queue and its endpoint's metrics, which are unregistered when it is dropped.
 pub struct QueuedEndpoint<P: Payload> {
     delivery: Delivery<P>,
-    transfer: Option<Transfer>,
+    transfer: Option<Transfer<P>>,
     _metrics: Metrics,
 }
 
 impl<P: Payload> QueuedEndpoint<P> {
     /// `transfer` moves the backlog to another node when this one leaves its cluster.
     #[must_use]
-    pub const fn new(delivery: Delivery<P>, transfer: Option<Transfer>, metrics: Metrics) -> Self {
+    pub const fn new(delivery: Delivery<P>, transfer: Option<Transfer<P>>, metrics: Metrics) -> Self {
         Self { delivery, transfer, _metrics: metrics }
     }
 }

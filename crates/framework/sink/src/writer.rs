@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cluster::Cluster;
 use component::{
     BuildError, Component, Context, EndpointFailure, Event, HealthCause, Receiver, RunError, Setup, Stop,
     UnstableFeature,
@@ -31,7 +32,8 @@ const START_RETRY_DELAY: Duration = Duration::from_secs(1);
 const REMOVED_ENDPOINT_DEADLINE: Duration = Duration::from_secs(10);
 /// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
 const RESTART_DEADLINE: Duration = Duration::from_secs(5);
-/// How long endpoints may take at process exit, which is below the application's deadline for components.
+/// How long endpoints may take at process exit, which is below the application's deadline for components. A
+/// transfer to other nodes may use the whole grace period.
 pub const EXIT_DEADLINE: Duration = Duration::from_secs(12);
 
 /// A component that sends data to endpoints.
@@ -136,7 +138,7 @@ pub trait RunningDelivery: Send + 'static {
     /// Stops accepting data and sends the remaining data until the deadline.
     fn shutdown(self, deadline: Duration) -> impl Future<Output = DrainResult> + Send;
 
-    /// Shuts down at process exit, within [`EXIT_DEADLINE`]. The remaining data may be transferred to other
+    /// Shuts down at process exit, within [`EXIT_DEADLINE`] unless the remaining data is transferred to other
     /// nodes.
     fn exit(self) -> impl Future<Output = DrainResult> + Send
     where
@@ -246,7 +248,10 @@ impl<W: Writer> Component for WriterComponent<W> {
             supervisor.catch_async(self.serve(&mut context, &orphan_warning)).await.unwrap_or(Stop::Restart);
         self.receiver.close();
         supervisor.catch(|| self.writer.flush());
-        let stopping = join_all(self.endpoints.into_iter().map(|endpoint| endpoint.stop(stop)));
+        let is_leaving_cluster = stop == Stop::Exit && context.setup().services().get::<Cluster>().is_some();
+        let stopping = join_all(self.endpoints.into_iter().map(|endpoint| async move {
+            if is_leaving_cluster { endpoint.leave_cluster().await } else { endpoint.stop(stop).await }
+        }));
         join(stopping, self.draining.join_all()).await;
         // Clear the receiver, so that sources no longer wait for the remaining data.
         self.receiver.clear();
@@ -255,8 +260,25 @@ impl<W: Writer> Component for WriterComponent<W> {
 }
 
 impl<W: Writer> RunningEndpoint<W> {
-    /// Sends the remaining data. Whatever is left goes to other nodes if they accept it, or else stays on
-    /// disk.
+    /// Sends the remaining data, or transfers it to other nodes. Whatever is left is an error, because the
+    /// node may never start again with its storage.
+    async fn leave_cluster(self) {
+        let DrainResult { lost, on_disk } = self.delivery.exit().await;
+        if lost > 0 || on_disk > 0 {
+            tracing::error!(
+                remote_name = self.name,
+                url = %self.endpoint.url(),
+                lost,
+                on_disk,
+                dir = %self.dir.display(),
+                "stopped before all {} were sent or transferred to other nodes; what is on disk is lost unless \
+                 the node starts again with the same storage path",
+                W::Payload::ROW_NAME
+            );
+        }
+    }
+
+    /// Sends the remaining data. Whatever is left stays on disk.
     async fn stop(self, stop: Stop) {
         if stop == Stop::Removed {
             return self

@@ -129,6 +129,10 @@ spec:
         fieldRef:
           fieldPath: spec.nodeName
     {{- if $clustering.enabled }}
+    {{- with .Values.controller.terminationGracePeriodSeconds }}
+    - name: COLLECTOR_SHUTDOWN_GRACE_PERIOD
+      value: {{ printf "%ds" (int .) | quote }}
+    {{- end }}
     {{- if not (contains "cluster.advertise-interfaces" (join " " $alloy.extraArgs)) }}
     - name: COLLECTOR_CLUSTER_ADVERTISE_ADDRESS
       valueFrom:

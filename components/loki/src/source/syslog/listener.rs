@@ -156,6 +156,9 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: IpAddr, (listener, proce
         if is_closed {
             return;
         }
+
+        // A sender that always has data ready would keep the thread for 128 reads, and delay scrapes.
+        tokio::task::yield_now().await;
     }
 }
 

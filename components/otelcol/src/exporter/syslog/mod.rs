@@ -14,7 +14,7 @@ use delivery::{OpenedDelivery, Payload as _};
 use model::flow::Consume;
 use net::{CloudAuthConfig, Dialer, HttpClientConfig, HttpUrl};
 use otlp::{Kind, Otlp};
-use sink::{EndpointIdentity, EndpointState, Outputs, StartedEndpoint, Transfer, Writer};
+use sink::{EndpointIdentity, EndpointState, Outputs, StartedEndpoint, TransferScope, Transfers, Writer};
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
 
@@ -170,7 +170,10 @@ impl EndpointIdentity for Server {
 }
 
 /// The `otelcol.exporter.syslog` component.
-pub struct Syslog;
+pub struct Syslog {
+    /// Set only in a cluster.
+    transfers: Option<Arc<Transfers<QueuedTelemetry>>>,
+}
 
 impl Writer for Syslog {
     const NAME: &'static str = "otelcol.exporter.syslog";
@@ -187,10 +190,10 @@ impl Writer for Syslog {
 
     fn new(
         _: &Arguments,
-        _: &Setup,
+        setup: &Setup,
         outputs: Arc<Outputs<Otlp>>,
     ) -> Result<(Self, impl Consume<Otlp> + 'static), BuildError> {
-        Ok((Self, ExporterInput::All(outputs)))
+        Ok((Self { transfers: Transfers::new(setup) }, ExporterInput::All(outputs)))
     }
 
     fn exports(input: Consumer) -> Exports {
@@ -233,8 +236,9 @@ impl Writer for Syslog {
             metrics: metrics.clone(),
             capacity,
         };
+        let scope = TransferScope::new(name, None);
         let delivery = RunningEndpoint {
-            transfer: Transfer::register(setup, name, None, &queue),
+            transfer: self.transfers.as_ref().map(|transfers| transfers.register(scope, &queue)),
             delivery: opened.start(Arc::new(sender), &Handle::current()),
             redistribution: None,
             _metrics: sets,

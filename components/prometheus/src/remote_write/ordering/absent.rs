@@ -1,10 +1,9 @@
-//! The nodes that are not members but may return with a backlog: those that were lost, those that left with
-//! samples on their disk, and the peers of this node's previous process.
+//! The nodes that are not members but may return with a backlog: those that were lost while they were
+//! behind, those that left with samples on their disk, and the peers of this node's previous process.
 //!
 //! The file `peers` in the queue directory carries them over a restart. Each line has the name of a member,
 //! or the name of an absent node, a tab, and the time of its disappearance in milliseconds since the epoch.
-//! The file exists only while the endpoint fails or waits for other nodes, so a restart of a healthy cluster
-//! waits for no one.
+//! Only members that are behind are listed, so a restart of a healthy cluster waits for no one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
@@ -71,6 +70,22 @@ impl AbsentNodes {
         }
         if self.expected.len() < MAX_EXPECTED {
             self.expected.insert(node, Absence { observed_at: now, ago: Duration::ZERO });
+        }
+    }
+
+    /// Expects the nodes that a peer reports as absent, so that they are still awaited when that peer is
+    /// gone.
+    pub(super) fn inherit(&mut self, absent: &[(String, Duration)], members: &[Peer], now: Instant) {
+        for (name, ago) in absent {
+            let is_member = members.iter().any(|member| member.name == *name);
+            if is_member || self.expected.len() >= MAX_EXPECTED {
+                continue;
+            }
+
+            if let Some((previous, _)) = &mut self.previous_members {
+                previous.remove(name);
+            }
+            self.expected.insert(name.clone(), Absence { observed_at: now, ago: *ago });
         }
     }
 

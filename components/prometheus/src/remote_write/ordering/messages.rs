@@ -12,9 +12,36 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub(super) enum Request {
     /// Requests a [`Response`] about these sources.
-    Oldest { endpoint: String, sources: Vec<u64> },
+    Oldest {
+        #[serde(flatten)]
+        address: Address,
+        sources: Vec<u64>,
+    },
     /// `node` leaves with undelivered samples on its disk. The response is empty.
-    KeepsBacklog { endpoint: String, node: String },
+    KeepsBacklog {
+        #[serde(flatten)]
+        address: Address,
+        node: String,
+    },
+    /// Requests a [`ProbeResponse`]. Release 1.0.0 rejects it.
+    Probe(Address),
+}
+
+/// The endpoint that a request is about.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct Address {
+    /// Its name on the requesting node.
+    pub endpoint: String,
+    /// All endpoints of the component on that node, which identify an endpoint whose name has changed.
+    /// Release 1.0.0 omits them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub endpoints: Vec<String>,
+}
+
+/// The result of a request without samples.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct ProbeResponse {
+    pub accepted: bool,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -69,7 +96,9 @@ mod tests {
 
     #[test]
     fn wire_format_is_stable_and_extensible() {
-        let request = Request::Oldest { endpoint: "e".to_owned(), sources: vec![u64::MAX] };
+        let address = Address { endpoint: "e".to_owned(), endpoints: Vec::new() };
+        let request = Request::Oldest { address, sources: vec![u64::MAX] };
+        assert!(decode::<Request>(&encode(&request)).is_ok());
         assert_eq!(encode(&request), r#"{"oldest":{"endpoint":"e","sources":[18446744073709551615]}}"#);
         let body = r#"{"delivering":false,"failing":true,"oldest":[[7,-1]],"absent":[["a",1500]],"later":1}"#;
         let (report, absent) = decode::<Response>(body.as_bytes()).unwrap().into_parts();

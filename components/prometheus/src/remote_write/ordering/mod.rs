@@ -1,8 +1,9 @@
 //! Keeps each target's samples in order across the cluster. `delivery` owns the rule; this module carries its
-//! reports between the endpoints that have the same component and name on each node.
+//! reports between the corresponding endpoints of a component on each node.
 
 mod absent;
 mod messages;
+mod probes;
 mod rounds;
 #[cfg(test)]
 mod tests;
@@ -13,18 +14,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::Cluster;
+use cluster::{Backlogs, Cluster, QueueId, RequestError, State};
 use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
-use remote_write::{BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, ShipResult};
+use remote_write::{
+    BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, ProbeResult, Prober,
+};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::Instrument as _;
 
 use absent::AbsentNodes;
-use messages::{Request, Response};
+use messages::{Address, ProbeResponse, Request, Response};
+use probes::Probes;
 use rounds::OrderingTask;
 
 /// A stopped endpoint reports its backlog for this long: until its replacement has started, or its node has
@@ -32,8 +36,10 @@ use rounds::OrderingTask;
 const STOPPED_REPORT_RETENTION: Duration = Duration::from_secs(30);
 /// How long a leaving node waits for its peers to acknowledge that it keeps a backlog.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
-/// A backlog transfer that takes longer may be cut short by the shutdown deadline.
-const SLOW_TRANSFER_THRESHOLD: Duration = Duration::from_secs(9);
+/// How often an endpoint checks whether it is behind.
+const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// An endpoint counts as behind for this long after it was, because each change is sent to all peers.
+const BACKLOG_LINGER: Duration = Duration::from_secs(2);
 
 /// How long newer samples wait for the older ones of an unavailable node: `--cluster.backlog-wait`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,16 +53,46 @@ impl Default for BacklogWait {
 
 /// The ordering of one component's endpoints.
 pub(super) struct SampleOrdering {
-    peers: PeerClient,
+    cluster: Cluster,
+    component: String,
     wait: Duration,
     endpoints: Arc<Endpoints>,
 }
 
-/// Sends requests to the same component on the other nodes.
+/// Sends the requests of one endpoint to the same component on the other nodes.
 #[derive(Clone)]
 struct PeerClient {
     cluster: Cluster,
+    component: String,
     kind: String,
+    endpoint: String,
+    queue_id: QueueId,
+    endpoints: Arc<Endpoints>,
+}
+
+impl PeerClient {
+    fn address(&self) -> Address {
+        Address { endpoint: self.endpoint.clone(), endpoints: self.endpoints.running_names() }
+    }
+
+    /// Returns whether a node that published `backlogs` may be behind with this endpoint.
+    fn may_be_behind(&self, backlogs: &Backlogs) -> bool {
+        let names = self.endpoints.running_names();
+        let local: Vec<QueueId> = names.iter().map(|name| QueueId::new(&self.component, name)).collect();
+        backlogs.may_include(self.queue_id, &local)
+    }
+
+    async fn request(&self, node: &str, body: Bytes) -> Result<Bytes, RequestError> {
+        self.cluster.request(node, &self.kind, body).await
+    }
+
+    fn own_state(&self) -> State {
+        self.cluster.peers().iter().find(|peer| peer.is_self).map_or(State::Viewer, |peer| peer.state)
+    }
+}
+
+fn request_kind(component: &str) -> String {
+    format!("remote_write.ordering {component}")
 }
 
 /// The endpoints by name. The request handler owns them, so they outlive the component as the process exits.
@@ -73,23 +109,22 @@ struct BacklogReporter {
 
 #[derive(Clone)]
 enum BacklogSource {
-    Live(Arc<EndpointQueue>),
+    Live { queue: Arc<EndpointQueue>, prober: Prober },
     Stopped { report: Arc<BacklogReport>, at: Instant },
 }
 
 impl SampleOrdering {
     /// Starts responding to peers for the component `id`.
     pub(super) fn new(cluster: Cluster, id: &str, wait: BacklogWait) -> Self {
-        let kind = format!("remote_write.ordering {id}");
         let endpoints = Arc::new(Endpoints::default());
         let (handler_endpoints, runtime) = (endpoints.clone(), Handle::current());
-        cluster.on_request(&kind, move |body: Bytes| {
+        cluster.on_request(&request_kind(id), move |body: Bytes| {
             // A report scans the queue, which is too much work for the thread that sends heartbeats.
             let endpoints = handler_endpoints.clone();
-            let response = runtime.spawn(async move { endpoints.respond(&body) });
+            let response = runtime.spawn(async move { endpoints.respond(&body).await });
             async move { response.await.map_err(|_| "the node is shutting down".to_owned())? }
         });
-        Self { peers: PeerClient { cluster, kind }, wait: wait.0, endpoints }
+        Self { cluster, component: id.to_owned(), wait: wait.0, endpoints }
     }
 
     /// Orders the samples of the endpoint `name` until the registration is dropped.
@@ -109,32 +144,84 @@ impl SampleOrdering {
             None => AbsentNodes::load(directory, Instant::now()),
         };
         let reporter = Arc::new(BacklogReporter {
-            backlog: Mutex::new(BacklogSource::Live(queue.clone())),
+            backlog: Mutex::new(BacklogSource::Live { queue: queue.clone(), prober: delivery.prober() }),
             absent: Mutex::new(absent),
             held_sources: Mutex::default(),
         });
         endpoints.insert(name.to_owned(), reporter.clone());
-        let rounds =
-            OrderingTask::new(self.peers.clone(), name, queue, reporter.clone(), directory, self.wait);
-        let task = attribution::spawn(rounds.run().in_current_span()).abort_handle();
-        OrderingRegistration { peers: self.peers.clone(), endpoint: name.to_owned(), reporter, task }
+
+        let peers = PeerClient {
+            cluster: self.cluster.clone(),
+            component: self.component.clone(),
+            kind: request_kind(&self.component),
+            endpoint: name.to_owned(),
+            queue_id: QueueId::new(&self.component, name),
+            endpoints: self.endpoints.clone(),
+        };
+        let probes = Probes { peers: peers.clone(), prober: delivery.prober() };
+        let rounds = OrderingTask::new(probes.clone(), queue.clone(), reporter.clone(), directory, self.wait);
+        let status = self.cluster.discovery_status(&self.component);
+
+        let task = async move {
+            tokio::join!(rounds.run(), publish_backlog(&probes.peers, &queue), probes.admit_node(status));
+        };
+        let task = attribution::spawn(task.in_current_span()).abort_handle();
+        OrderingRegistration { peers, reporter, task }
+    }
+}
+
+/// Keeps the peers informed whether the queue is behind, so that they wait for this node if it is lost.
+async fn publish_backlog(peers: &PeerClient, queue: &EndpointQueue) {
+    let mut behind_at = None;
+    loop {
+        if queue.is_behind() {
+            behind_at = Some(Instant::now());
+        }
+
+        let is_behind = behind_at.is_some_and(|at| at.elapsed() < BACKLOG_LINGER);
+        peers.cluster.set_backlog(peers.queue_id, is_behind);
+        sleep(BACKLOG_CHECK_INTERVAL).await;
     }
 }
 
 impl Endpoints {
-    fn respond(&self, body: &[u8]) -> Result<Bytes, String> {
-        let request: Request = messages::decode(body)?;
-        let (Request::Oldest { endpoint, .. } | Request::KeepsBacklog { endpoint, .. }) = &request;
-        let reporter = self.0.lock().get(endpoint).filter(|reporter| !reporter.has_expired()).cloned();
-        let reporter = reporter.ok_or("the node has no such endpoint")?;
-        match request {
+    fn names(&self, filter: impl Fn(&BacklogReporter) -> bool) -> Vec<String> {
+        let endpoints = self.0.lock();
+        endpoints.iter().filter(|(_, reporter)| filter(reporter)).map(|(name, _)| name.clone()).collect()
+    }
+
+    fn running_names(&self) -> Vec<String> {
+        self.names(|reporter| matches!(*reporter.backlog.lock(), BacklogSource::Live { .. }))
+    }
+
+    /// Returns the endpoint that corresponds to one on another node.
+    fn find(&self, address: &Address) -> Result<Arc<BacklogReporter>, String> {
+        let names = self.names(|reporter| !reporter.has_expired());
+        let name = sink::counterpart(&address.endpoint, &address.endpoints, &names);
+        let reporter = name.and_then(|name| self.0.lock().get(name).cloned());
+        reporter.ok_or_else(|| "the node has no such endpoint".to_owned())
+    }
+
+    async fn respond(&self, body: &[u8]) -> Result<Bytes, String> {
+        match messages::decode(body)? {
             Request::Oldest { sources, .. } if sources.len() > MAX_ROUND_SOURCES => {
                 Err("the request has too many sources".to_owned())
             }
-            Request::Oldest { sources, .. } => Ok(messages::encode(&reporter.report(sources))),
-            Request::KeepsBacklog { node, .. } => {
-                reporter.absent.lock().expect_return(node, Instant::now());
+            Request::Oldest { address, sources } => {
+                Ok(messages::encode(&self.find(&address)?.report(sources)))
+            }
+            Request::KeepsBacklog { address, node } => {
+                self.find(&address)?.absent.lock().expect_return(node, Instant::now());
                 Ok(Bytes::new())
+            }
+            Request::Probe(address) => {
+                let backlog = self.find(&address)?.backlog.lock().clone();
+                let BacklogSource::Live { prober, .. } = backlog else {
+                    return Err("the endpoint has stopped".to_owned());
+                };
+
+                let accepted = prober.probe().await == ProbeResult::Accepted;
+                Ok(messages::encode(&ProbeResponse { accepted }))
             }
         }
     }
@@ -148,7 +235,7 @@ impl BacklogReporter {
     fn report(&self, mut sources: Vec<u64>) -> Response {
         let backlog = self.backlog.lock().clone();
         let report = match backlog {
-            BacklogSource::Live(queue) => queue.report(&sources),
+            BacklogSource::Live { queue, .. } => queue.report(&sources),
             BacklogSource::Stopped { report, .. } => {
                 sources.sort_unstable();
                 let oldest = report.oldest.iter().filter(|(source, _)| sources.binary_search(source).is_ok());
@@ -162,7 +249,6 @@ impl BacklogReporter {
 /// An endpoint's registration for sample ordering. Dropping it stops the ordering task.
 pub(super) struct OrderingRegistration {
     peers: PeerClient,
-    endpoint: String,
     reporter: Arc<BacklogReporter>,
     task: AbortHandle,
 }
@@ -171,29 +257,20 @@ impl OrderingRegistration {
     /// Stops the endpoint without sending its held samples, and leaves its holds to its replacement.
     pub(super) async fn stop_for_replacement(&self, delivery: Delivery) -> DrainResult {
         *self.reporter.held_sources.lock() = delivery.queue().begin_round().sources;
-        delivery.shutdown_for_handover(Duration::ZERO).await.drained()
-    }
 
-    /// Runs the backlog transfer of a node that leaves, and announces a remainder that is certain or likely.
-    pub(super) async fn announce_remainder(&self, transfer: impl Future<Output = ShipResult>) {
-        let mut transfer = std::pin::pin!(transfer);
-        match timeout(SLOW_TRANSFER_THRESHOLD, &mut transfer).await {
-            Ok(ShipResult { remaining: 0, .. }) => {}
-            Ok(_) => self.announce_backlog().await,
-            Err(_) => _ = tokio::join!(transfer, self.announce_backlog()),
-        }
+        let (queue, _metrics) = delivery.into_queue();
+        queue.shutdown_for_handover(Duration::ZERO).await.drained
     }
 
     /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.
-    async fn announce_backlog(&self) {
-        let PeerClient { cluster, kind } = &self.peers;
-        let members = cluster.peers();
+    pub(super) async fn announce_backlog(&self) {
+        let members = self.peers.cluster.peers();
         let Some(node) = members.iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()) else {
             return;
         };
-        let body = messages::encode(&Request::KeepsBacklog { endpoint: self.endpoint.clone(), node });
+        let body = messages::encode(&Request::KeepsBacklog { address: self.peers.address(), node });
         let others = members.iter().filter(|peer| !peer.is_self);
-        let requests = join_all(others.map(|peer| cluster.request(&peer.name, kind, body.clone())));
+        let requests = join_all(others.map(|peer| self.peers.request(&peer.name, body.clone())));
         if timeout(ANNOUNCE_TIMEOUT, requests).await.is_err() {
             tracing::debug!("timed out notifying peers of the remaining backlog");
         }
@@ -203,8 +280,10 @@ impl OrderingRegistration {
 impl Drop for OrderingRegistration {
     fn drop(&mut self) {
         self.task.abort();
+        self.peers.cluster.set_backlog(self.peers.queue_id, false);
+
         let mut backlog = self.reporter.backlog.lock();
-        if let BacklogSource::Live(queue) = &*backlog {
+        if let BacklogSource::Live { queue, .. } = &*backlog {
             *backlog = BacklogSource::Stopped { report: Arc::new(queue.report_all()), at: Instant::now() };
         }
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cluster::{Peer, RequestError, State};
 use futures_util::future::join_all;
 use remote_write::{Activity, Coordinator, Decision, EndpointQueue, PeerState, Round};
@@ -12,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::messages::{self, Request, Response};
+use super::probes::Probes;
 use super::{BacklogReporter, PeerClient, absent};
 
 /// The interval between rounds while the limits advance. It doubles up to [`MAX_INTERVAL`] while they do not.
@@ -21,11 +23,14 @@ const MAX_INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(10);
 /// A shorter wait is part of every move, and is not logged.
 const LOG_AFTER: Duration = Duration::from_secs(10);
+/// How often a node that sends nothing checks whether the failure of its peers is an outage.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Queries the peers in rounds on behalf of one endpoint.
 pub(super) struct OrderingTask {
     peers: PeerClient,
-    endpoint: String,
+    probes: Probes,
+    next_probe: Instant,
     queue: Arc<EndpointQueue>,
     reporter: Arc<BacklogReporter>,
     directory: PathBuf,
@@ -39,16 +44,16 @@ pub(super) struct OrderingTask {
 
 impl OrderingTask {
     pub(super) fn new(
-        peers: PeerClient,
-        endpoint: &str,
+        probes: Probes,
         queue: Arc<EndpointQueue>,
         reporter: Arc<BacklogReporter>,
         directory: &Path,
         wait: Duration,
     ) -> Self {
         Self {
-            peers,
-            endpoint: endpoint.to_owned(),
+            peers: probes.peers.clone(),
+            probes,
+            next_probe: Instant::now(),
             queue,
             reporter,
             directory: directory.to_owned(),
@@ -69,13 +74,16 @@ impl OrderingTask {
                 Decision::default()
             } else {
                 let peers = self.query_peers(&round, &members, &absent).await;
-                self.coordinator.decide(&round, &peers, Instant::now())
-            };
-            if !round.sources.is_empty() {
+                let decision = self.coordinator.decide(&round, &peers, Instant::now());
                 self.queue.end_round(&round, &decision);
-            }
+
+                if decision.is_outage && round.activity == Activity::Idle {
+                    self.verify_outage(&peers).await;
+                }
+                decision
+            };
             self.log(&round, &decision);
-            self.save_peers(&round, &decision, &members, &absent).await;
+            self.save_peers(&decision, &members, &absent).await;
 
             interval = if decision.has_changed { MIN_INTERVAL } else { (interval * 2).min(MAX_INTERVAL) };
             let min_delay = MIN_INTERVAL.max(INTERVAL_PER_MEMBER * members.len() as u32);
@@ -89,6 +97,20 @@ impl OrderingTask {
         }
     }
 
+    /// Checks whether this node could deliver although its peers fail, as after its credentials were renewed.
+    async fn verify_outage(&mut self, peers: &BTreeMap<String, PeerState>) {
+        if Instant::now() < self.next_probe {
+            return;
+        }
+
+        let failing = peers.iter().filter(|(_, state)| state.has_activity(Activity::Failing));
+        let failing: Vec<&str> = failing.map(|(name, _)| name.as_str()).collect();
+        if self.probes.is_reachable_only_here(&failing).await {
+            self.coordinator.record_reachable(Instant::now());
+        }
+        self.next_probe = Instant::now() + PROBE_INTERVAL;
+    }
+
     /// Returns the members and the absent nodes. A node that is lost or returns meanwhile is in one of them.
     fn membership(&self) -> (Arc<Vec<Peer>>, Vec<(String, Duration)>) {
         let cluster = &self.peers.cluster;
@@ -96,6 +118,10 @@ impl OrderingTask {
         let members = cluster.peers();
         let before: BTreeSet<String> = lost.iter().map(|node| node.name.clone()).collect();
         lost.extend(cluster.lost_nodes().into_iter().filter(|node| !before.contains(&node.name)));
+
+        // A node that was not behind takes only the samples of its last seconds with it.
+        lost.retain(|node| self.peers.may_be_behind(&node.backlogs));
+
         let (mut absent, now) = (self.reporter.absent.lock(), Instant::now());
         absent.update(&members, lost, now);
         (members, absent.list(now))
@@ -108,27 +134,42 @@ impl OrderingTask {
         members: &[Peer],
         absent: &[(String, Duration)],
     ) -> BTreeMap<String, PeerState> {
-        let PeerClient { cluster, kind } = &self.peers;
-        let request = Request::Oldest { endpoint: self.endpoint.clone(), sources: round.sources.clone() };
-        let body = messages::encode(&request);
+        let cluster = &self.peers.cluster;
+        let body = messages::encode(&Request::Oldest {
+            address: self.peers.address(),
+            sources: round.sources.clone(),
+        });
         let others = || members.iter().filter(|member| !member.is_self);
-        let responses = join_all(others().map(|peer| cluster.request(&peer.name, kind, body.clone()))).await;
+        let responses =
+            join_all(others().map(|peer| self.request_while_member(&peer.name, body.clone()))).await;
 
-        let (mut states, mut absent) = (BTreeMap::new(), absent.to_vec());
+        let own_start = members.iter().find(|member| member.is_self).map(|member| member.started);
+        let mut states = BTreeMap::new();
+        let mut absent = absent.to_vec();
         for (peer, response) in others().zip(responses) {
             let state = match response.map(|body| messages::decode::<Response>(&body)) {
                 Ok(Ok(response)) => {
                     let (report, reported_absent) = response.into_parts();
+                    // The list passes only from older to newer processes, so that an entry cannot circulate.
+                    if Some(peer.started) < own_start {
+                        self.reporter.absent.lock().inherit(&reported_absent, members, Instant::now());
+                    }
                     absent.extend(reported_absent);
-                    PeerState::Reported(report)
+
+                    match peer.state {
+                        State::Terminating => PeerState::Leaving(report),
+                        State::Viewer | State::Participant => PeerState::Reported(report),
+                    }
                 }
                 // The peer lacks the endpoint or runs an earlier release. A viewer may not have loaded it
                 // yet.
                 Err(RequestError::Failed(_)) if peer.state != State::Viewer => continue,
-                Ok(Err(_)) | Err(_) => PeerState::Unresponsive,
+                Ok(Err(_)) | Err(_) if self.may_be_behind(peer) => PeerState::Unresponsive,
+                Ok(Err(_)) | Err(_) => PeerState::UnresponsiveWithoutBacklog,
             };
             states.insert(peer.name.clone(), state);
         }
+
         // A node that has not joined yet does not know its peers.
         if let Some(local_node) =
             members.iter().find(|member| member.is_self && member.state == State::Viewer)
@@ -152,8 +193,28 @@ impl OrderingTask {
         states
     }
 
+    /// Sends a request, and stops waiting for the response when the node is lost.
+    async fn request_while_member(&self, node: &str, body: Bytes) -> Result<Bytes, RequestError> {
+        let departure = async {
+            sleep(MAX_INTERVAL).await;
+            while self.peers.cluster.peers().iter().any(|peer| peer.name == node) {
+                sleep(MIN_INTERVAL).await;
+            }
+        };
+
+        tokio::select! {
+            response = self.peers.request(node, body) => response,
+            () = departure => Err(RequestError::UnknownPeer(node.to_owned())),
+        }
+    }
+
+    /// A viewer may not have opened its queue yet.
+    fn may_be_behind(&self, peer: &Peer) -> bool {
+        peer.state == State::Viewer || self.peers.may_be_behind(&peer.backlogs)
+    }
+
     fn log(&mut self, round: &Round, decision: &Decision) {
-        let (remote_name, targets) = (self.endpoint.as_str(), round.sources.len());
+        let (remote_name, targets) = (self.peers.endpoint.as_str(), round.sources.len());
         let list = |names: &BTreeSet<String>| Vec::from_iter(names.iter().map(String::as_str)).join(",");
         if !decision.abandoned.is_empty() {
             warn!(
@@ -178,22 +239,16 @@ impl OrderingTask {
         }
     }
 
-    /// Records the nodes that the next process must wait for, if any node may have a backlog.
-    async fn save_peers(
-        &mut self,
-        round: &Round,
-        decision: &Decision,
-        members: &[Peer],
-        absent: &[(String, Duration)],
-    ) {
+    /// Records the nodes that the next process must wait for.
+    async fn save_peers(&mut self, decision: &Decision, members: &[Peer], absent: &[(String, Duration)]) {
         let is_relevant = |name, ago| ago < self.wait || decision.awaited.contains(name);
         let absent = absent.iter().filter(|(name, ago)| is_relevant(name, *ago));
         let mut nodes: BTreeMap<_, _> = absent.map(|(name, ago)| (name.clone(), Some(*ago))).collect();
-        if round.activity == Activity::Failing || !nodes.is_empty() || !decision.awaited.is_empty() {
-            for member in members.iter().filter(|member| !member.is_self) {
-                nodes.entry(member.name.clone()).or_default();
-            }
+        let is_behind = |member: &&Peer| !member.is_self && self.peers.may_be_behind(&member.backlogs);
+        for member in members.iter().filter(is_behind) {
+            nodes.entry(member.name.clone()).or_default();
         }
+
         let summary: Vec<_> = nodes.iter().map(|(name, ago)| (name.clone(), ago.is_some())).collect();
         if self.saved_peers.as_ref() == Some(&summary) {
             return;

@@ -49,6 +49,8 @@ struct TestCluster {
     storage: TempDir,
     received: Arc<Mutex<Vec<i64>>>,
     wait: Duration,
+    /// The name of the endpoint on the nodes that start next.
+    endpoint: &'static str,
 }
 
 impl TestCluster {
@@ -58,6 +60,7 @@ impl TestCluster {
             storage: tempfile::tempdir().unwrap(),
             received: <_>::default(),
             wait,
+            endpoint: "e",
         }
     }
 
@@ -94,11 +97,11 @@ impl TestCluster {
                       batch_send_deadline = \"10ms\"\nmax_backoff = \"50ms\"\n}\n}";
         let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
         let directory = self.directory(number);
-        let mut config = config("e", &arguments.endpoint[0], &<_>::default(), &directory).unwrap();
+        let mut config = config(self.endpoint, &arguments.endpoint[0], &<_>::default(), &directory).unwrap();
         config.is_clustered = true;
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let delivery = Delivery::start(config, link.clone(), &metrics, &Handle::current()).unwrap();
-        let registration = ordering.register("e", &delivery, &directory);
+        let registration = ordering.register(self.endpoint, &delivery, &directory);
         (delivery, registration)
     }
 
@@ -130,18 +133,27 @@ impl Node {
         wait_until(|| self.delivery.queue().report(&[]).activity == Activity::Failing).await;
     }
 
+    /// Returns when this node knows whether `peer` is behind.
+    async fn wait_until_peer_is_behind(&self, peer: &str, is_behind: bool) {
+        let queue = QueueId::new("x", "e");
+        let matches = |member: &cluster::Peer| {
+            member.name == peer && member.backlogs.may_include(queue, &[]) == is_behind
+        };
+        wait_until(|| self.cluster.peers().iter().any(matches)).await;
+    }
+
     /// Stops without notifying the peers, with the backlog on disk.
     async fn crash(self) {
         self.cluster.shutdown();
         drop(self.registration);
-        drop(self.delivery.shutdown_for_handover(Duration::ZERO).await);
+        drop(self.delivery.into_queue().0.shutdown_for_handover(Duration::ZERO).await);
     }
 }
 
 async fn wait_until(mut condition: impl FnMut() -> bool) {
     let poll = async {
         while !condition() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(10)).await;
         }
     };
     timeout(Duration::from_secs(120), poll).await.expect("timed out waiting for the condition");
@@ -155,8 +167,7 @@ async fn wait_until_awaited(nodes: &TestCluster, number: u8, peer: &str) {
 
 #[tokio::test]
 async fn target_moving_during_outage_arrives_in_order() {
-    // The timeout is short, and does not run during the outage.
-    let nodes = TestCluster::new(Duration::from_secs(10));
+    let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
     a.scrape(&[1, 2]);
     a.wait_until_failing().await;
@@ -177,15 +188,67 @@ async fn backlog_of_restarted_node_arrives_first() {
     let b = nodes.start(2, &[1], true).await;
     a.scrape(&[1, 2]);
     a.wait_until_failing().await;
+    b.wait_until_peer_is_behind("n1", true).await;
     a.crash().await;
     wait_until(|| !b.cluster.lost_nodes().is_empty()).await;
     // A node that joins afterwards learns of the loss from its peers.
     wait_until_awaited(&nodes, 2, "n1").await;
     let c = nodes.start(3, &[2], true).await;
     c.scrape(&[3, 4]);
-    wait_until_awaited(&nodes, 3, "n2").await;
-    let _a = nodes.start(1, &[2], true).await;
+    wait_until_awaited(&nodes, 3, "n1").await;
+
+    // It keeps waiting when the peer that saw the loss is gone too.
+    b.cluster.leave(Duration::from_secs(10)).await;
+    wait_until(|| c.cluster.peers().len() == 1).await;
+    sleep(Duration::from_secs(3)).await;
+    assert!(nodes.received.lock().is_empty());
+
+    let _a = nodes.start(1, &[3], true).await;
     nodes.assert_received(&[1, 2, 3, 4]).await;
+}
+
+#[tokio::test]
+async fn node_with_a_new_url_waits_for_a_lost_node_with_the_old_one() {
+    let mut nodes = TestCluster::new(FOREVER);
+    let a = nodes.start(1, &[], false).await;
+    nodes.endpoint = "new";
+    let b = nodes.start(2, &[1], true).await;
+    a.scrape(&[1, 2]);
+    b.wait_until_peer_is_behind("n1", true).await;
+
+    a.crash().await;
+    wait_until(|| !b.cluster.lost_nodes().is_empty()).await;
+    b.scrape(&[3]);
+    wait_until_awaited(&nodes, 2, "n1").await;
+
+    let _a = nodes.start(1, &[2], true).await;
+    nodes.assert_received(&[1, 2, 3]).await;
+}
+
+#[tokio::test]
+async fn lost_node_without_a_backlog_is_not_awaited() {
+    let nodes = TestCluster::new(FOREVER);
+    let a = nodes.start(1, &[], true).await;
+    let b = nodes.start(2, &[1], true).await;
+    a.scrape(&[1]);
+    nodes.assert_received(&[1]).await;
+
+    b.wait_until_peer_is_behind("n1", false).await;
+    a.crash().await;
+    b.scrape(&[2]);
+    nodes.assert_received(&[1, 2]).await;
+}
+
+#[tokio::test]
+async fn node_that_reaches_the_receiver_stops_waiting_for_one_that_does_not() {
+    let nodes = TestCluster::new(Duration::from_millis(300));
+    let a = nodes.start(1, &[], false).await;
+    let b = nodes.start(2, &[1], true).await;
+    a.scrape(&[1]);
+    a.wait_until_failing().await;
+
+    b.scrape(&[2]);
+    nodes.assert_received(&[2]).await;
 }
 
 #[tokio::test]
@@ -207,8 +270,8 @@ async fn node_leaving_with_disk_backlog_is_awaited() {
     a.scrape(&[1]);
     a.wait_until_failing().await;
     a.cluster.drain(Duration::from_secs(10)).await;
-    wait_until(|| b.cluster.peers().iter().any(|peer| peer.state == cluster::State::Terminating)).await;
-    a.registration.announce_remainder(async { ShipResult { samples: 0, remaining: 1 } }).await;
+    wait_until(|| b.cluster.peers().iter().any(|peer| peer.state == State::Terminating)).await;
+    a.registration.announce_backlog().await;
     a.cluster.announce_leave().await;
     a.crash().await;
     wait_until(|| b.cluster.peers().len() == 1).await;
@@ -225,10 +288,11 @@ async fn first_node_after_full_restart_waits_for_previous_peers() {
     let b = nodes.start(2, &[1], false).await;
     a.scrape(&[1]);
     b.scrape(&[2]);
+    a.wait_until_failing().await;
     wait_until_awaited(&nodes, 2, "n1").await;
     tokio::join!(a.crash(), b.crash());
     let b = nodes.start(2, &[], true).await;
-    wait_until(|| b.cluster.peers()[0].state == cluster::State::Participant).await;
+    wait_until(|| b.cluster.peers()[0].state == State::Participant).await;
     // Another target shows that the node would have sent by now.
     b.delivery.consumer().consume(testkit::samples(TARGET + 1, 100, &[1.0]));
     nodes.assert_received(&[100]).await;

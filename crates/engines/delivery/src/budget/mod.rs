@@ -91,7 +91,7 @@ impl Quota {
     /// # Errors
     /// The directory cannot be created, or its volume cannot be measured.
     pub fn new(directory: &Path, max_bytes: Option<u64>) -> io::Result<Self> {
-        crate::spool::create_private_directory(directory)?;
+        crate::files::create_private_directory(directory)?;
         Ok(Self::on_volume(Volume::containing(directory)?, max_bytes))
     }
 

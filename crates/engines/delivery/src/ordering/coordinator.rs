@@ -7,29 +7,99 @@ use hashbrown::HashMap;
 use tokio::time::Instant;
 
 use super::{Activity, BacklogReport, Round};
+use crate::queue::Release;
+
+/// The longest wait for an unresponsive member that is not behind. By then it has either sent the data of its
+/// last seconds, or been declared lost.
+const MAX_WAIT_WITHOUT_BACKLOG: Duration = Duration::from_secs(10);
+/// How long [`Coordinator::record_reachable`] is valid.
+const REACHABLE_WINDOW: Duration = Duration::from_secs(10);
 
 /// The state of another node, as observed in one round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerState {
     /// The node has reported its backlog.
     Reported(BacklogReport),
-    /// The node is a member, but it has not reported.
+    /// The node has reported its backlog, and is about to transfer it. Its grace period limits the wait.
+    Leaving(BacklogReport),
+    /// The node is a member that may be behind, but it has not reported.
     Unresponsive,
+    /// The node is a member that was not behind, but it has not reported.
+    UnresponsiveWithoutBacklog,
     /// The node disappeared this long ago, and it may have a backlog on its disk.
     Missing(Duration),
+}
+
+impl PeerState {
+    fn report(&self) -> Option<&BacklogReport> {
+        match self {
+            Self::Reported(report) | Self::Leaving(report) => Some(report),
+            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(_) => None,
+        }
+    }
+
+    /// Returns whether the node has reported this activity.
+    #[must_use]
+    pub fn has_activity(&self, activity: Activity) -> bool {
+        self.report().is_some_and(|report| report.activity == activity)
+    }
+
+    /// Returns whether the node may never deliver its backlog, so that the wait for it needs a timeout.
+    fn is_unavailable(&self) -> bool {
+        match self {
+            Self::Reported(report) => matches!(report.activity, Activity::Failing | Activity::Stuck),
+            Self::Leaving(_) => false,
+            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(_) => true,
+        }
+    }
 }
 
 /// The result of a round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
-    /// For each source, the newest time that may be sent. Empty while the backlog of some node is unknown.
-    pub limits: Vec<(u64, i64)>,
+    /// What may be sent of each source. A source is absent while it waits for a node whose backlog is
+    /// unknown.
+    pub limits: Vec<(u64, Release)>,
     /// The nodes that this one waits for.
     pub awaited: BTreeSet<String>,
     /// The nodes whose wait timed out in this round. The receiver may reject their older data.
     pub abandoned: BTreeSet<String>,
+    /// The number of sources that stopped waiting for those nodes.
+    pub expired_sources: usize,
+    /// Whether requests fail on some node and succeed on none.
+    pub is_outage: bool,
     /// Whether the limits differ from those of the previous round.
     pub has_changed: bool,
+}
+
+/// What some nodes together allow.
+#[derive(Default)]
+struct Constraints<'a> {
+    nodes: Vec<&'a String>,
+    oldest: HashMap<u64, i64>,
+    /// Whether one of the nodes may have older data of any source.
+    is_unknown: bool,
+}
+
+impl<'a> Constraints<'a> {
+    fn add(&mut self, name: &'a String, state: &PeerState) {
+        self.nodes.push(name);
+        let Some(report) = state.report() else {
+            self.is_unknown = true;
+            return;
+        };
+
+        for &(source, time) in &report.oldest {
+            self.oldest.entry(source).and_modify(|oldest| *oldest = time.min(*oldest)).or_insert(time);
+        }
+    }
+
+    fn release(&self, source: u64) -> Release {
+        if self.is_unknown {
+            return Release::Nothing;
+        }
+        self.oldest.get(&source).map_or(Release::All, |oldest| Release::UpTo(*oldest))
+    }
 }
 
 /// Keeps the timeouts of one endpoint between rounds.
@@ -39,22 +109,27 @@ pub struct Coordinator {
     last_round: Option<Instant>,
     /// Whether nothing has been held since the last round.
     is_suspended: bool,
+    reachable_at: Option<Instant>,
     /// How long each member has not responded, or has failed to deliver while others could.
     unavailable_for: BTreeMap<String, Duration>,
+    /// How long each source has waited for unavailable nodes while the receiver worked.
+    waited_for: HashMap<u64, Duration>,
     /// How long this node has been out of memory while the nodes that it waits for did nothing.
     stalled_for: Duration,
     previous: Decision,
 }
 
 impl Coordinator {
-    /// Creates a coordinator that waits for an unavailable node for `timeout`.
+    /// Creates a coordinator that waits for unavailable nodes for `timeout`.
     #[must_use]
     pub fn new(timeout: Duration) -> Self {
         Self {
             timeout,
             last_round: None,
             is_suspended: true,
+            reachable_at: None,
             unavailable_for: BTreeMap::new(),
+            waited_for: HashMap::new(),
             stalled_for: Duration::ZERO,
             previous: Decision::default(),
         }
@@ -62,234 +137,170 @@ impl Coordinator {
 
     /// Notes that nothing is held. The time until the next round counts towards no timeout.
     pub fn suspend(&mut self) {
-        (self.is_suspended, self.stalled_for, self.previous) = (true, Duration::ZERO, Decision::default());
+        self.is_suspended = true;
+        self.waited_for = HashMap::new();
+        self.stalled_for = Duration::ZERO;
+        self.previous = Decision::default();
+    }
+
+    /// Notes that this node could deliver although its peers fail, so that there is no outage.
+    pub fn record_reachable(&mut self, now: Instant) {
+        self.reachable_at = Some(now);
     }
 
     /// Decides what may be sent, given the state of every other node.
     pub fn decide(&mut self, round: &Round, peers: &BTreeMap<String, PeerState>, now: Instant) -> Decision {
-        let mut elapsed = self.last_round.replace(now).map_or(Duration::ZERO, |last| now - last);
-        if std::mem::take(&mut self.is_suspended) {
-            // An unavailable peer may have recovered unnoticed during a long suspension.
-            if elapsed > self.timeout {
-                self.unavailable_for.clear();
-            }
-            elapsed = Duration::ZERO;
-        }
-        let reports = || {
-            peers.iter().filter_map(|(name, state)| match state {
-                PeerState::Reported(report) => Some((name, report)),
-                _ => None,
-            })
-        };
-        let any_node_is = |activity| {
-            round.activity == activity || reports().any(|(_, peer_report)| peer_report.activity == activity)
-        };
-        let is_receiver_up = any_node_is(Activity::Delivering);
-        let is_outage = !is_receiver_up && any_node_is(Activity::Failing) && !self.timeout.is_zero();
-        self.advance_timeouts(peers, elapsed, is_receiver_up);
+        let elapsed = self.begin_round(now);
+        let is_outage = self.is_outage(round, peers, now);
+        self.advance_node_timeouts(peers, elapsed, is_outage);
 
-        let mut limits: HashMap<u64, i64> = round.sources.iter().map(|source| (*source, i64::MAX)).collect();
-        let (mut decision, mut is_unknown) = (Decision::default(), false);
+        let mut decision = Decision { is_outage, ..Decision::default() };
+        let mut available = Constraints::default();
+        let mut unavailable = Constraints::default();
         for (name, state) in peers {
-            if matches!(state, PeerState::Reported(report) if report.oldest.is_empty()) {
+            if state.report().is_some_and(|report| report.oldest.is_empty()) {
                 continue;
             }
-            let unavailable_for = match state {
-                PeerState::Missing(missing_for) => Some(*missing_for),
-                _ => self.unavailable_for.get(name).copied(),
-            };
-            if !is_outage && unavailable_for.is_some_and(|time| time >= self.timeout) {
-                decision.abandoned.extend(self.previous.awaited.get(name).cloned());
-                continue;
-            }
-            decision.awaited.insert(name.clone());
-            let PeerState::Reported(report) = state else {
-                is_unknown = true;
-                continue;
-            };
-            for (source, oldest) in &report.oldest {
-                if let Some(limit) = limits.get_mut(source) {
-                    *limit = (*limit).min(*oldest);
-                }
-            }
-        }
-        if !is_unknown {
-            decision.limits = round.sources.iter().map(|source| (*source, limits[source])).collect();
-            decision.limits.sort_unstable();
-        }
-        decision.has_changed = decision.limits != self.previous.limits;
 
-        // Two nodes that are out of memory can each have the data that the other needs deep in their logs.
-        let is_idle = |(name, report): (&String, &BacklogReport)| {
-            report.activity == Activity::Idle || !decision.awaited.contains(name)
-        };
-        let is_stalled = round.is_full
-            && round.activity == Activity::Idle
-            && !is_unknown
-            && !decision.has_changed
-            // A busy peer may be waiting for data that this node cannot read until it frees memory.
-            && (reports().all(is_idle) || round.waits_for_own_log && !is_outage);
-        self.stalled_for = if is_stalled { self.stalled_for + elapsed } else { Duration::ZERO };
-        if is_stalled && self.stalled_for >= self.timeout {
-            decision.limits.iter_mut().for_each(|(_, limit)| *limit = i64::MAX);
-            decision.abandoned.append(&mut decision.awaited);
+            if !state.is_unavailable() {
+                available.add(name, state);
+            } else if is_outage || !self.has_timed_out(name, state) {
+                unavailable.add(name, state);
+            } else if self.previous.awaited.contains(name) {
+                decision.abandoned.insert(name.clone());
+                decision.expired_sources = round.sources.len();
+            }
         }
+        decision.awaited = available.nodes.iter().chain(&unavailable.nodes).copied().cloned().collect();
+
+        self.limit_sources(round, &available, &unavailable, elapsed, &mut decision);
+        decision.has_changed = decision.limits != self.previous.limits;
+        self.break_deadlock(round, peers, elapsed, &mut decision);
+
         self.previous = decision.clone();
         decision
     }
 
-    fn advance_timeouts(
+    /// Returns the time since the previous round that counts towards the timeouts.
+    fn begin_round(&mut self, now: Instant) -> Duration {
+        let elapsed = self.last_round.replace(now).map_or(Duration::ZERO, |last| now - last);
+        if !std::mem::take(&mut self.is_suspended) {
+            return elapsed;
+        }
+
+        // An unavailable peer may have recovered unnoticed during a long suspension.
+        if elapsed > self.timeout {
+            self.unavailable_for.clear();
+        }
+        Duration::ZERO
+    }
+
+    fn is_outage(&self, round: &Round, peers: &BTreeMap<String, PeerState>, now: Instant) -> bool {
+        let any_node_is =
+            |activity| round.activity == activity || peers.values().any(|peer| peer.has_activity(activity));
+        let is_reachable = self.reachable_at.is_some_and(|at| now - at < REACHABLE_WINDOW);
+        let is_receiver_up = is_reachable || any_node_is(Activity::Delivering);
+
+        !is_receiver_up && any_node_is(Activity::Failing) && !self.timeout.is_zero()
+    }
+
+    fn advance_node_timeouts(
         &mut self,
         peers: &BTreeMap<String, PeerState>,
         elapsed: Duration,
-        is_receiver_up: bool,
+        is_outage: bool,
     ) {
         let mut previous_times = std::mem::take(&mut self.unavailable_for);
         for (name, state) in peers {
-            let timeout_advances = match state {
-                PeerState::Unresponsive => true,
-                PeerState::Reported(report) if report.activity == Activity::Stuck => true,
-                PeerState::Reported(report) if report.activity == Activity::Failing => is_receiver_up,
-                PeerState::Reported(_) | PeerState::Missing(_) => continue,
-            };
-            let time =
-                previous_times.remove(name).map(|time| if timeout_advances { time + elapsed } else { time });
-            self.unavailable_for.insert(name.clone(), time.unwrap_or_default());
+            if !state.is_unavailable() || matches!(state, PeerState::Missing(_)) {
+                continue;
+            }
+
+            // Failing requests show nothing about a node while those of all nodes fail.
+            let is_excused = is_outage && state.has_activity(Activity::Failing);
+            let elapsed = if is_excused { Duration::ZERO } else { elapsed };
+            let time = previous_times.remove(name).map_or(Duration::ZERO, |time| time + elapsed);
+            self.unavailable_for.insert(name.clone(), time);
         }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::Activity::{Delivering, Failing, Idle};
-    use super::*;
-
-    const TIMEOUT: Duration = Duration::from_secs(30);
-
-    /// A node that holds source 7.
-    struct Node {
-        coordinator: Coordinator,
-        now: Instant,
-        is_full: bool,
-        waits_for_own_log: bool,
+    fn has_timed_out(&self, name: &str, state: &PeerState) -> bool {
+        let unavailable_for = self.unavailable_for.get(name).copied().unwrap_or_default();
+        match state {
+            PeerState::Missing(missing_for) => *missing_for >= self.timeout,
+            PeerState::UnresponsiveWithoutBacklog => {
+                unavailable_for >= self.timeout.min(MAX_WAIT_WITHOUT_BACKLOG)
+            }
+            _ => unavailable_for >= self.timeout,
+        }
     }
 
-    impl Node {
-        fn new() -> Self {
-            Self {
-                coordinator: Coordinator::new(TIMEOUT),
-                now: Instant::now(),
-                is_full: false,
-                waits_for_own_log: false,
+    /// Sets the limit of each source. A source has one timeout for all unavailable nodes, so that the waits
+    /// for successive losses do not add up.
+    fn limit_sources(
+        &mut self,
+        round: &Round,
+        available: &Constraints<'_>,
+        unavailable: &Constraints<'_>,
+        elapsed: Duration,
+        decision: &mut Decision,
+    ) {
+        let previous_times = std::mem::take(&mut self.waited_for);
+        let mut expired_sources = 0;
+
+        for &source in &round.sources {
+            let mut release = unavailable.release(source);
+            let previous_time = previous_times.get(&source).copied();
+            let is_waiting = release < Release::All && !decision.is_outage;
+            let time = if is_waiting {
+                Some(previous_time.map_or(Duration::ZERO, |time| time + elapsed))
+            } else {
+                previous_time
+            };
+            self.waited_for.extend(time.map(|time| (source, time)));
+
+            if is_waiting && time >= Some(self.timeout) {
+                release = Release::All;
+                expired_sources += usize::from(previous_time < Some(self.timeout));
+            }
+
+            // A source without a new limit keeps the one from an earlier round, which is still valid.
+            let release = release.min(available.release(source));
+            if release > Release::Nothing {
+                decision.limits.push((source, release));
             }
         }
+        decision.limits.sort_unstable();
 
-        /// Runs a round each second, and returns the last decision.
-        fn run(&mut self, rounds: u32, activity: Activity, peers: &[(&str, PeerState)]) -> Decision {
-            let peers = peers.iter().map(|(name, state)| ((*name).to_owned(), state.clone())).collect();
-            let round = Round {
-                sources: vec![7],
-                activity,
-                is_full: self.is_full,
-                waits_for_own_log: self.waits_for_own_log,
-                epoch: 0,
-            };
-            let decide = |_| {
-                self.now += Duration::from_secs(1);
-                self.coordinator.decide(&round, &peers, self.now)
-            };
-            (0..rounds).map(decide).collect::<Vec<_>>().pop().unwrap()
+        if expired_sources > 0 {
+            decision.abandoned.extend(unavailable.nodes.iter().copied().cloned());
+            decision.expired_sources = decision.expired_sources.max(expired_sources);
         }
     }
 
-    fn reported(time: i64, activity: Activity) -> PeerState {
-        PeerState::Reported(BacklogReport { activity, oldest: vec![(7, time)] })
-    }
+    /// Releases everything if no node makes progress. Two nodes that are out of memory can each have the data
+    /// that the other needs deep in their logs.
+    fn break_deadlock(
+        &mut self,
+        round: &Round,
+        peers: &BTreeMap<String, PeerState>,
+        elapsed: Duration,
+        decision: &mut Decision,
+    ) {
+        let awaited = || decision.awaited.iter().filter_map(|name| peers.get(name));
+        let are_peers_idle = awaited().all(|peer| peer.has_activity(Activity::Idle));
+        let is_stalled = round.is_full
+            && round.activity == Activity::Idle
+            && awaited().all(|peer| matches!(peer, PeerState::Reported(_)))
+            && !decision.has_changed
+            // A busy peer may be waiting for data that this node cannot read until it frees memory.
+            && (are_peers_idle || round.waits_for_own_log && !decision.is_outage);
 
-    #[test]
-    fn limit_is_oldest_data_of_any_peer() {
-        let empty = PeerState::Reported(BacklogReport::default());
-        let decision =
-            Node::new().run(1, Idle, &[("a", reported(20, Idle)), ("b", reported(10, Idle)), ("c", empty)]);
-        assert_eq!((decision.limits, decision.awaited.len()), (vec![(7, 10)], 2));
-        assert_eq!(Node::new().run(1, Idle, &[]).limits, [(7, i64::MAX)]);
-    }
-
-    #[test]
-    fn idle_node_detects_outage_from_peer_reports() {
-        assert_eq!(Node::new().run(3600, Idle, &[("a", reported(10, Failing))]).limits, [(7, 10)]);
-    }
-
-    #[test]
-    fn peer_draining_long_backlog_never_times_out() {
-        let mut node = Node { is_full: true, ..Node::new() };
-        assert_eq!(node.run(3600, Idle, &[("a", reported(10, Delivering))]).limits, [(7, 10)]);
-    }
-
-    #[test]
-    fn failing_or_unresponsive_peer_times_out() {
-        for state in [reported(10, Failing), PeerState::Unresponsive] {
-            let (mut node, peers) = (Node::new(), [("a", state)]);
-            assert_eq!(node.run(30, Delivering, &peers).awaited.len(), 1);
-            let decision = node.run(1, Delivering, &peers);
-            assert_eq!((decision.limits, decision.abandoned.len()), (vec![(7, i64::MAX)], 1));
-            assert!(
-                node.run(1, Delivering, &peers).abandoned.is_empty(),
-                "an abandoned peer is reported only once"
-            );
+        self.stalled_for = if is_stalled { self.stalled_for + elapsed } else { Duration::ZERO };
+        if is_stalled && self.stalled_for >= self.timeout {
+            decision.limits.iter_mut().for_each(|(_, limit)| *limit = Release::All);
+            decision.abandoned.append(&mut decision.awaited);
+            decision.expired_sources = round.sources.len();
         }
-    }
-
-    #[test]
-    fn peer_with_failed_disk_times_out_while_no_node_delivers() {
-        let (mut node, peers) = (Node::new(), [("a", reported(i64::MIN, Activity::Stuck))]);
-        assert_eq!(node.run(30, Idle, &peers).limits, [(7, i64::MIN)]);
-        assert_eq!(node.run(1, Idle, &peers).limits, [(7, i64::MAX)]);
-    }
-
-    #[test]
-    fn timeout_restarts_after_long_suspension() {
-        let (mut node, peers) = (Node::new(), [("a", reported(10, Failing))]);
-        node.run(31, Delivering, &peers);
-        node.coordinator.suspend();
-        assert_eq!(node.run(1, Delivering, &peers).limits, [(7, i64::MAX)]);
-        node.coordinator.suspend();
-        node.now += 2 * TIMEOUT;
-        assert_eq!(node.run(1, Delivering, &peers).limits, [(7, 10)]);
-    }
-
-    #[test]
-    fn missing_peer_is_awaited_until_timeout_and_outage_end() {
-        let missing = |seconds| [("a", PeerState::Missing(Duration::from_secs(seconds)))];
-        let mut node = Node::new();
-        assert_eq!(node.run(1, Delivering, &missing(29)).limits, []);
-        assert_eq!(node.run(1, Failing, &missing(600)).limits, []);
-        assert_eq!(node.run(1, Delivering, &missing(601)).limits, [(7, i64::MAX)]);
-    }
-
-    #[test]
-    fn node_blocked_on_own_log_stops_waiting_for_busy_peer() {
-        let mut node = Node { is_full: true, waits_for_own_log: true, ..Node::new() };
-        assert_eq!(node.run(100, Idle, &[("a", reported(10, Failing))]).limits, [(7, 10)]);
-        assert_eq!(node.run(29, Idle, &[("a", reported(10, Delivering))]).limits, [(7, 10)]);
-        assert_eq!(node.run(1, Idle, &[("a", reported(10, Delivering))]).limits, [(7, i64::MAX)]);
-    }
-
-    #[test]
-    fn zero_timeout_never_waits_for_missing_peer() {
-        let mut node = Node { coordinator: Coordinator::new(Duration::ZERO), ..Node::new() };
-        assert_eq!(
-            node.run(1, Failing, &[("a", PeerState::Missing(Duration::ZERO))]).limits,
-            [(7, i64::MAX)]
-        );
-    }
-
-    #[test]
-    fn out_of_memory_node_stops_waiting_for_idle_peer() {
-        let (mut node, peers) = (Node::new(), [("a", reported(10, Idle))]);
-        assert_eq!(node.run(100, Idle, &peers).limits, [(7, 10)]);
-        node.is_full = true;
-        assert_eq!(node.run(29, Idle, &peers).limits, [(7, 10)]);
-        assert_eq!(node.run(1, Idle, &peers).limits, [(7, i64::MAX)]);
     }
 }

@@ -6,7 +6,8 @@
 //! nodes can wait for each other, and it does not matter how the data came to be where it is.
 //!
 //! A peer that is gone, does not respond, or cannot deliver while others can is waited for only for a limited
-//! time. The limit does not apply while no node can deliver, because waiting then costs nothing.
+//! time, and a source waits no longer than that for all such peers together. The limit does not apply while
+//! no node can deliver, because waiting then costs nothing.
 //!
 //! This module has no I/O. The caller runs rounds: [`Endpoint::begin_round`], then [`Endpoint::report`] on
 //! every peer, then [`Coordinator::decide`] and [`Endpoint::end_round`].
@@ -14,6 +15,8 @@
 mod coordinator;
 #[cfg(test)]
 mod simulation;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
@@ -86,9 +89,13 @@ impl<P: Payload> Endpoint<P> {
     /// Releases what the decision allows.
     pub fn end_round(&self, round: &Round, decision: &Decision) {
         self.update_queue(|queue| queue.apply_peer_limits(round.epoch, decision.limits.iter().copied()));
-        if !decision.abandoned.is_empty() {
-            self.counters.pauses_expired.inc_by(round.sources.len() as u64);
-        }
+        self.counters.pauses_expired.inc_by(decision.expired_sources as u64);
+    }
+
+    /// Returns whether the endpoint has more undelivered data than that of the last seconds.
+    pub fn is_behind(&self) -> bool {
+        let has_failing_tenant = !self.partitions.tenants().is_empty();
+        has_failing_tenant || self.with_queue(|queue| queue.is_behind(Instant::now()))
     }
 
     /// Reports the undelivered data of `sources`. Isolated data does not count: it may never be delivered.

@@ -52,6 +52,7 @@ impl Node {
             deadline: Duration::ZERO,
             spill_after: Duration::ZERO,
             disk: true,
+            order: crate::SendOrder::Strict,
         };
         let mut queue = Queue::new(limits, 1, 1);
         queue.set_coordination(coordination);

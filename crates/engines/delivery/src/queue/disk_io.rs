@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::{Item, Lane, MAX_GRACE, Queue, Wake};
+use super::{DiskBacklog, Item, Lane, MAX_GRACE, Queue, SpoolState, Wake};
 use crate::payload::Payload;
 
 /// A batch to be written to disk.
@@ -31,7 +31,10 @@ impl<P: Payload> Queue<P> {
             bytes += item.bytes;
             writes.push(PendingWrite { payload: item.payload.clone(), front });
         }
-        self.writing = !writes.is_empty();
+
+        if !writes.is_empty() {
+            self.spool = SpoolState::Writing;
+        }
         writes
     }
 
@@ -44,7 +47,7 @@ impl<P: Payload> Queue<P> {
                 if let Some(item) = self.back.pop_front() {
                     self.back_bytes -= item.bytes;
                     self.subtract_pending(&item);
-                    self.behind = true;
+                    self.backlog.mark_unread();
                     self.index_unread(&item.payload, record);
                 }
                 continue;
@@ -61,9 +64,10 @@ impl<P: Payload> Queue<P> {
     /// Returns how many bytes to read from disk now. It is zero while the front is more than half full, so
     /// that reads are large.
     pub fn read_capacity(&self) -> usize {
-        let limit = self.front_limit();
+        let limit = self.backlog_limit();
         // Held payloads do not block reads unless they use too much memory.
-        let should_read = self.behind && self.front_bytes <= limit / 2 && !self.is_full_of_holds();
+        let should_read =
+            self.backlog.has_records() && self.front_bytes <= limit / 2 && !self.is_full_of_holds();
         if should_read { (limit - self.front_bytes).max(1) } else { 0 }
     }
 
@@ -90,17 +94,27 @@ impl<P: Payload> Queue<P> {
         Wake { all_lanes, ..Wake::default() }
     }
 
+    /// Notes that an earlier process has left no records, so that a new queue does not count as behind.
+    pub fn mark_log_empty(&mut self) {
+        self.backlog = DiskBacklog::Drained;
+    }
+
     /// Completes a [`Queue::begin_write`], whether or not it succeeded. `behind` indicates unread records on
     /// disk. If there are none, the back moves to the front.
     pub fn finish_write(&mut self, behind: bool, now: Instant) -> Wake {
-        self.behind = behind;
-        self.writing = false;
+        if self.spool == SpoolState::Writing {
+            self.spool = SpoolState::Active;
+        }
         self.holds.clear_renumbered();
-        if !behind {
+
+        if behind {
+            self.backlog.mark_unread();
+        } else {
             // Stop waiting for records that were unreadable or evicted.
             self.index.clear();
-            self.is_indexed = true;
+            self.backlog = DiskBacklog::Drained;
         }
+
         let all_lanes = self.promote_from_back(now) || self.release_ready();
         Wake { all_lanes, idle: self.is_empty(), ..Wake::default() }
     }
@@ -109,9 +123,10 @@ impl<P: Payload> Queue<P> {
     /// any moved.
     pub(super) fn promote_from_back(&mut self, now: Instant) -> bool {
         let mut moved = false;
-        while !self.behind && !self.writing {
-            let fits =
-                |item: &Item<P>| self.front_bytes == 0 || self.front_bytes + item.bytes <= self.front_limit();
+        while !self.backlog.has_records() && self.spool != SpoolState::Writing {
+            let fits = |item: &Item<P>| {
+                self.front_bytes == 0 || self.front_bytes + item.bytes <= self.backlog_limit()
+            };
             if !self.back.front().is_some_and(fits) {
                 break;
             }
@@ -142,7 +157,7 @@ impl<P: Payload> Queue<P> {
     /// Returns when the next write is due. After `None`, the caller is woken when that changes.
     pub fn next_write(&mut self, now: Instant) -> Option<Instant> {
         let next = self.write_due(now);
-        self.is_spool_sleeping = next.is_none();
+        self.spool = if next.is_none() { SpoolState::Sleeping } else { SpoolState::Active };
         next
     }
 
@@ -165,13 +180,13 @@ impl<P: Payload> Queue<P> {
         if self.back.is_empty() { front } else { Some(now) }
     }
 
-    /// Returns the rows that exist only in memory. `first` is the first record on disk, and earlier records
-    /// were evicted.
-    pub fn missing_rows(&self, first: u64) -> usize {
-        let front = self.lanes.iter().flat_map(|lane| lane.items());
-        let is_missing = |item: &&Item<P>| item.record.is_none_or(|record| record < first);
-        let missing = front.chain(&self.back).chain(self.holds.items()).filter(is_missing);
-        missing.map(|item| item.payload.rows()).sum()
+    /// Returns the payloads that exist only in memory. `first` is the first record on disk, and earlier
+    /// records were evicted.
+    pub fn missing_from_log(&self, first: u64) -> Vec<P> {
+        let in_lanes = self.lanes.iter().flat_map(|lane| lane.items());
+        let items = in_lanes.chain(self.holds.items()).chain(&self.back);
+        let missing = items.filter(|item| item.record.is_none_or(|record| record < first));
+        missing.map(|item| item.payload.clone()).collect()
     }
 
     /// Switches to memory-only operation, because the disk is unusable.

@@ -10,7 +10,8 @@ use hashbrown::{HashMap, HashSet};
 use tokio::time::Instant;
 
 use super::holds::Pause;
-use super::{DiskIndex, EnqueueError, Item, Queue, Wake};
+use super::{DiskBacklog, DiskIndex, EnqueueError, Intake, Item, Queue, Release, SpoolState, Wake};
+use crate::config::SendOrder;
 use crate::payload::Payload;
 
 /// The longest explicit pause, not counting the time in which requests fail. It prevents a deadlock between
@@ -44,7 +45,9 @@ impl<P: Payload> Queue<P> {
     /// Sets the coordination. The queue must still be empty.
     pub fn set_coordination(&mut self, coordination: Coordination) {
         self.coordination = coordination;
-        self.is_indexed = !self.limits.disk;
+        if self.backlog.has_records() {
+            self.backlog = DiskBacklog::Unindexed;
+        }
     }
 
     /// Returns whether the queue needs an index of the records that an earlier process has left.
@@ -56,17 +59,19 @@ impl<P: Payload> Queue<P> {
     pub fn load_index(&mut self, index: DiskIndex) {
         if self.coordination == Coordination::Holds {
             for source in index.sources().filter(|source| P::can_move(*source)) {
-                self.hold(source, index.range(source).map_or(i64::MIN, |(_, newest)| newest));
+                self.hold(source, index.range(source).map(|(_, newest)| newest));
             }
         }
         self.index = index;
-        self.is_indexed = true;
+        if self.backlog == DiskBacklog::Unindexed {
+            self.backlog = DiskBacklog::Unread;
+        }
     }
 
     /// Begins or restarts a hold for data up to the time `newest`.
-    fn hold(&mut self, source: u64, newest: i64) {
+    fn hold(&mut self, source: u64, newest: Option<i64>) {
         self.epoch += 1;
-        let limit = if self.coordination == Coordination::Holds { i64::MIN } else { i64::MAX };
+        let limit = if self.coordination == Coordination::Holds { Release::Nothing } else { Release::All };
         let hold = self.holds.begin(source, limit, self.epoch);
         hold.newest = hold.newest.max(newest);
     }
@@ -74,22 +79,26 @@ impl<P: Payload> Queue<P> {
     /// Notes a payload that this node has produced.
     pub(super) fn record_produced(&mut self, payload: &P) {
         if let Some(hold) = self.holds.get_mut(payload.source()) {
-            (hold.newest, hold.awaits_data) = (hold.newest.max(payload.time()), false);
+            hold.newest = hold.newest.max(Some(payload.time()));
+            hold.awaits_data = false;
         }
     }
 
     /// Holds the data that `source` produces from now on, at least until [`Queue::resume`]. A repeated call
     /// makes [`Queue::is_acknowledged`] cover the data produced so far.
     pub fn pause(&mut self, source: u64) {
-        if self.closed {
+        if self.intake != Intake::Open || self.limits.order == SendOrder::LiveFirst {
             return;
         }
+
         let held = self.holds.get(source).and_then(|hold| hold.range());
-        let until = union(held, self.time_range_outside_front(source)).map_or(i64::MIN, |(_, newest)| newest);
-        self.hold(source, until);
+        let newest = union(held, self.time_range_outside_front(source)).map(|(_, newest)| newest);
+        self.hold(source, newest);
+
         if let Some(hold) = self.holds.get_mut(source) {
-            let exempt_until = hold.pause.map_or(until, |pause| pause.exempt_until);
-            hold.pause = Some(Pause { age: Duration::ZERO, exempt_until, awaited_until: until });
+            let awaited = newest.map_or(Release::Nothing, Release::UpTo);
+            let exempt = hold.pause.map_or(awaited, |pause| pause.exempt);
+            hold.pause = Some(Pause { age: Duration::ZERO, exempt, awaited });
             hold.awaits_data = true;
         }
     }
@@ -109,39 +118,43 @@ impl<P: Payload> Queue<P> {
     /// # Errors
     /// As [`Queue::enqueue`].
     pub fn adopt(&mut self, payloads: Vec<P>, now: Instant) -> Result<Wake, EnqueueError> {
-        if self.closed {
-            return Err(EnqueueError::Closed);
-        }
-        let used = self.usage().bytes;
-        let bytes = payloads.iter().map(P::bytes).sum::<usize>();
-        if used > 0 && used + bytes > self.total_limit() {
-            return Err(EnqueueError::Full);
-        }
+        self.check_capacity(payloads.iter().map(P::bytes).sum())?;
+
         for payload in payloads {
             if self.coordination == Coordination::Holds && P::can_move(payload.source()) {
-                self.hold(payload.source(), payload.time());
+                self.hold(payload.source(), Some(payload.time()));
             }
+
             let bytes = payload.bytes();
             let item = self.new_item(payload, bytes, now);
-            self.route(item);
+            if self.has_older_outside_front() || !self.fits(&item, self.backlog_limit()) {
+                self.push_to_back(item);
+            } else {
+                self.push_new_to_front(item);
+            }
         }
+
         self.release_ready();
         Ok(self.wake_after(true))
     }
 
     /// Returns the current epoch, and up to `max` held sources that wait for other nodes.
     pub fn awaiting_peers(&self, max: usize) -> (u64, Vec<u64>) {
-        let waiting = self.holds.iter().filter(|(_, hold)| hold.limit < i64::MAX);
+        let waiting = self.holds.iter().filter(|(_, hold)| hold.limit < Release::All);
         (self.epoch, waiting.map(|(source, _)| source).take(max).collect())
     }
 
-    /// Applies, for each source, the time of the oldest data that other nodes have reported since `epoch`.
-    pub fn apply_peer_limits(&mut self, epoch: u64, limits: impl IntoIterator<Item = (u64, i64)>) -> Wake {
+    /// Applies, for each source, what the reports of other nodes since `epoch` allow.
+    pub fn apply_peer_limits(
+        &mut self,
+        epoch: u64,
+        limits: impl IntoIterator<Item = (u64, Release)>,
+    ) -> Wake {
         for (source, limit) in limits {
             let Some(hold) = self.holds.get_mut(source).filter(|hold| hold.epoch <= epoch) else { continue };
             // What remains on other nodes is then newer than anything here, and they wait for this node.
-            let is_cleared = !hold.awaits_data && limit >= hold.newest;
-            hold.limit = if is_cleared { i64::MAX } else { limit };
+            let is_cleared = !hold.awaits_data && hold.newest.is_none_or(|newest| limit.allows(newest));
+            hold.limit = if is_cleared { Release::All } else { limit };
         }
         let released = self.release_ready();
         self.wake_after(released)
@@ -191,14 +204,9 @@ impl<P: Payload> Queue<P> {
         std::mem::take(&mut self.overtaken)
     }
 
-    /// Returns whether the latest request failed or is slow.
-    pub const fn is_failing(&self) -> bool {
-        self.failing
-    }
-
     /// Ages the explicit pauses, unless requests fail. Returns how many exceeded [`MAX_PAUSE`] and ended.
     pub fn age_pauses(&mut self, elapsed: Duration) -> (usize, Wake) {
-        if self.failing {
+        if self.is_failing() {
             return (0, Wake::default());
         }
         let mut expired = 0;
@@ -217,12 +225,12 @@ impl<P: Payload> Queue<P> {
     /// Returns whether all data of `source` is delivered, except what it has produced during a pause.
     pub fn is_acknowledged(&self, source: u64) -> bool {
         let hold = self.holds.get(source);
-        let until = hold.and_then(|hold| hold.pause).map_or(i64::MAX, |pause| pause.awaited_until);
+        let awaited = hold.and_then(|hold| hold.pause).map_or(Release::All, |pause| pause.awaited);
         let waiting = union(hold.and_then(|hold| hold.range()), self.time_range_outside_front(source));
         let in_lane = self.lanes[self.lane_of(source)].items().any(|item| item.payload.source() == source);
         // A local queue indexes held sources only.
-        let is_unknown = !self.is_coordinated() && self.behind;
-        !in_lane && !is_unknown && waiting.is_none_or(|(oldest, _)| oldest > until)
+        let is_unknown = !self.is_coordinated() && self.backlog.has_records();
+        !in_lane && !is_unknown && waiting.is_none_or(|(oldest, _)| !awaited.allows(oldest))
     }
 
     /// Notes that a payload now exists only on disk.
@@ -234,7 +242,10 @@ impl<P: Payload> Queue<P> {
 
     /// Returns the times of the unread records of `source`. Any time is possible until the log is indexed.
     fn disk_time_range(&self, source: u64) -> Option<TimeRange> {
-        if self.is_indexed { self.index.range(source) } else { Some((i64::MIN, i64::MIN)) }
+        match self.backlog {
+            DiskBacklog::Drained | DiskBacklog::Unread => self.index.range(source),
+            DiskBacklog::Unindexed => Some((i64::MIN, i64::MIN)),
+        }
     }
 
     /// Returns the times of the payloads of `source` that are on disk or in the back.
@@ -264,9 +275,9 @@ impl<P: Payload> Queue<P> {
             released |= self.release_source(source, oldest_outside_front);
         }
         // The older records cannot be read until memory is freed, and no other node is going to free it.
-        if self.is_full_of_holds() && self.holds.iter().all(|(_, hold)| hold.allowed_until() == i64::MAX) {
+        if self.is_full_of_holds() && self.holds.iter().all(|(_, hold)| hold.allowed() == Release::All) {
             for source in sources {
-                let items = self.holds.take(source, i64::MAX);
+                let items = self.holds.take(source, Release::All);
                 self.overtaken += usize::from(!items.is_empty());
                 released |= self.push_released(items);
             }
@@ -276,10 +287,12 @@ impl<P: Payload> Queue<P> {
 
     /// Releases what may be sent of `source`, whose oldest payload outside the front has the time `outside`.
     fn release_source(&mut self, source: u64, outside: Option<i64>) -> bool {
-        let Some(allowed) = self.holds.get(source).map(|hold| hold.allowed_until()) else { return false };
+        let Some(allowed) = self.holds.get(source).map(|hold| hold.allowed()) else { return false };
         let items = match outside {
-            None if allowed == i64::MAX => self.holds.end(source),
-            _ => self.holds.take(source, outside.map_or(allowed, |oldest| oldest.min(allowed))),
+            None if allowed == Release::All => self.holds.end(source),
+            _ => {
+                self.holds.take(source, outside.map_or(allowed, |oldest| allowed.min(Release::UpTo(oldest))))
+            }
         };
         self.push_released(items)
     }
@@ -297,7 +310,7 @@ impl<P: Payload> Queue<P> {
         for mut item in items {
             let old_order = item.order;
             self.assign_order(&mut item);
-            if self.writing {
+            if self.spool == SpoolState::Writing {
                 self.holds.renumber(old_order, item.order);
             }
             self.push_to_lane(item);

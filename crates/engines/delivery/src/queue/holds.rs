@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 
-use super::Item;
+use super::{Item, Release};
 use crate::payload::Payload;
 
 /// The held payloads of one source, and the conditions for their release.
 pub(super) struct Hold<P: Payload> {
     /// Sorted by time.
     items: VecDeque<Item<P>>,
-    /// No other node has undelivered data older than this. `i64::MAX` once other nodes no longer matter.
-    pub limit: i64,
+    /// What the undelivered data of other nodes allows.
+    pub limit: Release,
     /// Peer reports that were requested before this epoch do not apply to the hold.
     pub epoch: u64,
     /// The newest timestamp that has entered the queue since the hold began.
-    pub newest: i64,
+    pub newest: Option<i64>,
     /// Whether this node has acquired the source and has yet to produce data for it.
     pub awaits_data: bool,
     pub pause: Option<Pause>,
@@ -28,10 +28,10 @@ pub(super) struct Hold<P: Payload> {
 #[derive(Clone, Copy)]
 pub(super) struct Pause {
     pub age: Duration,
-    /// Data up to this time predates the pause, which does not apply to it.
-    pub exempt_until: i64,
-    /// Data up to this time predates the latest call to pause, and the next owner waits for it.
-    pub awaited_until: i64,
+    /// The data that predates the pause, which does not apply to it.
+    pub exempt: Release,
+    /// The data that predates the latest call to pause. The next owner waits for it.
+    pub awaited: Release,
 }
 
 impl<P: Payload> Hold<P> {
@@ -40,9 +40,9 @@ impl<P: Payload> Hold<P> {
         Some((self.items.front()?.payload.time(), self.items.back()?.payload.time()))
     }
 
-    /// Returns the newest time that other nodes allow this one to send.
-    pub fn allowed_until(&self) -> i64 {
-        self.pause.map_or(self.limit, |pause| self.limit.min(pause.exempt_until))
+    /// Returns what other nodes allow this one to send.
+    pub fn allowed(&self) -> Release {
+        self.pause.map_or(self.limit, |pause| self.limit.min(pause.exempt))
     }
 }
 
@@ -63,12 +63,12 @@ impl<P: Payload> Default for Holds<P> {
 
 impl<P: Payload> Holds<P> {
     /// Begins or restarts the hold of `source`.
-    pub fn begin(&mut self, source: u64, limit: i64, epoch: u64) -> &mut Hold<P> {
+    pub fn begin(&mut self, source: u64, limit: Release, epoch: u64) -> &mut Hold<P> {
         let hold = self.sources.entry(source).or_insert_with(|| Hold {
             items: VecDeque::new(),
             limit,
             epoch,
-            newest: i64::MIN,
+            newest: None,
             awaits_data: false,
             pause: None,
         });
@@ -106,10 +106,10 @@ impl<P: Payload> Holds<P> {
         None
     }
 
-    /// Removes the items of `source` up to and including the time `until`.
-    pub fn take(&mut self, source: u64, until: i64) -> Vec<Item<P>> {
+    /// Removes the items of `source` that `release` allows.
+    pub fn take(&mut self, source: u64, release: Release) -> Vec<Item<P>> {
         let Some(hold) = self.sources.get_mut(&source) else { return Vec::new() };
-        let count = hold.items.partition_point(|item| item.payload.time() <= until);
+        let count = hold.items.partition_point(|item| release.allows(item.payload.time()));
         let items: Vec<_> = hold.items.drain(..count).collect();
         for item in &items {
             self.rows -= item.payload.rows();
@@ -120,7 +120,7 @@ impl<P: Payload> Holds<P> {
 
     /// Ends the hold of `source`, and returns its items.
     pub fn end(&mut self, source: u64) -> Vec<Item<P>> {
-        let items = self.take(source, i64::MAX);
+        let items = self.take(source, Release::All);
         self.sources.remove(&source);
         items
     }

@@ -9,7 +9,8 @@
 //!
 //! The batches of a source are always ordered front, disk, back. A batch that stays unacknowledged in the
 //! front is also written to disk, but remains in memory until it is acknowledged. A batch in the back leaves
-//! memory once it is written.
+//! memory once it is written. The exception is [`SendOrder::LiveFirst`], under which a new batch enters the
+//! front whenever it fits, and older batches take only a small part of the front.
 
 mod disk_index;
 mod disk_io;
@@ -18,6 +19,7 @@ mod holds;
 mod lane;
 mod sending;
 mod shutdown;
+mod states;
 #[cfg(test)]
 mod tests;
 
@@ -34,7 +36,10 @@ use holds::Holds;
 use lane::Lane;
 use sending::Gaps;
 pub(crate) use sending::{Position, Resolution, Slice};
+pub use states::Release;
+use states::{DiskBacklog, Intake, ReceiverState, SpoolState};
 
+use crate::config::SendOrder;
 use crate::payload::Payload;
 
 /// Weight of the newest request in [`Queue::record_kept_rows`].
@@ -47,6 +52,10 @@ const SPILL_WINDOW_DIVISOR: u32 = 4;
 /// The longest grace period. Data that its sources retain is written [`Limits::deadline`] later, so that it
 /// needs no write while the receiver is healthy. A longer deadline disables the grace period.
 const MAX_GRACE: Duration = Duration::from_secs(1);
+/// Under [`SendOrder::LiveFirst`], new data waits behind about this many requests of older data per lane.
+const BACKLOG_REQUESTS_PER_LANE: usize = 8;
+/// A queue counts as behind once a batch has been due for this long.
+const OVERDUE_AFTER: Duration = Duration::from_secs(2);
 
 /// The size and time limits of a queue.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +72,8 @@ pub(crate) struct Limits {
     pub spill_after: Duration,
     /// Whether there is a disk.
     pub disk: bool,
+    /// Whether new batches overtake older ones.
+    pub order: SendOrder,
 }
 
 /// The reason why a batch was rejected.
@@ -142,8 +153,6 @@ pub(crate) struct Queue<P: Payload> {
     epoch: u64,
     /// The payloads that are only on disk.
     index: DiskIndex,
-    /// False while the records of an earlier process are missing from the index.
-    is_indexed: bool,
     /// See [`Queue::take_overtaken`].
     overtaken: usize,
     front_bytes: usize,
@@ -166,21 +175,14 @@ pub(crate) struct Queue<P: Payload> {
     ready_rows: usize,
     /// Whether any payload has named a partition.
     has_tenants: bool,
-    closed: bool,
-    /// Whether new requests are prevented.
-    halted: bool,
-    /// Whether requests are failing or slow.
-    failing: bool,
+    intake: Intake,
+    receiver: ReceiverState,
     /// The lane count to switch to once no request is in flight.
     target_lanes: Option<usize>,
-    /// Whether the disk has records that must enter the front before any other batch.
-    behind: bool,
+    backlog: DiskBacklog,
     /// Whether disk operations fail, so that batches cannot leave memory.
     is_disk_failing: bool,
-    /// Whether the spool is sleeping without a write deadline.
-    is_spool_sleeping: bool,
-    /// Whether a disk write is in progress, during which batches must not leave the back.
-    writing: bool,
+    spool: SpoolState,
     /// Records that were acknowledged since the spool last collected them.
     acknowledged: Vec<u64>,
     /// See [`Queue::take_ready_to_ack`].
@@ -200,7 +202,6 @@ impl<P: Payload> Queue<P> {
             coordination: Coordination::Local,
             epoch: 0,
             index: DiskIndex::default(),
-            is_indexed: true,
             overtaken: 0,
             front_bytes: 0,
             back_bytes: 0,
@@ -214,14 +215,12 @@ impl<P: Payload> Queue<P> {
             kept_fraction: 1.0,
             ready_rows: max_samples,
             has_tenants: false,
-            closed: false,
-            halted: false,
-            failing: false,
+            intake: Intake::Open,
+            receiver: ReceiverState::Working,
             target_lanes: None,
-            behind: limits.disk,
+            backlog: if limits.disk { DiskBacklog::Unread } else { DiskBacklog::Drained },
             is_disk_failing: false,
-            is_spool_sleeping: false,
-            writing: false,
+            spool: SpoolState::Active,
             acknowledged: Vec::new(),
             ready_to_ack: Vec::new(),
         }
@@ -233,17 +232,29 @@ impl<P: Payload> Queue<P> {
     /// Returns [`EnqueueError::Full`] at the memory limit, and [`EnqueueError::Closed`] after
     /// [`Queue::close`].
     pub fn enqueue(&mut self, payload: P, now: Instant) -> Result<Wake, EnqueueError> {
-        if self.closed {
+        let bytes = payload.bytes();
+        self.check_capacity(bytes)?;
+        self.record_produced(&payload);
+
+        let item = self.new_item(payload, bytes, now);
+        let follows_backlog = self.limits.order == SendOrder::Strict && self.has_older_outside_front();
+        if follows_backlog || !self.fits(&item, self.front_limit()) {
+            return Ok(self.push_to_back(item));
+        }
+        Ok(self.push_new_to_front(item))
+    }
+
+    /// Checks that the queue can accept `bytes`. An empty queue accepts any amount.
+    fn check_capacity(&self, bytes: usize) -> Result<(), EnqueueError> {
+        if self.intake != Intake::Open {
             return Err(EnqueueError::Closed);
         }
-        let bytes = payload.bytes();
+
         let used = self.usage().bytes;
         if used > 0 && used + bytes > self.total_limit() {
             return Err(EnqueueError::Full);
         }
-        self.record_produced(&payload);
-        let item = self.new_item(payload, bytes, now);
-        Ok(self.route(item))
+        Ok(())
     }
 
     /// Returns whether the queue spills to disk.
@@ -259,7 +270,7 @@ impl<P: Payload> Queue<P> {
     /// Returns whether sources that support backpressure may send. A fifth of the memory is reserved for
     /// other sources and for concurrent sends.
     pub fn has_capacity(&self) -> bool {
-        !self.closed && self.usage().bytes <= self.total_limit() / 5 * 4
+        self.intake == Intake::Open && self.usage().bytes <= self.total_limit() / 5 * 4
     }
 
     /// Returns the current byte limit of the queue. The limits of all queues together can exceed the memory
@@ -300,37 +311,85 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Adds an item to the front. It goes to the back instead if the front is full or older data is outside
-    /// the front.
-    fn route(&mut self, item: Item<P>) -> Wake {
+    fn has_older_outside_front(&self) -> bool {
+        self.backlog.has_records() || !self.back.is_empty()
+    }
+
+    /// Returns whether the front stays within `limit` with this item. Without a disk, every item fits.
+    fn fits(&self, item: &Item<P>, limit: usize) -> bool {
         let in_front = self.front_bytes + self.holds.bytes();
-        let overflows = in_front > 0 && in_front + item.bytes > self.front_limit();
-        if self.limits.disk && (self.behind || !self.back.is_empty() || overflows) {
-            self.back_bytes += item.bytes;
-            self.back.push_back(item);
-            return self.wake_spool();
-        }
+        !self.limits.disk || in_front == 0 || in_front + item.bytes <= limit
+    }
+
+    fn push_to_back(&mut self, item: Item<P>) -> Wake {
+        self.back_bytes += item.bytes;
+        self.back.push_back(item);
+        self.wake_spool()
+    }
+
+    /// Adds an item that has no record to the front, and wakes the spool if that changes its next write.
+    fn push_new_to_front(&mut self, item: Item<P>) -> Wake {
         let ends_grace = self.no_grace_below < self.next_order && !item.payload.is_retained_by_sources();
         let mut wake = Wake { lane: self.push_to_front(item), ..Wake::default() };
-        if self.limits.disk && (self.is_spool_sleeping || ends_grace) {
+
+        if self.limits.disk && (self.spool == SpoolState::Sleeping || ends_grace) {
             wake.spool = self.wake_spool().spool;
         }
         wake
     }
 
-    /// Returns the current byte limit of the front. The lower limit for failures applies only if no lane is
+    /// Returns the current byte limit of the front. The lower limits for failures apply only if no lane is
     /// empty: the shard of an empty lane may be able to deliver, so failing lanes must not block its data.
-    /// Under memory pressure it always applies, so that a backlog moves to disk.
-    pub(super) fn front_limit(&self) -> usize {
-        let is_failing =
-            self.failing && self.limits.disk && self.lanes.iter().all(|lane| !lane.items.is_empty());
-        let must_spill = self.limits.disk && self.memory.pressure() >= Pressure::Spill;
-        if is_failing || must_spill { self.limits.front_while_failing } else { self.limits.front }
+    /// Under memory pressure the limit is always low, so that a backlog moves to disk.
+    fn front_limit(&self) -> usize {
+        if !self.limits.disk {
+            return self.limits.front;
+        }
+
+        let has_empty_lane = self.lanes.iter().any(|lane| lane.items.is_empty());
+        match if has_empty_lane { ReceiverState::Working } else { self.receiver } {
+            ReceiverState::Working if self.memory.pressure() < Pressure::Spill => self.limits.front,
+            ReceiverState::Working | ReceiverState::Slow => self.limits.front_while_failing,
+            // What arrives now is a backlog by the time that the receiver recovers.
+            ReceiverState::Failing => self.limits.front_while_failing.min(self.max_ahead_of_live_data()),
+        }
     }
 
-    /// Marks requests as failing or slow, until some rows are resolved.
+    /// Returns up to how many bytes older batches may fill the front.
+    fn backlog_limit(&self) -> usize {
+        self.front_limit().min(self.max_ahead_of_live_data())
+    }
+
+    /// Returns how many bytes of older batches may be in the front when a new one arrives.
+    fn max_ahead_of_live_data(&self) -> usize {
+        if self.limits.order == SendOrder::Strict || !self.limits.disk {
+            return usize::MAX;
+        }
+
+        let request_bytes = self.ready_rows.saturating_mul(size_of::<f64>());
+        request_bytes.saturating_mul(BACKLOG_REQUESTS_PER_LANE * self.lanes.len())
+    }
+
+    /// Marks requests as failing, until some rows are resolved.
     pub fn mark_failing(&mut self) {
-        self.failing = true;
+        self.receiver = ReceiverState::Failing;
+    }
+
+    /// Marks requests as slow, until some rows are resolved.
+    pub fn mark_slow(&mut self) {
+        self.receiver = self.receiver.max(ReceiverState::Slow);
+    }
+
+    /// Returns whether the latest request failed or is slow.
+    pub fn is_failing(&self) -> bool {
+        self.receiver != ReceiverState::Working
+    }
+
+    /// Returns whether the queue has more than the batches that wait for their request to fill.
+    pub fn is_behind(&self, now: Instant) -> bool {
+        let first_of_lanes = self.lanes.iter().filter_map(|lane| lane.items.front());
+        let is_overdue = first_of_lanes.chain(self.holds.items()).any(|item| item.due + OVERDUE_AFTER < now);
+        is_overdue || self.is_failing() || self.has_older_outside_front()
     }
 
     /// Adds an item to its lane, unless its source is held. Returns the lane if its shard must be woken.
@@ -363,7 +422,9 @@ impl<P: Payload> Queue<P> {
     }
 
     fn wake_spool(&mut self) -> Wake {
-        self.is_spool_sleeping = false;
+        if self.spool == SpoolState::Sleeping {
+            self.spool = SpoolState::Active;
+        }
         Wake { spool: true, ..Wake::default() }
     }
 
@@ -371,10 +432,12 @@ impl<P: Payload> Queue<P> {
     pub fn step(&self, lane: usize, now: Instant) -> Step {
         let Some(lane) = self.lanes.get(lane) else { return Step::Wait(None) };
         let Some(first) = lane.items.front() else { return Step::Wait(None) };
-        if self.target_lanes.is_some() || self.halted {
+        if self.target_lanes.is_some() || self.intake == Intake::Halted {
             return Step::Wait(None);
         }
-        let due = first.due <= now || first.order < self.flush_below || self.closed || self.behind;
+
+        let is_draining = self.intake != Intake::Open || self.backlog.has_records();
+        let due = first.due <= now || first.order < self.flush_below || is_draining;
         if due || lane.rows >= self.ready_rows { Step::Send } else { Step::Wait(Some(first.due)) }
     }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use tokio::time::Instant;
 
-use super::{Item, Queue, Wake};
+use super::{Item, Queue, ReceiverState, SpoolState, Wake};
 use crate::payload::Payload;
 
 /// The position of a row in the queue. Later rows compare greater.
@@ -137,7 +137,10 @@ impl<P: Payload> Queue<P> {
         now: Instant,
     ) -> Wake {
         let Some(lane) = self.lanes.get_mut(lane) else { return Wake::default() };
-        self.failing &= slices.is_empty();
+        if !slices.is_empty() {
+            self.receiver = ReceiverState::Working;
+        }
+
         for slice in slices {
             let Ok(index) = lane.items.binary_search_by_key(&slice.order, |item| item.order) else {
                 continue;
@@ -159,7 +162,7 @@ impl<P: Payload> Queue<P> {
         }
         let all_lanes = self.promote_from_back(now);
         let needs_read = self.read_capacity() > 0;
-        let spool = (needs_read || self.is_spool_sleeping && !self.acknowledged.is_empty())
+        let spool = (needs_read || self.spool == SpoolState::Sleeping && !self.acknowledged.is_empty())
             && self.wake_spool().spool;
         Wake { lane: None, all_lanes, spool, idle: self.is_quiescent() }
     }

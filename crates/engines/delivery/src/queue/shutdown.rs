@@ -1,6 +1,6 @@
 //! Queue shutdown: closing, halting, and detecting when the queue has drained.
 
-use super::{Queue, Wake};
+use super::{Intake, Queue, Wake};
 use crate::payload::Payload;
 
 impl<P: Payload> Queue<P> {
@@ -13,27 +13,33 @@ impl<P: Payload> Queue<P> {
     /// Like [`Queue::close`], but keeps the holds, because their data goes to another node. Held data does
     /// not prevent the queue from being empty.
     pub fn close_holding(&mut self) -> Wake {
-        self.closed = true;
+        if self.intake == Intake::Open {
+            self.intake = Intake::Closed;
+        }
         Wake { all_lanes: true, spool: self.wake_spool().spool, lane: None, idle: self.is_quiescent() }
     }
 
-    /// Prevents new requests.
+    /// Returns whether the queue accepts payloads.
+    pub fn is_open(&self) -> bool {
+        self.intake == Intake::Open
+    }
+
+    /// Prevents new payloads and requests.
     pub fn halt(&mut self) {
-        self.halted = true;
+        self.intake = Intake::Halted;
     }
 
     /// Returns whether the queue is empty, or halted with no request in flight.
     pub fn is_quiescent(&self) -> bool {
-        self.is_empty() || self.halted && self.lanes.iter().all(|lane| !lane.is_sending)
+        self.is_empty() || self.intake == Intake::Halted && self.lanes.iter().all(|lane| !lane.is_sending)
     }
 
     /// Returns whether nothing is queued in memory or on disk. A closed queue ignores held data.
     pub fn is_empty(&self) -> bool {
         let usage = self.usage();
-        let rows = usage.rows - if self.closed { usage.held_rows } else { 0 };
-        rows == 0
-            && !self.behind
+        let ignored_rows = if self.intake == Intake::Open { 0 } else { usage.held_rows };
+        usage.rows == ignored_rows
+            && !self.has_older_outside_front()
             && self.lanes.iter().all(|lane| lane.items.is_empty())
-            && self.back.is_empty()
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of the queue state machine: ordering, limits, and the paths through memory and disk.
 
+mod live_first;
 mod pausing;
 
 use super::*;
@@ -31,6 +32,7 @@ fn limits(front_batches: usize, total_batches: usize, disk: bool) -> Limits {
         deadline: DEADLINE,
         spill_after: SPILL_AFTER,
         disk,
+        order: SendOrder::Strict,
     }
 }
 
@@ -481,4 +483,17 @@ fn lane_waits_for_more_rows_when_relabeling_drops_rows() {
     assert_eq!(queue.step(0, now), Step::Send);
     (0..100).for_each(|_| queue.record_kept_rows(0, 100));
     assert_eq!(queue.ready_rows, 1600, "the row threshold is capped");
+}
+
+#[test]
+fn queue_is_behind_once_a_batch_is_overdue_or_fails() {
+    let now = Instant::now();
+    let mut queue = disk_queue(10, now);
+
+    queue.enqueue(BatchFactory::new(10).batch(1, 1), now).unwrap();
+    assert!(!queue.is_behind(now + DEADLINE));
+    assert!(queue.is_behind(now + DEADLINE + 2 * OVERDUE_AFTER));
+
+    queue.mark_failing();
+    assert!(queue.is_behind(now));
 }

@@ -1,7 +1,7 @@
 //! Shards, and the delivery policy for all signals.
 //!
 //! A shard sends the payloads of its lane one request at a time, so that the payloads of a source arrive in
-//! order. [`sizing`] chooses the number of shards. The protocol classifies each response, and the policy
+//! order. `sizing` chooses the number of shards. The protocol classifies each response, and the policy
 //! decides what follows:
 //!
 //! | Outcome | Action | Module |
@@ -15,9 +15,9 @@
 
 mod attempts;
 mod failure;
+mod maintenance;
 mod probe;
 mod request;
-pub(crate) mod sizing;
 mod splits;
 #[cfg(test)]
 mod tests;
@@ -27,16 +27,20 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
-use crate::partitions::{Partitions, QueueRole};
+use crate::partition_key::QueueRole;
+use crate::partitions::Partitions;
 use crate::payload::Payload;
 use crate::protocol::Protocol;
-use crate::queue::{Position, Resolution, Slice, Step};
+use crate::queue::{Position, Queue, Resolution, Slice, Step};
 use crate::response::{Outcome, Response};
 use crate::size_limit::{LearnedSizeLimit, MIN_LIMIT};
+use crate::spool::Log;
+use crate::worker::Worker;
 use attempts::RetryState;
 use request::Request;
 use splits::{SplitCost, SplitStack};
@@ -59,6 +63,20 @@ pub(crate) struct ShardContext<R: Protocol> {
     pub resume_at: Option<Instant>,
     /// Since when the receiver has responded to this queue with nothing but denials.
     pub denied_since: Mutex<Option<Instant>>,
+}
+
+impl<R: Protocol> ShardContext<R> {
+    /// Starts the tasks of the queue on `handle`.
+    pub fn start(self, log: Option<Log<R::Payload>>, handle: &Handle) -> Worker<R::Payload> {
+        let mut worker = Worker::start(self.queue.clone(), log, handle);
+        let context = Arc::new(self);
+
+        for lane in 0..context.config.max_shards {
+            worker.spawn(Shard::new(lane, context.clone()).run(), handle);
+        }
+        worker.spawn(maintenance::maintain(context), handle);
+        worker
+    }
 }
 
 /// A shard. It runs until it is aborted; shards beyond the current number of lanes only wait.
@@ -174,7 +192,7 @@ impl<R: Protocol> Shard<R> {
         let response = match timeout(SLOW_RESPONSE, &mut sending).await {
             Ok(response) => response,
             Err(_) => {
-                context.queue.with_queue(|queue| queue.mark_failing());
+                context.queue.with_queue(Queue::mark_slow);
                 sending.await
             }
         };

@@ -9,7 +9,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::sleep;
 
-use crate::partitions::{MAX_TENANTS, directories};
+use crate::partition_key::directories;
+use crate::partitions::MAX_TENANTS;
 use crate::{DrainResult, OrderRequirement, Outcome, Response, RetryLimit, WhenFull};
 use mock::{Harness, Items, respond};
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::files;
+use crate::files;
 
 pub(super) const FILE: &str = "acknowledged";
 const MAGIC: &[u8; 8] = b"ack\0\0\0\0\x01";

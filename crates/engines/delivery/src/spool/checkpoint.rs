@@ -11,7 +11,7 @@ use std::path::Path;
 
 use tracing::warn;
 
-use super::files;
+use crate::files;
 
 pub(super) const FILE: &str = "checkpoint";
 const MAGIC: &[u8; 8] = b"end\0\0\0\0\x01";

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use platform::fs::{Stat, fstat};
 use tracing::warn;
 
-use super::files::{self, File};
 use super::log::LOCK;
 use super::segment::Segment;
 use super::{acknowledged, checkpoint};
+use crate::files::{self, File};
 use crate::payload::Payload;
 
 /// A locked directory.

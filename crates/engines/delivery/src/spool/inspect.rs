@@ -12,7 +12,7 @@ use super::checkpoint::{self, Checkpoint};
 use super::peek::is_in_use;
 use super::record::{NextRecord, RecordReader};
 use super::segment::Segment;
-use crate::partitions::DIRECTORY as PARTITIONS;
+use crate::partition_key::DIRECTORY as PARTITIONS;
 use crate::payload::{Codec as _, Payload};
 
 /// Further problems are only counted.

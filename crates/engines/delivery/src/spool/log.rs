@@ -4,6 +4,7 @@
 //! Records are numbered in write order. Reads skip the records that are also in memory.
 
 mod integrity;
+mod overtakers;
 mod remaining;
 
 use std::collections::VecDeque;
@@ -17,11 +18,11 @@ use super::acknowledged::AckSet;
 use super::checkpoint::Checkpoint;
 use super::damage::{Damage, DamageCause, LostRows};
 use super::directory::LockedDirectory;
-use super::files;
 use super::segment::{Reader, Segment, SegmentEntry, Writer};
 use crate::budget::{Account, Admission, Quota};
-use crate::partitions::ISOLATION;
+use crate::files;
 use crate::payload::Payload;
+use overtakers::Overtakers;
 
 /// The maximum segment size. It amortises repeating the layouts of a million series (about 20 MB). The
 /// default limit holds 64 segments, and eviction drops one segment at a time.
@@ -57,6 +58,7 @@ pub struct Log<P: Payload> {
     cursor: u64,
     /// The total number of rows written before the cursor.
     cursor_samples: u64,
+    overtakers: Overtakers,
     acknowledged: AckSet,
     unsaved: bool,
     /// The checkpoint that is on disk.
@@ -103,6 +105,7 @@ impl<P: Payload> Log<P> {
             samples: 0,
             cursor: 0,
             cursor_samples: 0,
+            overtakers: Overtakers::default(),
             acknowledged: AckSet::default(),
             unsaved: false,
             checkpoint: Checkpoint::default(),
@@ -149,12 +152,9 @@ impl<P: Payload> Log<P> {
                 deleted += end_rows.saturating_sub(segment.rows_before);
             }
         }
-        self.samples.saturating_sub(self.cursor_samples + deleted)
-    }
 
-    /// Returns whether this log of a partition belongs to the isolation queue, and not to a tenant.
-    pub fn is_isolation_queue(&self) -> bool {
-        self.directory.path().ends_with(ISOLATION)
+        let in_memory = self.overtakers.rows_within(self.cursor..self.next);
+        self.samples.saturating_sub(self.cursor_samples + deleted + in_memory)
     }
 
     /// Returns the quota that this log counts against.
@@ -186,12 +186,12 @@ impl<P: Payload> Log<P> {
     }
 
     /// Returns whether a record would be read again after a restart.
-    pub(super) fn is_pending(&self, record: u64) -> bool {
+    pub(crate) fn is_pending(&self, record: u64) -> bool {
         !self.acknowledged.contains(record)
     }
 
     /// Returns whether the log has any segment.
-    pub(super) fn has_segments(&self) -> bool {
+    pub(crate) fn has_segments(&self) -> bool {
         !self.segments.is_empty()
     }
 
@@ -202,8 +202,6 @@ impl<P: Payload> Log<P> {
 
     /// Writes all of these batches or none. Each has a flag for whether it stays in memory. Returns the first
     /// of their consecutive record numbers.
-    ///
-    /// Batches that stay in memory must come first, and are allowed only while there are no unread records.
     pub fn append(&mut self, payloads: &[(&P, bool)], losses: &mut Losses) -> io::Result<u64> {
         let written = self.write(payloads, losses);
         if written.is_err() {
@@ -214,7 +212,7 @@ impl<P: Payload> Log<P> {
 
     /// Like [`Log::append`], but writes only the first batches if all of them together exceed the log's
     /// limit. Also returns how many were written. Records can be much larger than batches in memory.
-    pub(super) fn append_prefix(
+    pub(crate) fn append_prefix(
         &mut self,
         mut payloads: &[(&P, bool)],
         losses: &mut Losses,
@@ -298,7 +296,7 @@ impl<P: Payload> Log<P> {
     }
 
     /// Releases the space that a failed [`Log::append`] reserved for its retry.
-    pub(super) fn cancel_reservation(&self) {
+    pub(crate) fn cancel_reservation(&self) {
         self.account.set_stored(self.bytes());
     }
 
@@ -312,6 +310,10 @@ impl<P: Payload> Log<P> {
                 self.acknowledged.insert(self.next, self.next + 1);
             }
             let advances_cursor = self.cursor == self.next && (*in_memory || too_large);
+            if *in_memory && !advances_cursor && !too_large {
+                self.overtakers.push(self.next, samples);
+            }
+
             self.next += 1;
             self.samples += if too_large { 0 } else { samples };
             if advances_cursor {
@@ -324,21 +326,6 @@ impl<P: Payload> Log<P> {
     /// Reads about `max_bytes` of batches in order, with their record numbers. An I/O error ends the call
     /// early and skips nothing; see [`Log::take_read_error`].
     pub fn read(&mut self, max_bytes: usize, losses: &mut Losses) -> Vec<(u64, P)> {
-        self.read_filtered(max_bytes, losses, |_| true)
-    }
-
-    /// Returns the I/O error that ended the last read. The next read continues at the same record.
-    pub fn take_read_error(&mut self) -> Option<io::Error> {
-        self.read_error.take()
-    }
-
-    /// Like [`Log::read`], but skips the records for which `should_read` is false.
-    fn read_filtered(
-        &mut self,
-        max_bytes: usize,
-        losses: &mut Losses,
-        should_read: impl Fn(u64) -> bool,
-    ) -> Vec<(u64, P)> {
         self.read_error = None;
         let mut read = Vec::new();
         let mut bytes = 0;
@@ -346,7 +333,7 @@ impl<P: Payload> Log<P> {
             let Some(index) = self.segments.iter().rposition(|segment| segment.first <= self.cursor) else {
                 break;
             };
-            match self.next_batch(index, losses, &should_read) {
+            match self.next_batch(index, losses) {
                 Ok(Some((record, payload))) => {
                     bytes += payload.bytes();
                     read.push((record, payload));
@@ -367,13 +354,13 @@ impl<P: Payload> Log<P> {
         read
     }
 
+    /// Returns the I/O error that ended the last read. The next read continues at the same record.
+    pub fn take_read_error(&mut self) -> Option<io::Error> {
+        self.read_error.take()
+    }
+
     /// Advances one step in segment `index`. Returns a batch to send, or `None` if the step produced none.
-    fn next_batch(
-        &mut self,
-        index: usize,
-        losses: &mut Losses,
-        should_read: &impl Fn(u64) -> bool,
-    ) -> io::Result<Option<(u64, P)>> {
+    fn next_batch(&mut self, index: usize, losses: &mut Losses) -> io::Result<Option<(u64, P)>> {
         let (end, end_rows) = self.end_of(index);
         let segment = &self.segments[index];
         if segment.is_deleted {
@@ -403,7 +390,7 @@ impl<P: Payload> Log<P> {
                 let rows = u64::from(header.rows);
                 self.cursor = header.record + 1;
                 self.cursor_samples = if self.cursor == end { end_rows } else { self.cursor_samples + rows };
-                if self.acknowledged.contains(header.record) || !should_read(header.record) {
+                if self.overtakers.advance_to(header.record) || self.acknowledged.contains(header.record) {
                     return Ok(None);
                 }
                 if let Some(payload) = reader.decode(&content) {
@@ -471,7 +458,8 @@ impl<P: Payload> Log<P> {
         let (end, samples) = self.end_of(0);
         self.remove_first()?;
         if self.acknowledged.count_missing(self.cursor, end) > 0 {
-            losses.dropped += samples.saturating_sub(self.cursor_samples);
+            let in_memory = self.overtakers.rows_within(self.cursor..end);
+            losses.dropped += samples.saturating_sub(self.cursor_samples + in_memory);
         }
         if self.cursor < end {
             self.skip_to(end, samples);

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::acknowledged::AckSet;
 use super::log::LOCK;
 use super::segment::{Reader, Segment, SegmentEntry};
-use crate::partitions;
+use crate::partition_key;
 use crate::payload::Payload;
 
 /// Returns an upper bound of the rows queued in `directory`, or zero if there is no queue. For older files,
@@ -28,7 +28,7 @@ pub fn is_drained<P: Payload>(directory: &Path) -> bool {
 /// Returns the undelivered rows and the damaged records of a queue and its partitions.
 fn count_pending<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
     let (mut rows, mut damaged) = count_pending_in_log::<P>(directory)?;
-    for partition in partitions::directories(directory)? {
+    for partition in partition_key::directories(directory)? {
         let (partition_rows, partition_damaged) = count_pending_in_log::<P>(&partition)?;
         rows += partition_rows;
         damaged += partition_damaged;

@@ -1,52 +1,13 @@
-//! Record framing. Each record has a length, a checksum, and a marker that lets readers resynchronize after
-//! corruption.
-//!
-//! ```text
-//! mark u32 │ length u32 │ CRC-32 of length and content u32 │ content
-//! ```
+//! Reads the records of a file, and finds the next intact one after corruption.
 
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use super::files::File;
+use crate::files::File;
+use crate::records::{HEADER_LEN, MARKER, checksum};
 
-/// The marker that starts every record. The value is arbitrary, but it is not text and has no repeated byte.
-const MARKER: [u8; 4] = [0xd1, 0x7e, 0xc0, 0x9b];
-const HEADER_LEN: usize = 12;
 /// The buffer size for read-ahead and for the marker search.
 const WINDOW_BYTES: usize = 64 << 10;
-
-/// Appends a record whose content is what `put` appends.
-pub(crate) fn put(out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {
-    let start = out.len();
-    out.extend_from_slice(&MARKER);
-    out.extend_from_slice(&[0; HEADER_LEN - 4]);
-    put(out);
-    let length = ((out.len() - start - HEADER_LEN) as u32).to_le_bytes(); // batches are far below 4 GiB
-    let checksum = checksum(length, &out[start + HEADER_LEN..]).to_le_bytes();
-    out[start + 4..start + 8].copy_from_slice(&length);
-    out[start + 8..start + HEADER_LEN].copy_from_slice(&checksum);
-}
-
-impl crate::payload::Records {
-    /// Returns the content of each record, without its header.
-    pub fn contents(&self) -> impl Iterator<Item = &[u8]> {
-        let mut rest = &self.0[..];
-        std::iter::from_fn(move || {
-            let length = u32::from_le_bytes(*rest.get(MARKER.len()..)?.first_chunk()?) as usize;
-            let content;
-            (content, rest) = rest.get(HEADER_LEN..)?.split_at_checked(length)?;
-            Some(content)
-        })
-    }
-}
-
-fn checksum(length: [u8; 4], content: &[u8]) -> u32 {
-    let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&length);
-    hasher.update(content);
-    hasher.finalize()
-}
 
 /// Reads the records of a file one after the other.
 pub(super) struct RecordReader {
@@ -159,9 +120,9 @@ mod tests {
     use super::*;
 
     fn records(contents: &[&[u8]]) -> Vec<u8> {
-        let mut out = Vec::new();
-        contents.iter().for_each(|content| put(&mut out, |out| out.extend_from_slice(content)));
-        out
+        let mut records = crate::records::Records::default();
+        contents.iter().for_each(|content| records.put(|out| out.extend_from_slice(content)));
+        records.0
     }
 
     /// Reads a file with these bytes. Returns the record contents and the number of corrupt ranges.

@@ -6,9 +6,10 @@
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use super::files::File;
 use super::record::NextRecord;
-use crate::payload::{Codec as _, Payload, RecordHeader, Records};
+use crate::files::File;
+use crate::payload::{Codec as _, Payload, RecordHeader};
+use crate::records::Records;
 
 const SUFFIX: &str = "v1";
 

@@ -17,6 +17,25 @@ use crate::batch::QueuedBatch;
 /// After its second copy, a chunk is repeated once in this many uses. That bounds the loss when corruption
 /// spans both copies, and adds a few percent to the size of the samples.
 const REPEAT_INTERVAL: u32 = 128;
+/// The maximum decompressed size of a record from another node: a batch of four million samples.
+const MAX_PEER_RECORD_BYTES: usize = 64 << 20;
+
+/// Who wrote the records that a codec reads.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Origin {
+    #[default]
+    Disk,
+    Peer,
+}
+
+impl Origin {
+    fn budget(self) -> DecompressionBudget {
+        match self {
+            Self::Disk => DecompressionBudget::for_disk(),
+            Self::Peer => DecompressionBudget(MAX_PEER_RECORD_BYTES),
+        }
+    }
+}
 
 /// The codec state of one file.
 #[derive(Default)]
@@ -27,6 +46,9 @@ pub struct ColumnCodec {
     live: Arc<Mutex<Vec<Weak<Chunk>>>>,
     /// Chunks that were read, by number.
     chunks: HashMap<u32, Arc<Chunk>>,
+    /// The memory of the chunks that were decoded.
+    chunk_bytes: usize,
+    origin: Origin,
 }
 
 impl ColumnCodec {
@@ -51,6 +73,14 @@ impl Codec for ColumnCodec {
         Self { live: self.live.clone(), ..Self::default() }
     }
 
+    fn for_peer() -> Self {
+        Self { origin: Origin::Peer, ..Self::default() }
+    }
+
+    fn state_bytes(&self) -> usize {
+        self.chunk_bytes
+    }
+
     fn write(&mut self, record: u64, QueuedBatch(batch, envelope): &QueuedBatch, out: &mut Records) {
         let numbers: Vec<u32> =
             batch.layout.chunks().iter().map(|chunk| self.write_chunk_ref(chunk, out)).collect();
@@ -71,8 +101,12 @@ impl Codec for ColumnCodec {
             self.chunks.insert(number, chunk);
             return Ok(None);
         }
-        match read(content, &mut DecompressionBudget::for_disk())? {
+        match read(content, &mut self.origin.budget())? {
+            RecordContent::Chunk(_, chunk) if self.origin == Origin::Peer && !has_valid_labels(&chunk) => {
+                Err(MalformedRecord)
+            }
             RecordContent::Chunk(number, chunk) => {
+                self.chunk_bytes += chunk.heap_bytes();
                 self.chunks.insert(number, Arc::new(chunk));
                 Ok(None)
             }
@@ -86,10 +120,46 @@ impl Codec for ColumnCodec {
     }
 
     fn decode(&self, content: &[u8]) -> Result<QueuedBatch, MalformedRecord> {
-        let mut budget = DecompressionBudget::for_disk();
+        let mut budget = self.origin.budget();
         let RecordContent::Batch(encoded) = read(content, &mut budget)? else { return Err(MalformedRecord) };
         let chunks = encoded.chunks().iter().map(|number| self.chunks.get(number).cloned());
         let batch = encoded.decompress(chunks.collect::<Option<_>>().ok_or(MalformedRecord)?, &mut budget)?;
         Ok(QueuedBatch(batch, encoded.envelope))
+    }
+}
+
+/// Returns whether every series has sorted, unique labels with non-empty values. Downstream code relies on
+/// this.
+fn has_valid_labels(chunk: &Chunk) -> bool {
+    chunk.iter().all(|series| {
+        series.iter().is_sorted_by(|a, b| a.0 < b.0) && series.iter().all(|(_, value)| !value.is_empty())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Batch, LayoutBuilder};
+
+    use super::*;
+
+    /// Returns whether another node accepts a batch with this series and tenant.
+    fn is_accepted_by_peer(labels: [(&str, &str); 2], tenant: &str) -> bool {
+        let mut builder = LayoutBuilder::default();
+        builder.push(labels.into_iter()).unwrap();
+        let mut queued = QueuedBatch::from(Batch::new(1, Arc::new(builder.finish()), 1, vec![1.0]));
+        queued.1.tenant = Some(tenant.into());
+
+        let mut records = Records::default();
+        ColumnCodec::default().write(0, &queued, &mut records);
+
+        let mut codec = ColumnCodec::for_peer();
+        records.contents().all(|record| codec.read(record).is_ok())
+    }
+
+    #[test]
+    fn peer_cannot_send_unsorted_labels_or_an_invalid_tenant() {
+        assert!(is_accepted_by_peer([("__name__", "m"), ("job", "test")], "team-a"));
+        assert!(!is_accepted_by_peer([("job", "test"), ("__name__", "m")], "team-a"));
+        assert!(!is_accepted_by_peer([("__name__", "m"), ("job", "test")], "a\r\nb"));
     }
 }

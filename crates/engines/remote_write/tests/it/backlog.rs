@@ -1,7 +1,7 @@
 //! Tests that other endpoints deliver the backlog of an endpoint that stops during an outage, once and in
 //! order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,9 @@ use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, metric, s
 use bytes::Bytes;
 use model::flow::Downstream as _;
 use parking_lot::Mutex;
-use remote_write::{
-    Backlog, BacklogReceiver, Config, Delivery, ReceiveError, ReceiveOutcome, ShipError, ShipResult,
-    Successors,
-};
+use remote_write::{Config, Delivery, DrainResult, QueuedBatch};
 use tokio::time::{Instant, sleep};
+use transfer::{Adapter, Format, NodeName, Peers, ReceiveError, Receiver, Reply, SendError};
 
 const SECOND: Duration = Duration::from_secs(1);
 const SHIPPED: &str = "collector_remote_write_backlog_shipped_samples_total";
@@ -27,6 +25,42 @@ fn unavailable_receiver() -> MockReceiver {
     receiver
 }
 
+/// What a stopped endpoint has not delivered.
+struct Backlog {
+    undelivered: delivery::Undelivered<QueuedBatch>,
+    adapter: Arc<dyn Adapter<QueuedBatch>>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct ShipResult {
+    samples: u64,
+    remaining: u64,
+}
+
+impl Backlog {
+    async fn of(delivery: Delivery, deadline: Duration) -> Self {
+        let adapter = delivery.backlog_adapter();
+        let (queue, _metrics) = delivery.into_queue();
+        Self { undelivered: queue.shutdown_for_handover(deadline).await, adapter }
+    }
+
+    async fn ship(self, cluster: &MockCluster, until: Instant) -> ShipResult {
+        let shipped = transfer::ship(self.undelivered, cluster, &*self.adapter, until).await;
+        let DrainResult { lost, on_disk } = shipped.remaining;
+        ShipResult { samples: shipped.rows, remaining: lost + on_disk }
+    }
+}
+
+fn receiver_of(delivery: &Delivery) -> Arc<Receiver<QueuedBatch>> {
+    Receiver::new(&delivery.queue(), delivery.backlog_adapter())
+}
+
+/// Stops `leaving`, and returns how many samples of its backlog `staying` has accepted.
+pub async fn transfer_backlog(leaving: Delivery, staying: &Delivery) -> u64 {
+    let cluster = MockCluster::with_nodes(vec![("staying", Node::Accepts(receiver_of(staying)))]);
+    Backlog::of(leaving, SECOND).await.ship(&cluster, deadline()).await.samples
+}
+
 /// Returns the backlog of an endpoint that accepted these scrapes of `targets` and sent none.
 async fn undelivered_backlog(
     directory: &Path,
@@ -35,7 +69,7 @@ async fn undelivered_backlog(
 ) -> Backlog {
     let (delivery, _) = start(with_disk(directory, |_| {}), &unavailable_receiver());
     enqueue_scrapes(&delivery, targets, scrapes).await;
-    delivery.shutdown_for_handover(SECOND).await
+    Backlog::of(delivery, SECOND).await
 }
 
 async fn enqueue_scrapes(delivery: &Delivery, targets: &[&Target], scrapes: std::ops::Range<i64>) {
@@ -61,10 +95,14 @@ struct MockCluster {
     frames: Mutex<Vec<(Arc<str>, Bytes)>>,
     /// The number of responses to drop.
     responses_to_drop: Mutex<usize>,
+    /// Whether the nodes run release 1.0.0.
+    is_earlier_release: bool,
+    /// How long each frame takes.
+    latency: Duration,
 }
 
 enum Node {
-    Accepts(BacklogReceiver),
+    Accepts(Arc<Receiver<QueuedBatch>>),
     Rejects,
 }
 
@@ -74,26 +112,34 @@ impl MockCluster {
     }
 }
 
-impl Successors for MockCluster {
-    fn node_for(&self, source: u64, failed: &BTreeSet<Arc<str>>) -> Option<Arc<str>> {
-        let remaining: Vec<_> = self.nodes.keys().filter(|node| !failed.contains(*node)).collect();
-        remaining.get(source as usize % remaining.len().max(1)).map(|node| Arc::clone(node))
+impl Peers for MockCluster {
+    type Route = Format;
+
+    fn nodes(&self) -> Vec<NodeName> {
+        self.nodes.keys().cloned().collect()
     }
 
-    async fn ship(&self, node: &str, frame: Bytes) -> Result<(), ShipError> {
+    fn next_owners(&self, source: u64) -> Vec<NodeName> {
+        self.nodes.keys().nth(source as usize % self.nodes.len()).cloned().into_iter().collect()
+    }
+
+    async fn connect(&self, _: &str) -> Result<(Format, Format), SendError> {
+        let format = if self.is_earlier_release { Format::Samples } else { Format::Stream };
+        Ok((format, format))
+    }
+
+    async fn send(&self, node: &str, format: &Format, frame: Bytes) -> Result<Reply, SendError> {
         self.frames.lock().push((node.into(), frame.clone()));
-        let Node::Accepts(backlog_receiver) = &self.nodes[node] else {
-            return Err(ShipError::Rejected("unknown endpoint".into()));
+        let Node::Accepts(receiver) = &self.nodes[node] else {
+            return Err(SendError::Permanent("unknown endpoint".into()));
         };
-        let outcome = backlog_receiver.receive(frame).await;
+
+        let reply = receiver.clone().receive(*format, frame).await;
+        sleep(self.latency).await;
         if std::mem::replace(&mut *self.responses_to_drop.lock(), 0) > 0 {
-            return Err(ShipError::Retryable("no response".into()));
+            return Err(SendError::Temporary("no response".into()));
         }
-        match outcome {
-            Ok(ReceiveOutcome::Accepted) => Ok(()),
-            Ok(ReceiveOutcome::QueueFull) => Err(ShipError::Retryable("full".into())),
-            Err(error) => Err(ShipError::Rejected(error.to_string())),
-        }
+        reply.map_err(|error| SendError::Permanent(error.to_string()))
     }
 }
 
@@ -106,13 +152,13 @@ async fn successors_deliver_backlog_and_restart_does_not_resend() {
     let (departing_dir, successor_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (one, two) = (Target::new(1, 700), Target::new(2, 300));
     let backlog = undelivered_backlog(departing_dir.path(), &[&one, &two], 0..10).await;
-    assert_eq!(backlog.drained().on_disk, 10_000);
+    assert_eq!(backlog.undelivered.drained.on_disk, 10_000);
     let (receiver, other) = (MockReceiver::default(), MockReceiver::default());
     let (a, a_metrics) = start(with_disk(successor_dir.path(), |_| {}), &receiver);
     let (b, b_metrics) = start(config(|_| {}), &other);
     let cluster = MockCluster::with_nodes(vec![
-        ("a", Node::Accepts(a.backlog_receiver())),
-        ("b", Node::Accepts(b.backlog_receiver())),
+        ("a", Node::Accepts(receiver_of(&a))),
+        ("b", Node::Accepts(receiver_of(&b))),
     ]);
     assert_eq!(backlog.ship(&cluster, deadline()).await, ShipResult { samples: 10_000, remaining: 0 });
     assert_eq!(
@@ -127,7 +173,7 @@ async fn successors_deliver_backlog_and_restart_does_not_resend() {
 
     let receiver = MockReceiver::default();
     let (restarted, _) = start(with_disk(departing_dir.path(), |_| {}), &receiver);
-    assert_eq!(restarted.shutdown(SECOND).await, remote_write::DrainResult::default());
+    assert_eq!(restarted.shutdown(SECOND).await, DrainResult::default());
     assert!(receiver.by_series().is_empty());
 }
 
@@ -160,8 +206,7 @@ async fn rejected_backlog_goes_to_another_node() {
     let target = Target::new(0, 700);
     let receiver = MockReceiver::default();
     let (b, _) = start(config(|_| {}), &receiver);
-    let cluster =
-        MockCluster::with_nodes(vec![("a", Node::Rejects), ("b", Node::Accepts(b.backlog_receiver()))]);
+    let cluster = MockCluster::with_nodes(vec![("a", Node::Rejects), ("b", Node::Accepts(receiver_of(&b)))]);
     let backlog = undelivered_backlog(departing_dir.path(), &[&target], 0..3).await;
     assert_eq!(backlog.ship(&cluster, deadline()).await, ShipResult { samples: 2_100, remaining: 0 });
     b.shutdown(SECOND).await;
@@ -176,7 +221,7 @@ async fn frame_with_lost_response_is_not_accepted_twice() {
     let (a, metrics) = start(config(|_| {}), &receiver);
     let cluster = MockCluster {
         responses_to_drop: Mutex::new(1),
-        ..MockCluster::with_nodes(vec![("a", Node::Accepts(a.backlog_receiver()))])
+        ..MockCluster::with_nodes(vec![("a", Node::Accepts(receiver_of(&a)))])
     };
     let backlog = undelivered_backlog(departing_dir.path(), &[&target], 0..3).await;
     assert_eq!(backlog.ship(&cluster, deadline()).await, ShipResult { samples: 2_100, remaining: 0 });
@@ -199,7 +244,7 @@ async fn shipping_waits_for_successor_capacity() {
     let other = Target::new(2, 1000);
     full.consumer().consume(other.batch(0));
     full.flush();
-    let cluster = MockCluster::with_nodes(vec![("a", Node::Accepts(full.backlog_receiver()))]);
+    let cluster = MockCluster::with_nodes(vec![("a", Node::Accepts(receiver_of(&full)))]);
     let recovery = async {
         sleep(2 * SECOND).await;
         receiver.set_default_response(MockResponse::Status(200));
@@ -221,18 +266,18 @@ async fn held_data_is_transferred_ahead_of_successors_held_data() {
     b.consumer().for_each_queue((), |queue| queue.pause(target.source));
     enqueue_scrapes(&b, &[&target], 3..6).await;
     sleep(SECOND).await;
-    let to_b = MockCluster::with_nodes(vec![("b", Node::Accepts(b.backlog_receiver()))]);
+    let to_b = MockCluster::with_nodes(vec![("b", Node::Accepts(receiver_of(&b)))]);
     assert_eq!(
-        a.shutdown_for_handover(SECOND).await.ship(&to_b, deadline()).await,
+        Backlog::of(a, SECOND).await.ship(&to_b, deadline()).await,
         ShipResult { samples: 150, remaining: 0 }
     );
     let receiver = MockReceiver::default();
     let (c, _) = start(config(|_| {}), &receiver);
     c.consumer().for_each_queue((), |queue| queue.pause(target.source));
     enqueue_scrapes(&c, &[&target], 6..8).await;
-    let to_c = MockCluster::with_nodes(vec![("c", Node::Accepts(c.backlog_receiver()))]);
+    let to_c = MockCluster::with_nodes(vec![("c", Node::Accepts(receiver_of(&c)))]);
     assert_eq!(
-        b.shutdown_for_handover(SECOND).await.ship(&to_c, deadline()).await,
+        Backlog::of(b, SECOND).await.ship(&to_c, deadline()).await,
         ShipResult { samples: 300, remaining: 0 }
     );
     c.consumer().for_each_queue((), |queue| queue.resume(target.source));
@@ -249,10 +294,10 @@ async fn request_in_flight_at_shutdown_is_not_transferred() {
     let (delivery, _) =
         start(with_disk(directory.path(), |config| config.queue.max_samples_per_send = 1000), &slow);
     (0..4).for_each(|scrape| delivery.consumer().consume(target.batch(scrape)));
-    let backlog = delivery.shutdown_for_handover(2 * SECOND).await;
+    let backlog = Backlog::of(delivery, 2 * SECOND).await;
     let receiver = MockReceiver::default();
     let (a, _) = start(config(|_| {}), &receiver);
-    let cluster = MockCluster::with_nodes(vec![("a", Node::Accepts(a.backlog_receiver()))]);
+    let cluster = MockCluster::with_nodes(vec![("a", Node::Accepts(receiver_of(&a)))]);
     assert_eq!(backlog.ship(&cluster, deadline()).await, ShipResult { samples: 2_000, remaining: 0 });
     a.shutdown(SECOND).await;
     assert_scrapes(&slow, 1000, 0..2);
@@ -269,9 +314,9 @@ async fn series_keep_external_labels_of_departed_endpoint() {
     };
     let (delivery, metrics) = start(with_disk(departing_dir.path(), replica("a")), &unavailable_receiver());
     enqueue_scrapes(&delivery, &[&target], 0..1).await;
-    let backlog = delivery.shutdown_for_handover(SECOND).await;
+    let backlog = Backlog::of(delivery, SECOND).await;
     let (b, _) = start(config(replica("b")), &receiver);
-    let cluster = MockCluster::with_nodes(vec![("b", Node::Accepts(b.backlog_receiver()))]);
+    let cluster = MockCluster::with_nodes(vec![("b", Node::Accepts(receiver_of(&b)))]);
     b.consumer().consume(target.batch(5));
     assert_eq!(backlog.ship(&cluster, deadline()).await.samples, 1);
     b.shutdown(SECOND).await;
@@ -290,12 +335,58 @@ async fn series_keep_external_labels_of_departed_endpoint() {
 #[tokio::test]
 async fn malformed_frame_is_rejected_and_counted() {
     let (a, metrics) = start(config(|_| {}), &MockReceiver::default());
-    for garbage in ["", "\u{1}", "garbage that is as long as the head of a frame and longer"] {
-        assert_eq!(a.backlog_receiver().receive(Bytes::from(garbage)).await, Err(ReceiveError::Malformed));
+    let receiver = receiver_of(&a);
+    for garbage in ["", "\u{1}", "\u{1}garbage that is as long as the head of a frame and longer"] {
+        let reply = receiver.clone().receive(Format::Samples, Bytes::from(garbage)).await;
+        assert_eq!(reply, Err(ReceiveError::Malformed));
     }
     assert_eq!(metric(&metrics, MALFORMED, ""), 3.0);
-    let backlog_receiver = a.backlog_receiver();
+
     a.shutdown(SECOND).await;
     let empty = Bytes::from_static(&[1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
-    assert_eq!(backlog_receiver.receive(empty).await, Err(ReceiveError::Closed));
+    assert_eq!(receiver.receive(Format::Samples, empty).await, Err(ReceiveError::Stopped));
+}
+
+#[tokio::test(start_paused = true)]
+async fn backlog_without_a_disk_is_transferred_from_memory() {
+    let (leaving, _) = start(config(|_| {}), &unavailable_receiver());
+    enqueue_scrapes(&leaving, &[&Target::new(1, 700)], 0..3).await;
+    let receiver = MockReceiver::default();
+    let (staying, _) = start(config(|_| {}), &receiver);
+
+    assert_eq!(transfer_backlog(leaving, &staying).await, 2_100);
+    staying.shutdown(SECOND).await;
+    assert_scrapes(&receiver, 700, 0..3);
+}
+
+/// Transfers a backlog that needs several frames, and returns their total size.
+async fn transfer_several_frames(mut cluster: MockCluster) -> usize {
+    const SERIES: usize = 20_000;
+    const SCRAPES: i64 = 60;
+
+    let directory = tempfile::tempdir().unwrap();
+    let backlog = undelivered_backlog(directory.path(), &[&Target::new(1, SERIES)], 0..SCRAPES).await;
+    let (staying, metrics) = start(config(|_| {}), &unavailable_receiver());
+    cluster.nodes.insert("a".into(), Node::Accepts(receiver_of(&staying)));
+
+    let samples = SERIES as u64 * SCRAPES as u64;
+    let shipped = backlog.ship(&cluster, Instant::now() + 3600 * SECOND).await;
+    assert_eq!(shipped, ShipResult { samples, remaining: 0 });
+    assert_eq!(metric(&metrics, RECEIVED, ""), samples as f64);
+
+    let frames = cluster.frames.lock();
+    assert!(frames.len() > 2);
+    frames.iter().map(|(_, frame)| frame.len()).sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn stream_is_smaller_than_the_frames_of_release_1_0() {
+    let stream = transfer_several_frames(MockCluster::default()).await;
+    let earlier = transfer_several_frames(MockCluster { is_earlier_release: true, ..<_>::default() }).await;
+    assert!(stream < earlier, "{stream} and {earlier} bytes");
+}
+
+#[tokio::test(start_paused = true)]
+async fn stream_restarts_after_the_receiver_has_freed_its_labels() {
+    transfer_several_frames(MockCluster { latency: 11 * SECOND, ..<_>::default() }).await;
 }

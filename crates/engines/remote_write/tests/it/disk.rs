@@ -462,3 +462,39 @@ async fn unusable_directory_error_includes_remedy() {
     assert!(error.to_string().contains("file/endpoint for the disk queue"), "{error}");
     drop(delivery);
 }
+
+#[tokio::test(start_paused = true)]
+async fn live_samples_precede_the_backlog_if_the_receiver_accepts_any_order() {
+    const BACKLOG: i64 = 200;
+    const LIVE: i64 = 20;
+
+    let directory = tempfile::tempdir().unwrap();
+    let receiver = MockReceiver::default();
+    let live_first = |config: &mut Config| {
+        config.queue.order = remote_write::SendOrder::LiveFirst;
+        config.queue.max_samples_per_send = 100;
+        config.queue.max_shards = 1;
+    };
+    let (delivery, _) = start(with_disk(directory.path(), live_first), &receiver);
+    let target = Target::new(1, 100);
+
+    receiver.set_default_response(MockResponse::Status(503));
+    for scrape in 0..BACKLOG + LIVE {
+        // Each request is slower than the delay of a disk write, so live batches get records too.
+        if scrape == BACKLOG {
+            receiver.set_default_response(MockResponse::Slow(Duration::from_millis(600)));
+        }
+        delivery.consumer().consume(target.batch(scrape));
+        sleep(SECOND).await;
+    }
+
+    let stored = receiver.by_series().into_values().next().unwrap();
+    assert!(stored.iter().any(|at| *at >= NOW + BACKLOG + LIVE / 2), "{stored:?}");
+    assert!(stored.len() < BACKLOG as usize / 2, "the backlog is still being sent");
+
+    assert_eq!(delivery.shutdown(3600 * SECOND).await, DrainResult::default());
+    for mut stored in receiver.by_series().into_values() {
+        stored.sort_unstable();
+        assert_eq!(stored, Vec::from_iter(NOW..NOW + BACKLOG + LIVE));
+    }
+}

@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use model::LayoutBuilder;
-use remote_write::{BacklogReceiver, Delivery, ShipError, Successors};
-use tokio::time::Instant;
+use remote_write::Delivery;
 
 use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, decode, start, with_disk};
 
@@ -74,28 +72,14 @@ async fn replicas_stay_separate_after_a_restart() {
     assert_separated(&receiver).await;
 }
 
-struct Successor(BacklogReceiver);
-
-impl Successors for Successor {
-    fn node_for(&self, _: u64, _: &BTreeSet<Arc<str>>) -> Option<Arc<str>> {
-        Some("successor".into())
-    }
-
-    async fn ship(&self, _: &str, frame: Bytes) -> Result<(), ShipError> {
-        self.0.receive(frame).await.unwrap();
-        Ok(())
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn replicas_stay_separate_in_adopted_backlog() {
     let directory = tempfile::tempdir().unwrap();
     let (leaving, _) = start(with_disk(directory.path(), |_| {}), &unavailable());
     enqueue(&leaving, "copy");
-    let backlog = leaving.shutdown_for_handover(SECOND).await;
     let receiver = MockReceiver::default();
     let (staying, _) = start(config(|_| {}), &receiver);
-    backlog.ship(&Successor(staying.backlog_receiver()), Instant::now() + 10 * SECOND).await;
+    crate::backlog::transfer_backlog(leaving, &staying).await;
     assert_separated(&receiver).await;
 }
 

@@ -4,13 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::HeaderName;
 use model::{Details, Exemplar, Labels, LabelsBuilder, LayoutBuilder, Metadata, MetricType};
-use remote_write::{
-    Activity, BacklogReceiver, Config, Delivery, MetadataConfig, ShipError, Successors, TenantConfig,
-};
-use tokio::time::{Instant, sleep};
+use remote_write::{Activity, Config, Delivery, MetadataConfig, TenantConfig};
+use tokio::time::sleep;
 
 use crate::receiver::{MockReceiver, MockResponse, NOW, Target, config, decode, metric, start, with_disk};
 
@@ -185,28 +182,13 @@ async fn peers_wait_for_a_throttled_tenant_for_a_limited_time() {
     assert_eq!(delivery.queue().report(&[2]).activity, Activity::Delivering);
 }
 
-struct Successor(BacklogReceiver);
-
-impl Successors for Successor {
-    fn node_for(&self, _: u64, _: &BTreeSet<Arc<str>>) -> Option<Arc<str>> {
-        Some("successor".into())
-    }
-
-    async fn ship(&self, _: &str, frame: Bytes) -> Result<(), ShipError> {
-        self.0.receive(frame).await.unwrap();
-        Ok(())
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn leaving_node_transfers_the_backlog_of_a_throttled_tenant() {
     let (directory, throttled) = (tempfile::tempdir().unwrap(), throttling("a"));
     let (leaving, _) = start(with_disk(directory.path(), route), &throttled);
     scrape_while_throttled(&leaving, &throttled).await;
-    let backlog = leaving.shutdown_for_handover(SECOND).await;
     let receiver = MockReceiver::default();
     let (staying, _) = start(config(route), &receiver);
-    let shipped = backlog.ship(&Successor(staying.backlog_receiver()), Instant::now() + 10 * SECOND).await;
-    assert_eq!(shipped.samples, 5);
+    assert_eq!(crate::backlog::transfer_backlog(leaving, &staying).await, 5);
     assert_backlog_of_a_arrives(&receiver).await;
 }

@@ -470,7 +470,7 @@ impl Driver {
         };
         let Some(pending_stale) = entry.leaving else { return };
         self.shared.deferred.flush(&self.shared, entry.target.key);
-        forward_batches(&self.shared, entry.end(pending_stale.timestamp, &self.job));
+        mark_stale(&self.shared, entry, pending_stale.timestamp, &self.job);
         self.leaving.remove(entry.target.key, id);
         self.entries.remove(&id);
     }
@@ -587,7 +587,7 @@ impl Driver {
             for entry in self.entries.values_mut() {
                 // A target that left earlier is marked stale at its missed slot.
                 let timestamp = entry.leaving.map_or(now, |pending_stale| pending_stale.timestamp.min(now));
-                forward_batches(&self.shared, entry.end(timestamp, &self.job));
+                mark_stale(&self.shared, entry, timestamp, &self.job);
             }
             for key in self.leaving.orphaned_keys() {
                 self.end_orphans(key);
@@ -595,5 +595,13 @@ impl Driver {
         }
         self.shared.deps.metrics.owned.sub(self.entries.values().filter(|entry| entry.owned).count() as i64);
         self.shared.deps.sink.for_each_queue((), |queue| queue.flush());
+    }
+}
+
+/// Sends the staleness markers of a target, unless its series continue.
+fn mark_stale(shared: &Shared, entry: &mut ScheduleEntry, timestamp: i64, job: &Arc<Job>) {
+    let markers = entry.end(timestamp, job);
+    if !markers.is_empty() && !shared.deps.slots.is_continued_elsewhere(&entry.target) {
+        forward_batches(shared, markers);
     }
 }

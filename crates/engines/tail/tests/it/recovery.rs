@@ -99,7 +99,9 @@ fn delayed_compression_with_new_mtime_keeps_file_order() {
 fn file_empty_at_shutdown_is_found_under_a_dated_name() {
     let mut fixture = Fixture::new();
     if fs::metadata(fixture.dir.path()).unwrap().created().is_err() {
-        return println!("skipped: the file system does not record creation times");
+        return testkit::outcome::missing_prerequisite(
+            "the file system does not record creation times; set TMPDIR to a directory on ext4",
+        );
     }
     fixture.append("");
     read_and_acknowledge(&mut fixture);

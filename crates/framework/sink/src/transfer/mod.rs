@@ -1,243 +1,226 @@
-//! Transfers the queue of a node that leaves the cluster to the same endpoint on a remaining node.
-//!
-//! Sources advance their positions once data is on disk, and the next owner of a source resumes from there.
-//! The queue is then the only copy, and the node may never start again with the same storage. This transfer
-//! is for signals whose receivers accept data out of order; remote write has its own, ordered one.
+//! Connects the queues of a component to those on other nodes, so that a leaving node can transfer its
+//! backlog. The `transfer` crate moves the data; this module provides the requests and their handlers.
 
-mod frame;
+mod peers;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeSet, VecDeque};
-use std::future::ready;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, RequestError, State};
+use cluster::Cluster;
 use component::Setup;
-use delivery::{
-    Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Log, Losses, Payload, Undelivered,
-    with_log_blocking,
-};
+use delivery::{Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Payload};
 use http::HeaderValue;
-use model::Labels;
-use model::flow::{Capacity, QueueControl as _};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+use transfer::{Adapter, Format, ReceiveError, Receiver, Reply, Unchanged};
 
 use crate::writer::EXIT_DEADLINE;
+use peers::{ClusterPeers, EndpointKey, RequestKinds};
 
-pub use frame::fuzz_frame;
-
-/// How long a leaving endpoint sends to its receiver. The rest of [`EXIT_DEADLINE`] is for the transfer.
+/// How long a leaving endpoint sends to its receiver. The rest of the grace period is for the transfer.
 const SENDING_DEADLINE: Duration = Duration::from_secs(6);
-/// A frame ends with the payload that reaches this size.
-const FRAME_BYTES: usize = 4 << 20;
-/// The delay before a frame is sent again.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// After this time without capacity or without a response, a frame goes to the next node.
-const NODE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many frame IDs a receiver remembers. Each leaving node has one frame in flight.
-const MAX_FRAME_IDS: usize = 1024;
 
-/// The response to a frame that is in the receiver's queue.
-const ACCEPTED: &[u8] = &[0];
-/// The response to a frame for which the queue has no capacity at present.
-const NO_CAPACITY: &[u8] = &[1];
-
-/// Connects the queue of one endpoint to those of the same endpoint on other nodes.
-pub struct Transfer {
+/// The endpoints of one component that exchange backlogs with other nodes.
+pub struct Transfers<P: Payload> {
     cluster: Cluster,
-    /// The kind of the requests, which identifies the endpoint.
-    kind: String,
+    kinds: RequestKinds,
+    /// The format in which release 1.0.0 transfers this signal.
+    earlier_format: Format,
+    runtime: Handle,
+    registry: Mutex<Registry<P>>,
 }
 
-impl Transfer {
-    /// Lets `queue` accept the backlog of other nodes. Returns `None` outside a cluster.
-    ///
-    /// Only endpoints with the same component ID, `name` and default `tenant` exchange data, so that a
-    /// transfer never changes the tenant.
-    pub fn register<P: Payload>(
-        setup: &Setup,
-        name: &str,
-        tenant: Option<&HeaderValue>,
-        queue: &Arc<Endpoint<P>>,
-    ) -> Option<Self> {
-        let cluster = (*setup.services().get::<Cluster>()?).clone();
-        // Hashed, because a tenant from a header may be secret.
-        let tenant = String::from_utf8_lossy(tenant.map_or(&[], HeaderValue::as_bytes));
-        let identity: Labels = [("name", name), ("tenant", &*tenant)].into_iter().collect();
-        let kind = format!("queue.transfer {} {:016x}", setup.id(), identity.stable_hash());
-        let receiver = Receiver::new(queue);
-        cluster.on_request(&kind, move |frame: Bytes| ready(receiver.accept(&frame)));
-        Some(Self { cluster, kind })
+struct Registry<P: Payload> {
+    endpoints: Vec<Arc<Registered<P>>>,
+    /// Endpoints are matched by the whole list, so it must not change while the node leaves.
+    is_frozen: bool,
+}
+
+struct Registered<P: Payload> {
+    name: String,
+    key: EndpointKey,
+    receiver: Arc<Receiver<P>>,
+}
+
+/// Which endpoints of other nodes may receive the data of an endpoint.
+#[derive(Clone, Copy)]
+pub struct TransferScope<'a> {
+    /// The endpoint's name.
+    pub name: &'a str,
+    /// Its default tenant. A transfer never changes the tenant.
+    pub tenant: Option<&'a HeaderValue>,
+    /// Whether its data is not meant for an endpoint with another name; see
+    /// [`crate::Writer::PARTITIONS_DATA`].
+    pub is_partitioned: bool,
+}
+
+impl<'a> TransferScope<'a> {
+    /// Returns the scope of an endpoint that receives all data of its component.
+    #[must_use]
+    pub const fn new(name: &'a str, tenant: Option<&'a HeaderValue>) -> Self {
+        Self { name, tenant, is_partitioned: false }
+    }
+}
+
+impl<P: Payload> Transfers<P> {
+    /// Starts responding to other nodes, for a signal other than samples. Returns `None` outside a cluster.
+    #[must_use]
+    pub fn new(setup: &Setup) -> Option<Arc<Self>> {
+        Self::with_earlier_format(setup, Format::Logs)
     }
 
+    /// Like [`Transfers::new`], for samples.
+    #[must_use]
+    pub fn for_samples(setup: &Setup) -> Option<Arc<Self>> {
+        let transfers = Self::with_earlier_format(setup, Format::Samples)?;
+
+        let weak = Arc::downgrade(&transfers);
+        transfers.cluster.on_request(&transfers.kinds.samples(), move |message: Bytes| {
+            let (name, frame) = peers::split_name(message).unwrap_or_default();
+            receive(weak.clone(), move |endpoint| endpoint.name == name, Format::Samples, frame)
+        });
+        Some(transfers)
+    }
+
+    fn with_earlier_format(setup: &Setup, earlier_format: Format) -> Option<Arc<Self>> {
+        let transfers = Arc::new(Self {
+            cluster: (*setup.services().get::<Cluster>()?).clone(),
+            kinds: RequestKinds::new(setup.id()),
+            earlier_format,
+            runtime: Handle::current(),
+            registry: Mutex::new(Registry { endpoints: Vec::new(), is_frozen: false }),
+        });
+
+        let weak = Arc::downgrade(&transfers);
+        transfers.cluster.on_request(&transfers.kinds.endpoints(), move |_| {
+            let keys = weak.upgrade().map(|transfers| transfers.keys()).unwrap_or_default();
+            std::future::ready(Ok(EndpointKey::encode_list(&keys)))
+        });
+        Some(transfers)
+    }
+
+    /// Lets `queue` exchange backlogs until the result is dropped.
+    pub fn register(self: &Arc<Self>, scope: TransferScope<'_>, queue: &Arc<Endpoint<P>>) -> Transfer<P> {
+        self.register_with(scope, queue, Arc::new(Unchanged))
+    }
+
+    /// Like [`Transfers::register`], for payloads that change when they move.
+    pub fn register_with(
+        self: &Arc<Self>,
+        scope: TransferScope<'_>,
+        queue: &Arc<Endpoint<P>>,
+        adapter: Arc<dyn Adapter<P>>,
+    ) -> Transfer<P> {
+        let key = EndpointKey::new(scope);
+        let receiver = Receiver::new(queue, adapter.clone());
+        let endpoint = Arc::new(Registered { name: scope.name.to_owned(), key, receiver });
+        self.registry.lock().endpoints.push(endpoint.clone());
+
+        self.accept_frames(&self.kinds.stream(key), key, Format::Stream);
+        if self.earlier_format == Format::Logs {
+            self.accept_frames(&self.kinds.logs(key), key, Format::Logs);
+        }
+
+        Transfer { transfers: self.clone(), endpoint, adapter }
+    }
+
+    fn accept_frames(self: &Arc<Self>, kind: &str, key: EndpointKey, format: Format) {
+        let weak = Arc::downgrade(self);
+        self.cluster.on_request(kind, move |frame: Bytes| {
+            receive(weak.clone(), move |endpoint| endpoint.key == key, format, frame)
+        });
+    }
+
+    fn keys(&self) -> Vec<EndpointKey> {
+        self.registry.lock().endpoints.iter().map(|endpoint| endpoint.key).collect()
+    }
+}
+
+/// Passes a frame to the newest endpoint that `is_addressed`.
+async fn receive<P: Payload>(
+    transfers: Weak<Transfers<P>>,
+    is_addressed: impl Fn(&Registered<P>) -> bool,
+    format: Format,
+    frame: Bytes,
+) -> Result<Bytes, String> {
+    let transfers = transfers.upgrade().ok_or("the component has stopped")?;
+    let endpoint =
+        transfers.registry.lock().endpoints.iter().rfind(|endpoint| is_addressed(endpoint)).cloned();
+    let endpoint = endpoint.ok_or("the component has no such endpoint on this node")?;
+
+    // This runs on the runtime that sends heartbeats.
+    let task = transfers.runtime.spawn(endpoint.receiver.clone().receive(format, frame));
+    let result = task.await.unwrap_or(Err(ReceiveError::Stopped));
+
+    if let Err(error @ ReceiveError::Malformed) = result {
+        tracing::warn!(remote_name = endpoint.name, %error, "failed to accept the backlog of a leaving node");
+    }
+    result.map(Reply::encode).map_err(|error| error.to_string())
+}
+
+/// The registration of one endpoint.
+pub struct Transfer<P: Payload> {
+    transfers: Arc<Transfers<P>>,
+    endpoint: Arc<Registered<P>>,
+    adapter: Arc<dyn Adapter<P>>,
+}
+
+impl<P: Payload> Transfer<P> {
     /// Stops an endpoint because the process exits, and transfers what it has not delivered. Returns what
     /// remains on this node.
-    pub async fn exit<P: Payload>(transfer: Option<Self>, delivery: Delivery<P>) -> DrainResult {
-        let Some(transfer) = transfer.filter(|transfer| !transfer.nodes().is_empty()) else {
+    pub async fn exit(transfer: Option<Self>, delivery: Delivery<P>) -> DrainResult {
+        let peers = transfer.as_ref().and_then(Self::leave);
+        let Some((transfer, peers)) = transfer.zip(peers) else {
             return delivery.shutdown(EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT).await;
         };
-        let until = Instant::now() + EXIT_DEADLINE;
-        let endpoint = delivery.endpoint().clone();
-        let Undelivered { mut drained, log, partitions } =
-            delivery.shutdown_for_handover(SENDING_DEADLINE).await;
-        if drained.on_disk == 0 {
-            return drained;
+
+        let until = transfer.transfers.cluster.exit_deadline().unwrap_or(Instant::now() + EXIT_DEADLINE);
+        let queue = delivery.endpoint().clone();
+        let undelivered = delivery.shutdown_for_handover(SENDING_DEADLINE).await;
+        if undelivered.drained == DrainResult::default() {
+            return undelivered.drained;
         }
-        let mut sender = Sender::new(&transfer, until);
-        let mut transferred = 0;
-        // Partitions hold older data than the main queue.
-        for log in partitions.into_iter().chain(log) {
-            transferred += sender.send_log(log).await;
-        }
-        drained.on_disk = drained.on_disk.saturating_sub(transferred);
+
+        let started = Instant::now();
+        let shipped = transfer::ship(undelivered, &peers, &*transfer.adapter, until).await;
         tracing::info!(
-            remote_name = &*endpoint.name,
-            url = &*endpoint.url,
-            transferred,
-            on_disk = drained.on_disk,
+            remote_name = &*queue.name,
+            url = &*queue.url,
+            transferred = shipped.rows,
+            on_disk = shipped.remaining.on_disk,
+            unit = P::ROW_NAME,
+            took = ?started.elapsed(),
             "transferred undelivered data to other nodes"
         );
-        drained
+        shipped.remaining
+    }
+
+    /// Returns the nodes that stay in the cluster, if there are any.
+    fn leave(&self) -> Option<ClusterPeers> {
+        let Transfers { cluster, kinds, earlier_format, registry, .. } = &*self.transfers;
+        registry.lock().is_frozen = true;
+
+        let peers = ClusterPeers {
+            cluster: cluster.clone(),
+            kinds: kinds.clone(),
+            earlier_format: *earlier_format,
+            name: self.endpoint.name.clone(),
+            key: self.endpoint.key,
+            own_keys: self.transfers.keys(),
+        };
+        (!transfer::Peers::nodes(&peers).is_empty()).then_some(peers)
     }
 }
 
-/// The nodes that can accept a backlog.
-trait Peers: Sync {
-    /// The names of the other nodes that stay in the cluster.
-    fn nodes(&self) -> Vec<String>;
-
-    /// Sends a frame to a node and returns its response.
-    fn request(&self, node: &str, frame: Bytes) -> impl Future<Output = Result<Bytes, RequestError>> + Send;
-}
-
-impl Peers for Transfer {
-    fn nodes(&self) -> Vec<String> {
-        let peers = self.cluster.peers();
-        let others = peers.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
-        others.map(|peer| peer.name.as_str().to_owned()).collect()
-    }
-
-    async fn request(&self, node: &str, frame: Bytes) -> Result<Bytes, RequestError> {
-        self.cluster.request(node, &self.kind, frame).await
-    }
-}
-
-/// Sends frames to one node for as long as that node accepts them, which preserves their order.
-struct Sender<'a, T> {
-    peers: &'a T,
-    until: Instant,
-    /// The node that accepted the last frame.
-    current: Option<String>,
-    failed: BTreeSet<String>,
-}
-
-impl<'a, T: Peers> Sender<'a, T> {
-    fn new(peers: &'a T, until: Instant) -> Self {
-        Self { peers, until, current: None, failed: BTreeSet::new() }
-    }
-
-    /// Transfers the unacknowledged records of a log and acknowledges them in it, so that a restart with the
-    /// same storage does not send them again. Returns the number of rows.
-    async fn send_log<P: Payload>(&mut self, log: Log<P>) -> u64 {
-        let (mut log, mut transferred) = (Some(log), 0);
-        with_log_blocking(&mut log, Log::rewind).await;
-        let read = |log: &mut Log<P>| log.read_remaining(FRAME_BYTES, &mut Losses::default(), |_| true);
-        while let Some(Ok(batch)) = with_log_blocking(&mut log, read).await
-            && !batch.is_empty()
-        {
-            let frame = frame::encode(rand::random(), batch.iter().map(|(_, payload)| payload));
-            if !self.send(frame).await {
-                break;
-            }
-            transferred += batch.iter().map(|(_, payload)| payload.rows() as u64).sum::<u64>();
-            let records: Vec<u64> = batch.into_iter().map(|(record, _)| record).collect();
-            let acknowledge = move |log: &mut Log<P>| {
-                log.acknowledge(&records);
-                log.save()
-            };
-            if let Some(Ok(Err(error))) = with_log_blocking(&mut log, acknowledge).await {
-                tracing::warn!(%error, "failed to record a queue transfer; a restart will resend the data");
-            }
+impl<P: Payload> Drop for Transfer<P> {
+    fn drop(&mut self) {
+        let mut registry = self.transfers.registry.lock();
+        if !registry.is_frozen {
+            registry.endpoints.retain(|endpoint| !Arc::ptr_eq(endpoint, &self.endpoint));
         }
-        transferred
-    }
-
-    /// Returns whether a node has accepted the frame.
-    async fn send(&mut self, frame: Bytes) -> bool {
-        while Instant::now() < self.until
-            && let Some(node) = self.current.take().or_else(|| self.next_node())
-        {
-            match self.send_to(&node, &frame).await {
-                Ok(()) => {
-                    self.current = Some(node);
-                    return true;
-                }
-                Err(error) => {
-                    tracing::warn!(node, error, "node did not accept the queue transfer");
-                    self.failed.insert(node);
-                }
-            }
-        }
-        false
-    }
-
-    /// Chooses at random, so that nodes that leave together spread their backlogs.
-    fn next_node(&self) -> Option<String> {
-        let mut nodes = self.peers.nodes();
-        nodes.retain(|node| !self.failed.contains(node));
-        (!nodes.is_empty()).then(|| nodes.swap_remove(rand::random_range(0..nodes.len())))
-    }
-
-    async fn send_to(&self, node: &str, frame: &Bytes) -> Result<(), String> {
-        let deadline = self.until.min(Instant::now() + NODE_TIMEOUT);
-        loop {
-            // A request in flight may use all the time: the node may have accepted it, and sending it to
-            // another node would duplicate the data.
-            let cause = match timeout_at(self.until, self.peers.request(node, frame.clone())).await {
-                Ok(Ok(response)) if response == ACCEPTED => return Ok(()),
-                Ok(Ok(_)) => "its queue is full".to_owned(),
-                Ok(Err(error @ (RequestError::NotConnected(_) | RequestError::Busy))) => error.to_string(),
-                Ok(Err(error)) => return Err(error.to_string()),
-                Err(_) => return Err("no response before the shutdown deadline".to_owned()),
-            };
-            if Instant::now() + RETRY_DELAY >= deadline {
-                return Err(cause);
-            }
-            sleep(RETRY_DELAY).await;
-        }
-    }
-}
-
-/// Adds the frames of leaving nodes to a queue, each at most once.
-struct Receiver<P: Payload> {
-    queue: Weak<Endpoint<P>>,
-    accepted: Mutex<VecDeque<u64>>,
-}
-
-impl<P: Payload> Receiver<P> {
-    fn new(queue: &Arc<Endpoint<P>>) -> Self {
-        Self { queue: Arc::downgrade(queue), accepted: Mutex::default() }
-    }
-
-    /// Only copies bytes, so it may run on the cluster's runtime.
-    fn accept(&self, frame: &[u8]) -> Result<Bytes, String> {
-        let queue = self.queue.upgrade().ok_or("the endpoint has stopped")?;
-        let (id, payloads) = frame::decode::<P>(frame).map_err(|error| error.to_string())?;
-        let mut accepted = self.accepted.lock();
-        if !accepted.contains(&id) {
-            // Under backpressure, the frame would displace data that the queue has already accepted.
-            if queue.capacity() != Capacity::Available || queue.adopt(payloads).is_err() {
-                return Ok(Bytes::from_static(NO_CAPACITY));
-            }
-            if accepted.len() == MAX_FRAME_IDS {
-                accepted.pop_front();
-            }
-            accepted.push_back(id);
-        }
-        Ok(Bytes::from_static(ACCEPTED))
     }
 }

@@ -5,9 +5,10 @@ use std::path::Path;
 
 use bytes::BufMut as _;
 use delivery::{
-    BufferConfig, Codec, Config, MalformedRecord, OpenedDelivery, QueueConfig, RecordHeader, Records,
-    WhenFull, rows_on_disk,
+    BufferConfig, Codec, Config, Log, Losses, MalformedRecord, OpenedDelivery, QueueConfig, RecordHeader,
+    Records, Undelivered, WhenFull, rows_on_disk,
 };
+use transfer::{NodeName, Peers, SendError, Shipped};
 
 use super::*;
 
@@ -68,7 +69,7 @@ impl Codec for RowCodec {
 /// A node whose queue holds `capacity` rows.
 struct Node {
     queue: OpenedDelivery<Row>,
-    receiver: Receiver<Row>,
+    receiver: Arc<Receiver<Row>>,
 }
 
 impl Node {
@@ -83,7 +84,7 @@ impl Node {
         let setup = Setup::detached("test", Path::new("/nowhere"), component::Services::default());
         let counters = crate::queue_counters(setup.metrics(), Row::ROW_NAME).unwrap();
         let queue = OpenedDelivery::new(&config, |_| counters).unwrap();
-        Self { receiver: Receiver::new(queue.endpoint()), queue }
+        Self { receiver: Receiver::new(queue.endpoint(), Arc::new(Unchanged)), queue }
     }
 
     fn rows(&self) -> usize {
@@ -91,15 +92,16 @@ impl Node {
     }
 }
 
-/// `None` is a node of a version without queue transfers. The first response to each frame is lost.
+/// `None` is a node without the endpoint. The first response to each frame is lost.
 struct MockPeers {
     nodes: BTreeMap<&'static str, Option<Node>>,
+    format: Format,
     seen_frames: Mutex<Vec<Bytes>>,
 }
 
 impl MockPeers {
     fn new<const N: usize>(nodes: [(&'static str, Option<Node>); N]) -> Self {
-        Self { nodes: nodes.into(), seen_frames: Mutex::default() }
+        Self { nodes: nodes.into(), format: Format::Stream, seen_frames: Mutex::default() }
     }
 
     fn rows(&self) -> usize {
@@ -113,48 +115,100 @@ impl MockPeers {
         for row in (0..12).map(Row) {
             log.append(&[(&row, false)], &mut Losses::default()).unwrap();
         }
-        let transferred = Sender::new(self, Instant::now() + EXIT_DEADLINE).send_log(log).await;
-        (transferred, rows_on_disk::<Row>(directory.path()).unwrap())
+
+        let drained = DrainResult { lost: 0, on_disk: 12 };
+        let undelivered = Undelivered { drained, logs: vec![log], unwritten: Vec::new() };
+        let Shipped { rows, remaining } =
+            transfer::ship(undelivered, self, &Unchanged, Instant::now() + EXIT_DEADLINE).await;
+
+        assert_eq!(remaining.on_disk, rows_on_disk::<Row>(directory.path()).unwrap());
+        (rows, remaining.on_disk)
     }
 }
 
 impl Peers for MockPeers {
-    fn nodes(&self) -> Vec<String> {
-        self.nodes.keys().map(|name| (*name).to_owned()).collect()
+    type Route = Arc<Receiver<Row>>;
+
+    fn nodes(&self) -> Vec<NodeName> {
+        self.nodes.keys().map(|name| (*name).into()).collect()
     }
 
-    async fn request(&self, name: &str, frame: Bytes) -> Result<Bytes, RequestError> {
-        let node = self.nodes[name].as_ref().ok_or(RequestError::Failed("unknown kind".to_owned()))?;
-        let response = node.receiver.accept(&frame).map_err(RequestError::Failed);
+    fn next_owners(&self, _: u64) -> Vec<NodeName> {
+        Vec::new()
+    }
+
+    async fn connect(&self, name: &str) -> Result<(Self::Route, Format), SendError> {
+        let node = self.nodes[name].as_ref().ok_or(SendError::Permanent("no such endpoint".to_owned()))?;
+        Ok((node.receiver.clone(), self.format))
+    }
+
+    async fn send(&self, _: &str, receiver: &Self::Route, frame: Bytes) -> Result<Reply, SendError> {
+        let reply = receiver.clone().receive(self.format, frame.clone()).await.unwrap();
+
         let mut seen_frames = self.seen_frames.lock();
         if seen_frames.contains(&frame) {
-            return response;
+            return Ok(reply);
         }
         seen_frames.push(frame);
-        Err(RequestError::NotConnected(name.to_owned()))
+        Err(SendError::Temporary("no response".to_owned()))
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_node_gets_each_row_once_despite_lost_responses() {
-    let mock = MockPeers::new([("a", Some(Node::new(100))), ("b", Some(Node::new(100))), ("old", None)]);
-    assert_eq!((mock.transfer().await, mock.rows()), ((12, 0), 12));
-    assert!(mock.nodes.values().flatten().any(|node| node.rows() == 12));
+    for format in [Format::Stream, Format::Logs, Format::Samples] {
+        let nodes = [("a", Some(Node::new(100))), ("b", Some(Node::new(100))), ("other", None)];
+        let mock = MockPeers { format, ..MockPeers::new(nodes) };
+
+        assert_eq!((mock.transfer().await, mock.rows()), ((12, 0), 12));
+        assert!(mock.nodes.values().flatten().any(|node| node.rows() == 12));
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn full_nodes_are_skipped_and_the_rest_stays_on_disk() {
     let mock = MockPeers::new([("a", Some(Node::new(5))), ("b", Some(Node::new(5)))]);
     assert_eq!((mock.transfer().await, mock.rows()), ((8, 4), 8));
-    assert_eq!(MockPeers::new([("old", None)]).transfer().await, (0, 12));
+    assert_eq!(MockPeers::new([("other", None)]).transfer().await, (0, 12));
+}
+
+#[tokio::test]
+async fn frame_of_release_1_0_is_accepted_unless_truncated() {
+    let node = Node::new(100);
+    let record = [0_u64, 5].map(u64::to_le_bytes).concat();
+    let frame = Bytes::from([&7_u64.to_le_bytes()[..], &16_u32.to_le_bytes(), &record].concat());
+
+    for length in [0, 7, 9, frame.len() - 1] {
+        let reply = node.receiver.clone().receive(Format::Logs, frame.slice(..length)).await;
+        assert_eq!(reply, Err(ReceiveError::Malformed), "{length}");
+    }
+    assert_eq!(node.receiver.clone().receive(Format::Logs, frame).await, Ok(Reply::Accepted));
+    assert_eq!(node.rows(), 1);
+}
+
+#[tokio::test]
+async fn frame_that_exceeds_the_memory_bound_is_rejected() {
+    let record = [&16_u32.to_le_bytes()[..], &[0; 16]].concat();
+    let frame = [vec![0; 12], record.repeat(257)].concat();
+
+    let reply = Node::new(100).receiver.receive(Format::Stream, frame.into()).await;
+    assert_eq!(reply, Err(ReceiveError::Malformed));
 }
 
 #[test]
-fn frame_round_trips_and_truncated_frame_is_rejected() {
-    let rows = vec![Row(1), Row(2)];
-    let encoded = frame::encode(7, rows.iter());
-    assert_eq!(frame::decode::<Row>(&encoded).unwrap(), (7, rows));
-    for length in [0, 7, 9, encoded.len() - 1] {
-        assert!(frame::decode::<Row>(&encoded[..length]).is_err(), "{length}");
-    }
+fn renamed_endpoint_keeps_its_tenant_and_its_partition() {
+    let tenant = HeaderValue::from_static("team-a");
+    let old = TransferScope::new("old", Some(&tenant));
+    let new = TransferScope { name: "new", ..old };
+    let corresponds = |from, to| {
+        let [from, to] = [from, to].map(EndpointKey::new);
+        from.counterpart(&[from], &[to]) == Some(to)
+    };
+
+    assert!(corresponds(old, new));
+    assert!(!corresponds(old, TransferScope { tenant: None, ..new }));
+    assert!(!corresponds(
+        TransferScope { is_partitioned: true, ..old },
+        TransferScope { is_partitioned: true, ..new }
+    ));
 }

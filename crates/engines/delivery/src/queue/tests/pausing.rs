@@ -267,11 +267,11 @@ fn report_that_predates_hold_releases_nothing() {
     queue.pause(7);
     queue.resume(7);
     queue.enqueue(BatchFactory::new(10).batch(7, 1), now).unwrap();
-    queue.apply_peer_limits(earlier, [(7, i64::MAX)]);
+    queue.apply_peer_limits(earlier, [(7, Release::All)]);
     assert!(lane(&mut queue, 0).is_empty());
     let (epoch, sources) = queue.awaiting_peers(10);
     assert_eq!(sources, [7]);
-    queue.apply_peer_limits(epoch, [(7, 2)]);
+    queue.apply_peer_limits(epoch, [(7, Release::UpTo(2))]);
     assert_eq!(lane(&mut queue, 0), [1]);
     assert!(queue.holds.is_empty(), "the peer has only newer data");
 }
@@ -286,6 +286,6 @@ fn held_payloads_are_released_when_they_fill_memory() {
     queue.push_replayed((0..3).map(|record| (record, source.batch(7, 10 + record as i64))).collect(), now);
     queue.finish_write(true, now);
     assert_eq!((queue.read_capacity(), lane(&mut queue, 0)), (0, vec![]));
-    queue.apply_peer_limits(queue.epoch, [(7, i64::MAX)]);
+    queue.apply_peer_limits(queue.epoch, [(7, Release::All)]);
     assert_eq!((lane(&mut queue, 0), queue.take_overtaken()), (vec![10, 11, 12], 1));
 }

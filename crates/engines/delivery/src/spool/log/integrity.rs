@@ -7,10 +7,10 @@ use std::io;
 use std::ops::Range;
 
 use super::{Log, Losses};
+use crate::files;
 use crate::payload::Payload;
 use crate::spool::checkpoint::Checkpoint;
 use crate::spool::damage::{Damage, DamageCause, LostRows};
-use crate::spool::files;
 use crate::spool::segment::{Reader, SegmentEntry};
 
 impl Losses {
@@ -120,7 +120,7 @@ impl<P: Payload> Log<P> {
 
     /// Returns whether the newest segment still exists with its full length. This is the inexpensive part of
     /// [`Log::verify`].
-    pub(in crate::spool) fn newest_is_intact(&self) -> bool {
+    pub(crate) fn newest_is_intact(&self) -> bool {
         let newest = self.segments.back().filter(|last| !last.is_deleted);
         newest.is_none_or(|last| files::size(&last.path).is_ok_and(|size| size >= Some(last.bytes)))
     }

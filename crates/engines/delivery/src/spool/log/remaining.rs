@@ -1,32 +1,13 @@
 //! Rereads the unacknowledged records of a log from its start, including those that are also in memory.
 
-use std::io;
-
 use tracing::{Span, warn};
 
 use super::{Log, Losses};
-use crate::payload::{Payload, RecordHeader};
+use crate::payload::Payload;
 use crate::queue::DiskIndex;
 use crate::spool::segment::{Reader, SegmentEntry};
 
 impl<P: Payload> Log<P> {
-    /// Returns the headers of the first `max` unacknowledged batches, in record order.
-    pub fn remaining_headers(&self, max: usize) -> io::Result<Vec<RecordHeader>> {
-        let mut headers = Vec::new();
-        for segment in &self.segments {
-            let mut reader = Reader::open(segment)?;
-            while headers.len() < max {
-                match reader.next(segment)? {
-                    SegmentEntry::End => break,
-                    SegmentEntry::Corrupt => {}
-                    SegmentEntry::Payload(header, _) if self.acknowledged.contains(header.record) => {}
-                    SegmentEntry::Payload(header, _) => headers.push(header),
-                }
-            }
-        }
-        Ok(headers)
-    }
-
     /// Indexes the unacknowledged records. It skips the rest of a segment that cannot be read; the spool
     /// reports that segment when it gets there.
     pub(crate) fn index(&self) -> DiskIndex {
@@ -55,19 +36,15 @@ impl<P: Payload> Log<P> {
         (self.cursor, self.cursor_samples) =
             first.map_or((self.next, self.samples), |segment| (segment.first, segment.rows_before));
         self.reader = None;
+        self.overtakers = <_>::default();
     }
 
-    /// Like [`Log::read`], but only for the `wanted` records. The spool has stopped, so this method logs
-    /// damage and read errors itself.
-    pub fn read_remaining(
-        &mut self,
-        max_bytes: usize,
-        losses: &mut Losses,
-        wanted: impl Fn(u64) -> bool,
-    ) -> Vec<(u64, P)> {
-        let reported = losses.damage.len();
-        let read = self.read_filtered(max_bytes, losses, wanted);
-        losses.damage[reported..].iter().for_each(|damage| damage.log(&Span::current(), None, P::ROW_NAME));
+    /// Like [`Log::read`]. The spool has stopped, so this method logs damage and read errors itself.
+    pub fn read_remaining(&mut self, max_bytes: usize) -> Vec<(u64, P)> {
+        let mut losses = Losses::default();
+        let read = self.read(max_bytes, &mut losses);
+
+        losses.damage.iter().for_each(|damage| damage.log(&Span::current(), None, P::ROW_NAME));
         if let Some(error) = &self.read_error {
             warn!(%error, "failed to read the disk queue; the remaining data stays on disk");
         }

@@ -20,7 +20,8 @@ use crate::config::{BufferConfig, Config, QueueConfig, WhenFull};
 use crate::counters::Counters;
 use crate::endpoint::Endpoint;
 use crate::queue::{Limits, Queue};
-use crate::spool::{Log, Spool};
+use crate::spool::Log;
+use crate::spooler::Spool;
 use crate::testing::{OVERHEAD, Rows};
 
 /// The rows of each payload.
@@ -109,6 +110,7 @@ impl Process {
             deadline: Duration::from_secs(5),
             spill_after: Duration::from_millis(500),
             disk: true,
+            order: config.queue.order,
         };
         let queue = Queue::new(limits, 1, 100);
         let endpoint = Arc::new(Endpoint::new(&config, config.url.clone(), Counters::unregistered(), queue));
@@ -149,8 +151,9 @@ impl Process {
         self.finish.send(()).unwrap();
         let log = self.spool.await.unwrap();
         let first = log.as_ref().map_or(u64::MAX, Log::first_record);
-        let (rows, unwritten) =
-            self.endpoint.with_queue(|queue| (queue.usage().rows, queue.missing_rows(first)));
+        let (rows, unwritten) = self.endpoint.with_queue(|queue| {
+            (queue.usage().rows, queue.missing_from_log(first).iter().map(|rows| rows.rows).sum::<usize>())
+        });
         UndeliveredRows {
             damaged: self.endpoint.counters.corrupt.get(),
             evicted: self.endpoint.counters.disk_full.get(),

@@ -245,3 +245,20 @@ fn only_the_owner_can_access_new_and_existing_queues() {
     drop(open(&disk));
     assert_eq!(modes(), (0o700, vec![0o600; 5]));
 }
+
+#[test]
+fn batch_that_overtook_the_backlog_is_read_only_after_a_rewind() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut log = Log::<Rows>::open(directory.path(), 1 << 20, false).unwrap();
+    let [old, live, newer] = [1, 2, 3].map(|time| Rows { source: 1, time, rows: 10 });
+    let losses = &mut Losses::default();
+
+    log.append(&[(&old, false)], losses).unwrap();
+    log.append(&[(&live, true), (&newer, false)], losses).unwrap();
+    assert_eq!(log.unread_samples(), 20);
+    assert_eq!(log.read(usize::MAX, losses), [(0, old), (2, newer)]);
+    assert_eq!(log.unread_samples(), 0);
+
+    log.rewind();
+    assert_eq!(log.read_remaining(usize::MAX), [(0, old), (1, live), (2, newer)]);
+}

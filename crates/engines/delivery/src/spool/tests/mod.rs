@@ -1,7 +1,7 @@
 //! Storage fault injection. The invariant: every accepted row is delivered, still on disk, or counted and
 //! logged as lost with its cause.
 
-pub(super) mod faults;
+pub(crate) mod faults;
 mod harness;
 mod log;
 mod queue;

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::faults::{Fault, FaultyDisk};
 use super::harness::{CapturedLogs, FRONT_PAYLOADS, Process, ROWS, UndeliveredRows};
 use crate::budget::Quota;
-use crate::spool::VERIFY_INTERVAL;
+use crate::spooler::VERIFY_INTERVAL;
 
 const SECOND: Duration = Duration::from_secs(1);
 const LARGE_QUOTA: u64 = 1 << 20;

@@ -1,5 +1,8 @@
 //! The state that an endpoint's tasks share: the locked queue, wake-up notifications, metrics and status.
 
+mod partition_set;
+mod reports;
+
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -13,12 +16,12 @@ use tokio::time::Instant;
 use crate::budget::Account;
 use crate::config::{Config, WhenFull};
 use crate::counters::Counters;
-use crate::partition_set::PartitionSet;
 use crate::payload::Payload;
 use crate::queue::{EnqueueError, Queue, Wake};
-use crate::reports::HealthState;
-use crate::shards::sizing::Observation;
+use crate::sizing::Observation;
 use crate::status::Status;
+use partition_set::PartitionSet;
+use reports::HealthState;
 
 /// The shared state of one queue.
 pub struct Endpoint<P: Payload> {
@@ -173,6 +176,11 @@ impl<P: Payload> Endpoint<P> {
     /// Returns the undelivered rows in memory and on disk.
     pub(crate) fn backlog_rows(&self) -> u64 {
         self.with_queue(|queue| queue.usage().rows) as u64 + self.counters.disk_rows.get().unsigned_abs()
+    }
+
+    /// Returns whether the endpoint still accepts data.
+    pub fn is_open(&self) -> bool {
+        self.with_queue(|queue| queue.is_open())
     }
 
     /// Atomically adds undelivered payloads from a departing node.

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 use tracing::{error, info, warn};
 
-use crate::endpoint::Endpoint;
+use super::Endpoint;
 use crate::payload::Payload;
 use crate::response::Outcome;
 use crate::spool::{Damage, LostRows};

@@ -7,8 +7,8 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
-use crate::endpoint::Endpoint;
-use crate::partitions::PartitionKey;
+use super::Endpoint;
+use crate::partition_key::PartitionKey;
 use crate::payload::Payload;
 use crate::response::Response;
 use crate::status::Status;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use platform::fs::{DirBuilderExt as _, OpenOptionsExt as _, Stat};
 
 #[cfg(test)]
-use super::tests::faults::{inject, write_len};
+use crate::spool::tests::faults::{inject, write_len};
 
 const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
@@ -35,7 +35,7 @@ pub fn create_private_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Removes the permissions of the group and of other users.
-pub(super) fn make_private(path: &Path) -> io::Result<()> {
+pub(crate) fn make_private(path: &Path) -> io::Result<()> {
     let Some(metadata) = metadata(path)? else { return Ok(()) };
     match platform::fs::mode(&metadata) {
         Some(mode) if mode & NOT_OWNER != 0 => platform::fs::set_mode(path, mode & !NOT_OWNER),
@@ -44,29 +44,29 @@ pub(super) fn make_private(path: &Path) -> io::Result<()> {
 }
 
 /// Flushes the entries of a directory to disk.
-pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
+pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     inject(path)?;
     platform::fs::sync_directory(path)
 }
 
 /// Returns the metadata of a file, or `None` if the file does not exist.
-pub(super) fn metadata(path: &Path) -> io::Result<Option<Stat>> {
+pub(crate) fn metadata(path: &Path) -> io::Result<Option<Stat>> {
     inject(path)?;
     if_found(platform::fs::stat(path))
 }
 
 /// Returns the size of a regular file, or `None` if there is no such file.
-pub(super) fn size(path: &Path) -> io::Result<Option<u64>> {
+pub(crate) fn size(path: &Path) -> io::Result<Option<u64>> {
     Ok(metadata(path)?.filter(|metadata| metadata.is_file()).map(|metadata| metadata.len()))
 }
 
 /// Returns the content of a file, or `None` if the file does not exist.
-pub(super) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
+pub(crate) fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
     inject(path).and_then(|()| if_found(fs::read(path))).map_err(|error| with_path(path, &error))
 }
 
 /// Returns the paths and sizes of the regular files in a directory.
-pub(super) fn list(directory: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
+pub(crate) fn list(directory: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
     inject(directory)?;
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -77,7 +77,7 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<(PathBuf, u64)>> {
 }
 
 /// Replaces the content of a file atomically.
-pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("new");
     File::create(&temporary)?.write_all(content)?;
     inject(path)?;
@@ -85,13 +85,13 @@ pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 }
 
 /// Removes a file if it exists.
-pub(super) fn remove(path: &Path) -> io::Result<()> {
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
     inject(path)?;
     if_found(fs::remove_file(path)).map(drop)
 }
 
 /// Adds a path to the message of an error.
-pub(super) fn with_path(path: &Path, error: &io::Error) -> io::Error {
+pub(crate) fn with_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
@@ -103,7 +103,7 @@ fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 /// An open queue file.
-pub(super) struct File {
+pub(crate) struct File {
     file: fs::File,
     path: PathBuf,
 }

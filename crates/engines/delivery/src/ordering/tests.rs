@@ -1,0 +1,182 @@
+//! Tests of the coordinator's timeouts.
+
+use super::Activity::{Delivering, Failing, Idle};
+use super::*;
+use crate::queue::Release::{All, UpTo};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A node that holds source 7.
+struct Node {
+    coordinator: Coordinator,
+    now: Instant,
+    is_full: bool,
+    waits_for_own_log: bool,
+}
+
+impl Node {
+    fn new() -> Self {
+        Self {
+            coordinator: Coordinator::new(TIMEOUT),
+            now: Instant::now(),
+            is_full: false,
+            waits_for_own_log: false,
+        }
+    }
+
+    /// Runs a round each second, and returns the last decision.
+    fn run(&mut self, rounds: u32, activity: Activity, peers: &[(&str, PeerState)]) -> Decision {
+        let peers = peers.iter().map(|(name, state)| ((*name).to_owned(), state.clone())).collect();
+        let round = Round {
+            sources: vec![7],
+            activity,
+            is_full: self.is_full,
+            waits_for_own_log: self.waits_for_own_log,
+            epoch: 0,
+        };
+        let decide = |_| {
+            self.now += Duration::from_secs(1);
+            self.coordinator.decide(&round, &peers, self.now)
+        };
+        (0..rounds).map(decide).collect::<Vec<_>>().pop().unwrap()
+    }
+}
+
+fn reported(time: i64, activity: Activity) -> PeerState {
+    PeerState::Reported(BacklogReport { activity, oldest: vec![(7, time)] })
+}
+
+#[test]
+fn limit_is_oldest_data_of_any_peer() {
+    let empty = PeerState::Reported(BacklogReport::default());
+    let decision =
+        Node::new().run(1, Idle, &[("a", reported(20, Idle)), ("b", reported(10, Idle)), ("c", empty)]);
+    assert_eq!((decision.limits, decision.awaited.len()), (vec![(7, UpTo(10))], 2));
+    assert_eq!(Node::new().run(1, Idle, &[]).limits, [(7, All)]);
+}
+
+#[test]
+fn idle_node_detects_outage_from_peer_reports() {
+    assert_eq!(Node::new().run(3600, Idle, &[("a", reported(10, Failing))]).limits, [(7, UpTo(10))]);
+}
+
+#[test]
+fn peer_draining_long_backlog_never_times_out() {
+    let mut node = Node { is_full: true, ..Node::new() };
+    assert_eq!(node.run(3600, Idle, &[("a", reported(10, Delivering))]).limits, [(7, UpTo(10))]);
+}
+
+#[test]
+fn failing_or_unresponsive_peer_times_out() {
+    for state in [reported(10, Failing), PeerState::Unresponsive] {
+        let (mut node, peers) = (Node::new(), [("a", state)]);
+        assert_eq!(node.run(30, Delivering, &peers).awaited.len(), 1);
+        let decision = node.run(1, Delivering, &peers);
+        assert_eq!((decision.limits, decision.abandoned.len()), (vec![(7, All)], 1));
+        assert!(
+            node.run(1, Delivering, &peers).abandoned.is_empty(),
+            "an abandoned peer is reported only once"
+        );
+    }
+}
+
+#[test]
+fn peer_with_failed_disk_times_out_while_no_node_delivers() {
+    let (mut node, peers) = (Node::new(), [("a", reported(i64::MIN, Activity::Stuck))]);
+    assert_eq!(node.run(30, Idle, &peers).limits, [(7, UpTo(i64::MIN))]);
+    assert_eq!(node.run(1, Idle, &peers).limits, [(7, All)]);
+}
+
+#[test]
+fn timeout_restarts_after_long_suspension() {
+    let (mut node, peers) = (Node::new(), [("a", reported(10, Failing))]);
+    node.run(31, Delivering, &peers);
+    node.coordinator.suspend();
+    assert_eq!(node.run(1, Delivering, &peers).limits, [(7, All)]);
+    node.coordinator.suspend();
+    node.now += 2 * TIMEOUT;
+    assert_eq!(node.run(1, Delivering, &peers).limits, [(7, UpTo(10))]);
+}
+
+#[test]
+fn missing_peer_is_awaited_until_timeout_and_outage_end() {
+    let missing = |seconds| [("a", PeerState::Missing(Duration::from_secs(seconds)))];
+    let mut node = Node::new();
+    assert_eq!(node.run(1, Delivering, &missing(29)).limits, []);
+    assert_eq!(node.run(1, Failing, &missing(600)).limits, []);
+    assert_eq!(node.run(1, Delivering, &missing(601)).limits, [(7, All)]);
+}
+
+#[test]
+fn node_blocked_on_own_log_stops_waiting_for_busy_peer() {
+    let mut node = Node { is_full: true, waits_for_own_log: true, ..Node::new() };
+    assert_eq!(node.run(100, Idle, &[("a", reported(10, Failing))]).limits, [(7, UpTo(10))]);
+    assert_eq!(node.run(29, Idle, &[("a", reported(10, Delivering))]).limits, [(7, UpTo(10))]);
+    assert_eq!(node.run(1, Idle, &[("a", reported(10, Delivering))]).limits, [(7, All)]);
+}
+
+#[test]
+fn zero_timeout_never_waits_for_missing_peer() {
+    let mut node = Node { coordinator: Coordinator::new(Duration::ZERO), ..Node::new() };
+    assert_eq!(node.run(1, Failing, &[("a", PeerState::Missing(Duration::ZERO))]).limits, [(7, All)]);
+}
+
+#[test]
+fn out_of_memory_node_stops_waiting_for_idle_peer() {
+    let (mut node, peers) = (Node::new(), [("a", reported(10, Idle))]);
+    assert_eq!(node.run(100, Idle, &peers).limits, [(7, UpTo(10))]);
+    node.is_full = true;
+    assert_eq!(node.run(29, Idle, &peers).limits, [(7, UpTo(10))]);
+    assert_eq!(node.run(1, Idle, &peers).limits, [(7, All)]);
+}
+
+#[test]
+fn waits_for_successive_losses_do_not_add_up() {
+    let mut node = Node::new();
+    let lost = |name, seconds| (name, PeerState::Missing(Duration::from_secs(seconds)));
+
+    assert_eq!(node.run(20, Delivering, &[lost("a", 0)]).limits, []);
+    assert_eq!(node.run(10, Delivering, &[lost("a", 20), lost("b", 0)]).limits, []);
+
+    let decision = node.run(1, Delivering, &[lost("a", 30), lost("b", 10)]);
+    assert_eq!((decision.limits, decision.expired_sources), (vec![(7, All)], 1));
+}
+
+#[test]
+fn expired_source_still_waits_for_a_delivering_peer() {
+    let mut node = Node::new();
+    let peers = [("a", PeerState::Missing(Duration::ZERO)), ("b", reported(10, Delivering))];
+
+    assert_eq!(node.run(100, Delivering, &peers).limits, [(7, UpTo(10))]);
+}
+
+#[test]
+fn unresponsive_peer_without_a_backlog_times_out_sooner() {
+    let mut node = Node::new();
+    let peers = [("a", PeerState::UnresponsiveWithoutBacklog)];
+
+    assert_eq!(node.run(10, Delivering, &peers).limits, []);
+    assert_eq!(node.run(1, Delivering, &peers).limits, [(7, All)]);
+}
+
+#[test]
+fn leaving_peer_is_awaited_until_it_has_transferred_its_backlog() {
+    let mut node = Node { is_full: true, waits_for_own_log: true, ..Node::new() };
+    let report = BacklogReport { activity: Failing, oldest: vec![(7, 10)] };
+
+    assert_eq!(node.run(600, Idle, &[("a", PeerState::Leaving(report))]).limits, [(7, UpTo(10))]);
+}
+
+#[test]
+fn failing_peer_times_out_once_the_receiver_is_known_to_be_reachable() {
+    let mut node = Node::new();
+    let peers = [("a", reported(10, Failing))];
+    assert!(node.run(100, Idle, &peers).is_outage);
+
+    let mut decision = Decision::default();
+    for _ in 0..6 {
+        node.coordinator.record_reachable(node.now);
+        decision = node.run(5, Idle, &peers);
+    }
+    assert_eq!(decision.limits, [(7, All)]);
+}

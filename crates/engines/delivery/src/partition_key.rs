@@ -1,0 +1,67 @@
+//! Identifies partitions and their directories.
+//!
+//! A partition is an ordinary queue directory, `partitions/<name>` in the endpoint's directory. Its name is
+//! `isolated`, or the XXH3 hash of [`Payload::partition`] as 16 hexadecimal digits.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::payload::Payload;
+
+/// The subdirectory of a queue that contains its partitions.
+pub(crate) const DIRECTORY: &str = "partitions";
+/// The directory name of the isolation queue.
+const ISOLATION: &str = "isolated";
+
+/// The role of a queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum QueueRole {
+    Main,
+    Tenant,
+    Isolation,
+}
+
+/// Identifies a partition. Tenants with the same hash share a partition, but never a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PartitionKey {
+    Tenant(u64),
+    Isolation,
+}
+
+impl PartitionKey {
+    pub fn for_payload(payload: &impl Payload) -> Self {
+        Self::Tenant(xxh3_64(payload.partition().as_bytes()))
+    }
+
+    pub fn parse(name: &str) -> Option<Self> {
+        let key = u64::from_str_radix(name, 16).map_or(Self::Isolation, Self::Tenant);
+        (key.name() == name).then_some(key)
+    }
+
+    pub fn name(self) -> String {
+        match self {
+            Self::Tenant(hash) => format!("{hash:016x}"),
+            Self::Isolation => ISOLATION.to_owned(),
+        }
+    }
+
+    pub const fn role(self) -> QueueRole {
+        match self {
+            Self::Tenant(_) => QueueRole::Tenant,
+            Self::Isolation => QueueRole::Isolation,
+        }
+    }
+}
+
+/// Returns the partition directories of the queue in `directory`.
+pub(crate) fn directories(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = match std::fs::read_dir(directory.join(DIRECTORY)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    paths.retain(|path| path.is_dir());
+    Ok(paths)
+}

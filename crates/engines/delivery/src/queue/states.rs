@@ -1,0 +1,73 @@
+//! The small state machines that a queue consists of.
+
+/// Whether the queue accepts payloads and starts requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Intake {
+    Open,
+    /// New payloads are rejected, and the rest is due.
+    Closed,
+    /// No further request starts either.
+    Halted,
+}
+
+/// The result of the latest request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ReceiverState {
+    Working,
+    /// The response is overdue.
+    Slow,
+    Failing,
+}
+
+/// The records on disk that are not in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DiskBacklog {
+    Drained,
+    /// There are such records. Under [`super::SendOrder::Strict`] they enter the front before any other
+    /// batch.
+    Unread,
+    /// An earlier process may have left records of any source, and they are not in the index yet.
+    Unindexed,
+}
+
+impl DiskBacklog {
+    pub fn has_records(self) -> bool {
+        self != Self::Drained
+    }
+
+    /// Notes that there are unread records.
+    pub fn mark_unread(&mut self) {
+        if *self == Self::Drained {
+            *self = Self::Unread;
+        }
+    }
+}
+
+/// What the spool task is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SpoolState {
+    /// It runs, or sleeps until the next write is due.
+    Active,
+    /// It sleeps without a write deadline, so a new batch must wake it.
+    Sleeping,
+    /// A write is in progress, during which batches must not leave the back.
+    Writing,
+}
+
+/// The newest data of a held source that may be sent. A greater value allows more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Release {
+    /// No data.
+    Nothing,
+    /// Data up to and including this time, in milliseconds since the epoch.
+    UpTo(i64),
+    /// All data.
+    All,
+}
+
+impl Release {
+    /// Returns whether data with this time may be sent.
+    pub(super) fn allows(self, time: i64) -> bool {
+        self >= Self::UpTo(time)
+    }
+}

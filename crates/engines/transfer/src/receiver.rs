@@ -1,0 +1,160 @@
+//! Adds the frames of leaving nodes to a queue, each at most once.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use delivery::{Codec, Endpoint, EnqueueError, MalformedRecord, Payload};
+use model::flow::{Capacity, QueueControl as _};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::Adapter;
+use crate::frame::{self, Format, FrameId, Reply};
+
+/// How many streams a receiver remembers. A leaving node has one at a time.
+const MAX_STREAMS: usize = 1024;
+/// The maximum memory for the codecs of all streams, which holds the labels of about two million series.
+const MAX_STATE_BYTES: usize = 256 << 20;
+/// The codecs also take at most the memory limit of the process divided by this.
+const BUDGET_DIVISOR: usize = 8;
+/// The codec of a stream is freed after this time without a frame.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The reason why a frame must not be retried.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReceiveError {
+    /// The frame cannot be decoded.
+    #[error("malformed frame; the leaving node may run a newer version")]
+    Malformed,
+    /// The endpoint has stopped.
+    #[error("the endpoint has stopped")]
+    Stopped,
+}
+
+/// The progress of one sender.
+struct Stream<C> {
+    next: FrameId,
+    /// The state that later frames refer to, until it is freed.
+    codec: Option<C>,
+    active_at: Instant,
+}
+
+/// Accepts the frames for one endpoint.
+pub struct Receiver<P: Payload> {
+    queue: Weak<Endpoint<P>>,
+    adapter: Arc<dyn Adapter<P>>,
+    /// Least recently used first. The lock is held while a frame is decoded, which bounds the memory for
+    /// that.
+    streams: Mutex<VecDeque<Stream<P::Codec>>>,
+}
+
+impl<P: Payload> Receiver<P> {
+    /// Creates a receiver that does not keep `queue` alive.
+    #[must_use]
+    pub fn new(queue: &Arc<Endpoint<P>>, adapter: Arc<dyn Adapter<P>>) -> Arc<Self> {
+        Arc::new(Self { queue: Arc::downgrade(queue), adapter, streams: Mutex::default() })
+    }
+
+    /// Accepts a frame, unless it is a duplicate.
+    ///
+    /// # Errors
+    /// See [`ReceiveError`].
+    pub async fn receive(self: Arc<Self>, format: Format, frame: Bytes) -> Result<Reply, ReceiveError> {
+        let receiver = Arc::downgrade(&self);
+        let now = Instant::now();
+        let result = attribution::spawn_blocking(move || self.accept(format, &frame, now)).await;
+
+        drop(attribution::spawn(async move {
+            sleep(IDLE_TIMEOUT).await;
+            receiver.upgrade().inspect(|receiver| receiver.free_idle_codecs());
+        }));
+
+        result.unwrap_or(Err(ReceiveError::Stopped))
+    }
+
+    fn accept(&self, format: Format, frame: &[u8], now: Instant) -> Result<Reply, ReceiveError> {
+        let (id, records) = format.split(frame).map_err(|error| self.reject(error))?;
+
+        let mut streams = self.streams.lock();
+        let index = streams.iter().position(|stream| stream.next.stream == id.stream);
+        let known = index.and_then(|index| streams.remove(index));
+        let mut stream =
+            known.unwrap_or(Stream { next: FrameId { number: 0, ..id }, codec: None, active_at: now });
+        stream.active_at = now;
+
+        let reply = self.add_to_queue(&mut stream, format, id, records);
+
+        streams.push_back(stream);
+        enforce_limits(&mut streams);
+        reply
+    }
+
+    fn add_to_queue(
+        &self,
+        stream: &mut Stream<P::Codec>,
+        format: Format,
+        id: FrameId,
+        records: &[u8],
+    ) -> Result<Reply, ReceiveError> {
+        if id.number < stream.next.number {
+            return Ok(Reply::Accepted);
+        }
+
+        let lacks_earlier_records = id.number > stream.next.number || id.number > 0 && stream.codec.is_none();
+        if format == Format::Stream && lacks_earlier_records {
+            return Ok(Reply::Restart);
+        }
+
+        // Under backpressure, the frame would displace data that the queue has already accepted. A closed
+        // queue has no capacity either, but the sender must not wait for it.
+        let queue = self.queue.upgrade().filter(|queue| queue.is_open()).ok_or(ReceiveError::Stopped)?;
+        if queue.capacity() != Capacity::Available {
+            return Ok(Reply::NoCapacity);
+        }
+
+        let mut codec = stream.codec.take().unwrap_or_else(P::Codec::for_peer);
+        let mut payloads = frame::decode(records, &mut codec).map_err(|error| self.reject(error))?;
+        stream.codec = Some(codec).filter(|_| format == Format::Stream);
+        self.adapter.admit(&mut payloads).map_err(|error| self.reject(error))?;
+
+        match queue.adopt(payloads) {
+            Ok(()) => {
+                stream.next.number = id.number.saturating_add(1);
+                Ok(Reply::Accepted)
+            }
+            Err(EnqueueError::Full) => Ok(Reply::NoCapacity),
+            Err(EnqueueError::Closed) => Err(ReceiveError::Stopped),
+        }
+    }
+
+    fn reject(&self, _: MalformedRecord) -> ReceiveError {
+        self.adapter.count_malformed();
+        ReceiveError::Malformed
+    }
+
+    fn free_idle_codecs(&self) {
+        // A frame that holds the lock calls this method again later.
+        let Some(mut streams) = self.streams.try_lock() else { return };
+        for stream in streams.iter_mut().filter(|stream| stream.active_at.elapsed() >= IDLE_TIMEOUT) {
+            stream.codec = None;
+        }
+    }
+}
+
+/// Forgets the least recently used streams and codecs. Their senders begin new streams.
+fn enforce_limits<C: Codec>(streams: &mut VecDeque<Stream<C>>) {
+    if streams.len() > MAX_STREAMS {
+        streams.pop_front();
+    }
+
+    let limit = memory::budget().share(BUDGET_DIVISOR).min(MAX_STATE_BYTES);
+    let mut bytes = 0;
+    for stream in streams.iter_mut().rev() {
+        bytes += stream.codec.as_ref().map_or(0, C::state_bytes);
+        if bytes > limit {
+            stream.codec = None;
+        }
+    }
+}

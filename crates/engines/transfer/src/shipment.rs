@@ -1,0 +1,240 @@
+//! Reads what an endpoint has not delivered, and divides it among the remaining nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
+
+use delivery::{DrainResult, Log, Payload, Undelivered, with_log_blocking};
+use futures_util::future::{join, join_all};
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use crate::link::{Link, Progress};
+use crate::{Adapter, NodeName, Peers, SendError};
+
+/// The bytes of payloads that are read at a time. Two windows are in memory.
+const WINDOW_BYTES: usize = 8 << 20;
+/// The delay before the nodes are tried again after each has failed.
+const BUSY_DELAY: Duration = Duration::from_millis(200);
+
+/// The result of [`ship`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Shipped {
+    /// The rows that other nodes have accepted.
+    pub rows: u64,
+    /// The rows that remain on this node.
+    pub remaining: DrainResult,
+}
+
+/// Sends `undelivered` to other nodes until nothing remains, no node accepts it, or the time is `until`.
+/// Accepted records are acknowledged in their log, so that a restart does not send them again.
+pub async fn ship<P: Payload>(
+    undelivered: Undelivered<P>,
+    peers: &impl Peers,
+    adapter: &dyn Adapter<P>,
+    until: Instant,
+) -> Shipped {
+    let Undelivered { drained: mut remaining, logs, unwritten } = undelivered;
+    let mut shipment = Shipment {
+        peers,
+        adapter,
+        until,
+        links: BTreeMap::new(),
+        busy: BTreeSet::new(),
+        refusing: BTreeSet::new(),
+        rows: 0,
+    };
+
+    // This data has no other copy, so it goes first. Sources that wait for an acknowledgement still have
+    // theirs.
+    if !P::NEEDS_ACK {
+        shipment.send_window(unwritten).await;
+        remaining.lost -= shipment.rows;
+    }
+
+    let rows_from_memory = shipment.rows;
+    let mut are_logs_empty = true;
+    for log in logs {
+        are_logs_empty &= shipment.send_log(log).await;
+    }
+
+    // The count of rows on disk is an upper bound.
+    let rows_from_disk = shipment.rows - rows_from_memory;
+    remaining.on_disk = if are_logs_empty { 0 } else { remaining.on_disk.saturating_sub(rows_from_disk) };
+    Shipped { rows: shipment.rows, remaining }
+}
+
+/// The state of one call to [`ship`].
+struct Shipment<'a, P: Payload, T: Peers> {
+    peers: &'a T,
+    adapter: &'a dyn Adapter<P>,
+    until: Instant,
+    links: BTreeMap<NodeName, Link<P, T>>,
+    /// Nodes that are tried again only when no other is left.
+    busy: BTreeSet<NodeName>,
+    /// Nodes that are not tried again.
+    refusing: BTreeSet<NodeName>,
+    /// The rows that were accepted.
+    rows: u64,
+}
+
+/// The part of a window that goes to one node.
+struct Share<P: Payload, T: Peers> {
+    node: NodeName,
+    link: Option<Link<P, T>>,
+    /// The indices in the window that remain to be sent.
+    pending: Vec<usize>,
+    accepted: Vec<usize>,
+}
+
+impl<P: Payload, T: Peers> Shipment<'_, P, T> {
+    /// Sends the unacknowledged records of a log. Returns whether all were accepted.
+    async fn send_log(&mut self, log: Log<P>) -> bool {
+        let mut log = Some(log);
+        let mut is_complete = true;
+        with_log_blocking(&mut log, Log::rewind).await;
+
+        let mut window = read_window(&mut log).await;
+        while !window.is_empty() {
+            if self.recipients().await.is_empty() {
+                return false;
+            }
+
+            let (records, payloads): (Vec<u64>, Vec<P>) = window.into_iter().unzip();
+            let accepted;
+            (accepted, window) = join(self.send_window(payloads), read_window(&mut log)).await;
+
+            is_complete &= accepted.len() == records.len();
+            acknowledge(&mut log, accepted.into_iter().map(|index| records[index]).collect()).await;
+        }
+
+        // A read error ends the log early.
+        is_complete && log.is_some_and(|log| !log.is_behind())
+    }
+
+    /// Sends payloads to their nodes concurrently. Returns the indices of those that were accepted.
+    async fn send_window(&mut self, mut payloads: Vec<P>) -> Vec<usize> {
+        self.adapter.prepare(&mut payloads);
+        let mut pending: Vec<usize> = (0..payloads.len()).collect();
+        let mut accepted = Vec::new();
+
+        while !pending.is_empty() {
+            let nodes = self.recipients().await;
+            if nodes.is_empty() {
+                break;
+            }
+
+            // Self-contained frames are smaller if the payloads of a source are adjacent.
+            pending.sort_unstable_by_key(|&index| (payloads[index].source(), index));
+            let mut shares = self.divide(std::mem::take(&mut pending), &payloads, &nodes);
+            let results =
+                join_all(shares.iter_mut().map(|share| share.send(self.peers, &payloads, self.until))).await;
+
+            for (share, result) in shares.into_iter().zip(results) {
+                accepted.extend(share.accepted);
+                pending.extend(share.pending);
+                self.links.extend(share.link.map(|link| (share.node.clone(), link)));
+                if let Err(error) = result {
+                    self.record_failure(share.node, &error);
+                }
+            }
+        }
+
+        let rows = accepted.iter().map(|&index| payloads[index].rows() as u64).sum();
+        self.adapter.count_shipped(rows);
+        self.rows += rows;
+        accepted
+    }
+
+    /// Returns the nodes to send to. There are none once the transfer must end.
+    async fn recipients(&mut self) -> Vec<NodeName> {
+        let mut nodes = self.peers.nodes();
+        nodes.retain(|node| !self.refusing.contains(node));
+
+        if !nodes.is_empty() && nodes.iter().all(|node| self.busy.contains(node)) {
+            self.busy.clear();
+            sleep(BUSY_DELAY).await;
+        }
+
+        nodes.retain(|node| !self.busy.contains(node) && Instant::now() < self.until);
+        nodes
+    }
+
+    /// Assigns each pending payload to one of `nodes`.
+    fn divide(&mut self, pending: Vec<usize>, payloads: &[P], nodes: &[NodeName]) -> Vec<Share<P, T>> {
+        let mut indices: BTreeMap<NodeName, Vec<usize>> = BTreeMap::new();
+        for of_source in pending.chunk_by(|&a, &b| payloads[a].source() == payloads[b].source()) {
+            if let Some(node) = self.recipient(payloads[of_source[0]].source(), nodes) {
+                indices.entry(node).or_default().extend(of_source);
+            }
+        }
+
+        let shares = indices.into_iter().map(|(node, pending)| {
+            let link = self.links.remove(&node);
+            Share { node, link, pending, accepted: Vec::new() }
+        });
+        shares.collect()
+    }
+
+    /// Returns the next owner of `source`, or else a node by rendezvous hashing.
+    fn recipient(&self, source: u64, nodes: &[NodeName]) -> Option<NodeName> {
+        let next_owner = self.peers.next_owners(source).into_iter().find(|owner| nodes.contains(owner));
+        next_owner.or_else(|| nodes.iter().max_by_key(|node| rank(source, node)).cloned())
+    }
+
+    fn record_failure(&mut self, node: NodeName, error: &SendError) {
+        warn!(%node, %error, "node did not accept the queue transfer");
+        match error {
+            SendError::Temporary(_) => self.busy.insert(node),
+            SendError::Permanent(_) => self.refusing.insert(node),
+        };
+    }
+}
+
+impl<P: Payload, T: Peers> Share<P, T> {
+    /// Sends the pending payloads. After an error, those that the node did not accept are still pending.
+    async fn send(&mut self, peers: &T, window: &[P], until: Instant) -> Result<(), SendError> {
+        let mut link = match self.link.take() {
+            Some(link) => link,
+            None => Link::connect(peers, self.node.clone(), until).await?,
+        };
+
+        let payloads: Vec<P> = self.pending.iter().map(|&index| window[index].clone()).collect();
+        while !self.pending.is_empty() {
+            let rest = &payloads[payloads.len() - self.pending.len()..];
+            match link.send_frame(peers, rest, until).await? {
+                Progress::Accepted(count) => self.accepted.extend(self.pending.drain(..count)),
+                Progress::TooLarge(count) => {
+                    let rows: usize = rest[..count].iter().map(P::rows).sum();
+                    warn!(rows, unit = P::ROW_NAME, "batch is too large to transfer to another node");
+                    self.pending.drain(..count);
+                }
+            }
+        }
+
+        self.link = Some(link);
+        Ok(())
+    }
+}
+
+fn rank(source: u64, node: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (source, node).hash(&mut hasher);
+    hasher.finish()
+}
+
+async fn read_window<P: Payload>(log: &mut Option<Log<P>>) -> Vec<(u64, P)> {
+    let window = with_log_blocking(log, |log| log.read_remaining(WINDOW_BYTES)).await;
+    window.and_then(Result::ok).unwrap_or_default()
+}
+
+async fn acknowledge<P: Payload>(log: &mut Option<Log<P>>, records: Vec<u64>) {
+    let saved = with_log_blocking(log, move |log| {
+        log.acknowledge(&records);
+        log.save()
+    });
+
+    if let Some(Ok(Err(error))) = saved.await {
+        warn!(%error, "failed to record a queue transfer; a restart will resend the data");
+    }
+}

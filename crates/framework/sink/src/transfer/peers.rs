@@ -1,0 +1,172 @@
+//! The peer requests of a transfer: finding the corresponding endpoint on another node, and sending it
+//! frames.
+
+use bytes::{BufMut as _, Bytes};
+use cluster::{Cluster, RequestError, State};
+use http::HeaderValue;
+use model::Labels;
+use transfer::{Format, NodeName, Peers, Reply, SendError};
+
+use super::TransferScope;
+use crate::names::counterpart;
+
+/// Identifies an endpoint on all nodes. It consists of hashes, because a tenant from a header may be secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct EndpointKey {
+    /// Covers the name and the tenant.
+    identity: u64,
+    /// Endpoints of one group can replace each other.
+    group: u64,
+}
+
+impl EndpointKey {
+    pub fn new(scope: TransferScope<'_>) -> Self {
+        let tenant = String::from_utf8_lossy(scope.tenant.map_or(&[], HeaderValue::as_bytes));
+        let hash = |name| Labels::from_iter([("name", name), ("tenant", &*tenant)]).stable_hash();
+
+        let identity = hash(scope.name);
+        Self { identity, group: if scope.is_partitioned { identity } else { hash("") } }
+    }
+
+    /// Encodes each key as `identity u64 │ group u64`, little-endian.
+    pub fn encode_list(keys: &[Self]) -> Bytes {
+        keys.iter().flat_map(|key| [key.identity, key.group]).flat_map(u64::to_le_bytes).collect()
+    }
+
+    fn decode_list(body: &[u8]) -> Vec<Self> {
+        let (numbers, _) = body.as_chunks::<8>();
+        let (pairs, _) = numbers.as_chunks::<2>();
+        let keys = pairs.iter().map(|pair| pair.map(u64::from_le_bytes));
+        keys.map(|[identity, group]| Self { identity, group }).collect()
+    }
+
+    /// Returns the endpoint among `other_keys` that receives the data of this one.
+    pub fn counterpart(self, own_keys: &[Self], other_keys: &[Self]) -> Option<Self> {
+        let in_group =
+            |keys: &[Self]| Vec::from_iter(keys.iter().copied().filter(|key| key.group == self.group));
+        counterpart(&self, &in_group(own_keys), &in_group(other_keys)).copied()
+    }
+}
+
+/// The kinds of a component's peer requests.
+#[derive(Clone)]
+pub(super) struct RequestKinds {
+    component: String,
+}
+
+impl RequestKinds {
+    pub fn new(component: &str) -> Self {
+        Self { component: component.to_owned() }
+    }
+
+    /// Lists the [`EndpointKey`]s of the component.
+    pub fn endpoints(&self) -> String {
+        format!("queue.endpoints {}", self.component)
+    }
+
+    /// Carries a frame of [`Format::Stream`].
+    pub fn stream(&self, key: EndpointKey) -> String {
+        format!("queue.stream {} {:016x}", self.component, key.identity)
+    }
+
+    /// Carries a frame of [`Format::Logs`].
+    pub fn logs(&self, key: EndpointKey) -> String {
+        format!("queue.transfer {} {:016x}", self.component, key.identity)
+    }
+
+    /// Carries `name length u16 │ endpoint name │ frame` of [`Format::Samples`].
+    pub fn samples(&self) -> String {
+        format!("remote_write.backlog {}", self.component)
+    }
+}
+
+/// Splits a request of [`RequestKinds::samples`] into the endpoint's name and the frame.
+pub(super) fn split_name(mut message: Bytes) -> Option<(String, Bytes)> {
+    let (length, _) = message.split_first_chunk()?;
+    let end = 2 + usize::from(u16::from_le_bytes(*length));
+    let name = String::from_utf8(message.get(2..end)?.to_vec()).ok()?;
+    Some((name, message.split_off(end)))
+}
+
+/// The requests that reach an endpoint on one node.
+pub(super) struct Route {
+    kind: String,
+    /// Precedes each frame.
+    prefix: Vec<u8>,
+}
+
+/// The remaining nodes, as recipients for one endpoint.
+pub(super) struct ClusterPeers {
+    pub cluster: Cluster,
+    pub kinds: RequestKinds,
+    pub earlier_format: Format,
+    pub name: String,
+    pub key: EndpointKey,
+    /// All endpoints of the component on this node.
+    pub own_keys: Vec<EndpointKey>,
+}
+
+impl ClusterPeers {
+    /// Returns the route to a node that cannot list its endpoints.
+    fn earlier_route(&self) -> Route {
+        if self.earlier_format == Format::Logs {
+            return Route { kind: self.kinds.logs(self.key), prefix: Vec::new() };
+        }
+
+        // The node does not find a name that is too long.
+        let mut prefix = Vec::new();
+        prefix.put_u16_le(u16::try_from(self.name.len()).unwrap_or(0));
+        prefix.put_slice(self.name.as_bytes());
+        Route { kind: self.kinds.samples(), prefix }
+    }
+}
+
+impl Peers for ClusterPeers {
+    type Route = Route;
+
+    fn nodes(&self) -> Vec<NodeName> {
+        let peers = self.cluster.peers();
+        let others = peers.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
+        others.map(|peer| peer.name.as_str().into()).collect()
+    }
+
+    fn next_owners(&self, source: u64) -> Vec<NodeName> {
+        let next_owners = self.cluster.next_owners();
+        let of_source = next_owners.get(&source).into_iter();
+        of_source.flat_map(|next| next.new_owner.iter().chain(&next.proposed)).cloned().collect()
+    }
+
+    async fn connect(&self, node: &str) -> Result<(Route, Format), SendError> {
+        let other_keys = match self.cluster.request(node, &self.kinds.endpoints(), Bytes::new()).await {
+            Ok(body) => EndpointKey::decode_list(&body),
+            // The node runs an earlier release. If it lacks the component instead, it rejects the first
+            // frame.
+            Err(RequestError::Failed(_)) => return Ok((self.earlier_route(), self.earlier_format)),
+            Err(error) => return Err(send_error(&error)),
+        };
+
+        let Some(key) = self.key.counterpart(&self.own_keys, &other_keys) else {
+            let cause =
+                "the node has no corresponding endpoint; give the endpoint the same `name` on all nodes";
+            return Err(SendError::Permanent(cause.to_owned()));
+        };
+        Ok((Route { kind: self.kinds.stream(key), prefix: Vec::new() }, Format::Stream))
+    }
+
+    async fn send(&self, node: &str, route: &Route, frame: Bytes) -> Result<Reply, SendError> {
+        let body = if route.prefix.is_empty() { frame } else { [&route.prefix, &frame[..]].concat().into() };
+        let response =
+            self.cluster.request(node, &route.kind, body).await.map_err(|error| send_error(&error))?;
+        Reply::decode(&response)
+            .ok_or_else(|| SendError::Permanent("the node sent an invalid response".to_owned()))
+    }
+}
+
+fn send_error(error: &RequestError) -> SendError {
+    match error {
+        RequestError::NotConnected(_) | RequestError::TimedOut | RequestError::Busy => {
+            SendError::Temporary(error.to_string())
+        }
+        _ => SendError::Permanent(error.to_string()),
+    }
+}
