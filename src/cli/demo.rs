@@ -7,6 +7,7 @@ use anyhow::Result;
 use clap::Args;
 use loadtest::engine::EngineOptions;
 use loadtest::load::Load;
+use loadtest::report::CostColumns;
 use loadtest::scenario::Scenario;
 
 use super::flags::go_duration;
@@ -43,9 +44,11 @@ impl Demo {
             load,
             ..Scenario::join_leave_kill(self.nodes, Some(self.for_))
         };
-        run_scenario(
-            EngineOptions { cluster_name: "demo".to_owned(), plain: self.plain, ..engine_options()? },
-            scenario,
-        )
+
+        // `cargo demo` uses the dev profile, whose nodes need 25 times the CPU of a release build.
+        let costs = if cfg!(debug_assertions) { CostColumns::Omitted } else { CostColumns::Shown };
+        let cluster_name = "demo".to_owned();
+
+        run_scenario(EngineOptions { cluster_name, plain: self.plain, costs, ..engine_options()? }, scenario)
     }
 }

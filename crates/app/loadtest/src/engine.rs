@@ -17,7 +17,7 @@ use crate::local_cluster::{ClusterError, Launch};
 use crate::logs::flow::LogFlow;
 use crate::otlp::OtlpFlow;
 use crate::process::interrupted;
-use crate::report::{Report, side_by_side, table};
+use crate::report::{CostColumns, Report, side_by_side, table, table_with};
 use crate::scenario::{NodeSelector, Scenario, ScenarioError, check};
 use crate::targets::TargetsError;
 use environment::TestEnvironment;
@@ -48,6 +48,8 @@ pub struct EngineOptions {
     pub plain: bool,
     /// Whether to print the report to standard output as JSON, and everything else to standard error.
     pub json: bool,
+    /// Whether the tables report the CPU and memory of the nodes.
+    pub costs: CostColumns,
 }
 
 impl EngineOptions {
@@ -65,6 +67,7 @@ impl EngineOptions {
             dir: None,
             plain: false,
             json: false,
+            costs: CostColumns::Shown,
         }
     }
 
@@ -190,12 +193,13 @@ pub async fn run(options: EngineOptions, scenario: Scenario) -> Result<Outcome, 
         return Err(ScenarioError { file: scenario.name, problems }.into());
     }
     let alloy_options = options.for_alloy()?;
-    let screen = Screen::new(options.plain, options.json);
+    let costs = options.costs;
+    let screen = Screen::new(&options);
     let mut outcome = run_once(options, scenario.clone(), &screen).await?;
     let (Some(report), Some(alloy_options), false) =
         (&mut outcome.report, alloy_options, outcome.interrupted)
     else {
-        outcome.report.iter().for_each(|report| screen.report(&table(report), &report.to_json()));
+        outcome.report.iter().for_each(|report| screen.report(&table_with(report, costs), &report.to_json()));
         return Ok(outcome);
     };
     screen.finish(&format!("{}\n\nrepeating the scenario with Alloy:", table(report)));

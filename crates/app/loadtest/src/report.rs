@@ -21,8 +21,8 @@ pub(crate) use evaluate::RunData;
 pub(crate) use growth::Footprints;
 pub use growth::{Growth, ResourceFootprint};
 pub use side_by_side::side_by_side;
-pub use table::table;
-pub(crate) use table::{columns, mm_ss, short_rate};
+pub use table::{CostColumns, table};
+pub(crate) use table::{columns, mm_ss, short_rate, table_with};
 
 /// The report of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]

@@ -49,6 +49,8 @@ pub struct Scenario {
     pub memory_limit: Option<u64>,
     /// The time of the baseline for memory, descriptor and disk usage, which must not have grown at the end.
     pub steady_after: Option<Duration>,
+    /// The highest allowed age of a target's newest stored sample; see [`Scenario::age_limit`].
+    pub max_age: Option<Duration>,
     /// The time allowed for detecting a fault. Defaults to [`Action::detection`].
     pub detection: Option<Duration>,
     /// The total duration, measured from the first samples.

@@ -53,7 +53,7 @@ pub(crate) fn dir_size(dir: &Path) -> u64 {
 
 /// The ID of each thread and how long it has waited for a CPU: the second field of its `schedstat`
 /// (Documentation/scheduler/sched-stats.rst).
-pub(crate) fn thread_waits(pid: u32) -> impl Iterator<Item = (u32, Duration)> {
+pub fn thread_waits(pid: u32) -> impl Iterator<Item = (u32, Duration)> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let waited = |thread: std::fs::DirEntry| {
         let text = std::fs::read_to_string(thread.path().join("schedstat")).ok()?;

@@ -9,6 +9,9 @@ use crate::targets::Scrape;
 
 /// A node writes undelivered samples to disk within about a second. The rest is a margin for disk latency.
 const UNSYNCED_MS: i64 = 2_000;
+/// The oldest sample that a node may have before its peers know that it is behind: the batch deadline, the
+/// time until a batch is overdue, and the time to publish that.
+const UNSENT_MS: i64 = 3_000;
 /// Peers must take over a killed node's targets within this time.
 const TAKEOVER_MS: i64 = 5_000;
 /// Targets may still be moving to a node for this long after it became ready.
@@ -34,6 +37,9 @@ pub(super) enum Allowance {
     StorageLost,
     /// The scrape arrived out of order because a killed node returned after `--cluster.backlog-wait`.
     LateReturn,
+    /// The scrape arrived out of order because it is from the last seconds of a killed node that had no
+    /// backlog.
+    LastSeconds,
     /// The scrape was sent again because its acknowledgement may have been lost.
     Resent,
     /// The machine did not give a process enough CPU time.
@@ -128,7 +134,24 @@ pub(super) fn out_of_order(history: &History, timestamp_ms: i64, arrival_ms: i64
         !kill.storage_lost && returned > expired_ms && timestamp_ms < returned && arrival_ms > expired_ms
     };
     let late = history.kills.iter().any(returned_late);
-    late.then_some(Allowance::LateReturn).or_else(|| freeze(history, timestamp_ms))
+    if late {
+        return Some(Allowance::LateReturn);
+    }
+
+    let is_from_last_seconds = |kill: &Kill| {
+        let waited =
+            history.waited_ms(TimeRange::new(timestamp_ms, kill.span.to_ms), |node| node == kill.node);
+        let last_seconds = TimeRange::new(kill.span.from_ms - UNSENT_MS - waited, kill.span.to_ms);
+
+        // Peers must wait for a node whose requests had been failing.
+        let covers_last_seconds =
+            |outage: &TimeRange| outage.contains(last_seconds.from_ms) && outage.contains(kill.span.from_ms);
+        !kill.storage_lost
+            && last_seconds.contains(timestamp_ms)
+            && !history.outages.iter().any(covers_last_seconds)
+    };
+    let is_unawaited = history.kills.iter().any(is_from_last_seconds);
+    is_unawaited.then_some(Allowance::LastSeconds).or_else(|| freeze(history, timestamp_ms))
 }
 
 /// An exact copy of a sample. `between` spans the two arrivals.

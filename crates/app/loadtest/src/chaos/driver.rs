@@ -479,7 +479,8 @@ impl Driver {
         sleep(length).await;
         self.receiver.faults().heal();
         self.receiver.open().await?;
-        self.observe("receiver is up".to_owned());
+        let to_ms = self.observe("receiver is up".to_owned());
+        self.history.lock().outages.push(TimeRange::new(from_ms, to_ms));
         Ok(())
     }
 }

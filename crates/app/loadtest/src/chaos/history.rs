@@ -123,6 +123,8 @@ pub(super) struct History {
     pub(super) kills: Vec<Kill>,
     /// Reloads and connection resets, which can abort a request that the receiver has already stored.
     pub(super) aborts: Vec<TimeRange>,
+    /// The times in which the receiver stored nothing.
+    pub(super) outages: Vec<TimeRange>,
     pub(super) slow_targets: Vec<TimeRange>,
     pub(super) stalls: Vec<Stall>,
     /// The scrapes that each target served.

@@ -5,9 +5,10 @@ use std::io::IsTerminal as _;
 
 use parking_lot::Mutex;
 
+use super::EngineOptions;
 use super::monitor::{ClusterView, NodeRow};
 use super::timeline::Event;
-use crate::report::{mm_ss, short_rate};
+use crate::report::{CostColumns, mm_ss, short_rate};
 
 /// The maximum line width. Wrapped lines would break redrawing.
 const MAX_COLUMNS: usize = 79;
@@ -23,6 +24,7 @@ pub(crate) struct Screen {
     redraw: bool,
     /// Whether to print the report to standard output as JSON, and everything else to standard error.
     json: bool,
+    costs: CostColumns,
     state: Mutex<DisplayState>,
 }
 
@@ -36,9 +38,10 @@ struct DisplayState {
 }
 
 impl Screen {
-    pub(crate) fn new(plain: bool, json: bool) -> Self {
+    pub(crate) fn new(options: &EngineOptions) -> Self {
+        let EngineOptions { plain, json, costs, .. } = *options;
         let terminal = if json { std::io::stderr().is_terminal() } else { std::io::stdout().is_terminal() };
-        Self { redraw: !plain && terminal, json, state: Mutex::default() }
+        Self { redraw: !plain && terminal, json, costs, state: Mutex::default() }
     }
 
     /// Prints a permanent line.
@@ -50,7 +53,7 @@ impl Screen {
     pub(crate) fn update(&self, view: &ClusterView, events: &[Event]) {
         let mut state = self.state.lock();
         let text = if self.redraw {
-            let text = table(view, events);
+            let text = table(view, events, self.costs);
             let erase = if state.lines > 0 { format!("\x1b[{}F\x1b[J", state.lines) } else { String::new() };
             state.lines = text.lines().count();
             erase + &text
@@ -98,26 +101,32 @@ fn print(out: &mut impl std::io::Write, text: &str) {
 }
 
 /// Renders the table and the latest events.
-fn table(view: &ClusterView, events: &[Event]) -> String {
+fn table(view: &ClusterView, events: &[Event], costs: CostColumns) -> String {
     let mut lines = vec![
         format!("{}   {} of {}", view.load, mm_ss(view.elapsed), mm_ss(view.total_duration)),
         String::new(),
-        cells(["node", "state", "targets", "samples/s", "gaps", "duplicates", "RSS"].map(str::to_owned)),
+        cells(
+            ["node", "state", "targets", "samples/s", "gaps", "duplicates", "RSS"].map(str::to_owned),
+            costs,
+        ),
     ];
-    lines.extend(view.rows.iter().take(MAX_ROWS).map(row));
+    lines.extend(view.rows.iter().take(MAX_ROWS).map(|node| cells(row(node), costs)));
     if let Some(omitted) = view.rows.len().checked_sub(MAX_ROWS).filter(|omitted| *omitted > 0) {
         lines.push(format!("{omitted} more nodes"));
     }
     let total = ClusterView::targets(view);
-    lines.push(cells([
-        "total".to_owned(),
-        String::new(),
-        total.to_string(),
-        short_rate(view.samples_per_second),
-        view.gaps.to_string(),
-        view.duplicates.to_string(),
-        String::new(),
-    ]));
+    lines.push(cells(
+        [
+            "total".to_owned(),
+            String::new(),
+            total.to_string(),
+            short_rate(view.samples_per_second),
+            view.gaps.to_string(),
+            view.duplicates.to_string(),
+            String::new(),
+        ],
+        costs,
+    ));
     lines.push(match view.late {
         0 => String::new(),
         late => format!("{late} targets without a sample for more than two intervals"),
@@ -126,9 +135,9 @@ fn table(view: &ClusterView, events: &[Event]) -> String {
     lines.iter().map(|l| l.chars().take(MAX_COLUMNS).collect::<String>() + "\n").collect()
 }
 
-fn row(row: &NodeRow) -> String {
+fn row(row: &NodeRow) -> [String; 7] {
     let dash = || "-".to_owned();
-    cells([
+    [
         row.name.clone(),
         row.state.clone(),
         row.targets.map_or_else(dash, |t| t.to_string()),
@@ -136,10 +145,12 @@ fn row(row: &NodeRow) -> String {
         row.gaps.to_string(),
         row.duplicates.to_string(),
         row.rss_bytes.map_or_else(dash, |b| format!("{} MiB", b >> 20)),
-    ])
+    ]
 }
 
-fn cells([node, state, targets, rate, gaps, duplicates, rss]: [String; 7]) -> String {
+fn cells([node, state, targets, rate, gaps, duplicates, rss]: [String; 7], costs: CostColumns) -> String {
+    let rss = if costs == CostColumns::Shown { &rss } else { "" };
+
     format!("{node:<10}{state:<14}{targets:>8}{rate:>11}{gaps:>7}{duplicates:>12}{rss:>10}")
         .trim_end()
         .to_owned()
@@ -219,13 +230,17 @@ total                         31      15.1k      3           0
 29 targets without a sample for more than two intervals
 00:45  node-2 is killed (SIGKILL)
 ";
-        assert_eq!(table(&view(), &events()), expected);
+        assert_eq!(table(&view(), &events(), CostColumns::Shown), expected);
+
+        let without_costs =
+            expected.replace("       RSS", "").replace("    21 MiB", "").replace("         -\n", "\n");
+        assert_eq!(table(&view(), &events(), CostColumns::Omitted), without_costs);
     }
 
     #[test]
     fn lines_fit_the_terminal_width() {
         let long = vec![Event { at_ms: 0, text: "x".repeat(500) }];
-        assert!(table(&view(), &long).lines().all(|l| l.chars().count() <= MAX_COLUMNS));
+        assert!(table(&view(), &long, CostColumns::Shown).lines().all(|l| l.chars().count() <= MAX_COLUMNS));
     }
 
     #[test]

@@ -21,6 +21,8 @@ pub struct PeriodCounts {
     pub lost: u64,
     /// The most gaps of one target.
     pub most_gaps: u64,
+    /// The most lost scrapes of one target.
+    pub most_lost: u64,
     /// The longest time without a sample of one target, in milliseconds: its longest run of gaps.
     pub longest_gap_ms: i64,
     /// Scrapes from which fewer samples than usual arrived.
@@ -29,6 +31,8 @@ pub struct PeriodCounts {
     pub unanswered: u64,
     /// Samples beyond the first in their slot, in tracked series.
     pub duplicates: u64,
+    /// Duplicates that are the scrape of the preceding gap, which started more than half an interval late.
+    pub late_scrapes: u64,
     /// Samples less than half an interval after the previous one, in all series.
     pub duplicate_samples: u64,
     /// Samples that a receiver rejects: out of order, or with a conflicting value for a timestamp.
@@ -43,6 +47,8 @@ pub struct PeriodCounts {
     pub moved: u64,
     /// The longest delay from a sample's timestamp to its arrival, in milliseconds.
     pub lag_ms: i64,
+    /// The highest age of any target's newest stored sample, in milliseconds.
+    pub max_age_ms: i64,
 }
 
 impl PeriodCounts {
@@ -56,12 +62,15 @@ impl PeriodCounts {
             self.never_scraped += score.never_scraped;
             self.lost += score.lost;
             self.most_gaps = self.most_gaps.max(score.gaps);
+            self.most_lost = self.most_lost.max(score.lost);
             self.longest_gap_ms =
                 self.longest_gap_ms.max(i64::try_from(score.longest_gap).unwrap_or(0) * interval_ms);
             self.partial += score.partial;
             self.unanswered += score.unanswered;
             self.duplicates += score.duplicates;
+            self.late_scrapes += score.late_scrapes;
             self.lag_ms = self.lag_ms.max(score.lag_ms);
+            self.max_age_ms = self.max_age_ms.max(score.max_age_ms);
         }
     }
 
@@ -95,10 +104,12 @@ impl PeriodCounts {
         self.never_scraped += never_scraped;
         self.lost += lost;
         self.most_gaps = self.most_gaps.max(other.most_gaps);
+        self.most_lost = self.most_lost.max(other.most_lost);
         self.longest_gap_ms = self.longest_gap_ms.max(other.longest_gap_ms);
         self.partial += partial;
         self.unanswered += unanswered;
         self.duplicates += other.duplicates;
+        self.late_scrapes += other.late_scrapes;
         self.duplicate_samples += other.duplicate_samples;
         self.refused_samples += other.refused_samples;
         self.resent_samples += other.resent_samples;
@@ -106,5 +117,6 @@ impl PeriodCounts {
         self.false_markers += other.false_markers;
         self.moved += other.moved;
         self.lag_ms = self.lag_ms.max(other.lag_ms);
+        self.max_age_ms = self.max_age_ms.max(other.max_age_ms);
     }
 }

@@ -2,6 +2,7 @@
 //! allowances of the active steps.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use super::{Growth, GuaranteeCheck, MemoryReport, NodeCost, PeriodCounts, Report, StepReport};
 use crate::clock::millis;
@@ -138,6 +139,17 @@ impl RunData<'_> {
         ]);
         let from_ms = from.at_ms - self.started_ms;
         let to_ms = to.at_ms - self.started_ms;
+
+        let [from_time, to_time] = [from_ms, to_ms].map(|ms| Duration::from_millis(ms.max(0).unsigned_abs()));
+        if let Some(age_limit) = self.scenario.age_limit(from_time..to_time, allowance.gaps) {
+            let age_seconds = counts.max_age_ms.unsigned_abs().div_ceil(1000);
+            observed.push((
+                "seconds of sample age",
+                Limit::AtMost(age_limit.as_secs_f64().ceil() as u64),
+                age_seconds,
+            ));
+        }
+
         let check = |(quantity, limit, observed): (&'static str, Limit, u64)| GuaranteeCheck {
             of: quantity,
             from_ms,

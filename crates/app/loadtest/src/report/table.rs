@@ -10,14 +10,29 @@ use crate::verifier::TargetScore;
 /// The maximum number of targets listed when a guarantee is violated.
 const MAX_WORST_TARGETS: usize = 5;
 
+/// Whether tables have columns for the CPU and memory of the nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CostColumns {
+    /// The tables have them.
+    #[default]
+    Shown,
+    /// The nodes are unoptimized, so their cost is not that of the product.
+    Omitted,
+}
+
 /// The whole report as text, without a newline at its end.
 #[must_use]
 pub fn table(report: &Report) -> String {
+    table_with(report, CostColumns::Shown)
+}
+
+/// Like [`table`], with or without the cost of the nodes.
+pub(crate) fn table_with(report: &Report, costs: CostColumns) -> String {
     let mut lines = vec![summary_line(report)];
     lines.extend(steps(report));
     lines.extend(report.steps.iter().filter_map(allowed_gaps_line));
     lines.push(String::new());
-    lines.extend(nodes(&report.nodes));
+    lines.extend(nodes(&report.nodes, costs));
     lines.extend(growth(&report.growth));
     lines.extend(report.logs.iter().map(|logs| format!("\nlog lines\n{}", logs.table())));
     lines.extend(report.aggregates.iter().map(ToString::to_string));
@@ -65,8 +80,8 @@ fn summary_line(report: &Report) -> String {
 
 fn steps(report: &Report) -> Vec<String> {
     let headings = [
-        "step", "at", "took", "takeover", "slots", "gaps", "max gap", "dupes", "rejected", "markers",
-        "moved", "",
+        "step", "at", "took", "takeover", "slots", "gaps", "max gap", "max age", "dupes", "rejected",
+        "markers", "moved", "",
     ];
     let mut rows = vec![headings.map(str::to_owned)];
     rows.extend(report.steps.iter().map(step));
@@ -75,12 +90,12 @@ fn steps(report: &Report) -> Vec<String> {
     rows.push(step(&total));
     if let Some(last) = rows.last_mut() {
         last[1].clear();
-        last[11].clear();
+        last[12].clear();
     }
     columns(&rows)
 }
 
-fn step(step: &StepReport) -> [String; 12] {
+fn step(step: &StepReport) -> [String; 13] {
     let counts = &step.figures;
     let dash = || "-".to_owned();
     let affected = match &step.nodes[..] {
@@ -96,6 +111,7 @@ fn step(step: &StepReport) -> [String; 12] {
         counts.slots.to_string(),
         counts.gaps.to_string(),
         if counts.longest_gap_ms == 0 { dash() } else { seconds(counts.longest_gap_ms as f64) },
+        if counts.max_age_ms == 0 { dash() } else { seconds(counts.max_age_ms as f64) },
         counts.duplicates.max(counts.duplicate_samples).to_string(),
         counts.refused_samples.to_string(),
         (counts.missing_markers + counts.false_markers).to_string(),
@@ -136,11 +152,19 @@ fn growth(nodes: &[Growth]) -> Vec<String> {
     [String::new()].into_iter().chain(columns(&rows)).collect()
 }
 
-fn nodes(nodes: &[NodeCost]) -> Vec<String> {
+fn nodes(nodes: &[NodeCost], costs: CostColumns) -> Vec<String> {
     let headings = ["node", "state", "targets", "samples/s", "CPU s", "µs/sample", "cores", "RSS", "peak"];
     let mut rows = vec![headings.map(str::to_owned)];
     rows.extend(nodes.iter().map(node));
-    columns(&rows)
+
+    if costs == CostColumns::Shown {
+        return columns(&rows);
+    }
+
+    let without_costs = |[name, state, targets, rate, ..]: [String; 9]| [name, state, targets, rate];
+    let mut lines = columns(&Vec::from_iter(rows.into_iter().map(without_costs)));
+    lines.push("CPU and memory are omitted, because this build is unoptimized".to_owned());
+    lines
 }
 
 fn node(node: &NodeCost) -> [String; 9] {
@@ -315,10 +339,10 @@ mod tests {
         let expected = "\
 kill: 60 s, 60 targets, 30300 series, 0 samples in 0 requests, 0.0 bytes per sample
 
-step            at  took  takeover  slots  gaps  max gap  dupes  rejected  markers  moved
-start        00:00     -         -    900     0        -      0         0        0     20      held
-kill node-1  00:45     -     1.3 s    900     4    8.0 s      0         0        0     20  VIOLATED
-total                  -         -    900     4    8.0 s      0         0        0     20
+step            at  took  takeover  slots  gaps  max gap  max age  dupes  rejected  markers  moved
+start        00:00     -         -    900     0        -        -      0         0        0     20      held
+kill node-1  00:45     -     1.3 s    900     4    8.0 s        -      0         0        0     20  VIOLATED
+total                  -         -    900     4    8.0 s        -      0         0        0     20
 
 node     state  targets  samples/s  CPU s  µs/sample  cores     RSS    peak
 node-1  killed        -      10.0k   0.90       2.00  0.020  21 MiB  22 MiB
@@ -334,6 +358,17 @@ FAILED: 2 of 3 guarantees held";
             *warning,
             "this machine was overloaded: a process waited 1.2 s for a CPU, which may be the cause"
         );
+    }
+
+    #[test]
+    fn cost_columns_can_be_omitted() {
+        let text = table_with(&report(), CostColumns::Omitted);
+
+        assert!(
+            text.contains("node     state  targets  samples/s\nnode-1  killed        -      10.0k\n"),
+            "{text}"
+        );
+        assert!(!text.contains("MiB") && !text.contains("µs"), "{text}");
     }
 
     #[test]

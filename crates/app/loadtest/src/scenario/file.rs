@@ -116,6 +116,8 @@ struct ScenarioFile {
     #[serde(default, deserialize_with = "load::duration")]
     steady_after: Option<Duration>,
     #[serde(default, deserialize_with = "load::duration")]
+    max_age: Option<Duration>,
+    #[serde(default, deserialize_with = "load::duration")]
     detection: Option<Duration>,
     #[serde(default, rename = "for", deserialize_with = "load::duration")]
     length: Option<Duration>,
@@ -256,7 +258,7 @@ impl ScenarioFile {
         let ClusterSection { nodes, arguments, environment, config } = self.cluster;
         let cluster =
             ClusterSpec { nodes, arguments, environment: environment.into_iter().collect(), config };
-        let Self { name, targets: load, logs, steady_after, detection, length, .. } = self;
+        let Self { name, targets: load, logs, steady_after, max_age, detection, length, .. } = self;
         if problems.is_empty() {
             Ok(Scenario {
                 name,
@@ -264,6 +266,7 @@ impl ScenarioFile {
                 load,
                 logs,
                 steady_after,
+                max_age,
                 detection,
                 length,
                 steps,

@@ -1,6 +1,7 @@
 //! The losses that a step may cause: the cluster's default guarantees, and overrides from the scenario file.
 
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 use serde::de::Visitor;
@@ -15,6 +16,10 @@ const CRASH_DETECTION: Duration = Duration::from_secs(5);
 const SILENCE_DETECTION: Duration = Duration::from_secs(10);
 /// A node that is unresponsive for less than this keeps its targets.
 const UNRESPONSIVE_GRACE: Duration = Duration::from_secs(5);
+/// The default limit for the age of a target's newest stored sample, in addition to the scrape interval.
+const DEFAULT_MAX_DELAY: Duration = Duration::from_secs(15);
+/// After a fault of the receiver, samples may be late for this long: a backoff, and the wait for a lost node.
+const RECEIVER_RECOVERY: Duration = Duration::from_secs(45);
 
 /// An upper bound on a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -221,6 +226,25 @@ impl Scenario {
         guaranteed.with_overrides(step.allow)
     }
 
+    /// Returns the highest allowed age of a target's newest stored sample in a period of the run in which a
+    /// target may miss `gaps` slots. There is no limit around a fault of the receiver, or by default for a
+    /// configuration from a file, whose batching is unknown.
+    #[must_use]
+    pub fn age_limit(&self, period: Range<Duration>, gaps: Limit) -> Option<Duration> {
+        let default = self.cluster.config.is_none().then(|| self.interval() + DEFAULT_MAX_DELAY);
+        let limit = self.max_age.or(default)?;
+        let Limit::AtMost(gaps) = gaps else { return None };
+
+        let delays_period = |step: &Step| {
+            let recovered_at = step.at + step.action.duration() + RECEIVER_RECOVERY;
+            matches!(step.action, Action::Receiver(..))
+                && step.at < period.end + limit
+                && period.start < recovered_at
+        };
+        let missed = self.interval().saturating_mul(u32::try_from(gaps).unwrap_or(u32::MAX));
+        (!self.steps.iter().any(delays_period)).then(|| limit.saturating_add(missed))
+    }
+
     fn follows_a_kill(&self, step: &Step) -> bool {
         self.steps.iter().any(|earlier| earlier.at < step.at && matches!(earlier.action, Action::Kill(_)))
     }
@@ -321,6 +345,17 @@ mod tests {
             Limit::Any,
             "a reset connection is detected immediately"
         );
+    }
+
+    #[test]
+    fn age_limit_grows_with_allowed_gaps_and_pauses_around_an_outage() {
+        let outage = step(Action::Receiver(super::super::ReceiverFault::Down, SECS(5)));
+        let scenario = Scenario { steps: vec![outage], ..scenario(2) };
+
+        assert_eq!(scenario.age_limit(SECS(0)..SECS(10), Limit::AtMost(0)), None);
+        assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::AtMost(0)), Some(SECS(17)));
+        assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::AtMost(3)), Some(SECS(23)));
+        assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::Any), None);
     }
 
     #[test]

@@ -32,6 +32,8 @@ pub struct TargetScore {
     pub unanswered: u64,
     /// Samples beyond the first in their slots.
     pub duplicates: u64,
+    /// Duplicates that are the scrape of the preceding gap, which started more than half an interval late.
+    pub late_scrapes: u64,
     /// The longest run of gaps, in slots.
     pub longest_gap: u64,
     /// Scrapes from which fewer samples than usual arrived.
@@ -44,6 +46,8 @@ pub struct TargetScore {
     pub deviation_ms: i64,
     /// The longest delay from a sample's timestamp to its arrival, in milliseconds.
     pub lag_ms: i64,
+    /// The highest age of the newest stored sample, in milliseconds.
+    pub max_age_ms: i64,
     /// Middles of the first gaps (up to 20), Unix milliseconds.
     pub missing_at_ms: Vec<i64>,
 }
@@ -71,6 +75,8 @@ pub struct Report {
     pub unanswered: u64,
     /// Surplus samples.
     pub duplicates: u64,
+    /// Surplus samples that are late scrapes.
+    pub late_scrapes: u64,
     /// The longest run of gaps of any target, in slots.
     pub longest_gap: u64,
     /// The most gaps of any target.
@@ -119,6 +125,7 @@ impl Report {
             lost: sum(|s| s.lost),
             unanswered: sum(|s| s.unanswered),
             duplicates,
+            late_scrapes: sum(|s| s.late_scrapes),
             longest_gap: scores.iter().map(|s| s.longest_gap).max().unwrap_or(0),
             most_gaps: scores.iter().map(|s| s.gaps).max().unwrap_or(0),
             partial: sum(|s| s.partial),

@@ -2,6 +2,12 @@
 //! which tolerates half an interval of jitter either way. The deviation is reported separately from gaps and
 //! duplicates.
 
+use std::ops::Range;
+
+/// The fitted phase includes the usual delay of a scrape, so a timestamp may precede the middle of its slot
+/// by the interval divided by this.
+const EARLY_TOLERANCE_DIVISOR: i64 = 100;
+
 /// The slots of one target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotGrid {
@@ -45,6 +51,28 @@ impl SlotGrid {
     pub fn deviation(&self, ts_ms: i64) -> i64 {
         (ts_ms - self.middle(self.slot(ts_ms))).abs()
     }
+
+    /// Counts the ascending timestamps that share one of `slots` with their successor only because they are
+    /// late.
+    ///
+    /// A scrape never starts early. A timestamp before the middle of its slot therefore belongs to the
+    /// previous slot, provided that no other scrape does.
+    #[must_use]
+    pub fn late_scrapes(&self, timestamps: impl Iterator<Item = i64>, slots: Range<i64>) -> u64 {
+        let tolerance_ms = self.interval_ms / EARLY_TOLERANCE_DIVISOR;
+        let due_slot = |ts_ms: i64| (ts_ms - self.phase_ms + tolerance_ms).div_euclid(self.interval_ms);
+
+        let timestamps: Vec<i64> = timestamps.collect();
+        let late = timestamps.windows(3).filter(|scrapes| {
+            let slot = self.slot(scrapes[1]);
+            let shares_slot = slots.contains(&slot) && slot == self.slot(scrapes[2]);
+
+            shares_slot
+                && due_slot(scrapes[0]) < due_slot(scrapes[1])
+                && due_slot(scrapes[1]) < due_slot(scrapes[2])
+        });
+        late.count() as u64
+    }
 }
 
 /// Computes a circular median by cutting the circle at its widest empty arc.
@@ -73,6 +101,21 @@ mod tests {
         assert_eq!(jittery.map(|ts| grid.slot(ts) - grid.slot(9_990)), [0, 1, 2, 3, 4, 5]);
         assert!(grid.deviation(60_400) >= 390);
         assert_eq!(SlotGrid::fit(10_000, std::iter::empty()), SlotGrid { interval_ms: 10_000, phase_ms: 0 });
+    }
+
+    #[test]
+    fn late_scrape_is_distinguished_from_a_second_scrape_of_a_slot() {
+        let grid = SlotGrid { interval_ms: 1000, phase_ms: 0 };
+
+        for (timestamps, expected, description) in [
+            (&[0, 1800, 2000][..], 1, "one late scrape"),
+            (&[0, 1700, 2600, 3000], 1, "two late scrapes in a row"),
+            (&[0, 1000, 1800, 2000], 0, "a surplus scrape between two slots"),
+            (&[0, 3000, 3040], 0, "two new owners after a gap"),
+            (&[0, 2995, 3040], 0, "two new owners, one quicker than usual"),
+        ] {
+            assert_eq!(grid.late_scrapes(timestamps.iter().copied(), 0..10), expected, "{description}");
+        }
     }
 
     #[test]

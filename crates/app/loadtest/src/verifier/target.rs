@@ -157,11 +157,13 @@ impl Target {
         slots.count(&mut score, grid);
         score.lost = slots.lost(&self.probe, grid, served).min(score.gaps);
         score.never_scraped = score.gaps - score.lost;
+        score.late_scrapes = grid.late_scrapes(self.up.non_stale().map(|s| s.ts_ms), first..end);
         let in_window = |s: &&Sample| (first..end).contains(&grid.slot(s.ts_ms));
         score.deviation_ms =
             self.up.non_stale().filter(in_window).map(|s| grid.deviation(s.ts_ms)).max().unwrap_or(0);
         score.lag_ms =
             self.probe.non_stale().filter(in_window).map(|s| s.arrival_ms - s.ts_ms).max().unwrap_or(0);
+        score.max_age_ms = max_age_ms(reference, |sample| in_window(&sample));
         self.count_samples(&mut score, grid, first, end);
         score
     }
@@ -199,6 +201,28 @@ impl Target {
         }
         score.expected_samples = (score.expected - score.unanswered) * u64::from(usual_count);
     }
+}
+
+/// Returns the highest age that the newest stored sample had when one of the `counted` samples replaced it.
+fn max_age_ms(history: &History, counted: impl Fn(&Sample) -> bool) -> i64 {
+    let mut samples: Vec<&Sample> = history.iter_all().collect();
+    samples.sort_unstable_by_key(|sample| (sample.arrival_ms, sample.ts_ms));
+
+    let mut newest: Option<&Sample> = None;
+    let mut max_age_ms = 0;
+    for sample in samples {
+        // A backlog that follows newer samples changes no query of the present.
+        if newest.is_some_and(|newest| sample.ts_ms <= newest.ts_ms) {
+            continue;
+        }
+
+        if let Some(replaced) = newest.filter(|newest| !newest.is_stale() && counted(sample)) {
+            max_age_ms = max_age_ms.max(sample.arrival_ms - replaced.ts_ms);
+        }
+        newest = Some(sample);
+    }
+
+    max_age_ms
 }
 
 /// The contents of each slot in a window.
@@ -295,22 +319,26 @@ impl Slots {
         for sample in probe.non_stale() {
             if let Some(before) = last {
                 let served_count = (sample.value() - before.value() - 1.0).max(0.0) as u64;
-                lost +=
-                    served_count.min(self.count_empty(grid.slot(before.ts_ms) + 1, grid.slot(sample.ts_ms)));
+                lost += self.count_lost(served_count, grid.slot(before.ts_ms) + 1, grid.slot(sample.ts_ms));
             }
             last = Some(sample);
         }
         let end = self.first + self.up.len() as i64;
         let (seq, from) = last.map_or((0.0, self.first), |s| (s.value(), grid.slot(s.ts_ms) + 1));
         let served_count = served.map_or(0, |served| served.saturating_sub(seq as u64));
-        lost + served_count.min(self.count_empty(from, end))
+        lost + self.count_lost(served_count, from, end)
     }
 
-    /// Gaps without `probe_seq` in a range of slots.
-    fn count_empty(&self, from: i64, end: i64) -> u64 {
-        let len = self.up.len() as i64;
-        let range = (from - self.first).clamp(0, len)..(end - self.first).clamp(0, len);
-        range.filter(|index| self.probe[*index as usize] == 0 && self.is_gap(*index as usize)).count() as u64
+    /// Counts the lost scrapes in a range of slots, in which the target served `served_count` scrapes whose
+    /// `probe_seq` did not arrive.
+    fn count_lost(&self, served_count: u64, from: i64, end: i64) -> u64 {
+        let index = |slot: i64| (slot - self.first).clamp(0, self.up.len() as i64) as usize;
+        let range = index(from)..index(end);
+
+        // The target also serves a scrape that times out, which is stored as a failure.
+        let failed = range.clone().filter(|index| self.failed[*index]).count() as u64;
+        let empty = range.filter(|index| self.probe[*index] == 0 && self.is_gap(*index)).count() as u64;
+        served_count.saturating_sub(failed).min(empty)
     }
 }
 
@@ -321,5 +349,27 @@ pub(crate) fn role(metric: &str, identity: u64, others: &[String]) -> SeriesRole
         PROBE_SEQ => SeriesRole::Probe,
         _ if others.iter().any(|o| o == metric) => SeriesRole::Other(identity),
         _ => SeriesRole::Untracked,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the highest age for samples that are given as timestamp and arrival time.
+    fn age(samples: &[(i64, i64)]) -> i64 {
+        let mut history = History::new(10);
+        for &(ts_ms, arrival_ms) in samples {
+            history.insert(Sample { ts_ms, bits: 0, arrival_ms });
+        }
+        max_age_ms(&history, |_| true)
+    }
+
+    #[test]
+    fn age_includes_gaps_and_delays_but_not_a_late_backlog() {
+        assert_eq!(age(&[(0, 1), (10, 11), (20, 21)]), 11);
+        assert_eq!(age(&[(0, 1), (30, 31)]), 31);
+        assert_eq!(age(&[(0, 1), (10, 50), (20, 50)]), 50);
+        assert_eq!(age(&[(0, 1), (10, 90), (20, 21)]), 21);
     }
 }

@@ -134,6 +134,18 @@ fn skipped_probe_seq_is_a_lost_scrape() {
 }
 
 #[test]
+fn scrape_that_timed_out_is_not_lost() {
+    let mut script = script();
+    script.scrape("a", 0..4);
+    script.serve("a");
+    script.send(vec![series("up", "a", START_MS + 4 * INTERVAL_MS, 0.0)]).unwrap();
+    script.scrape("a", 6..8);
+
+    let report = script.report(0..8);
+    assert_eq!((report.gaps, report.lost, report.never_scraped), (1, 0, 1));
+}
+
+#[test]
 fn trailing_gaps_are_classified_by_served_scrapes() {
     let mut script = script();
     script.scrape("a", 0..4);

@@ -183,12 +183,15 @@ fn kill_may_lose_a_backlog_received_from_a_peer() {
 }
 
 #[test]
-fn out_of_order_backlog_fails_unless_the_node_returned_late() {
+fn out_of_order_backlog_fails_unless_the_node_was_not_behind_or_returned_late() {
     let run = HistoryBuilder::new()
         .scrape("a", 0..9)
         .scrape_at("a", slot_start_ms(9), slot_start_ms(28))
         .kill("a", 10, false);
     let mut run = run.scrape("b", 10..SLOTS);
+    run.expect(&[], &[(Allowance::LastSeconds, 1)]);
+
+    run.0.outages.push(TimeRange::new(slot_start_ms(5), slot_start_ms(11)));
     run.expect(&[ViolationKind::OutOfOrder], &[]);
     run.0.kills[0].returned_ms = Some(slot_start_ms(27));
     run.expect(&[], &[(Allowance::LateReturn, 1)]);
