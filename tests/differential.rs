@@ -1,31 +1,74 @@
-//! Replays the differential suite in `tests/compat` against its recordings. It has its own test binary,
-//! because its hundreds of processes would starve the clusters of the scenario tests.
+//! Replays the differential suite in `tests/compat` against its recordings. Each case is one test, named
+//! `compat/<area>/<file>/<case>`.
 
 #![allow(clippy::unwrap_used)] // tests fail by panicking
 
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
 
-use compat::replay::Replay;
+use compat::replay::{Replay, Verdict};
 use compat::{CaseFile, Filter, page};
+use libtest_mimic::{Arguments, Failed, Trial};
+use testkit::outcome::{known_failure, missing_prerequisite};
 
-fn suite() -> (PathBuf, Vec<CaseFile>) {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat");
-    let files = CaseFile::load_all(&root, &Filter::default()).unwrap();
-    (root, files)
+/// Cases share the machine with other tests, so they wait this much longer for missing output.
+const TIMEOUT_FACTOR: u32 = 5;
+
+fn main() -> ExitCode {
+    let arguments = Arguments::from_args();
+
+    let mut tests =
+        vec![Trial::test("compat_page_of_differences_is_current", page_of_differences_is_current)];
+    for file in case_files(&arguments).into_iter().map(Arc::new) {
+        for name in file.test_names() {
+            let file = file.clone();
+            tests.push(Trial::test(format!("compat/{}/{name}", file.id()), move || replay(&file, &name)));
+        }
+    }
+
+    libtest_mimic::run(&arguments, tests).exit_code()
 }
 
-#[tokio::test]
-async fn compat_output_equals_the_recordings() {
-    let collector = Path::new(env!("CARGO_BIN_EXE_collector"));
-    let replay = Replay { collector, jobs: 8, timeout_factor: 5, retries: 1, accept: false };
-    let outcome = replay.run(&mut suite().1, &Filter::default()).await.unwrap();
-    outcome.skipped.iter().for_each(|name| eprintln!("skipped {name}: its server is unavailable"));
-    assert!(outcome.failures.is_empty() && outcome.passed > 0, "{}", outcome.failures.join("\n"));
+fn suite_directory() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat")
 }
 
-#[test]
-fn compat_page_of_differences_is_current() {
-    let (root, files) = suite();
-    let written = std::fs::read_to_string(root.join(page::PATH)).unwrap();
-    assert!(written == page::render(&files).unwrap(), "run `cargo xtask compat --no-replay`");
+/// Loads the files that can contain a selected test. nextest starts one process per test, and loading the
+/// whole suite takes longer than most cases.
+fn case_files(arguments: &Arguments) -> Vec<CaseFile> {
+    let Some(name) = arguments.filter.as_deref().filter(|_| arguments.exact) else {
+        return CaseFile::load_all(&suite_directory(), &Filter::default()).unwrap();
+    };
+
+    match name.splitn(4, '/').collect::<Vec<_>>()[..] {
+        ["compat", area, file, _] => {
+            vec![CaseFile::load(&suite_directory(), &format!("{area}/{file}")).unwrap()]
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn replay(file: &CaseFile, name: &str) -> Result<(), Failed> {
+    let replay =
+        Replay { collector: Path::new(env!("CARGO_BIN_EXE_collector")), timeout_factor: TIMEOUT_FACTOR };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+
+    match runtime.block_on(replay.test(file, name)).map_err(|error| format!("{error:#}"))? {
+        Verdict::Passed => {}
+        Verdict::OpenDifference(summary) => known_failure(format!("differs from Alloy: {summary}")),
+        Verdict::ServerUnavailable(reason) => missing_prerequisite(reason),
+        Verdict::Failed(description) => return Err(description.into()),
+    }
+    Ok(())
+}
+
+fn page_of_differences_is_current() -> Result<(), Failed> {
+    let files = CaseFile::load_all(&suite_directory(), &Filter::default())?;
+    let written = std::fs::read_to_string(suite_directory().join(page::PATH))?;
+
+    if written != page::render(&files)? {
+        return Err("the page is out of date; run `cargo xtask compat --no-replay`".into());
+    }
+    Ok(())
 }

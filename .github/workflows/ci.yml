@@ -28,7 +28,8 @@ jobs:
     # The tests use the packages of Debian 12.
     container:
       image: rust:1.95-bookworm
-      options: --init
+      # Tests create namespaces and cgroups, and profile their own processes.
+      options: --init --privileged
     steps:
       - uses: actions/checkout@v4
         with:
@@ -45,10 +46,11 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup component add clippy rustfmt
           apt-get update -qq
-          apt-get install -y -qq --no-install-recommends default-jdk-headless maven python3-venv
+          apt-get install -y -qq --no-install-recommends python3-venv
       - run: .ci/run
         env:
-          CI_LIMIT_MINUTES: "80"
+          # The suite's own cluster requires cgroups v1, which these runners lack.
+          CI_SKIP_STEPS: kubernetes
       - uses: actions/upload-artifact@v4
         with:
           name: documentation

@@ -89,12 +89,16 @@ mod tests {
 
     #[test]
     fn every_component_satisfies_the_contract() {
+        // With a thread for each component, none would get enough CPU time for a reload's fixed timeout.
+        const THREADS: usize = 16;
         net::restrict_to_loopback(); // Keeps the examples from querying cloud metadata services.
+
+        let remaining = std::sync::Mutex::new(all());
+        let next = || remaining.lock().unwrap().pop();
+        let check_some = || std::iter::from_fn(next).flat_map(conformance_violations).collect::<Vec<_>>();
+
         let violations: Vec<String> = std::thread::scope(|scope| {
-            let checks: Vec<_> = all()
-                .into_iter()
-                .map(|component| scope.spawn(|| conformance_violations(component)))
-                .collect();
+            let checks: Vec<_> = (0..THREADS).map(|_| scope.spawn(check_some)).collect();
             checks.into_iter().flat_map(|check| check.join().unwrap()).collect()
         });
         assert!(violations.is_empty(), "{}", violations.join("\n"));

@@ -7,7 +7,7 @@ use loadtest::clock::now_ms;
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use loadtest::targets::{TargetOptions, Targets};
 
-use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{Prometheus, TIMEOUT, collector, sleep_secs, wait_until};
 
 const TARGETS: usize = 12;
@@ -53,43 +53,40 @@ async fn stop(cluster: &LocalCluster, node: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn aggregates_are_exact_through_a_join_a_reload_a_rolling_restart_and_a_leave() {
-    retry_if_starved(async || {
-        let targets = start_targets().await;
-        let check = AggregateCheck::start(INTERVAL).await.unwrap();
-        let original = config(&targets, &check.components());
-        let cluster = start_two_nodes(original.clone()).await;
-        assert!(check.wait_for_targets(TARGETS, TIMEOUT).await, "{}", cluster.node(0).unwrap().log_tail());
-        let start_ms = now_ms();
-        let window_ms = check.setup().window_ms();
-        sleep_secs(2).await;
+    let targets = start_targets().await;
+    let check = AggregateCheck::start(INTERVAL).await.unwrap();
+    let original = config(&targets, &check.components());
+    let cluster = start_two_nodes(original.clone()).await;
+    assert!(check.wait_for_targets(TARGETS, TIMEOUT).await, "{}", cluster.node(0).unwrap().log_tail());
+    let start_ms = now_ms();
+    let window_ms = check.setup().window_ms();
+    sleep_secs(2).await;
 
-        cluster.join().await.unwrap();
-        // The new rule precedes the verified rules, so it changes their positions.
-        let rule = "rule {\nmatch = \"up\"\nby = [\"job\"]\ninterval = \"2s\"\noutputs = [\"sum\"]\n}\n\n";
-        let changed = original.replacen("rule {", &format!("{rule}rule {{"), 1);
-        cluster.set_config(&changed);
-        for node in cluster.nodes() {
-            node.reconfigure(&changed).await.unwrap();
-        }
-        for node in 0..3 {
-            stop(&cluster, node).await;
-            cluster.restart(node).await.unwrap();
-        }
-        stop(&cluster, 0).await;
+    cluster.join().await.unwrap();
+    // The new rule precedes the verified rules, so it changes their positions.
+    let rule = "rule {\nmatch = \"up\"\nby = [\"job\"]\ninterval = \"2s\"\noutputs = [\"sum\"]\n}\n\n";
+    let changed = original.replacen("rule {", &format!("{rule}rule {{"), 1);
+    cluster.set_config(&changed);
+    for node in cluster.nodes() {
+        node.reconfigure(&changed).await.unwrap();
+    }
+    for node in 0..3 {
+        stop(&cluster, node).await;
+        cluster.restart(node).await.unwrap();
+    }
+    stop(&cluster, 0).await;
 
-        let end_ms = now_ms() + window_ms;
-        check.wait_for_windows(end_ms, TIMEOUT).await;
-        let verdict = check.verify(&Periods { verified: start_ms..end_ms, ..Periods::default() });
-        assert!(verdict.mismatches.is_empty(), "from {start_ms}: {:#?}", verdict.mismatches);
-        assert!(verdict.windows.exact > TARGETS && verdict.windows.bounded == 0, "{:?}", verdict.windows);
-    })
-    .await;
+    let end_ms = now_ms() + window_ms;
+    check.wait_for_windows(end_ms, TIMEOUT).await;
+    let verdict = check.verify(&Periods { verified: start_ms..end_ms, ..Periods::default() });
+    assert!(verdict.mismatches.is_empty(), "from {start_ms}: {:#?}", verdict.mismatches);
+    assert!(verdict.windows.exact > TARGETS && verdict.windows.bounded == 0, "{:?}", verdict.windows);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rate_of_a_total_equals_the_sum_of_the_raw_rates_in_prometheus() {
     const RANGE_MS: i64 = 6000;
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let dir = tempfile::tempdir().unwrap();
         let (targets, prometheus) = (start_targets().await, Prometheus::start(dir.path()).await);
         let url = prometheus.write_url();
@@ -148,10 +145,10 @@ prometheus.remote_write "out" {{
         let aggregated = prometheus.evaluate(&format!("rate({total}{range})"), end_ms).await.unwrap();
         let raw = prometheus.evaluate(&format!("sum(rate(probe_seq{range}))"), end_ms).await.unwrap();
         // The raw rates vary slightly because a late scrape has a late timestamp.
-        assert!(
-            (aggregated / raw - 1.0).abs() < 0.02,
-            "{aggregated} from the total, {raw} from the raw series"
-        );
+        let rates = format!("{aggregated} from the total, {raw} from the raw series");
+        let deviation = (aggregated / raw - 1.0).abs();
+        assert!(deviation < 0.9 / TARGETS as f64, "a target is missing or counted twice: {rates}");
+        expect_on_time(deviation < 0.02, rates);
         assert_eq!(prometheus.evaluate(&format!("resets({total}[10m])"), end_ms).await, Some(0.0));
         let rejected = prometheus.counter("prometheus_tsdb_out_of_order_samples_total").await;
         assert_eq!(rejected, 0.0, "{}", prometheus.log_tail());

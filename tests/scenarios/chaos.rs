@@ -6,7 +6,7 @@ use serde_json::Value;
 use tokio::process::Command;
 
 use crate::support::collector;
-use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::deadlines::{expect_on_time, with_deadlines};
 
 /// The command bounds each of its waits, so it needs no timeout here.
 async fn chaos(arguments: &[&str]) -> Output {
@@ -19,11 +19,20 @@ fn text(bytes: &[u8]) -> String {
 }
 
 async fn assert_seed_passes(seed: &str) {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let output = chaos(&["--seed", seed, "--output", "json"]).await;
-        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-        let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let summary: Value = serde_json::from_slice(&output.stdout)
+            .unwrap_or_else(|error| panic!("{error}: {}", text(&output.stderr)));
         let report = &summary["seeds"][0];
+
+        let violations = report["violations"].as_array().unwrap();
+        if let Some(first) = violations.first() {
+            let are_deadlines = violations.iter().all(|violation| violation["kind"] == "missed_scrape");
+            assert!(are_deadlines, "{summary:#}");
+            return expect_on_time(false, format_args!("{}\n{summary:#}", first["message"]));
+        }
+
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
         assert!(summary["passed"] == true && report["delivered"].as_u64() > Some(36), "{summary:#}");
         assert!(report["aggregates"]["exact"].as_u64().unwrap() > 0, "{summary:#}");
         assert_eq!(report["dir"], Value::Null, "a seed that passes leaves no files");

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{collector, debian_file};
 use loadtest::engine::{EngineOptions, run};
 use loadtest::report::{Report, table};
@@ -40,7 +40,7 @@ async fn run_scenario(offsets: &[&str], steps: &str) -> Report {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn targets_move_without_loss_or_reordering_under_clock_skew() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let steps = "- {at: 4s, join: 1}\n- {at: 10s, leave: oldest}\n- {at: 16s, restart: {node: 2}}\n";
         let report = run_scenario(&["+0.5s", "-0.5s", "+0s", "-0.4s"], steps).await;
         let total = &report.total;
@@ -50,7 +50,12 @@ async fn targets_move_without_loss_or_reordering_under_clock_skew() {
         assert_eq!((total.missing_markers, total.false_markers), (0, 0), "{}", table(&report));
         // A new owner whose clock is ahead scrapes late, by up to the skew. A skew of more than half the
         // one-second interval appears as a gap followed by a duplicate.
-        assert!(total.gaps.max(total.duplicates) <= total.moved, "{}", table(&report));
+        assert!(total.duplicates - total.late_scrapes <= total.moved, "{}", table(&report));
+        let irregular_slots = total.gaps.max(total.duplicates);
+        expect_on_time(
+            irregular_slots <= total.moved,
+            format_args!("more gaps than moves\n{}", table(&report)),
+        );
     })
     .await;
 }

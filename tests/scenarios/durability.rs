@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::pipeline::{INTERVAL, TARGETS, TestPipeline};
 use crate::support::{TIMEOUT, sleep_secs, wait_until};
 use loadtest::clock::now_ms;
@@ -46,7 +46,7 @@ async fn start_with_outage(seconds: u64) -> TestPipeline {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn receiver_outage_loses_nothing_and_backlog_precedes_live_data() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let mut pipeline = start_with_outage(6).await;
         pipeline.receiver.faults().heal();
         let recovered_at = now_ms();
@@ -57,79 +57,66 @@ async fn receiver_outage_loses_nothing_and_backlog_precedes_live_data() {
         sleep_secs(2).await;
         let report = pipeline.finish().await;
         assert_complete(&report);
-        assert!(report.gaps <= report.expected / 4, "scraping continued: {report:#?}");
+        expect_on_time(report.gaps <= report.expected / 4, format_args!("scraping stopped\n{report:#?}"));
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn graceful_restart_during_outage_loses_nothing() {
-    retry_if_starved(async || {
-        let mut pipeline = start_with_outage(3).await;
-        pipeline.stop().await;
-        assert!(pipeline.disk_bytes() > 0, "unsent samples are on disk");
-        pipeline.restart().await;
-        sleep_secs(2).await;
-        pipeline.receiver.faults().heal();
-        pipeline.wait_for_samples().await;
-        assert_complete_with_exits(1, &pipeline.finish().await);
-    })
-    .await;
+    let mut pipeline = start_with_outage(3).await;
+    pipeline.stop().await;
+    assert!(pipeline.disk_bytes() > 0, "unsent samples are on disk");
+    pipeline.restart().await;
+    sleep_secs(2).await;
+    pipeline.receiver.faults().heal();
+    pipeline.wait_for_samples().await;
+    assert_complete_with_exits(1, &pipeline.finish().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_during_outage_loses_at_most_one_second() {
-    retry_if_starved(async || {
-        let mut pipeline = start_with_outage(4).await;
-        pipeline.kill().await;
-        pipeline.restart().await;
-        sleep_secs(1).await;
-        pipeline.receiver.faults().heal();
-        pipeline.wait_for_samples().await;
-        let report = pipeline.finish().await;
-        assert_in_order(&report);
-        assert!(report.lost <= SLOTS_PER_SECOND, "{report:#?}");
-    })
-    .await;
+    let mut pipeline = start_with_outage(4).await;
+    pipeline.kill().await;
+    pipeline.restart().await;
+    sleep_secs(1).await;
+    pipeline.receiver.faults().heal();
+    pipeline.wait_for_samples().await;
+    let report = pipeline.finish().await;
+    assert_in_order(&report);
+    assert!(report.lost <= SLOTS_PER_SECOND, "{report:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_with_healthy_receiver_loses_at_most_one_second() {
-    retry_if_starved(async || {
-        let mut pipeline = TestPipeline::start("").await;
-        for _ in 0..3 {
-            pipeline.wait_for_samples().await;
-            pipeline.kill().await;
-            pipeline.restart().await;
-        }
+    let mut pipeline = TestPipeline::start("").await;
+    for _ in 0..3 {
         pipeline.wait_for_samples().await;
-        let report = pipeline.finish().await;
-        assert_in_order(&report);
-        assert!(report.lost <= 3 * SLOTS_PER_SECOND, "{report:#?}");
-    })
-    .await;
+        pipeline.kill().await;
+        pipeline.restart().await;
+    }
+    pipeline.wait_for_samples().await;
+    let report = pipeline.finish().await;
+    assert_in_order(&report);
+    assert!(report.lost <= 3 * SLOTS_PER_SECOND, "{report:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn corrupt_record_is_skipped_and_counted() {
-    retry_if_starved(async || {
-        let mut pipeline = start_with_outage(5).await;
-        pipeline.kill().await;
-        corrupt_largest_segment(&pipeline.segments());
-        pipeline.restart().await;
-        pipeline.receiver.faults().heal();
-        pipeline.wait_for_samples().await;
-        let metrics = pipeline.metrics().await;
-        let skipped =
-            metric_sum(&metrics, "collector_remote_write_corrupt_records_total").unwrap_or_default();
-        assert!(skipped >= 1.0, "{metrics}");
-        let report = pipeline.finish().await;
-        assert_in_order(&report);
-        // One scrape of one target, plus the allowance for the kill.
-        assert!((1..=1 + SLOTS_PER_SECOND).contains(&report.lost), "{report:#?}");
-        assert!(report.filled > report.lost, "{report:#?}");
-    })
-    .await;
+    let mut pipeline = start_with_outage(5).await;
+    pipeline.kill().await;
+    corrupt_largest_segment(&pipeline.segments());
+    pipeline.restart().await;
+    pipeline.receiver.faults().heal();
+    pipeline.wait_for_samples().await;
+    let metrics = pipeline.metrics().await;
+    let skipped = metric_sum(&metrics, "collector_remote_write_corrupt_records_total").unwrap_or_default();
+    assert!(skipped >= 1.0, "{metrics}");
+    let report = pipeline.finish().await;
+    assert_in_order(&report);
+    // One scrape of one target, plus the allowance for the kill.
+    assert!((1..=1 + SLOTS_PER_SECOND).contains(&report.lost), "{report:#?}");
+    assert!(report.filled > report.lost, "{report:#?}");
 }
 
 /// Corrupts a byte in the middle of the largest segment.
@@ -144,35 +131,28 @@ fn corrupt_largest_segment(segments: &[PathBuf]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn disk_limit_drops_and_counts_oldest_samples() {
-    retry_if_starved(async || {
-        // Enough series to fill the smallest cap in seconds, but too few to saturate a core in a debug build.
-        let mut pipeline =
-            TestPipeline::with_series(2_000, "disk_queue {\n\t\t\tmax_bytes = 1048576\n\t\t}").await;
-        pipeline.wait_for_samples().await;
-        pipeline.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
-        wait_until("the disk limit is reached", TIMEOUT, || async {
-            pipeline.dropped("disk_full").await > 0.0
-        })
+    // Enough series to fill the smallest cap in seconds, but too few to saturate a core in a debug build.
+    let mut pipeline =
+        TestPipeline::with_series(2_000, "disk_queue {\n\t\t\tmax_bytes = 1048576\n\t\t}").await;
+    pipeline.wait_for_samples().await;
+    pipeline.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
+    wait_until("the disk limit is reached", TIMEOUT, || async { pipeline.dropped("disk_full").await > 0.0 })
         .await;
-        assert!(pipeline.disk_bytes() <= 1_048_576 + 4096, "{}", pipeline.disk_bytes());
-        pipeline.kill().await;
-        pipeline.restart().await;
-        let recovered_at = now_ms();
-        pipeline.receiver.faults().heal();
-        wait_until("the newest samples are delivered", TIMEOUT, || async {
-            pipeline.newest_ms() > recovered_at
-        })
+    assert!(pipeline.disk_bytes() <= 1_048_576 + 4096, "{}", pipeline.disk_bytes());
+    pipeline.kill().await;
+    pipeline.restart().await;
+    let recovered_at = now_ms();
+    pipeline.receiver.faults().heal();
+    wait_until("the newest samples are delivered", TIMEOUT, || async { pipeline.newest_ms() > recovered_at })
         .await;
-        let report = pipeline.finish().await;
-        assert_eq!((report.totals.disorders, report.totals.conflicts), (0, 0), "{report:#?}");
-        assert!(report.lost > 0, "the oldest samples were dropped: {report:#?}");
-    })
-    .await;
+    let report = pipeline.finish().await;
+    assert_eq!((report.totals.disorders, report.totals.conflicts), (0, 0), "{report:#?}");
+    assert!(report.lost > 0, "the oldest samples were dropped: {report:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_falls_back_to_memory_and_recovers() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let mut pipeline = TestPipeline::on_small_disk("4m").await;
         pipeline.wait_for_samples().await;
         let filler_file = pipeline.fill_disk();
@@ -196,74 +176,63 @@ async fn full_disk_falls_back_to_memory_and_recovers() {
         pipeline.wait_for_samples().await;
         let report = pipeline.finish().await;
         assert_complete(&report);
-        assert!(report.gaps <= report.expected / 4, "scraping continued: {report:#?}");
+        expect_on_time(report.gaps <= report.expected / 4, format_args!("scraping stopped\n{report:#?}"));
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wall_clock_step_neither_loses_nor_reorders_samples() {
-    retry_if_starved(async || {
-        let clock = tempfile::NamedTempFile::new().unwrap();
-        let step = |offset: &str| std::fs::write(clock.path(), offset).unwrap();
-        step("+0");
-        let mut pipeline = TestPipeline::with_clock_offset(clock.path()).await;
-        pipeline.wait_for_samples().await;
-        for offset in ["+30", "-20", "+0"] {
-            step(offset);
-            sleep_secs(3).await;
-        }
-        wait_until("the clock step is detected", TIMEOUT, || async {
-            pipeline.log().contains("clock stepped")
-        })
+    let clock = tempfile::NamedTempFile::new().unwrap();
+    let step = |offset: &str| std::fs::write(clock.path(), offset).unwrap();
+    step("+0");
+    let mut pipeline = TestPipeline::with_clock_offset(clock.path()).await;
+    pipeline.wait_for_samples().await;
+    for offset in ["+30", "-20", "+0"] {
+        step(offset);
+        sleep_secs(3).await;
+    }
+    wait_until("the clock step is detected", TIMEOUT, || async { pipeline.log().contains("clock stepped") })
         .await;
-        pipeline.wait_for_samples().await;
-        assert_complete_with_exits(1, &pipeline.finish().await);
-    })
-    .await;
+    pipeline.wait_for_samples().await;
+    assert_complete_with_exits(1, &pipeline.finish().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retry_after_is_respected_and_a_rejected_request_is_split() {
-    retry_if_starved(async || {
-        let mut pipeline = TestPipeline::start("").await;
-        pipeline.wait_for_samples().await;
-        pipeline.receiver.faults().fail(
-            InjectedFailure { status: 429, retry_after: Some(Duration::from_secs(3)) },
-            FaultDuration::Requests(1),
-        );
-        sleep_secs(6).await;
-        let responses = pipeline.receiver.responses();
-        let throttled =
-            responses.iter().position(|response| response.status == 429).expect("one request was throttled");
-        let next = responses.get(throttled + 1).expect("the request was retried");
-        assert!(next.at_ms - responses[throttled].at_ms >= 2900, "{responses:?}");
-        pipeline
-            .receiver
-            .faults()
-            .fail(InjectedFailure { status: 400, retry_after: None }, FaultDuration::Requests(1));
-        sleep_secs(4).await;
-        assert_eq!(pipeline.receiver.responses().iter().filter(|response| response.status == 400).count(), 1);
-        // The request is split in search of the invalid sample, and both halves are accepted.
-        let failed = metric_sum(&pipeline.metrics().await, "prometheus_remote_storage_samples_failed_total");
-        assert_eq!(failed, Some(0.0));
-        assert_complete(&pipeline.finish().await);
-    })
-    .await;
+    let mut pipeline = TestPipeline::start("").await;
+    pipeline.wait_for_samples().await;
+    pipeline.receiver.faults().fail(
+        InjectedFailure { status: 429, retry_after: Some(Duration::from_secs(3)) },
+        FaultDuration::Requests(1),
+    );
+    sleep_secs(6).await;
+    let responses = pipeline.receiver.responses();
+    let throttled =
+        responses.iter().position(|response| response.status == 429).expect("one request was throttled");
+    let next = responses.get(throttled + 1).expect("the request was retried");
+    assert!(next.at_ms - responses[throttled].at_ms >= 2900, "{responses:?}");
+    pipeline
+        .receiver
+        .faults()
+        .fail(InjectedFailure { status: 400, retry_after: None }, FaultDuration::Requests(1));
+    sleep_secs(4).await;
+    assert_eq!(pipeline.receiver.responses().iter().filter(|response| response.status == 400).count(), 1);
+    // The request is split in search of the invalid sample, and both halves are accepted.
+    let failed = metric_sum(&pipeline.metrics().await, "prometheus_remote_storage_samples_failed_total");
+    assert_eq!(failed, Some(0.0));
+    assert_complete(&pipeline.finish().await);
 }
 
 /// A negative control, which shows that the tests above would detect a loss.
 #[tokio::test(flavor = "multi_thread")]
 async fn deleted_queue_is_detected_as_loss() {
-    retry_if_starved(async || {
-        let mut pipeline = start_with_outage(4).await;
-        pipeline.kill().await;
-        std::fs::remove_dir_all(pipeline.queue_dir()).unwrap();
-        pipeline.restart().await;
-        pipeline.receiver.faults().heal();
-        pipeline.wait_for_samples().await;
-        let report = pipeline.finish().await;
-        assert!(report.lost > SLOTS_PER_SECOND, "{report:#?}");
-    })
-    .await;
+    let mut pipeline = start_with_outage(4).await;
+    pipeline.kill().await;
+    std::fs::remove_dir_all(pipeline.queue_dir()).unwrap();
+    pipeline.restart().await;
+    pipeline.receiver.faults().heal();
+    pipeline.wait_for_samples().await;
+    let report = pipeline.finish().await;
+    assert!(report.lost > SLOTS_PER_SECOND, "{report:#?}");
 }

@@ -5,8 +5,8 @@
 
 use std::path::Path;
 
-use crate::support::cpu_starvation::retry_if_starved;
-use crate::support::scenario::{log_lines_with, run_scenario_in};
+use crate::support::deadlines::{expect_on_time, with_deadlines};
+use crate::support::scenario::{assert_passed, log_lines_with, run_scenario_in};
 use serde_json::Value;
 
 /// The beginning of a scenario.
@@ -25,13 +25,13 @@ async fn assert_guarantees(nodes: u32, steps: &str) -> Value {
 /// Like `assert_guarantees`, but keeps the nodes' logs in `dir`.
 async fn assert_guarantees_in(dir: &Path, nodes: u32, steps: &str) -> Value {
     let (code, report) = run_scenario_in(dir, &format!("{}{steps}", scenario_header(nodes))).await;
-    assert_eq!((code, &report["passed"]), (Some(0), &Value::Bool(true)), "{report:#}");
+    assert_passed(code, &report);
     report
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn scaling_out_and_in_loses_nothing() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let report = assert_guarantees(
             3,
             "- {at: 3s, join: 6}\n- {at: 13s, leave: {node: newest, count: 6, apart: 1s}}\nfor: 28s\n",
@@ -44,7 +44,7 @@ async fn scaling_out_and_in_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_restart_loses_nothing() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         assert_guarantees(3, "- {at: 3s, restart: {apart: 2s}}\n").await;
     })
     .await;
@@ -52,7 +52,7 @@ async fn rolling_restart_loses_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn membership_can_change_while_receiver_is_slow_or_failing() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let slow = "- {at: 3s, receiver: {fault: slow, delay: 1s, for: 15s}}\n- {at: 6s, join: 1}\n- {at: 11s, leave: oldest}\n";
         let error = "- {at: 24s, receiver: {fault: error, status: 503, for: 10s}}\n- {at: 27s, join: 1}\n";
         assert_guarantees(3, &format!("{slow}{error}")).await;
@@ -62,30 +62,25 @@ async fn membership_can_change_while_receiver_is_slow_or_failing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kill_loses_only_detection_slots_and_duplicates_none() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let steps = "- {at: 3s, kill: any, detection: 5s}\n- {at: 15s, join: 1}\n- {at: 20s, kill: oldest, detection: 5s}\n";
-        // The wait for the first node ends before the second kill, which would lose the held samples.
-        let scenario_header = scenario_header(4).replace("{nodes: 4}", "{nodes: 4, arguments: [--cluster.backlog-wait=5s]}");
-        let directory = tempfile::tempdir().unwrap();
-        let (code, report) = run_scenario_in(directory.path(), &format!("{scenario_header}{steps}")).await;
-        assert_eq!((code, &report["passed"]), (Some(0), &Value::Bool(true)), "{report:#}");
+        assert_guarantees(4, steps).await;
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn short_pause_is_tolerated_and_long_pause_triggers_takeover() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let dir = tempfile::tempdir().unwrap();
         let steps = "- {at: 3s, pause: {node: any, for: 4s}}\n- {at: 16s, pause: {node: any, for: 20s}}\n";
         let report = assert_guarantees_in(dir.path(), 4, steps).await;
         // Check the log rather than moved targets, because some targets move when the first placement table
         // takes effect.
         let missed = log_lines_with(dir.path(), "node lost without leaving gracefully");
-        assert_eq!(
-            missed.len(),
-            3,
-            "each other node reports the loss once, during the long pause: {missed:#?}"
+        expect_on_time(
+            missed.len() == 3,
+            format_args!("each other node must report the loss once, during the long pause\n{missed:#?}"),
         );
         let [.., long_pause] = &report["steps"].as_array().unwrap()[..] else { panic!("{report:#}") };
         assert!(long_pause["figures"]["moved"].as_u64() > Some(0), "{report:#}");
@@ -95,7 +90,7 @@ async fn short_pause_is_tolerated_and_long_pause_triggers_takeover() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn target_churn_and_config_rollout_do_not_affect_other_targets() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let targets = "- {at: 3s, targets: {add: 10}}\n- {at: 12s, targets: {churn: true}}\n- {at: 16s, targets: {remove: 17}}\n";
         let block = "- at: 32s\n  configure:\n    apart: 4s\n    append: |\n      prometheus.exporter.self \"collector\" {}\n";
         assert_guarantees(3, &format!("{targets}{block}")).await;
@@ -105,7 +100,7 @@ async fn target_churn_and_config_rollout_do_not_affect_other_targets() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn short_partition_moves_nothing_and_long_partition_converges() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         assert_guarantees(
             4,
             "- {at: 3s, cut: {node: newest, for: 3s}}\n- {at: 16s, cut: {node: newest, for: 15s}}\n",
@@ -119,7 +114,7 @@ async fn short_partition_moves_nothing_and_long_partition_converges() {
 /// last node dropped it.
 #[tokio::test(flavor = "multi_thread")]
 async fn block_removed_node_by_node_is_scraped_until_last_removal() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let dir = tempfile::tempdir().unwrap();
         let config_without_scrape = "discovery.http \"probe\" {\n\turl = \"{{SD_URL}}\"\n}\n\nprometheus.remote_write \"probe\" {\n\tendpoint {\n\t\t\
                        url = \"{{WRITE_URL}}\"\n\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"500ms\"\n\t\t}\n\t}\n}\n";
@@ -128,10 +123,15 @@ async fn block_removed_node_by_node_is_scraped_until_last_removal() {
         let steps = "- {at: 3s, configure: {template: without.alloy, apart: 5s}}\nfor: 26s\n";
         let (_, report) = run_scenario_in(dir.path(), &format!("{}{steps}", scenario_header(3))).await;
         let total = |name: &str| report["total"][name].as_u64().unwrap();
-        let violations = ["duplicates", "refused_samples", "missing_markers", "false_markers"].map(total);
+        assert_eq!(total("duplicates"), total("late_scrapes"), "{report:#}");
+        let violations = ["refused_samples", "missing_markers", "false_markers", "partial"].map(total);
         assert_eq!(violations, [0; 4], "{report:#}");
+        assert!(total("most_lost") <= 1, "only the removal may cancel a scrape: {report:#}");
+
+        // Each target is scraped while any node has the block.
         let missed = total("most_gaps");
-        assert!((10..=15).contains(&missed), "each target is scraped while any node has the block: {missed} of 13 s: {report:#}");
+        let is_on_time = (10..=15).contains(&missed) && total("late_scrapes") == 0;
+        expect_on_time(is_on_time, format_args!("{missed} gaps instead of 13, or a late scrape\n{report:#}"));
     })
     .await;
 }

@@ -1,7 +1,7 @@
 //! Misbehaving targets and receivers use bounded memory, are identified in health and metrics, and do not
 //! delay other targets or receivers.
 
-use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::misbehaving_server::{MisbehavingServer, Misbehavior};
 use crate::support::pipeline::TestPipeline;
 use crate::support::{TIMEOUT, sleep_secs, wait_until};
@@ -21,7 +21,10 @@ fn peak_rss(pipeline: &TestPipeline) -> u64 {
 /// A blocked target misses most of its slots, whereas a slow machine causes only a few gaps.
 fn assert_scraping_continued(report: &Report) {
     assert!(report.filled > 20, "{report:#?}");
-    assert!(report.gaps + report.unanswered <= report.expected / 4, "{report:#?}");
+    assert_eq!(report.lost, 0, "{report:#?}");
+
+    let missed = report.gaps + report.unanswered;
+    expect_on_time(missed <= report.expected / 4, format_args!("{missed} slots were missed\n{report:#?}"));
     assert_eq!((report.totals.disorders, report.totals.conflicts), (0, 0), "{report:#?}");
 }
 
@@ -39,7 +42,7 @@ async fn target(pipeline: &TestPipeline, hostile: &MisbehavingServer) -> serde_j
 
 #[tokio::test(flavor = "multi_thread")]
 async fn misbehaving_targets_fail_in_isolation_with_bounded_memory() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
     let kinds = [
         (Misbehavior::GzipBomb, "body size limit exceeded"),
         (Misbehavior::EndlessBody, "--scrape.max-body-size"),
@@ -87,7 +90,7 @@ async fn misbehaving_targets_fail_in_isolation_with_bounded_memory() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn misbehaving_receivers_are_reported_and_block_no_other_endpoint() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let mut endpoints = String::new();
         let mut hostile = Vec::new();
         for kind in [Misbehavior::NoResponse, Misbehavior::Garbage, Misbehavior::RedirectLoop, Misbehavior::Rejecting, Misbehavior::SlowLoris] {

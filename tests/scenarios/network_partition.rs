@@ -7,7 +7,6 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::{collector, wait_until};
 use loadtest::process::Process;
 use serde_json::Value;
@@ -153,55 +152,49 @@ async fn start_cluster(policy: &str, dir: &Path) -> (TestNetwork, Vec<Process>) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_sides_scrape_everything_and_converge_after_partition() {
-    retry_if_starved(async || {
-        let dir = tempfile::tempdir().unwrap();
-        let (network, _nodes) = start_cluster("both", dir.path()).await;
-        let share = network.targets(1).await.unwrap();
-        network.set_link(1, "down").await;
-        wait_until("each side has all targets", Duration::from_secs(20), || async {
-            network.targets(1).await == Some(TARGETS) && network.targets_of(2..=NODES).await == Some(TARGETS)
-        })
-        .await;
-        network.set_link(1, "up").await;
-        wait_until("all nodes share the targets again", Duration::from_secs(10), || async {
-            network.targets(1).await == Some(share) && network.targets_of(1..=NODES).await == Some(TARGETS)
-        })
-        .await;
+    let dir = tempfile::tempdir().unwrap();
+    let (network, _nodes) = start_cluster("both", dir.path()).await;
+    let share = network.targets(1).await.unwrap();
+    network.set_link(1, "down").await;
+    wait_until("each side has all targets", Duration::from_secs(20), || async {
+        network.targets(1).await == Some(TARGETS) && network.targets_of(2..=NODES).await == Some(TARGETS)
+    })
+    .await;
+    network.set_link(1, "up").await;
+    wait_until("all nodes share the targets again", Duration::from_secs(10), || async {
+        network.targets(1).await == Some(share) && network.targets_of(1..=NODES).await == Some(TARGETS)
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
-    retry_if_starved(async || {
-        let dir = tempfile::tempdir().unwrap();
-        let (network, nodes) = start_cluster("majority", dir.path()).await;
-        let isolated_node = 1;
-        let share = network.targets(isolated_node).await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let (network, nodes) = start_cluster("majority", dir.path()).await;
+    let isolated_node = 1;
+    let share = network.targets(isolated_node).await.unwrap();
 
-        network.set_link(isolated_node, "down").await;
-        let started = Instant::now();
-        loop {
-            let majority_targets = network.targets_of(2..=NODES).await;
-            let isolated_targets = network.targets(isolated_node).await;
-            if majority_targets == Some(TARGETS) {
-                assert_eq!(isolated_targets, Some(0), "the isolated node must stop first");
-                break;
-            }
-            assert!(
-                started.elapsed() < Duration::from_secs(20),
-                "the majority did not take over: {majority_targets:?}, {isolated_targets:?}"
-            );
+    network.set_link(isolated_node, "down").await;
+    let started = Instant::now();
+    loop {
+        let majority_targets = network.targets_of(2..=NODES).await;
+        let isolated_targets = network.targets(isolated_node).await;
+        if majority_targets == Some(TARGETS) {
+            assert_eq!(isolated_targets, Some(0), "the isolated node must stop first");
+            break;
         }
-        let log = std::fs::read_to_string(nodes[isolated_node - 1].log()).unwrap();
-        assert!(log.contains("quorum lost"), "{log}");
+        assert!(
+            started.elapsed() < Duration::from_secs(20),
+            "the majority did not take over: {majority_targets:?}, {isolated_targets:?}"
+        );
+    }
+    let log = std::fs::read_to_string(nodes[isolated_node - 1].log()).unwrap();
+    assert!(log.contains("quorum lost"), "{log}");
 
-        network.set_link(isolated_node, "up").await;
-        wait_until("all nodes share the targets again", Duration::from_secs(20), || async {
-            network.targets(isolated_node).await == Some(share)
-                && network.targets_of(1..=NODES).await == Some(TARGETS)
-        })
-        .await;
+    network.set_link(isolated_node, "up").await;
+    wait_until("all nodes share the targets again", Duration::from_secs(20), || async {
+        network.targets(isolated_node).await == Some(share)
+            && network.targets_of(1..=NODES).await == Some(TARGETS)
     })
     .await;
 }

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use testkit::outcome::missing_prerequisite;
 use tokio::process::Command;
-use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
 use crate::support::{collector, debian_file, free_port};
@@ -26,11 +26,11 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns a Python with the SDK, installed on first use, or `None` if the machine has no Python.
 async fn python() -> Option<PathBuf> {
-    static PYTHON: OnceCell<Option<PathBuf>> = OnceCell::const_new();
-    PYTHON.get_or_init(install_python).await.clone()
-}
+    // Two tests use the SDK, and each runs in its own process.
+    let lock =
+        std::fs::File::create(Path::new(env!("CARGO_TARGET_TMPDIR")).join("opentelemetry-sdk.lock")).unwrap();
+    lock.lock().unwrap();
 
-async fn install_python() -> Option<PathBuf> {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("opentelemetry-sdk");
     let (python, marker_file) = (dir.join("bin/python"), dir.join("complete"));
     if std::fs::read_to_string(&marker_file).is_ok_and(|installed| installed == PACKAGES.join(" ")) {
@@ -38,7 +38,7 @@ async fn install_python() -> Option<PathBuf> {
     }
     let created = Command::new("python3").args(["-m", "venv"]).arg(&dir).output().await;
     if !created.is_ok_and(|created| created.status.success()) {
-        eprintln!("SKIPPED: Python with venv is not installed; install the Debian package python3-venv");
+        missing_prerequisite("Python with venv is not installed; run `apt-get install python3-venv`");
         return None;
     }
     let pip = Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PACKAGES).output().await;
@@ -60,7 +60,9 @@ async fn victoria_logs() -> Option<PathBuf> {
     let built =
         go.args(["-n", "19", "go", "install", VICTORIA_LOGS]).env("GOBIN", dir).output().await.unwrap();
     if built.status.code() == Some(127) {
-        eprintln!("SKIPPED: Go is not installed; it is required to build VictoriaLogs");
+        missing_prerequisite(
+            "Go is needed to build VictoriaLogs; run `micromamba install --channel conda-forge go`",
+        );
         return None;
     }
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
@@ -96,7 +98,7 @@ async fn sdk_data_is_delivered_complete_and_unchanged() {
 async fn container_stack_delivers_trace_log_and_exemplar_of_request() {
     let probe = Command::new("unshare").args(["--net", "--mount", "true"]).output().await;
     if !probe.is_ok_and(|output| output.status.success()) {
-        return eprintln!("SKIPPED: Docker Engine requires root and its own namespaces");
+        return missing_prerequisite("Docker Engine requires root and its own namespaces");
     }
     let (Some(python), Some(logs)) = (python().await, victoria_logs().await) else { return };
     let dir = tempfile::tempdir().unwrap();

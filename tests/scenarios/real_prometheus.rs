@@ -3,9 +3,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{Prometheus, TIMEOUT, sleep_secs, wait_until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, metric_sum};
+use loadtest::verifier::SlotGrid;
 
 const TARGETS: usize = 6;
 const INTERVAL_MS: i64 = 1000;
@@ -25,7 +26,7 @@ fn config(targets: &[String], write_url: &str) -> String {
 }
 
 /// Differences between consecutive samples that are not one interval, as (time, slots missed; -1 for a
-/// duplicate).
+/// duplicate or a scrape that was more than half an interval late).
 fn irregular_intervals(samples: &[(i64, String)], from: i64, to: i64) -> Vec<(i64, i64)> {
     let timestamps =
         samples.iter().map(|(at, _)| *at).filter(|at| (from..to).contains(at)).collect::<Vec<_>>();
@@ -36,13 +37,38 @@ fn irregular_intervals(samples: &[(i64, String)], from: i64, to: i64) -> Vec<(i6
     steps.filter(|(_, missed)| *missed != 0).collect()
 }
 
+/// Returns how often a slot was scraped a second time.
+fn duplicates(samples: &[(i64, String)]) -> u64 {
+    let timestamps = samples.iter().map(|(at, _)| *at);
+    let grid = SlotGrid::fit(INTERVAL_MS, timestamps.clone());
+
+    let shared_slots = samples.windows(2).filter(|pair| grid.slot(pair[0].0) == grid.slot(pair[1].0)).count();
+    shared_slots as u64 - grid.late_scrapes(timestamps, i64::MIN..i64::MAX)
+}
+
+/// Asserts that Prometheus has every scrape that an exporter served in `period`, except those that timed out.
+async fn assert_no_scrape_lost(prometheus: &Prometheus, period: std::ops::Range<i64>) {
+    let up = prometheus.raw_samples("up").await;
+    let served = prometheus.raw_samples("promhttp_metric_handler_requests_total{code=\"200\"}").await;
+    assert_eq!(served.len(), TARGETS);
+
+    for (instance, samples) in served {
+        let in_period = samples.iter().filter(|(at, _)| period.contains(at));
+        let counts: Vec<usize> = in_period.map(|(_, count)| count.parse().unwrap()).collect();
+        let skipped: usize = counts.windows(2).map(|pair| pair[1].saturating_sub(pair[0] + 1)).sum();
+
+        let timed_out = up[&instance].iter().filter(|(_, value)| value == "0").count();
+        assert!(skipped <= timed_out, "{instance} served scrapes that were not stored: {counts:?}");
+    }
+}
+
 fn now_ms() -> i64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_millis() as i64
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn changing_cluster_scrapes_every_target_once_per_interval() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let dir = tempfile::tempdir().unwrap();
         let prometheus = Prometheus::start(dir.path()).await;
         let mut exporters = Vec::new();
@@ -77,29 +103,36 @@ async fn changing_cluster_scrapes_every_target_once_per_interval() {
         cluster.node(2).unwrap().kill();
         sleep_secs(8).await;
         let end = now_ms();
-        // The new owners hold their samples until the wait for the crashed node has ended.
         wait_until("the samples of every target arrive", Duration::from_secs(90), || async {
             let series = prometheus.raw_samples("up").await;
             series.values().all(|samples| samples.last().is_some_and(|(at, _)| *at > end + INTERVAL_MS))
         })
         .await;
 
+        assert_no_scrape_lost(&prometheus, stable_since..crash).await;
+
         for selector in ["up", "node_load1"] {
             let series = prometheus.raw_samples(selector).await;
             assert_eq!(series.len(), TARGETS, "{selector}: {:?}", series.keys());
             for (instance, samples) in &series {
+                let since_stable =
+                    &samples[samples.partition_point(|(at, _)| *at < stable_since - INTERVAL_MS)..];
+                assert_eq!(duplicates(since_stable), 0, "{selector} of {instance}: {samples:?}");
+
                 let irregularities = irregular_intervals(samples, stable_since, crash);
-                assert!(
+                expect_on_time(
                     irregularities.is_empty(),
-                    "{selector} of {instance}: gaps or duplicates in a planned change: {irregularities:?}"
+                    format_args!("{selector} of {instance}: gaps in a planned change: {irregularities:?}"),
                 );
                 for (at, missed) in irregular_intervals(samples, crash - 2 * INTERVAL_MS, end) {
-                    let bound = DETECTION_MS / INTERVAL_MS;
-                    assert!(
-                        (1..=bound).contains(&missed),
-                        "{selector} of {instance}: {missed} slots missed after the crash, at {at}"
+                    expect_on_time(
+                        (1..=DETECTION_MS / INTERVAL_MS).contains(&missed),
+                        format_args!(
+                            "{selector} of {instance}: {missed} slots missed after the crash, at {at}"
+                        ),
                     );
                 }
+
                 let last = samples.last().unwrap().0;
                 assert!(
                     last > end - 3 * INTERVAL_MS,

@@ -1,12 +1,16 @@
 //! The public names of each released version, recorded in `tests/released/`, must still exist: commands,
-//! flags, variables, exit codes, routes, JSON fields, metrics with their labels, and components with their
-//! arguments and exports. The data that these versions stored must still be delivered.
+//! flags, variables, exit codes, routes, JSON fields, metrics with their labels, components with their
+//! arguments and exports, and chart values. The data that these versions stored must still be delivered.
 //!
 //! `RELEASED=<binary> cargo test --test scenarios released` records the names of another binary in
 //! `tests/released/new.txt`.
 
+mod cardinality;
 mod components;
+mod embedded;
 mod pipelines;
+mod reports;
+mod repository;
 mod storage;
 
 use std::collections::BTreeSet;
@@ -77,6 +81,11 @@ const HIDDEN_FLAGS: [&str; 11] = [
     "--windows.priority=normal",
 ];
 
+/// Returns the path of a file in `tests/released`.
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
+}
+
 /// Collects all public names of a binary.
 async fn collect_public_names(binary: &Path) -> BTreeSet<String> {
     let dir = tempfile::tempdir().unwrap();
@@ -110,6 +119,10 @@ async fn collect_public_names(binary: &Path) -> BTreeSet<String> {
     }
     collect_runtime_names(binary, dir.path(), &mut names).await;
     pipelines::collect_names(binary, &mut names).await;
+    cardinality::collect_names(binary, &mut names).await;
+    reports::collect_names(binary, &mut names).await;
+    embedded::collect_names(binary, &mut names).await;
+    repository::collect_names(&mut names);
     names
 }
 
@@ -212,13 +225,12 @@ fn collect_json_fields(value: &Value, path: &str, names: &mut BTreeSet<String>) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn public_names_of_released_versions_still_exist() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     if let Some(other) = std::env::var_os("RELEASED") {
         let text = components::format_grouped(&collect_public_names(&PathBuf::from(other)).await);
-        return std::fs::write(dir.join("new.txt"), text).unwrap();
+        return std::fs::write(fixture("new.txt"), text).unwrap();
     }
     let current = collect_public_names(&collector()).await;
-    let files = std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
+    let files = std::fs::read_dir(fixture("")).unwrap().map(|file| file.unwrap().path());
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "txt")) {
         let text = std::fs::read_to_string(&path).unwrap();
         let missing: Vec<String> =
@@ -237,8 +249,7 @@ async fn queues_of_released_versions_are_delivered() {
         let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
         let queue = dir.path().join("data/prometheus.remote_write.store/queue/store");
         std::fs::create_dir_all(&queue).unwrap();
-        let segment = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name);
-        std::fs::copy(segment, queue.join(format!("{0:020}-{0:020}.v1", 0))).unwrap();
+        std::fs::copy(fixture(name), queue.join(format!("{0:020}-{0:020}.v1", 0))).unwrap();
         let config = format!(
             "prometheus.remote_write \"store\" {{\n\tendpoint {{\n\t\tname = \"store\"\n\t\turl = {:?}\n\t}}\n}}\n",
             receiver.url()

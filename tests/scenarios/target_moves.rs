@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{collector, metrics, sleep_secs, wait_until};
 use loadtest::alloy::Pipeline;
 use loadtest::clock::now_ms;
@@ -109,18 +109,21 @@ impl Fixture {
 /// Asserts that no scraped sample is lost or rejected. A busy machine may miss an occasional slot.
 fn assert_complete(report: &Report) {
     let totals = &report.totals;
-    assert_eq!((report.lost, report.partial, report.duplicates), (0, 0, 0), "{report:#?}");
+    assert_eq!((report.lost, report.partial), (0, 0), "{report:#?}");
+    assert_eq!(report.duplicates, report.late_scrapes, "{report:#?}");
     assert_eq!(
         (totals.disorders, totals.conflicts, totals.resends, totals.refused_samples),
         (0, 0, 0, 0),
         "{report:#?}"
     );
-    assert!(report.gaps * 20 <= report.expected, "{report:#?}");
+
+    let is_on_time = report.gaps * 20 <= report.expected && report.late_scrapes == 0;
+    expect_on_time(is_on_time, format_args!("scrapes were late or missed\n{report:#?}"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_joining_during_outage_waits_for_previous_owners() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let fixture = Fixture::start(2).await;
         fixture.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
         sleep_secs(4).await;
@@ -139,7 +142,7 @@ async fn node_joining_during_outage_waits_for_previous_owners() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_leaving_during_outage_transfers_its_backlog() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let fixture = Fixture::start(3).await;
         fixture.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
         sleep_secs(4).await;
@@ -155,7 +158,7 @@ async fn node_leaving_during_outage_transfers_its_backlog() {
 /// the remaining node, in order.
 #[tokio::test(flavor = "multi_thread")]
 async fn scaling_out_and_in_during_outage_loses_nothing() {
-    retry_if_starved(async || {
+    with_deadlines(async || {
         let fixture = Fixture::start(2).await;
         fixture.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
         sleep_secs(2).await;

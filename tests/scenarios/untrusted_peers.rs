@@ -8,7 +8,6 @@ mod raw_client;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::{collector, get, metrics, wait_until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Node, metric_sum};
 use loadtest::stats::ProcessStats;
@@ -28,9 +27,6 @@ const CONNECTIONS_MEMORY_LIMIT: u64 = 128 << 20;
 /// The memory allowance for a misbehaving node: the bounded state kept for it (nodes, gossip, 131,072 keys)
 /// plus data in flight.
 const ROGUE_NODE_MEMORY_LIMIT: u64 = 128 << 20;
-
-/// Serialises the tests, because each one saturates the machine.
-static SERIAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 async fn cluster(nodes: usize) -> LocalCluster {
     LocalCluster::start(ClusterOptions { nodes, ..ClusterOptions::new(collector(), CONFIG.to_owned()) })
@@ -75,57 +71,52 @@ async fn open_idle_connection(to: SocketAddr, number: usize) -> Option<TcpStream
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ten_thousand_connections_block_no_client_and_bound_memory() {
-    retry_if_starved(async || {
-        let _serial = SERIAL.lock().await;
-        // This process holds one end of every connection, so raise the descriptor limit.
-        let mut limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
-        limit.current = limit.maximum;
-        rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
-        let cluster = cluster(2).await;
-        let (node, other) = (cluster.node(0).unwrap(), cluster.node(1).unwrap());
-        wait_until("both nodes are in the cluster", Duration::from_secs(20), || async {
-            metric(&node, "cluster_transport_streams").await == 2.0
-        })
-        .await;
-        let before = peak_rss(&node);
-        let mut connections = Vec::with_capacity(CONNECTIONS);
-        let mut slowest = Duration::ZERO;
-        for number in 0..CONNECTIONS {
-            connections.extend(open_idle_connection(address(&node), number).await);
-            if number % 500 == 0 {
-                let started = Instant::now();
-                let (status, text) = get(&node.url("/-/ready")).await;
-                assert_eq!(status, 200, "after {number} connections: {text}");
-                slowest = slowest.max(started.elapsed());
-            }
-        }
-        assert!(connections.len() > CONNECTIONS * 9 / 10, "{} connections were made", connections.len());
-        // A cluster-wide query uses the streams between the nodes.
-        wait_until("a peer's query succeeds", Duration::from_secs(20), || async {
-            let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
-            status == 200 && !targets.contains("partial response")
-        })
-        .await;
-        let growth = peak_rss(&node).saturating_sub(before);
-        println!("{CONNECTIONS} connections: {} MiB more, slowest response {slowest:?}", growth >> 20);
-        assert!(growth <= CONNECTIONS_MEMORY_LIMIT, "grew by {} MiB", growth >> 20);
-        wait_until("evicted connections are closed", Duration::from_secs(20), || async {
-            metric(&node, "collector_server_connections").await <= 4_200.0
-        })
-        .await;
-        assert!(metric(&node, "collector_server_connections_crowded_out_total").await >= 4_000.0);
-        for node in [&node, &other] {
-            assert_eq!(metric(node, "collector_cluster_members_lost_total").await, 0.0);
-            assert_eq!(metric(node, "collector_cluster_fences_total").await, 0.0);
-        }
-        assert!(log_lines(&node, "level=warn").len() < 20, "{:#?}", log_lines(&node, "level=warn"));
+    // This process holds one end of every connection, so raise the descriptor limit.
+    let mut limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
+    limit.current = limit.maximum;
+    rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
+    let cluster = cluster(2).await;
+    let (node, other) = (cluster.node(0).unwrap(), cluster.node(1).unwrap());
+    wait_until("both nodes are in the cluster", Duration::from_secs(20), || async {
+        metric(&node, "cluster_transport_streams").await == 2.0
     })
     .await;
+    let before = peak_rss(&node);
+    let mut connections = Vec::with_capacity(CONNECTIONS);
+    let mut slowest = Duration::ZERO;
+    for number in 0..CONNECTIONS {
+        connections.extend(open_idle_connection(address(&node), number).await);
+        if number % 500 == 0 {
+            let started = Instant::now();
+            let (status, text) = get(&node.url("/-/ready")).await;
+            assert_eq!(status, 200, "after {number} connections: {text}");
+            slowest = slowest.max(started.elapsed());
+        }
+    }
+    assert!(connections.len() > CONNECTIONS * 9 / 10, "{} connections were made", connections.len());
+    // A cluster-wide query uses the streams between the nodes.
+    wait_until("a peer's query succeeds", Duration::from_secs(20), || async {
+        let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
+        status == 200 && !targets.contains("partial response")
+    })
+    .await;
+    let growth = peak_rss(&node).saturating_sub(before);
+    println!("{CONNECTIONS} connections: {} MiB more, slowest response {slowest:?}", growth >> 20);
+    assert!(growth <= CONNECTIONS_MEMORY_LIMIT, "grew by {} MiB", growth >> 20);
+    wait_until("evicted connections are closed", Duration::from_secs(20), || async {
+        metric(&node, "collector_server_connections").await <= 4_200.0
+    })
+    .await;
+    assert!(metric(&node, "collector_server_connections_crowded_out_total").await >= 4_000.0);
+    for node in [&node, &other] {
+        assert_eq!(metric(node, "collector_cluster_members_lost_total").await, 0.0);
+        assert_eq!(metric(node, "collector_cluster_fences_total").await, 0.0);
+    }
+    assert!(log_lines(&node, "level=warn").len() < 20, "{:#?}", log_lines(&node, "level=warn"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeated_violations_are_all_counted_and_logged_once() {
-    let _serial = SERIAL.lock().await;
     let cluster = cluster(1).await;
     let node = cluster.node(0).unwrap();
     for _ in 0..200 {
@@ -149,61 +140,56 @@ async fn repeated_violations_are_all_counted_and_logged_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
-    retry_if_starved(async || {
-        let _serial = SERIAL.lock().await;
-        let cluster = cluster(3).await;
-        let (node, other, rogue) =
-            (cluster.node(0).unwrap(), cluster.node(1).unwrap(), cluster.node(2).unwrap());
-        wait_until("all nodes are in the cluster", Duration::from_secs(20), || async {
-            metric(&node, "cluster_transport_streams").await == 4.0
-        })
-        .await;
-        let before = peak_rss(&node);
-        let victim = identify(address(&node), CLUSTER, None).await;
-        let impersonated = identify(address(&rogue), CLUSTER, None).await;
-        let mut stream = connect_as(impersonated.clone(), address(&node), CLUSTER, None).await;
-        for round in 0..200_u64 {
-            let fake_names: Vec<_> = (0..500).map(|index| format!("ghost-{round}-{index}")).collect();
-            let others = fake_names.iter().map(|name| NodeRecord { phase: 2, ..fake_node(name) }).collect();
-            let keys: Vec<u64> = (round * 20_000..round * 20_000 + 16_000).collect();
-            let messages = [
-                (
-                    kind::OWNERSHIP,
-                    want(
-                        impersonated.generation,
-                        victim.generation,
-                        &format!("domain-{round}"),
-                        round,
-                        keys.into_iter(),
-                    ),
-                ),
-                (kind::OWNERSHIP, vec![0xff; 10_000]),
-                (kind::NODES, NodeRecords { sender: Some(impersonated.clone()), others }.encode_to_vec()),
-                (kind::GOSSIP, gossip(CLUSTER, fake_names.into_iter())),
-                (kind::GOSSIP, gossip("another", std::iter::empty())),
-                (kind::GOSSIP, vec![1; 10_000]),
-            ];
-            for (kind, message) in messages {
-                assert!(
-                    stream.send(kind, &message).await,
-                    "the stream ended in round {round}: {:#?}",
-                    log_lines(&node, "level=warn")
-                );
-            }
-        }
-        wait_until("all messages were processed", Duration::from_secs(60), || async {
-            metric(&node, "cluster_transport_stream_rx_packets_failed_total").await >= 200.0
-        })
-        .await;
-        let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
-        assert_eq!(status, 200, "{targets}");
-        let growth = peak_rss(&node).saturating_sub(before);
-        println!("rogue node: {} MiB more", growth >> 20);
-        assert!(growth <= ROGUE_NODE_MEMORY_LIMIT, "grew by {} MiB", growth >> 20);
-        assert_eq!(metric(&node, "collector_cluster_fences_total").await, 0.0);
-        let logged = log_lines(&node, "dropped a peer's message");
-        assert_eq!(logged.len(), 2, "one log line for each of the two kinds of invalid message: {logged:#?}");
-        assert!(log_lines(&node, "").len() < 3_000, "the log has {} lines", log_lines(&node, "").len());
+    let cluster = cluster(3).await;
+    let (node, other, rogue) = (cluster.node(0).unwrap(), cluster.node(1).unwrap(), cluster.node(2).unwrap());
+    wait_until("all nodes are in the cluster", Duration::from_secs(20), || async {
+        metric(&node, "cluster_transport_streams").await == 4.0
     })
     .await;
+    let before = peak_rss(&node);
+    let victim = identify(address(&node), CLUSTER, None).await;
+    let impersonated = identify(address(&rogue), CLUSTER, None).await;
+    let mut stream = connect_as(impersonated.clone(), address(&node), CLUSTER, None).await;
+    for round in 0..200_u64 {
+        let fake_names: Vec<_> = (0..500).map(|index| format!("ghost-{round}-{index}")).collect();
+        let others = fake_names.iter().map(|name| NodeRecord { phase: 2, ..fake_node(name) }).collect();
+        let keys: Vec<u64> = (round * 20_000..round * 20_000 + 16_000).collect();
+        let messages = [
+            (
+                kind::OWNERSHIP,
+                want(
+                    impersonated.generation,
+                    victim.generation,
+                    &format!("domain-{round}"),
+                    round,
+                    keys.into_iter(),
+                ),
+            ),
+            (kind::OWNERSHIP, vec![0xff; 10_000]),
+            (kind::NODES, NodeRecords { sender: Some(impersonated.clone()), others }.encode_to_vec()),
+            (kind::GOSSIP, gossip(CLUSTER, fake_names.into_iter())),
+            (kind::GOSSIP, gossip("another", std::iter::empty())),
+            (kind::GOSSIP, vec![1; 10_000]),
+        ];
+        for (kind, message) in messages {
+            assert!(
+                stream.send(kind, &message).await,
+                "the stream ended in round {round}: {:#?}",
+                log_lines(&node, "level=warn")
+            );
+        }
+    }
+    wait_until("all messages were processed", Duration::from_secs(60), || async {
+        metric(&node, "cluster_transport_stream_rx_packets_failed_total").await >= 200.0
+    })
+    .await;
+    let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
+    assert_eq!(status, 200, "{targets}");
+    let growth = peak_rss(&node).saturating_sub(before);
+    println!("rogue node: {} MiB more", growth >> 20);
+    assert!(growth <= ROGUE_NODE_MEMORY_LIMIT, "grew by {} MiB", growth >> 20);
+    assert_eq!(metric(&node, "collector_cluster_fences_total").await, 0.0);
+    let logged = log_lines(&node, "dropped a peer's message");
+    assert_eq!(logged.len(), 2, "one log line for each of the two kinds of invalid message: {logged:#?}");
+    assert!(log_lines(&node, "").len() < 3_000, "the log has {} lines", log_lines(&node, "").len());
 }

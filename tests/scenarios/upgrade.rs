@@ -8,12 +8,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::support::TIMEOUT;
-use crate::support::cpu_starvation::retry_if_starved;
-use crate::support::scenario::loadtest;
+use crate::support::deadlines::with_deadlines;
+use crate::support::scenario::{assert_passed, loadtest};
 
 /// Old nodes are replaced one by one; while both kinds run, a new node joins, and one of each kind is killed.
-/// The kills are more than `--cluster.backlog-wait` apart, because a node that crashes during that wait loses
-/// the samples that it holds back.
 const SCENARIO: &str = "\
 cluster: {nodes: 5}
 targets: {count: 48, series: 20, interval: 1s, churn: 10%}
@@ -21,9 +19,9 @@ steps:
 - {at: 3s, restart: {node: 2}}
 - {at: 10s, join: 1}
 - {at: 16s, kill: 5}
-- {at: 52s, kill: 6}
-- {at: 61s, restart: {apart: 3s}}
-for: 92s
+- {at: 25s, kill: 6}
+- {at: 34s, restart: {apart: 3s}}
+for: 65s
 ";
 
 #[tokio::test(flavor = "multi_thread")]
@@ -36,15 +34,16 @@ async fn rolling_upgrade_from_release_loses_nothing_under_both_policies() {
     std::fs::write(&key, "0123456789abcdef0123456789abcdef").unwrap();
     for policy in ["both", "majority"] {
         let arguments = [
+            "--output=json".to_owned(),
             format!("--upgrade-from={}", released.display()),
             format!("--scenario={}", scenario.display()),
             format!("--node-arg=--cluster.key-file={}", key.display()),
             format!("--node-arg=--cluster.partition-policy={policy}"),
         ];
-        retry_if_starved(async || {
+        with_deadlines(async || {
             let output = loadtest(&arguments.each_ref().map(String::as_str)).await;
-            println!("{policy}: {}", String::from_utf8_lossy(&output.stdout));
-            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            println!("{policy}: {}", String::from_utf8_lossy(&output.stderr));
+            assert_passed(output.status.code(), &serde_json::from_slice(&output.stdout).unwrap());
         })
         .await;
     }

@@ -8,7 +8,7 @@ use crate::run;
 /// A build or a case fails.
 pub fn run(arguments: &[String]) -> Result<()> {
     if !arguments.iter().any(|argument| argument.starts_with("--collector") || argument == "--help") {
-        run::succeed(run::cargo().args(["build", "--package", "collector"]))?;
+        run::succeed(&mut run::cargo_for_collector("build"))?;
     }
     run::succeed(run::cargo().args(["run", "--quiet", "--package", "compat", "--"]).args(arguments))
 }

@@ -12,6 +12,7 @@ use crate::run;
 /// The packages that the test suite needs.
 pub const TEST_PACKAGES: &[&str] = &[
     "prometheus",
+    "victoria-metrics",
     "libfaketime",
     // Repositories over SSH, for a user without an account.
     "libnss-wrapper",

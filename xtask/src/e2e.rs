@@ -12,7 +12,7 @@ const NO_BUILD: [&str; 6] = ["--collector", "--image", "--list", "--check", "--h
 pub fn run(arguments: &[String]) -> Result<()> {
     let mut flags = arguments.iter().filter_map(|argument| argument.split('=').next());
     if !flags.any(|flag| NO_BUILD.contains(&flag)) {
-        run::succeed(run::cargo().args(["build", "--package", "collector"]))?;
+        run::succeed(&mut run::cargo_for_collector("build"))?;
     }
     // Relative paths in the arguments refer to the caller's directory.
     let mut suite = run::cargo();

@@ -3,10 +3,9 @@
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, bail};
-use serde_json::Value;
+use anyhow::{Result, bail};
 
-use crate::run;
+use crate::workspace;
 
 /// The directories of each layer, lowest first. The root crate is above all of them.
 const LAYERS: &[&[&str]] = &[
@@ -33,24 +32,21 @@ const FORBIDDEN: &[(&str, &str)] =
 ///
 /// Lists each forbidden dependency.
 pub fn check() -> Result<()> {
-    let metadata =
-        run::output(run::cargo().args(["metadata", "--format-version", "1", "--no-deps", "--locked"]))?;
-    let metadata: Value = serde_json::from_str(&metadata)?;
-    let root = metadata["workspace_root"].as_str().context("cargo metadata has no workspace root")?;
-    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
+    let packages = workspace::packages()?;
+
     let mut violations = Vec::new();
-    for package in packages {
-        let manifest = Path::new(package["manifest_path"].as_str().unwrap_or_default());
-        let from = manifest.strip_prefix(root)?.parent().unwrap_or(Path::new(""));
-        let dependencies = package["dependencies"].as_array().map_or(&[][..], Vec::as_slice);
-        for dependency in dependencies.iter().filter(|dependency| dependency["kind"] != "dev") {
-            let Some(path) = dependency["path"].as_str() else { continue };
-            let to = Path::new(path).strip_prefix(root)?;
-            if !is_allowed(from, to) {
-                violations.push(format!("{} → {}", from.display(), to.display()));
+    for package in &packages {
+        for dependency in packages.iter().filter(|other| package.dependencies.contains(&other.name)) {
+            if !is_allowed(&package.directory, &dependency.directory) {
+                violations.push(format!(
+                    "{} → {}",
+                    package.directory.display(),
+                    dependency.directory.display()
+                ));
             }
         }
     }
+
     if violations.is_empty() {
         return Ok(());
     }

@@ -1,11 +1,13 @@
 //! `cargo xtask …`: development tasks. Each subcommand has its own file, and this one dispatches to them.
 
+mod changed;
 mod compat;
 mod cross;
 mod debian;
 mod dependencies;
 mod docs;
 mod e2e;
+mod features;
 mod imports;
 mod layers;
 mod pictures;
@@ -15,22 +17,27 @@ mod reference;
 mod release;
 mod run;
 mod style;
+mod summary;
 mod test_suite;
+mod test_targets;
 mod tools;
 mod upgrade;
 mod windows;
 mod workflows;
+mod workspace;
 
 use anyhow::{Result, bail};
 
 const HELP: &str = "\
 cargo xtask COMMAND
 
-  test [ARGS]   download the Debian packages for tests (extracted under target/debian) and run `cargo test --workspace ARGS`
+  test [ARGS]   install the test runner and Debian's servers under target/, and run the tests; ARGS select tests as in `cargo nextest list`
+  changed       lint and test the packages that your changes affect; see `cargo xtask changed --help`
+  summary FILE… print one summary of the result files that `test` and .ci/run write
   debian [PKG]  only download the packages for tests, or the named packages
-  tools         install the programs that check, advisories and docs run under target/tools; requires micromamba
+  tools         install the programs that test, check, advisories and docs run under target/tools; requires micromamba
   tools release install the programs that release and cross-check run; requires micromamba and pip
-  check         check crate layering, import cycles, file style, dependencies and GitHub workflows
+  check         check crate layering, import cycles, file style, dependencies, their features and GitHub workflows
   advisories    check the dependencies for security advisories; downloads the RustSec database
   docs          build the documentation site in target/book and check its links
   compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
@@ -44,18 +51,29 @@ cargo xtask COMMAND
   proto         generate the Rust types for proto/*.proto
 ";
 
+/// The steps of `cargo xtask check`.
+const CHECKS: &[fn() -> Result<()>] = &[
+    layers::check,
+    imports::check,
+    style::check,
+    test_targets::check,
+    features::check,
+    dependencies::check,
+    workflows::check,
+];
+
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let (command, rest) =
         arguments.split_first().map_or(("", &[][..]), |(first, rest)| (first.as_str(), rest));
     match command {
         "test" => test_suite::run(rest),
+        "changed" => changed::run(rest),
+        "summary" => summary::run(rest),
         "debian" if rest.is_empty() => debian::fetch(debian::TEST_PACKAGES).map(|_| ()),
         "debian" => debian::fetch(&rest.iter().map(String::as_str).collect::<Vec<_>>()).map(|_| ()),
         "tools" => tools::install(rest),
-        "check" => [layers::check, imports::check, style::check, dependencies::check, workflows::check]
-            .iter()
-            .try_for_each(|check| check()),
+        "check" => CHECKS.iter().try_for_each(|check| check()),
         "advisories" => dependencies::check_advisories(),
         "docs" => docs::build(),
         "compat" => compat::run(rest),

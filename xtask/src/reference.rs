@@ -16,9 +16,7 @@ const DIR: &str = "docs/reference";
 pub fn write() -> Result<()> {
     let staging = run::target_dir().join("reference");
     replace_pages(&run::root().join(DIR), &staging, |output| {
-        run::succeed(
-            run::cargo().args(["run", "--package", "collector", "--", "tools", "reference"]).arg(output),
-        )
+        run::succeed(run::cargo_for_collector("run").args(["--", "tools", "reference"]).arg(output))
     })
 }
 

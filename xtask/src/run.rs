@@ -21,6 +21,14 @@ pub fn cargo() -> Command {
     cargo_like(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
+/// A Cargo subcommand for the collector, with the dependency features of the tests, so that it reuses their
+/// build.
+pub fn cargo_for_collector(subcommand: &str) -> Command {
+    let mut command = cargo();
+    command.args([subcommand, "--package", "collector", "--features", "workspace-hack"]);
+    command
+}
+
 /// Like [`cargo`], for another Cargo executable or a program that wraps Cargo.
 pub fn cargo_like(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);

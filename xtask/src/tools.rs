@@ -1,4 +1,4 @@
-//! Installs and locates the external programs that xtask runs. Tests need none of them.
+//! Installs and locates the external programs that xtask runs.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,12 +17,20 @@ struct Tool {
 enum Source {
     /// A conda-forge package.
     Conda(&'static str),
+    /// The conda-forge package of the tool's name if micromamba is installed, and otherwise the crate, which
+    /// takes minutes to build.
+    CondaOrCrate,
     /// A PyPI package from the program's authors, and the directory of the program in that package.
     Wheel(&'static str, &'static str),
 }
 
-/// The programs that `check`, `advisories` and `docs` run.
+/// The name of the test runner.
+pub const NEXTEST: &str = "cargo-nextest";
+const TEST_RUNNER: Tool = Tool { name: NEXTEST, version: "0.9.132", source: Source::CondaOrCrate };
+
+/// The programs that `test`, `check`, `advisories` and `docs` run.
 const CHECK_TOOLS: &[Tool] = &[
+    TEST_RUNNER,
     Tool { name: "actionlint", version: "1.7.12", source: Source::Conda("actionlint") },
     Tool { name: "cargo-deny", version: "0.19.0", source: Source::Conda("cargo-deny") },
     Tool { name: "lychee", version: "0.23.0", source: Source::Conda("lychee") },
@@ -46,27 +54,18 @@ pub fn install(arguments: &[String]) -> Result<()> {
         [group] if group == "release" => RELEASE_TOOLS,
         _ => bail!("usage: cargo xtask tools [release]"),
     };
-    for tool in tools.iter().filter(|tool| tool.find().is_none()) {
-        let (name, version, prefix) = (tool.name, tool.version, tool.prefix());
-        // Without the marker, the directory is left from an interrupted installation.
-        if prefix.exists() {
-            std::fs::remove_dir_all(&prefix)?;
-        }
-        let (installer, mut command) = match tool.source {
-            Source::Conda(package) => ("micromamba", conda_create(&prefix, package, version)),
-            Source::Wheel(package, _) => {
-                let mut pip = Command::new("python3");
-                pip.args(["-m", "pip", "install", "--quiet", "--no-deps", "--only-binary=:all:", "--target"]);
-                pip.arg(&prefix).arg(format!("{package}=={version}"));
-                ("pip", pip)
-            }
-        };
-        run::succeed(&mut command).with_context(|| {
-            format!("cannot install {name} with {installer}; install {installer}, or add {name} to PATH")
-        })?;
-        std::fs::write(prefix.join("installed"), "")?;
+    tools.iter().filter(|tool| tool.find().is_none()).try_for_each(Tool::install)
+}
+
+/// Installs the pinned test runner. One in `PATH` may be too old for `.config/nextest.toml`.
+///
+/// # Errors
+/// Fails if the download or the build fails.
+pub fn install_test_runner() -> Result<()> {
+    if TEST_RUNNER.is_installed() {
+        return Ok(());
     }
-    Ok(())
+    TEST_RUNNER.install()
 }
 
 /// Returns a command that installs a conda-forge package into a new directory.
@@ -103,6 +102,9 @@ pub fn locate(name: &str) -> Result<PathBuf> {
     })
 }
 
+/// How to install micromamba.
+const MICROMAMBA_HINT: &str = " (`conda install --channel conda-forge micromamba`)";
+
 /// Searches `PATH` for a program.
 pub fn find_in_path(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
@@ -114,17 +116,65 @@ impl Tool {
         run::target_dir().join("tools").join(format!("{}-{}", self.name, self.version))
     }
 
+    /// Without the marker, the directory is left from an interrupted installation.
+    fn is_installed(&self) -> bool {
+        self.prefix().join("installed").exists()
+    }
+
+    fn install(&self) -> Result<()> {
+        let prefix = self.prefix();
+        if prefix.exists() {
+            std::fs::remove_dir_all(&prefix)?;
+        }
+
+        eprintln!("installing {} {}", self.name, self.version);
+        let mut command = self.install_command(&prefix);
+        let installer = command.get_program().display().to_string();
+        run::succeed(&mut command).with_context(|| {
+            let hint = if installer == "micromamba" { MICROMAMBA_HINT } else { "" };
+            format!(
+                "cannot install {}; check that {installer} is installed{hint} and can download packages",
+                self.name
+            )
+        })?;
+
+        Ok(std::fs::write(prefix.join("installed"), "")?)
+    }
+
+    fn install_command(&self, prefix: &Path) -> Command {
+        let Self { name, version, .. } = self;
+        match self.source {
+            Source::Conda(package) => conda_create(prefix, package, version),
+            Source::CondaOrCrate if find_in_path("micromamba").is_some() => {
+                conda_create(prefix, name, version)
+            }
+            Source::CondaOrCrate => {
+                // The runner mostly waits for tests, so optimizing it would not repay the longer build.
+                let mut cargo = run::cargo();
+                cargo.args(["install", "--locked", "--debug", "--no-default-features", "--root"]).arg(prefix);
+                cargo.arg(format!("{name}@{version}")).env("CARGO_PROFILE_DEV_DEBUG", "false");
+                cargo.env_remove("RUSTC_WORKSPACE_WRAPPER");
+                cargo
+            }
+            Source::Wheel(package, _) => {
+                let mut pip = Command::new("python3");
+                pip.args(["-m", "pip", "install", "--quiet", "--no-deps", "--only-binary=:all:", "--target"]);
+                pip.arg(prefix).arg(format!("{package}=={version}"));
+                pip
+            }
+        }
+    }
+
     /// Returns the pinned version if it is installed, and otherwise the program in `PATH`.
     fn find(&self) -> Option<PathBuf> {
-        let prefix = self.prefix();
-        if !prefix.join("installed").exists() {
+        if !self.is_installed() {
             return find_in_path(self.name);
         }
         let directory = match self.source {
-            Source::Conda(_) => "bin",
+            Source::Conda(_) | Source::CondaOrCrate => "bin",
             Source::Wheel(_, directory) => directory,
         };
-        std::path::absolute(prefix.join(directory).join(self.name)).ok()
+        std::path::absolute(self.prefix().join(directory).join(self.name)).ok()
     }
 }
 

@@ -24,6 +24,8 @@ struct Release {
 
 /// The releases, newest first.
 const RELEASES: &[Release] = &[
+    // Version 1.0.0.
+    Release { commit: "a0983012", test_filter: "upgrade::" },
     Release { commit: "2fdb45e4", test_filter: "upgrade::" },
     // This release has no log or OTLP components.
     Release { commit: "096c73c", test_filter: "upgrade::rolling_upgrade" },
@@ -97,6 +99,9 @@ mod tests {
     #[test]
     fn arguments_select_release_and_binary() {
         assert_eq!(parse_line("").unwrap(), (&RELEASES[0], None));
+        assert_eq!(parse_line("a0983012").unwrap(), (&RELEASES[0], None));
+        assert_eq!(parse_line("2fdb45e4").unwrap().0.commit, "2fdb45e4");
+
         for line in ["096c73c --binary old", "--binary=old 096c73c0123"] {
             let (release, binary) = parse_line(line).unwrap();
             assert_eq!((release.commit, binary), ("096c73c", Some(PathBuf::from("old"))));

@@ -1,6 +1,6 @@
 //! Runs the programs in `testdata` as child processes, and reads their profiles.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -17,12 +17,6 @@ pub fn run(directory: &Path, line: &str) {
     let output = Command::new(&words[0]).args(&words[1..]).current_dir(directory).output();
     let output = output.unwrap_or_else(|error| panic!("this test needs {}: {error}", words[0]));
     assert!(output.status.success(), "{line}: {output:?}");
-}
-
-/// Reports a missing prerequisite. The test harness would hide the output of `eprintln!`.
-pub fn report_skipped(reason: &str) {
-    let line = format!("SKIPPED: {}: {reason}\n", std::thread::current().name().unwrap_or_default());
-    std::io::stderr().write_all(line.as_bytes()).unwrap();
 }
 
 /// A child process, which is killed when this is dropped.

@@ -14,7 +14,7 @@ pub fn invocations(script: &str) -> Vec<Vec<String>> {
                 found.extend(invocations(nested));
                 continue;
             }
-            ["cargo", "run", "--", arguments @ ..] => arguments,
+            ["cargo", "run", "--", arguments @ ..] | ["cargo", "dev", arguments @ ..] => arguments,
             [program, arguments @ ..] if program.rsplit('/').next() == Some("collector") => arguments,
             _ => continue,
         };

@@ -4,9 +4,10 @@ servers=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=$servers/../../../target/compat-servers
 mkdir -p "$cache"
 cache=$(cd "$cache" && pwd -P)
+invocation="$0 $*"
 export LC_ALL=C TZ=UTC
 
-# Skips the case.
+# Reports a missing prerequisite, which skips the test, or fails it in CI.
 unavailable() {
     echo "$1" >&2
     exit 77
@@ -15,8 +16,17 @@ unavailable() {
 # Skips the case unless all the programs are installed.
 require() {
     for program; do
-        command -v "$program" > /dev/null || unavailable "$program is not installed"
+        command -v "$program" > /dev/null || unavailable "$program is not installed; $(install_hint "$program")"
     done
+}
+
+install_hint() {
+    case $1 in
+        java | javac) echo "run \`apt-get install default-jdk-headless\`" ;;
+        mvn) echo "run \`apt-get install maven\`" ;;
+        micromamba) echo "run \`conda install --channel conda-forge micromamba\`, or see https://mamba.readthedocs.io" ;;
+        *) echo "run \`apt-get install $1\`" ;;
+    esac
 }
 
 # `install_once NAME COMMAND...` sets $prefix to a directory of the cache, which the command fills on first use.
@@ -29,12 +39,13 @@ install_once() {
         # Cases run in parallel.
         flock 9
         [ -e "$prefix/installed" ] || { rm -rf "$prefix" && (umask 022 && "$@") && touch "$prefix/installed"; }
-    ) 9> "$cache/.lock" >&2 || unavailable "failed to install into $prefix"
+    ) 9> "$cache/.lock" >&2 || unavailable "failed to install into $prefix; to see why, run \`INSTALL_ONLY=1 bash $invocation\`"
     [ -z "${INSTALL_ONLY:-}" ] || exit 0
 }
 
 # `install_conda PACKAGE=VERSION...` installs the packages and adds their programs to $PATH.
 install_conda() {
+    [ -e "$cache/${1/=/-}/installed" ] || require micromamba
     install_once "${1/=/-}" create_environment "$@"
     PATH=$prefix/bin:$PATH
 }

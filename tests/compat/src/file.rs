@@ -39,6 +39,15 @@ impl KnownDifference {
             |pattern: &String| Regex::new(&format!("^(?:{pattern})$")).is_ok_and(|it| it.is_match(name));
         self.cases.iter().any(matches)
     }
+
+    pub fn is_open_without_case(&self) -> bool {
+        self.open && self.cases.is_empty()
+    }
+
+    /// Returns the summary on one line.
+    pub fn test_name(&self) -> String {
+        self.summary.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
 }
 
 /// Selects cases by substrings of `area/file/case`. An empty filter selects all.
@@ -90,7 +99,11 @@ impl CaseFile {
         Ok(files)
     }
 
-    fn load(root: &Path, id: &str) -> Result<Self> {
+    /// Loads the file `<area>/<name>`.
+    ///
+    /// # Errors
+    /// Fails if the file is missing or invalid.
+    pub fn load(root: &Path, id: &str) -> Result<Self> {
         let path = root.join(format!("cases/{id}.yaml"));
         let document = syntax::from_yaml(&std::fs::read_to_string(&path)?).map_err(anyhow::Error::msg)?;
         let Document { defaults, cases, differences } = document.unwrap_or_default();
@@ -108,6 +121,23 @@ impl CaseFile {
             Self { id: id.to_owned(), root: root.to_owned(), cases, differences, recordings: Vec::new() };
         file.recordings = recording::read(&file.recording_path())?;
         Ok(file)
+    }
+
+    /// Returns `<area>/<name>`.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Returns the name of each case and recorded variation, and the summary of each open difference that no
+    /// case shows. Each of them is one test.
+    #[must_use]
+    pub fn test_names(&self) -> Vec<String> {
+        let cases = self.cases.iter().map(|case| case.name.clone());
+        let variations = self.recordings.iter().filter(|recording| recording.variation.is_some());
+        let faults = self.differences.iter().filter(|difference| difference.is_open_without_case());
+
+        cases.chain(variations.map(Recording::name)).chain(faults.map(KnownDifference::test_name)).collect()
     }
 
     pub(crate) fn area(&self) -> &str {

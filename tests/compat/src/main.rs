@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::Parser;
 use compat::record::Recorder;
-use compat::replay::Replay;
+use compat::replay::{Replay, Verdict};
 use compat::{CaseFile, Filter, page};
 use tokio::sync::Semaphore;
 
@@ -64,25 +64,43 @@ async fn run(arguments: Arguments) -> Result<ExitCode> {
             Recorder { alloy, otelcol, collector: collector.clone(), force, jobs: Semaphore::new(jobs) };
         recorder.record(&mut files, &filter).await?;
     }
-    let mut code = ExitCode::SUCCESS;
-    if !arguments.no_replay {
-        let outcome = Replay { collector: &collector, jobs, timeout_factor: 1, retries: 0, accept }
-            .run(&mut files, &filter)
-            .await?;
-        outcome.failures.iter().for_each(|failure| println!("FAILED {failure}"));
-        outcome.skipped.iter().for_each(|name| println!("skipped {name}: its server is unavailable"));
-        println!(
-            "{} passed, {} failed, {} skipped",
-            outcome.passed,
-            outcome.failures.len(),
-            outcome.skipped.len()
-        );
-        if !outcome.failures.is_empty() {
-            code = ExitCode::FAILURE;
+
+    let replay = Replay { collector: &collector, timeout_factor: 1 };
+    if accept {
+        for file in &mut files {
+            replay.accept(file, &filter).await?;
         }
     }
+
+    let mut code = ExitCode::SUCCESS;
+    if !arguments.no_replay {
+        code = report(&replay.test_all(&files, &filter, jobs).await?);
+    }
+
     if filter.0.is_empty() {
         std::fs::write(root.join(page::PATH), page::render(&files)?)?;
     }
     Ok(code)
+}
+
+/// Prints the cases that did not pass, and the counts.
+fn report(verdicts: &[(String, Verdict)]) -> ExitCode {
+    let mut failed = 0;
+    let mut skipped = 0;
+    for (name, verdict) in verdicts {
+        match verdict {
+            Verdict::Passed => {}
+            Verdict::OpenDifference(reason) | Verdict::ServerUnavailable(reason) => {
+                skipped += 1;
+                println!("skipped {name}: {reason}");
+            }
+            Verdict::Failed(description) => {
+                failed += 1;
+                println!("FAILED {name}: {description}");
+            }
+        }
+    }
+
+    println!("{} passed, {failed} failed, {skipped} skipped", verdicts.len() - failed - skipped);
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

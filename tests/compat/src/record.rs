@@ -74,7 +74,7 @@ impl Recorder {
         };
         let run =
             Run { root: &file.root, template, variation: None, agent, expected: None, timeout_factor: 1 };
-        let base = self.output(run).await?.context("the server is unavailable")?;
+        let base = self.output(run).await?;
         if base.has_exited() || base.records.keys().all(|record| record.kind == "response") {
             let log: Vec<_> = base.log.lines().filter(|line| !line.contains("level=info")).collect();
             println!(
@@ -110,17 +110,18 @@ impl Recorder {
     /// Returns the output of a variation, unless the reference rejects it or two runs disagree. The collector
     /// may accept more than the reference does, and a varied timeout can make the output depend on timing.
     async fn stable_output(&self, run: Run<'_>) -> Result<Option<Output>> {
-        let Some(first) = self.output(run).await?.filter(|output| !output.has_exited()) else {
+        let first = self.output(run).await?;
+        if first.has_exited() {
             return Ok(None);
-        };
+        }
         if Some(&first.records) == run.expected {
             return Ok(Some(first));
         }
         let second = self.output(Run { expected: Some(&first.records), ..run }).await?;
-        Ok(second.filter(|second| second.records == first.records))
+        Ok((second.records == first.records).then_some(second))
     }
 
-    async fn output(&self, run: Run<'_>) -> Result<Option<Output>> {
+    async fn output(&self, run: Run<'_>) -> Result<Output> {
         let _permit = self.jobs.acquire().await?;
         run.output().await
     }

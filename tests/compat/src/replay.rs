@@ -9,6 +9,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use crate::file::{CaseFile, Filter};
 use crate::recording::Recording;
 use crate::run::{Agent, Output, Run};
+use crate::server::Unavailable;
 
 /// The number of examples for each difference of a failed case.
 const EXAMPLES: usize = 12;
@@ -18,90 +19,104 @@ const EXAMPLES: usize = 12;
 pub struct Replay<'a> {
     /// The collector's executable.
     pub collector: &'a Path,
-    /// The number of concurrent runs.
-    pub jobs: usize,
     /// Multiplies the time that a case waits for missing output before it fails.
     pub timeout_factor: u32,
-    /// How often a failed case is repeated. On a busy machine, a case can miss a timeout of the agent.
-    pub retries: u32,
-    /// Stores the collector's output for the cases that a file lists under `differences`.
-    pub accept: bool,
 }
 
-/// The result of a replay.
-#[derive(Debug, Default)]
-pub struct Outcome {
-    /// The number of runs with the expected output.
-    pub passed: usize,
-    /// Cases whose server is unavailable.
-    pub skipped: Vec<String>,
-    /// A description of each failure.
-    pub failures: Vec<String>,
+/// The result of one test.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The output equals the reference's, or differs deliberately.
+    Passed,
+    /// The output shows a fault that is listed with `open: true`. The text describes it.
+    OpenDifference(String),
+    /// The case needs a server that cannot be installed. The text gives the reason.
+    ServerUnavailable(String),
+    /// The text describes the unexpected output.
+    Failed(String),
 }
 
 impl Replay<'_> {
-    /// Replays the selected cases.
+    /// Runs one of the file's [tests](CaseFile::test_names).
     ///
     /// # Errors
-    /// Fails if a case cannot run. Unexpected output is part of the outcome.
-    pub async fn run(&self, files: &mut [CaseFile], filter: &Filter) -> Result<Outcome> {
-        let mut outcome = Outcome::default();
-        let mut selected = Vec::new();
-        for (file_index, file) in files.iter().enumerate() {
-            for case in
-                file.cases.iter().filter(|case| filter.selects(file, &case.name) && !file.is_recorded(case))
-            {
-                let remedy = "record it with `cargo xtask compat --alloy PATH`";
-                outcome.failures.push(format!("{}/{} is new or has changed; {remedy}", file.id, case.name));
-            }
-            for (index, recording) in file.recordings.iter().enumerate() {
-                let is_current =
-                    file.case(&recording.case).is_some_and(|case| case.hash() == recording.input);
-                if is_current && filter.selects(file, &recording.name()) {
-                    selected.push((file_index, index));
-                }
-            }
+    /// Fails if the case cannot run. Unexpected output is a verdict.
+    pub async fn test(&self, file: &CaseFile, name: &str) -> Result<Verdict> {
+        let mut faults = file.differences.iter().filter(|difference| difference.is_open_without_case());
+        if faults.any(|difference| difference.test_name() == name) {
+            return Ok(Verdict::OpenDifference("no case shows it".to_owned()));
         }
-        let runs =
-            stream::iter(&selected).map(|&(file, index)| {
-                let file = &files[file];
-                async move {
-                    anyhow::Ok((file.id.clone(), index, self.output(file, &file.recordings[index]).await?))
-                }
-            });
-        let mut outputs: Vec<_> = runs.buffer_unordered(self.jobs).try_collect().await?;
-        outputs.sort_by(|a, b| (&a.0, a.1).cmp(&(&b.0, b.1)));
-        for file in files {
-            let mut has_changed = false;
-            for (id, index, output) in outputs.extract_if(.., |(id, ..)| *id == file.id).collect::<Vec<_>>() {
-                let recording = &mut file.recordings[index];
-                let name = format!("{id}/{}", recording.name());
-                let Some(output) = output else {
-                    outcome.skipped.push(name);
-                    continue;
-                };
-                if self.accept {
-                    let is_listed =
-                        file.differences.iter().any(|difference| difference.covers(&recording.name()));
-                    let accepted =
-                        (is_listed && output.records != recording.output).then(|| output.records.clone());
-                    has_changed |= accepted != recording.accepted;
-                    recording.accepted = accepted;
-                }
-                if output.records == *recording.expected() {
-                    outcome.passed += 1;
-                } else {
-                    outcome.failures.push(describe(&name, recording, &output));
-                }
-            }
-            if has_changed {
-                file.save()?;
-            }
+
+        let Some(recording) = current_recording(file, name) else {
+            let remedy = "record it with `cargo xtask compat --alloy PATH`";
+            return Ok(Verdict::Failed(format!("the case is new or has changed; {remedy}")));
+        };
+
+        match self.output(file, recording).await {
+            Ok(output) => Ok(verdict(file, recording, &output)),
+            Err(error) => Ok(Verdict::ServerUnavailable(error.downcast::<Unavailable>()?.0)),
         }
-        Ok(outcome)
     }
 
-    async fn output(&self, file: &CaseFile, recording: &Recording) -> Result<Option<Output>> {
+    /// Runs the selected tests, `jobs` at a time, and returns their full names and verdicts in order.
+    ///
+    /// # Errors
+    /// Fails if a case cannot run.
+    pub async fn test_all(
+        &self,
+        files: &[CaseFile],
+        filter: &Filter,
+        jobs: usize,
+    ) -> Result<Vec<(String, Verdict)>> {
+        let mut selected = Vec::new();
+        for file in files {
+            let names = file.test_names().into_iter().filter(|name| filter.selects(file, name));
+            selected.extend(names.map(|name| (file, name)));
+        }
+
+        let runs = stream::iter(selected).map(async |(file, name)| {
+            let full_name = format!("{}/{name}", file.id);
+            let verdict = self.test(file, &name).await.with_context(|| full_name.clone())?;
+            anyhow::Ok((full_name, verdict))
+        });
+        let mut verdicts: Vec<_> = runs.buffer_unordered(jobs).try_collect().await?;
+
+        verdicts.sort_by(|a, b| a.0.cmp(&b.0));
+        Ok(verdicts)
+    }
+
+    /// Stores the collector's output for the selected cases that the file lists under `differences`, and
+    /// removes the stored output of the other selected cases.
+    ///
+    /// # Errors
+    /// Fails if a case cannot run or the recordings cannot be written.
+    pub async fn accept(&self, file: &mut CaseFile, filter: &Filter) -> Result<()> {
+        let mut has_changed = false;
+        for index in 0..file.recordings.len() {
+            let name = file.recordings[index].name();
+            let Some(recording) = current_recording(file, &name).filter(|_| filter.selects(file, &name))
+            else {
+                continue;
+            };
+
+            let mut accepted = None;
+            if file.differences.iter().any(|difference| difference.covers(&name)) {
+                let output =
+                    self.output(file, recording).await.with_context(|| format!("{}/{name}", file.id))?;
+                accepted = Some(output.records).filter(|records| *records != recording.output);
+            }
+
+            has_changed |= accepted != recording.accepted;
+            file.recordings[index].accepted = accepted;
+        }
+
+        if has_changed {
+            file.save()?;
+        }
+        Ok(())
+    }
+
+    async fn output(&self, file: &CaseFile, recording: &Recording) -> Result<Output> {
         let run = Run {
             root: &file.root,
             template: file.case(&recording.case).context("the case has been deleted")?,
@@ -110,29 +125,85 @@ impl Replay<'_> {
             expected: Some(recording.expected()),
             timeout_factor: self.timeout_factor,
         };
-        let mut retries = 0..self.retries;
-        loop {
-            let output = run.output().await.with_context(|| format!("{}/{}", file.id, recording.name()));
-            let has_failed = output.as_ref().map_or(true, |output| {
-                output.as_ref().is_some_and(|output| output.records != *recording.expected())
-            });
-            if !has_failed || retries.next().is_none() {
-                return output;
-            }
-        }
+        run.output().await
     }
 }
 
-fn describe(name: &str, recording: &Recording, output: &Output) -> String {
+/// Returns the recording with this name, unless its case has changed since.
+fn current_recording<'a>(file: &'a CaseFile, name: &str) -> Option<&'a Recording> {
+    let recording = file.recordings.iter().find(|recording| recording.name() == name)?;
+    let case = file.case(&recording.case)?;
+
+    (case.hash() == recording.input).then_some(recording)
+}
+
+fn verdict(file: &CaseFile, recording: &Recording, output: &Output) -> Verdict {
+    if output.records != *recording.expected() {
+        return Verdict::Failed(describe(recording, output));
+    }
+
+    let name = recording.name();
+    let fault = file.differences.iter().find(|difference| difference.open && difference.covers(&name));
+    match fault {
+        Some(fault) if recording.accepted.is_some() => Verdict::OpenDifference(fault.test_name()),
+        _ => Verdict::Passed,
+    }
+}
+
+fn describe(recording: &Recording, output: &Output) -> String {
     let expected: &Counts = recording.expected();
     let baseline = if recording.accepted.is_some() { " (\"Alloy\" is the accepted output here)" } else { "" };
     let is_notable =
         |line: &&str| output.has_exited() && !line.contains("level=info") || line.contains("level=error");
     let log: Vec<_> = output.log.lines().filter(is_notable).take(12).collect();
     if output.has_exited() {
-        return format!("{name}: the collector exited{baseline}\n{}\n", log.join("\n"));
+        return format!("the collector exited{baseline}\n{}\n", log.join("\n"));
     }
     let differences = Report::new(expected, &output.records, EXAMPLES).differences;
     let differences: String = differences.iter().map(ToString::to_string).collect();
-    format!("{name}{baseline}\n{differences}{}\n", log.join("\n"))
+    format!("unexpected output{baseline}\n{differences}{}\n", log.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use compare::Record;
+
+    use super::*;
+    use crate::file::KnownDifference;
+
+    fn records(name: &str) -> Counts {
+        [(Record::new("span", name), 1)].into()
+    }
+
+    /// Returns the verdict on a case whose reference sends "alloy" and whose accepted output is "ours".
+    fn verdict_on(output: &str, open: bool) -> Verdict {
+        let difference = KnownDifference {
+            summary: "It differs.".to_owned(),
+            reason: String::new(),
+            open,
+            cases: vec!["case".to_owned()],
+        };
+        let file = CaseFile {
+            id: "area/file".to_owned(),
+            root: "".into(),
+            cases: Vec::new(),
+            differences: vec![difference],
+            recordings: Vec::new(),
+        };
+        let recording = Recording {
+            case: "case".to_owned(),
+            output: records("alloy"),
+            accepted: Some(records("ours")),
+            ..Recording::default()
+        };
+
+        verdict(&file, &recording, &Output { records: records(output), log: String::new() })
+    }
+
+    #[test]
+    fn only_a_deliberate_difference_passes() {
+        assert_eq!(verdict_on("ours", false), Verdict::Passed);
+        assert_eq!(verdict_on("ours", true), Verdict::OpenDifference("It differs.".to_owned()));
+        assert!(matches!(verdict_on("other", true), Verdict::Failed(_)));
+    }
 }

@@ -73,8 +73,8 @@ impl Output {
 }
 
 impl Run<'_> {
-    /// Returns `None` if the case needs a server that is unavailable.
-    pub async fn output(self) -> Result<Option<Output>> {
+    /// Fails with [`crate::server::Unavailable`] if the case needs a server that cannot be installed.
+    pub async fn output(self) -> Result<Output> {
         // Servers that run as another user need access too.
         let temporary =
             tempfile::Builder::new().permissions(std::fs::Permissions::from_mode(0o755)).tempdir()?;
@@ -102,10 +102,7 @@ impl Run<'_> {
             std::fs::write(path, data.bytes(case_directory, &expand)?)?;
         }
         let _server = match &case.server {
-            Some(script) => match Server::start(self.root, script, directory, &variables).await? {
-                None => return Ok(None),
-                server => server,
-            },
+            Some(script) => Some(Server::start(self.root, script, directory, &variables).await?),
             None => None,
         };
         let ignore = case.ignore_rules()?;
@@ -122,7 +119,7 @@ impl Run<'_> {
                 .await
             {
                 Err(ProcessError::Exited { .. }) => {
-                    return Ok(Some(Output::exited("did not start", &process)));
+                    return Ok(Output::exited("did not start", &process));
                 }
                 result => result?,
             }
@@ -149,15 +146,12 @@ impl Run<'_> {
             // Alloy can report that it is ready before it exits because of its configuration.
             let has_panicked =
                 process.log_tail().contains("goroutine ") || process.log_tail().contains("panicked");
-            return Ok(Some(Output::exited(
-                if has_panicked { "crashed" } else { "did not start" },
-                &process,
-            )));
+            return Ok(Output::exited(if has_panicked { "crashed" } else { "did not start" }, &process));
         }
         if let Some(error) = capture.error() {
             bail!("{error}");
         }
-        Ok(Some(Output { records, log: process.log_tail() }))
+        Ok(Output { records, log: process.log_tail() })
     }
 
     fn spawn(&self, case: &Case, directory: &Path, address: SocketAddr) -> Result<Process> {

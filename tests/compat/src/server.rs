@@ -13,17 +13,23 @@ const UNAVAILABLE: i32 = 77;
 /// The first start includes the installation.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 
+/// The error of a server that cannot be installed on this machine, with the script's explanation.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Unavailable(pub String);
+
 /// A running script. Dropping it kills its process group.
 pub struct Server(Process);
 
 impl Server {
-    /// Runs the script until it creates `$DIR/ready`. Returns `None` if the server is unavailable.
+    /// Runs the script until it creates `$DIR/ready`. Fails with [`Unavailable`] if the server
+    /// cannot be installed.
     pub async fn start(
         root: &Path,
         command_line: &str,
         directory: &Path,
         variables: &[(&str, String)],
-    ) -> Result<Option<Self>> {
+    ) -> Result<Self> {
         let mut words = command_line.split_whitespace();
         let script = words.next().context("server is empty")?;
         let mut command = Command::new("bash");
@@ -34,14 +40,15 @@ impl Server {
         while !directory.join("ready").exists() {
             let status = server.0.exit_status();
             if status.is_some_and(|status| status.code() == Some(UNAVAILABLE)) {
-                return Ok(None);
+                let log = server.0.log_tail();
+                bail!(Unavailable(format!("{script}: {}", log.lines().last().unwrap_or_default())));
             }
             if status.is_some() || Instant::now() > deadline {
                 bail!("{script} did not start the server:\n{}", server.0.log_tail());
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        Ok(Some(server))
+        Ok(server)
     }
 }
 

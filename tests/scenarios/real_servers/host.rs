@@ -101,7 +101,9 @@ async fn device_and_mount_changes_appear_in_next_scrape() {
         .arg("command -v ip curl && ip link add type veth")
         .output();
     if !probe.await.is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: creating devices and mounts requires root, ip and curl");
+        return testkit::outcome::missing_prerequisite(
+            "creating devices and mounts requires root, ip and curl; run `apt-get install iproute2 curl`",
+        );
     }
     let script = env.write("changes.sh", include_str!("changes.sh"));
     let output =
@@ -194,7 +196,7 @@ async fn systemd_metrics_match_node_exporter() {
         .args(["--mount", "--cgroup", "mount", "-t", "cgroup2", "none", &env.path("")])
         .output();
     if !probe.await.is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: creating cgroups for systemd requires root");
+        return testkit::outcome::missing_prerequisite("creating cgroups for systemd requires root");
     }
     start_systemd(&mut env);
     let address = format!("unix:path={}", env.path("bus"));

@@ -105,8 +105,8 @@ async fn kafka_loses_nothing_through_rebalance_sigkill_and_broker_restart() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/servers/kafka");
     let installed = Command::new("bash").args([script, "--install"]).output().await.unwrap();
     if installed.status.code() == Some(UNAVAILABLE) {
-        eprintln!("skipped: {}", String::from_utf8_lossy(&installed.stderr));
-        return;
+        let stderr = String::from_utf8_lossy(&installed.stderr);
+        return testkit::outcome::missing_prerequisite(stderr.lines().last().unwrap_or_default());
     }
     assert!(installed.status.success(), "{installed:?}");
     let installed = String::from_utf8(installed.stdout).unwrap();

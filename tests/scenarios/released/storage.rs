@@ -1,52 +1,24 @@
-//! The storage directory written by 2fdb45e4 is fully recovered: a queue of each signal, a position in a log
-//! file, and the caches of a module and of a remote configuration.
+//! The storage directories that released versions wrote are fully recovered.
 //!
-//! The archive holds `data/`, the `config.alloy` that it was written with, and `app.log`. That file has 110
-//! lines, of which the first 100 are in the queue already.
+//! Each is an [`archive`] in `tests/released`. Since 1.0.0, a `.received` file next to the archive
+//! lists every item that the receiver must get, in the notation of `ReceivedData::listing`.
+
+pub mod archive;
+mod received;
+mod restored;
 
 use std::collections::BTreeSet;
-use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
 
-use bytes::Bytes;
-use loadtest::process::Process;
-use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use testkit::server::{Server, build_response};
-use tokio::process::Command;
+use restored::RestoredCollector;
 
-use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
+use super::fixture;
 
-const SAMPLES: usize = 280;
-
+/// The archive holds a queue of each signal, the caches of a module and of a remote configuration, and a
+/// position in `app.log`. That file has 110 lines, of which the first 100 are in the queue already.
 #[tokio::test(flavor = "multi_thread")]
 async fn storage_written_by_2fdb45e4_is_fully_recovered() {
-    let directory = tempfile::tempdir().unwrap();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/2fdb45e4-stored.tar.gz");
-    let extracted = Command::new("tar").arg("-xzf").arg(archive).current_dir(directory.path()).status().await;
-    assert!(extracted.unwrap().success());
-    update_inode(directory.path());
-    // The sources of the module and of the remote configuration are unavailable.
-    let receiver = Server::start(|request| {
-        let is_data =
-            ["/write", "/loki", "/v1/", "/ingest"].iter().any(|path| request.uri().path().starts_with(path));
-        build_response(if is_data { 200 } else { 503 }, "")
-    })
-    .await;
-    let config = directory.path().join("config.alloy");
-    let text = std::fs::read_to_string(&config).unwrap();
-    std::fs::write(&config, text.replace("RECEIVER", &receiver.address().to_string())).unwrap();
-    let api = format!("127.0.0.1:{}", free_port());
-    let mut command = Command::new(collector());
-    command.args(["run", "--stability.level=experimental", "--storage.path=data", "config.alloy"]);
-    command.arg(format!("--server.http.listen-addr={api}")).current_dir(directory.path());
-    // The cache of `remotecfg` belongs to its URL, so the mock acts as a proxy for that one.
-    command.envs(["HTTP_PROXY", "http_proxy"].map(|name| (name, receiver.url(""))));
-    command.envs(["NO_PROXY", "no_proxy"].map(|name| (name, "127.0.0.1")));
-    let process = Process::spawn("collector", command, &directory.path().join("log")).unwrap();
-
-    let numbered = |word: &'static str, count| (0..count).map(move |number| format!("{word}{number}"));
-    let counts = [
+    const SAMPLES: usize = 280;
+    const TEXTS: [(&str, usize); 6] = [
         ("file line ", 110),
         ("pushed line ", 30),
         ("span ", 30),
@@ -54,118 +26,96 @@ async fn storage_written_by_2fdb45e4_is_fully_recovered() {
         ("record ", 30),
         ("profile", 3),
     ];
-    let mut expected: Vec<String> =
-        counts.into_iter().flat_map(|(word, count)| numbered(word, count)).collect();
-    let mut received = ReceivedData::default();
-    wait_until("the stored data arrives", TIMEOUT, || {
-        receiver.take().iter().for_each(|request| received.add(request));
-        std::future::ready(received.samples.len() >= SAMPLES && received.texts.len() >= expected.len())
-    })
-    .await;
-    for (path, cached) in
-        [("components/lib.kept.x", "from-the-module"), ("remotecfg/components", "from_the_server")]
-    {
-        let (_, body) = get(&format!("http://{api}/api/v0/web/{path}")).await;
-        assert!(body.contains(cached), "{path}: {body}");
-    }
-    // The shutdown flushes all queues, so duplicates have arrived after it.
-    assert!(process.stop(TIMEOUT).await.unwrap().status.success(), "{}", process.log_tail());
-    receiver.take().iter().for_each(|request| received.add(request));
+    let mut expected: Vec<String> = TEXTS
+        .into_iter()
+        .flat_map(|(word, count)| (0..count).map(move |number| format!("{word}{number}")))
+        .collect();
     expected.sort();
-    received.texts.sort();
-    assert_eq!(received.texts, expected);
-    assert_eq!(
-        (received.samples.len(), received.samples.iter().collect::<BTreeSet<_>>().len()),
-        (SAMPLES, SAMPLES)
+
+    let mut collector = RestoredCollector::start("2fdb45e4-stored", &[]).await;
+    collector.receive_until(|data| data.samples.len() >= SAMPLES && data.texts.len() >= expected.len()).await;
+    collector.wait_for_response("components/lib.kept.x", "from-the-module").await;
+    collector.wait_for_response("remotecfg/components", "from_the_server").await;
+    let received = collector.stop().await;
+
+    let mut texts: Vec<&str> = received.texts.iter().map(|text| text.content.as_str()).collect();
+    texts.sort_unstable();
+    assert_eq!(texts, expected);
+
+    let distinct: BTreeSet<String> = received.samples.iter().map(ToString::to_string).collect();
+    assert_eq!((received.samples.len(), distinct.len()), (SAMPLES, SAMPLES));
+    for sample in received.samples.iter().filter(|sample| sample.labels["__name__"] == "kept_total") {
+        assert_eq!(sample.labels["n"], sample.value.to_string(), "{sample}");
+    }
+}
+
+/// The archive holds samples and log lines in the partitions of their tenants, an OTLP queue, and the
+/// position of `otelcol.receiver.filelog` after 40 of 50 lines. Its `aggregate.state` has a total and
+/// unwritten windows, whose samples continue that total.
+#[tokio::test(flavor = "multi_thread")]
+async fn tenants_and_aggregates_stored_by_a0983012_are_fully_recovered() {
+    let collector = RestoredCollector::start("a0983012-tenants", &[]).await;
+
+    assert_listed_items_arrive(collector).await;
+}
+
+/// The archive holds the positions in a plain file, a gzip file, a journal and a container's log, each with
+/// unread data after it, and the position in a Cloudflare zone. It also holds the caches of `import.http`,
+/// `import.git` and `remotecfg`, whose content the mock does not serve.
+#[tokio::test(flavor = "multi_thread")]
+async fn positions_and_caches_stored_by_a0983012_are_fully_recovered() {
+    const CLOUDFLARE_POSITION: i64 = 1_797_635_859_878_953_719;
+
+    let collector = RestoredCollector::start("a0983012-sources", &[]).await;
+
+    // Cloudflare keeps logs for seven days. The stored position is older, so it appears in no request, but
+    // in the warning about the skipped range.
+    collector.wait_for_log(&format!("position={CLOUDFLARE_POSITION}")).await;
+
+    collector.wait_for_response("components/lib.kept.x", "from-the-module").await;
+    collector.wait_for_response("remotecfg/components", "from_the_server").await;
+    collector.wait_for_response("components/repo.kept.x", "from-the-repository").await;
+    // The mock serves no Git objects, so the import is healthy only if it accepts the stored checkout.
+    collector.wait_for_response("components/import.git.repo", r#""state":"healthy""#).await;
+
+    assert_listed_items_arrive(collector).await;
+}
+
+/// The archive holds isolation queues of samples and log lines, a queue of profiles, the backend queues of
+/// `otelcol.exporter.loadbalancing`, and the queue of a cluster node whose `peers` never return.
+#[tokio::test(flavor = "multi_thread")]
+async fn queues_stored_by_a0983012_are_fully_recovered() {
+    let flags = ["--cluster.enabled", "--cluster.node-name=a", "--cluster.backlog-wait=2s"];
+    let collector = RestoredCollector::start("a0983012-queues", &flags).await;
+
+    assert_listed_items_arrive(collector).await;
+}
+
+/// Asserts that the receiver gets each item of the archive's `.received` file once, and no other item.
+async fn assert_listed_items_arrive(mut collector: RestoredCollector) {
+    let file = format!("{}.received", collector.archive_name());
+    let text = std::fs::read_to_string(fixture(&file)).unwrap();
+    let expected: Vec<String> = text.lines().map(str::to_owned).collect();
+    assert!(!expected.is_empty(), "{file} is empty");
+
+    collector.receive_until(|data| data.listing().len() >= expected.len()).await;
+    let received = collector.stop().await.listing();
+
+    let missing = subtract(&expected, &received);
+    let unexpected = subtract(&received, &expected);
+    assert!(
+        missing.is_empty() && unexpected.is_empty(),
+        "{file}: missing items: {missing:#?}\nunexpected or repeated items: {unexpected:#?}"
     );
 }
 
-/// Extraction gave the log file a new inode. Writes it into the positions, in the format of 2fdb45e4, as if
-/// the file had stayed in place.
-fn update_inode(directory: &Path) {
-    let inode = std::fs::metadata(directory.join("app.log")).unwrap().ino();
-    let path = directory.join("data/loki.source.file.f/positions.v1");
-    let mut text = String::new();
-    for line in std::fs::read_to_string(&path).unwrap().lines().filter(|line| !line.is_empty()) {
-        let (_checksum, record) = line.split_once(' ').unwrap();
-        let record = match record.strip_prefix("0 ").and_then(|rest| rest.split_once(' ')) {
-            Some((_inode, rest)) => format!("0 {inode} {rest}"),
-            None => record.to_owned(),
-        };
-        let mut checksum = flate2::Crc::new();
-        checksum.update(record.as_bytes());
-        text += &format!("\n{:08x} {record}", checksum.sum());
-    }
-    std::fs::write(path, text + "\n").unwrap();
-}
-
-/// What the mock has received.
-#[derive(Default)]
-struct ReceivedData {
-    /// The labels and the encoded sample.
-    samples: Vec<(Vec<String>, Vec<u8>)>,
-    /// Log lines, the names or bodies of OTLP items, and the names of profiles.
-    texts: Vec<String>,
-}
-
-impl ReceivedData {
-    fn add(&mut self, request: &http::Request<Bytes>) {
-        let mut body = request.body().to_vec();
-        if request.headers().get("content-encoding").is_some_and(|encoding| encoding == "gzip") {
-            body.clear();
-            flate2::read::GzDecoder::new(&request.body()[..]).read_to_end(&mut body).unwrap();
-        }
-        let decompress = || snap::raw::Decoder::new().decompress_vec(&body).unwrap();
-        match request.uri().path() {
-            "/write" => {
-                nested_fields(&decompress(), &[1]).into_iter().for_each(|series| self.add_series(series))
-            }
-            "/loki" => self.texts.extend(texts(&decompress(), &[1, 2, 2])),
-            "/v1/traces" => self.texts.extend(texts(&body, &[1, 2, 2, 5])),
-            "/v1/metrics" => self.texts.extend(texts(&body, &[1, 2, 2, 1])),
-            "/v1/logs" => self.texts.extend(texts(&body, &[1, 2, 2, 5, 1])),
-            "/ingest" => {
-                let body = String::from_utf8_lossy(&body);
-                let digits =
-                    body.split("profile").skip(1).filter_map(|rest| rest.chars().next()?.to_digit(10));
-                self.texts.extend(digits.map(|digit| format!("profile{digit}")));
-            }
-            _ => {}
+/// Returns `items` without one occurrence of each element of `removed`.
+fn subtract<'a>(items: &'a [String], removed: &[String]) -> Vec<&'a String> {
+    let mut remaining: Vec<&String> = items.iter().collect();
+    for item in removed {
+        if let Some(index) = remaining.iter().position(|candidate| *candidate == item) {
+            remaining.remove(index);
         }
     }
-
-    fn add_series(&mut self, series: &[u8]) {
-        let (names, values) = (texts(series, &[1, 1]), texts(series, &[1, 2]));
-        let labels: Vec<String> =
-            names.iter().zip(values).map(|(name, value)| format!("{name}={value}")).collect();
-        for sample in nested_fields(series, &[2]) {
-            // The value of `kept_total` is its label `n`. It is field 1, which is omitted if it is 0.
-            let value = sample
-                .strip_prefix(&[0x09])
-                .map_or(0.0, |rest| f64::from_le_bytes(*rest.first_chunk().unwrap()));
-            let is_numbered = labels.iter().any(|label| label == "__name__=kept_total");
-            assert!(!is_numbered || labels.contains(&format!("n={value}")), "{labels:?} {value}");
-            self.samples.push((labels.clone(), sample.to_vec()));
-        }
-    }
-}
-
-/// The length-delimited fields of a protobuf message at a path of field numbers.
-fn nested_fields<'a>(mut message: &'a [u8], path: &[u32]) -> Vec<&'a [u8]> {
-    let Some((field_number, rest)) = path.split_first() else { return vec![message] };
-    let mut fields = Vec::new();
-    while !message.is_empty() {
-        let (number, kind) = decode_key(&mut message).unwrap();
-        if (number, kind) == (*field_number, WireType::LengthDelimited) {
-            let length = decode_varint(&mut message).unwrap() as usize;
-            fields.extend(nested_fields(message.split_off(..length).unwrap(), rest));
-        } else {
-            skip_field(kind, number, &mut message, DecodeContext::default()).unwrap();
-        }
-    }
-    fields
-}
-
-fn texts(message: &[u8], path: &[u32]) -> Vec<String> {
-    nested_fields(message, path).into_iter().map(|text| String::from_utf8_lossy(text).into_owned()).collect()
+    remaining
 }

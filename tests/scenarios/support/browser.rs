@@ -59,7 +59,9 @@ impl Browser {
         let Some(target) = target else {
             let status = browser.process.wait().await.unwrap();
             assert_eq!(status.code(), Some(127), "chromium is installed but failed to start");
-            eprintln!("SKIPPED: chromium is not installed; install the Debian package chromium");
+            testkit::outcome::missing_prerequisite(
+                "Chromium is not installed; run `apt-get install chromium`",
+            );
             return None;
         };
         let attach = json!({ "targetId": target["targetId"], "flatten": true });

@@ -2,18 +2,21 @@
 
 pub mod browser;
 pub mod certificates;
-pub mod cpu_starvation;
+pub mod deadlines;
 pub mod misbehaving_server;
 pub mod node;
 pub mod pipeline;
 pub mod promql;
 pub mod push_collector;
 pub mod scenario;
+pub mod stalls;
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, TcpListener};
+use std::ops::Range;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -46,17 +49,24 @@ pub fn debian_file(path: &str) -> PathBuf {
     path
 }
 
-/// Returns a free port that no other test in this process gets. It is below the kernel's ephemeral range
-/// (32768 and up), so it stays free until it is bound, and across restarts.
+/// Returns a free port that no other test gets while this process runs. It is below the kernel's ephemeral
+/// range (32768 and up), so it stays free until it is bound, and across restarts.
 pub fn free_port() -> u16 {
-    static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
-    let first = 20_000 + (std::process::id() % 8_000) as u16;
-    loop {
-        let port = first + NEXT_OFFSET.fetch_add(1, Ordering::Relaxed);
+    const PORTS: Range<u16> = 23_000..32_000;
+
+    // Starting at a different port in each process avoids those that a finished test has just used.
+    let offset = std::process::id() as usize * 50 % PORTS.len();
+    for port in PORTS.cycle().skip(offset).take(PORTS.len()) {
+        // Each test has its own process. The kernel releases an abstract socket's name when the process ends.
+        let name = SocketAddr::from_abstract_name(format!("collector-test-port-{port}")).unwrap();
+        let Ok(claim) = UnixListener::bind_addr(&name) else { continue };
+
         if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
+            std::mem::forget(claim);
             return port;
         }
     }
+    panic!("all ports in {PORTS:?} are in use");
 }
 
 /// A timeout that is generous enough for a busy machine.
@@ -135,9 +145,24 @@ pub struct Prometheus {
 
 impl Prometheus {
     pub async fn start(dir: &Path) -> Self {
+        Self::start_at(dir, format!("127.0.0.1:{}", free_port()), "global: {}\n").await
+    }
+
+    /// Starts Debian's VictoriaMetrics, which has the same API.
+    pub async fn start_victoria_metrics(dir: &Path, address: String) -> Self {
+        let mut command = Command::new(debian_program("victoria-metrics"));
+        command.arg(format!("-httpListenAddr={address}")).arg("-search.disableCache");
+        command.arg(format!("-storageDataPath={}", dir.join("victoria-metrics").display()));
+
+        let process = Process::spawn("victoria-metrics", command, &dir.join("victoria-metrics.log")).unwrap();
+        process.wait_until_ready(&format!("http://{address}/health"), TIMEOUT).await.unwrap();
+        Self { process, address }
+    }
+
+    /// Starts Prometheus with the content of its configuration file.
+    pub async fn start_at(dir: &Path, address: String, config_text: &str) -> Self {
         let config = dir.join("prometheus.yml");
-        std::fs::write(&config, "global: {}\n").unwrap();
-        let address = format!("127.0.0.1:{}", free_port());
+        std::fs::write(&config, config_text).unwrap();
         let mut command = Command::new(debian_program("prometheus"));
         command.arg("--web.enable-remote-write-receiver").arg(format!("--web.listen-address={address}"));
         command.arg(format!("--config.file={}", config.display()));

@@ -8,9 +8,12 @@ use serde_json::Value;
 use tokio::process::Command;
 
 use super::collector;
+use super::deadlines::expect_on_time;
 
 /// A timeout that is generous enough for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(150);
+/// The scrapes of one target that a killed node may not have sent yet.
+const MAX_LOST_IN_CRASH: u64 = 2;
 
 /// Runs `collector loadtest`.
 pub async fn loadtest(arguments: &[&str]) -> Output {
@@ -43,6 +46,62 @@ pub async fn run_scenario_in(dir: &Path, text: &str) -> (Option<i32>, Value) {
         output.status.code(),
         report.unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&output.stderr))),
     )
+}
+
+/// Asserts that a load test passed. A violation that a stall alone can cause counts as a missed deadline, and
+/// any other fails the test at once.
+pub fn assert_passed(code: Option<i32>, report: &Value) {
+    if report["passed"] == true {
+        assert_eq!(code, Some(0), "{report:#}");
+        return;
+    }
+
+    assert!(report["error"].is_null() && report["interrupted"] == false, "{report:#}");
+    for check in ["logs", "aggregates", "otlp", "memory"] {
+        assert_ne!(report[check]["passed"], false, "the check of {check} failed: {report:#}");
+    }
+
+    let mut missed = Vec::new();
+    for step in report["steps"].as_array().unwrap() {
+        for check in step["promises"].as_array().unwrap().iter().filter(|check| check["kept"] == false) {
+            let violation =
+                format!("{}: {} {}, {} allowed", step["what"], check["found"], check["of"], check["limit"]);
+            assert!(
+                is_deadline(check, &step["figures"]),
+                "a guarantee was violated at {violation}\n{report:#}"
+            );
+            missed.push(violation);
+        }
+    }
+
+    assert!(!missed.is_empty(), "the load test failed without a violation: {report:#}");
+    expect_on_time(false, format_args!("{}\n{report:#}", missed.join("; ")));
+}
+
+/// Returns whether lateness alone explains a violated guarantee, given the counts of its step.
+fn is_deadline(check: &Value, figures: &Value) -> bool {
+    let count = |name: &str| figures[name].as_u64().unwrap();
+
+    match check["of"].as_str().unwrap() {
+        // Peers take over the targets of a node whose heartbeats are late.
+        "seconds of sample age" | "moved" => true,
+        "gaps" | "gaps of all other targets" => count("lost") == 0 && count("partial") == 0,
+        // A crash loses its node's last scrapes, so only the gaps beyond the limit must be unscraped slots.
+        "gaps of a target that is hit" => {
+            let excess = check["found"].as_u64().unwrap() - check["limit"].as_u64().unwrap();
+            count("partial") == 0
+                && count("most_lost") <= MAX_LOST_IN_CRASH
+                && excess <= count("never_scraped")
+        }
+        "duplicates" => {
+            let samples_per_scrape =
+                count("received_samples").div_ceil(count("slots").saturating_sub(count("gaps")).max(1));
+            count("late_scrapes") > 0
+                && count("duplicates") == count("late_scrapes")
+                && count("duplicate_samples") <= count("late_scrapes") * samples_per_scrape
+        }
+        _ => false,
+    }
 }
 
 /// The lines with `text` in the logs of all nodes that ran in `dir`.

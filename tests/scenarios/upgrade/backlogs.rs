@@ -1,4 +1,5 @@
-//! Upgrades three nodes of release 2fdb45e4 that have backlogs of samples, log lines and OTLP data on disk.
+//! Upgrades three nodes of release 1.0.0 or 2fdb45e4 that have backlogs of samples, log lines and OTLP data
+//! on disk.
 //!
 //! The test tolerates no loss. It avoids these faults of 2fdb45e4, which the changelog lists:
 //!
@@ -18,11 +19,11 @@ use loadtest::verifier::{Report, Totals, Verifier, VerifierOptions, Window};
 
 use super::traffic::{NODES, Traffic};
 use super::{poll_until, released_binary};
-use crate::support::cpu_starvation::retry_if_starved;
 use crate::support::node::counter;
 use crate::support::{TIMEOUT, collector, metrics, wait_until};
 
-const RELEASE: &str = "2fdb45e4";
+/// The release that transfers only samples when a node stops.
+const RETAINING_RELEASE: &str = "2fdb45e4";
 const TARGETS: usize = 24;
 const SERIES: usize = 20;
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -37,22 +38,22 @@ const SPILL_COUNTERS: [(&str, f64); 5] = [
     ("collector_queue_spilled_total|data_type=\"metrics\"", 50.0),
     ("collector_queue_spilled_total|data_type=\"logs\"", 50.0),
 ];
-/// The components whose backlog stays on disk when a node of the release stops, with their number of queues.
+/// The components whose backlog stays on disk when a node of that release stops, with their number of queues.
 /// Samples are transferred to the remaining nodes instead.
 const RETAINED_QUEUES: [(&str, usize); 2] = [("loki.write.out", 1), ("otelcol.exporter.otlphttp.out", 3)];
 
 /// The last old node delivers its backlog while upgraded nodes own some of its former targets.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the binary of 2fdb45e4: cargo xtask upgrade 2fdb45e4"]
+#[ignore = "needs the binary of a release: cargo xtask upgrade"]
 async fn upgrade_that_ends_after_an_outage_loses_nothing() {
-    retry_if_starved(async || upgrade(NODES.len() - 1).await).await;
+    upgrade(NODES.len() - 1).await;
 }
 
 /// The upgraded nodes deliver all backlogs.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the binary of 2fdb45e4: cargo xtask upgrade 2fdb45e4"]
+#[ignore = "needs the binary of a release: cargo xtask upgrade"]
 async fn upgrade_within_an_outage_loses_nothing() {
-    retry_if_starved(async || upgrade(NODES.len()).await).await;
+    upgrade(NODES.len()).await;
 }
 
 /// Replaces `during_outage` nodes while the receivers are down, and the others after they have recovered.
@@ -85,7 +86,9 @@ async fn upgrade(during_outage: usize) {
         let transferred = transferred_samples(&cluster, index).await;
         stop_old_node(&cluster, index).await;
         assert!(transferred_samples(&cluster, index).await > transferred, "no samples were transferred");
-        assert_backlog_on_disk(&cluster.node(index).unwrap());
+        if released_commit() == RETAINING_RELEASE {
+            assert_backlog_on_disk(&cluster.node(index).unwrap());
+        }
         start_new_node(&cluster, index).await;
         wait_for_backlogs_to_grow(&cluster).await;
     }
@@ -125,7 +128,7 @@ async fn start_released_cluster(dir: &Path, config: String) -> LocalCluster {
     };
     let cluster = LocalCluster::start(options).await.unwrap_or_else(|error| panic!("{error}"));
     for node in cluster.nodes() {
-        assert!(runs_release(&node).await, "RELEASED must be a binary of commit {RELEASE}");
+        assert!(runs_release(&node).await, "{} does not run the release", node.name());
         wait_for_targets(&node).await;
     }
     cluster
@@ -146,8 +149,19 @@ async fn start_new_node(cluster: &LocalCluster, index: usize) {
     wait_for_targets(&node).await;
 }
 
+/// Returns the abbreviated commit that the released binary reports.
+fn released_commit() -> String {
+    let output = std::process::Command::new(released_binary()).arg("--version").output().unwrap();
+    let version = String::from_utf8(output.stdout).unwrap();
+    let is_commit =
+        |word: &&str| word.len() >= RETAINING_RELEASE.len() && word.chars().all(|c| c.is_ascii_hexdigit());
+    let commit = version.split(|c: char| !c.is_ascii_alphanumeric()).find(is_commit);
+    commit.unwrap_or_else(|| panic!("no commit in {version:?}"))[..RETAINING_RELEASE.len()].to_owned()
+}
+
 async fn runs_release(node: &Node) -> bool {
-    metrics(node).await.lines().any(|line| line.starts_with("alloy_build_info") && line.contains(RELEASE))
+    let commit = released_commit();
+    metrics(node).await.lines().any(|line| line.starts_with("alloy_build_info") && line.contains(&commit))
 }
 
 async fn wait_for_targets(node: &Node) {

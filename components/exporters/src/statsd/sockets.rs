@@ -123,5 +123,9 @@ async fn read_lines(connection: AdmittedStream, handler: &InputHandler<'_>) {
             Ok(_) => handler(SocketInput::Line(line.strip_suffix(b"\n").unwrap_or(&line))),
             Err(_) => return handler(SocketInput::Event("tcp_connection_errors_total")),
         }
+
+        // A buffered line costs no budget, so a busy sender would otherwise keep the thread and delay
+        // scrapes.
+        tokio::task::consume_budget().await;
     }
 }

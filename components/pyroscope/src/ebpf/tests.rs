@@ -2,8 +2,10 @@
 
 use std::process::{Command, Stdio};
 
+use testkit::outcome::missing_prerequisite;
+
 use super::*;
-use crate::test_programs::{Program, assert_hot, report_skipped, run, stacks, total};
+use crate::test_programs::{Program, assert_hot, run, stacks, total};
 
 /// `CAP_SYS_ADMIN` and `CAP_PERFMON`, each of which permits sampling.
 const SAMPLING_CAPABILITIES: u64 = (1 << 21) | (1 << 38);
@@ -34,7 +36,7 @@ fn profile(build: &str, settings: &str, part: &str) -> Option<Stacks> {
         program.close_input();
         if let Some(problem) = profiler.problem() {
             assert!(problem.contains("CAP_PERFMON") && !is_privileged(), "{problem}");
-            report_skipped(problem);
+            missing_prerequisite(problem);
             return None;
         }
         for (profile, _) in profiler.collect() {
@@ -88,7 +90,7 @@ fn thread_name_is_updated() {
 #[test]
 fn stripped_go_program_has_function_names() {
     if Command::new("go").arg("version").output().is_err() {
-        return report_skipped("Go is not installed");
+        return missing_prerequisite("Go is not installed; run `apt-get install golang`");
     }
     check("go build -ldflags=-s -o hot SOURCES/hot.go", "main.hot;main.main;runtime.main");
 }

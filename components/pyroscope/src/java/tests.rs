@@ -5,9 +5,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::UNIX_EPOCH;
 
+use testkit::outcome::missing_prerequisite;
+
 use super::attach::Jvm;
 use super::*;
-use crate::test_programs::{Program, SOURCES, assert_hot, report_skipped, run, stacks, total};
+use crate::test_programs::{Program, SOURCES, assert_hot, run, stacks, total};
 
 const LIBRARY: &str = "lib/libasyncProfiler.so";
 /// The exit status with which the installation script reports a missing prerequisite.
@@ -37,7 +39,7 @@ fn missing_library_and_other_programs_are_reported() {
 fn install(directory: &Path) -> bool {
     let installed = Command::new("bash").arg(format!("{SOURCES}/install-async-profiler")).output().unwrap();
     if installed.status.code() == Some(UNAVAILABLE) {
-        report_skipped(String::from_utf8_lossy(&installed.stderr).trim());
+        missing_prerequisite(String::from_utf8_lossy(&installed.stderr).trim());
         return false;
     }
     assert!(installed.status.success(), "{installed:?}");

@@ -646,11 +646,11 @@ fn agent_endpoints_keep_their_generated_names() {
 /// `static_linux/promtail_prom` covers the same input.
 const WINDOWS_ONLY_CASE: &str = "static_windows/promtail_prom";
 
-/// Needs a checkout of Alloy: `ALLOY_CHECKOUT=… cargo test alloys_pairs -- --nocapture`. Outputs that differ
-/// are written next to the expected files.
+/// Outputs that differ are written next to the expected files.
 #[test]
+#[ignore = "needs Alloy's sources: ALLOY_CHECKOUT=DIR cargo test -p convert alloys_pairs -- --ignored"]
 fn alloys_pairs_are_the_same_byte_for_byte() {
-    let Some(checkout) = std::env::var_os("ALLOY_CHECKOUT") else { return };
+    let checkout = std::env::var_os("ALLOY_CHECKOUT").expect("ALLOY_CHECKOUT names a checkout of Alloy");
     let converters = PathBuf::from(checkout).join("internal/converter/internal");
     let (mut same, mut unsupported, mut different) = (0, 0, Vec::new());
     for path in expected_files_in(&converters) {

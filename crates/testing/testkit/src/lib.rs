@@ -7,6 +7,7 @@ mod config_server;
 pub mod kubernetes;
 mod lines;
 mod mock_queue;
+pub mod outcome;
 mod profiles;
 pub mod server;
 mod telemetry;

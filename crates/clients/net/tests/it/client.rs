@@ -418,7 +418,11 @@ async fn connection_is_reused_after_multi_chunk_body() {
 
 #[tokio::test]
 async fn supports_ipv6_zone() {
-    let Ok(listener) = TcpListener::bind("[::1]:0").await else { return }; // a machine without IPv6
+    let Ok(listener) = TcpListener::bind("[::1]:0").await else {
+        return testkit::outcome::missing_prerequisite(
+            "loopback has no IPv6 address; run `sysctl net.ipv6.conf.lo.disable_ipv6=0`",
+        );
+    };
     let port = listener.local_addr().unwrap().port();
     for zone in ["%251", "%1"] {
         let server = async {

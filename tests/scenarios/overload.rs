@@ -1,17 +1,12 @@
 //! Overloads a collector that has 256 MiB. It must keep running and keep scraping a small target.
 //!
-//! The test saturates the CPU, so it has its own binary and never runs beside the scenarios.
-
-#![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
-
-#[allow(dead_code)] // only the scenarios use all of it
-#[path = "../scenarios/support/mod.rs"]
-mod support;
+//! The test saturates the CPU, so `.config/nextest.toml` runs it alone.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
+use loadtest::clock::now_ms;
 use loadtest::local_cluster::metric_sum;
 use loadtest::process::{Process, Signal};
 use loadtest::stats::ProcessStats;
@@ -22,14 +17,14 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-use crate::support::cpu_starvation::retry_if_starved;
+use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 
 const LIMIT: u64 = 256 << 20;
 /// The duration of the load on the listeners.
 const LOAD_DURATION: Duration = Duration::from_secs(6);
-/// The scrape interval of the small target. The load can delay a scrape of an unoptimized build by 2 s.
-const INTERVAL_MS: i64 = 5000;
+/// The scrape interval of the small target.
+const INTERVAL_MS: i64 = 2000;
 
 /// A child of the test's own memory cgroup, which is removed on drop.
 struct Cgroup(PathBuf);
@@ -184,7 +179,7 @@ async fn overload() {
     let [admin, loki, syslog, statsd, otlp] = [(); 5].map(|()| free_port());
 
     let (dir, cgroup) = (tempfile::tempdir().unwrap(), Cgroup::create());
-    std::fs::write(dir.path().join("config.alloy"), include_str!("config.alloy")).unwrap();
+    std::fs::write(dir.path().join("config.alloy"), include_str!("overload.alloy")).unwrap();
     let mut command = limited_collector(cgroup.as_ref());
     command.arg(format!("--server.http.listen-addr=127.0.0.1:{admin}")).arg("config.alloy");
     command.current_dir(dir.path()).envs([
@@ -200,6 +195,7 @@ async fn overload() {
     let process = Process::spawn("collector", command, &dir.path().join("log")).unwrap();
     let url = |path: &str| format!("http://127.0.0.1:{admin}{path}");
     process.wait_until_ready(&url("/-/ready"), TIMEOUT).await.unwrap();
+    let ready_ms = now_ms();
     let (_, metrics) = get(&url("/metrics")).await;
     assert_eq!(metric_sum(&metrics, "collector_memory_limit_bytes"), Some(LIMIT as f64));
 
@@ -224,16 +220,20 @@ async fn overload() {
         post(loki, "/loki/api/v1/push", "application/json", r#"{"streams":[]}"#).await == Some(204)
     })
     .await;
+
+    let recovered_ms = now_ms();
     let mut up = Vec::new();
-    testkit::until("three scrapes of the small target", || {
+    testkit::until("a scrape of the small target after the load", || {
         up.extend(small_target_up(&receiver));
-        up.len() >= 3
+        up.last().is_some_and(|(at_ms, _)| *at_ms > recovered_ms)
     })
     .await;
-    assert!(up.iter().all(|(_, value)| *value > 0.0), "{up:?}");
-    // Counting the intervals tolerates a late scrape, but not a missing one.
-    let intervals = (up[up.len() - 1].0 - up[0].0 + INTERVAL_MS / 10) / INTERVAL_MS;
-    assert!(up.len() as i64 > intervals, "{up:?}");
+    let scrapes = format!("ready at {ready_ms}, then {up:?}");
+    let timestamps: Vec<i64> = std::iter::once(ready_ms).chain(up.iter().map(|(at_ms, _)| *at_ms)).collect();
+    let has_gap = timestamps.windows(2).any(|pair| pair[1] - pair[0] >= INTERVAL_MS * 3 / 2);
+    expect_on_time(!has_gap, format_args!("the small target has a gap: {scrapes}"));
+    expect_on_time(up.iter().all(|(_, value)| *value > 0.0), format_args!("a scrape timed out: {scrapes}"));
+
     if cgroup.is_none() {
         // The limit excludes file-backed pages, which are numerous in an unoptimized build.
         let stats = ProcessStats::read(process.pid()).unwrap();
@@ -246,5 +246,5 @@ async fn overload() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn overload_is_shed_and_small_targets_miss_no_scrape() {
-    retry_if_starved(overload).await;
+    with_deadlines(overload).await;
 }

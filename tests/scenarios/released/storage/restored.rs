@@ -1,0 +1,123 @@
+//! Runs the collector on an extracted archive, with one mock in place of all its servers.
+//!
+//! In the archive's `config.alloy`, `RECEIVER` is the mock's address and `LISTENER` is a free address.
+
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use loadtest::process::Process;
+use tempfile::TempDir;
+use testkit::server::{Server, build_response};
+use tokio::process::Command;
+use tokio::time::Instant;
+
+use super::archive;
+use super::received::ReceivedData;
+use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
+
+/// The paths at which the mock accepts telemetry.
+const DATA_PATHS: [&str; 4] = ["/write", "/loki", "/v1/", "/ingest"];
+
+/// A collector that runs on the storage directory of a released version.
+pub struct RestoredCollector {
+    archive_name: &'static str,
+    process: Process,
+    api: String,
+    mock: Server,
+    received: ReceivedData,
+    _directory: TempDir,
+}
+
+impl RestoredCollector {
+    /// Extracts an archive and starts the collector in it, with additional flags.
+    pub async fn start(archive_name: &'static str, flags: &[&str]) -> Self {
+        let directory = archive::extract(archive_name).await;
+        let root = directory.path();
+        let served = root.join("served");
+        let mock = Server::start(move |request| respond(request, &served)).await;
+
+        let config = std::fs::read_to_string(root.join("config.alloy"))
+            .unwrap()
+            .replace("RECEIVER", &mock.address().to_string())
+            .replace("LISTENER", &format!("127.0.0.1:{}", free_port()));
+        std::fs::write(root.join("config.alloy"), config).unwrap();
+
+        let api = format!("127.0.0.1:{}", free_port());
+        let mut command = Command::new(collector());
+        command.args(["run", "--stability.level=experimental", "--storage.path=data", "config.alloy"]);
+        command.arg(format!("--server.http.listen-addr={api}")).args(flags).current_dir(root);
+        command.env("ALLOY_CLOUDFLARE_API_URL", mock.url(""));
+        // The cache of `remotecfg` belongs to its URL, so the mock acts as a proxy for that one.
+        command.envs(["HTTP_PROXY", "http_proxy"].map(|name| (name, mock.url(""))));
+        command.envs(["NO_PROXY", "no_proxy"].map(|name| (name, "127.0.0.1")));
+        let process = Process::spawn("collector", command, &root.join("log")).unwrap();
+
+        Self { archive_name, process, api, mock, received: ReceivedData::default(), _directory: directory }
+    }
+
+    /// The name of the archive, without its extension.
+    pub fn archive_name(&self) -> &'static str {
+        self.archive_name
+    }
+
+    /// Waits until the received data is complete or [`TIMEOUT`] elapses. The caller asserts the result, so
+    /// that it can name the missing items.
+    pub async fn receive_until(&mut self, is_complete: impl Fn(&ReceivedData) -> bool) {
+        let deadline = Instant::now() + TIMEOUT;
+        while !is_complete(&self.received) && Instant::now() < deadline {
+            assert!(self.process.exit_status().is_none(), "{}", self.process.log_tail());
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            self.decode_requests();
+        }
+    }
+
+    /// Waits until the response for a path below `/api/v0/web/` contains `text`.
+    pub async fn wait_for_response(&self, path: &str, text: &str) {
+        let url = format!("http://{}/api/v0/web/{path}", self.api);
+        wait_until(&format!("{path} contains {text}"), TIMEOUT, || async {
+            get(&url).await.1.contains(text)
+        })
+        .await;
+    }
+
+    /// Waits until the collector's log contains `text`.
+    pub async fn wait_for_log(&self, text: &str) {
+        wait_until(&format!("the log contains {text}"), TIMEOUT, || async {
+            std::fs::read_to_string(self.process.log()).unwrap().contains(text)
+        })
+        .await;
+    }
+
+    /// Stops the collector, asserts that it found no corrupt file, and returns all that it sent.
+    pub async fn stop(mut self) -> ReceivedData {
+        // The shutdown flushes all queues, so duplicates have arrived after it.
+        let stopped = self.process.stop(TIMEOUT).await.unwrap();
+        assert!(stopped.status.success(), "{}", self.process.log_tail());
+        self.decode_requests();
+
+        let log = std::fs::read_to_string(self.process.log()).unwrap();
+        assert!(!log.contains("corrupt"), "{log}");
+
+        self.received
+    }
+
+    fn decode_requests(&mut self) {
+        for request in self.mock.take() {
+            self.received.add(&request);
+        }
+    }
+}
+
+/// Accepts telemetry, and serves the files below `served`. Everything else, such as a module, is unavailable.
+fn respond(request: &http::Request<Bytes>, served: &Path) -> http::Response<Bytes> {
+    let path = request.uri().path();
+    if DATA_PATHS.iter().any(|prefix| path.starts_with(prefix)) {
+        return build_response(200, "");
+    }
+
+    match std::fs::read(served.join(path.trim_start_matches('/'))) {
+        Ok(content) => build_response(200, content),
+        Err(_) => build_response(503, ""),
+    }
+}
