@@ -16,7 +16,7 @@ use tracing::info;
 
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
-use crate::queue::{PendingWrite, Queue, Wake};
+use crate::queue::{Parked, PendingWrite, Queue, Wake};
 use crate::spool::{DamageCause, Log, Losses};
 
 /// The maximum size of a write, unless a single batch is larger. It bounds the memory used for encoding.
@@ -44,6 +44,8 @@ pub(crate) struct Spool<P: Payload> {
     /// A read failed and is not retried before this. Writes continue.
     read_retry_at: Option<Instant>,
     verified_at: Instant,
+    /// The first record of the log at the start of the previous round.
+    first_record: u64,
 }
 
 /// A round of file operations.
@@ -52,6 +54,7 @@ struct RoundWork<P: Payload> {
     acknowledged: Vec<u64>,
     /// Bytes to read.
     read: usize,
+    parked: Vec<Parked>,
     save: bool,
     /// False while a failed write waits for its retry.
     may_write: bool,
@@ -66,6 +69,7 @@ struct RoundResult<P: Payload> {
     written: io::Result<u64>,
     saved: io::Result<()>,
     read: Vec<(u64, P)>,
+    reread: Vec<(Parked, Option<P>)>,
     read_error: Option<io::Error>,
     /// Whether the write was postponed because segments were deleted or truncated.
     postponed: bool,
@@ -84,6 +88,7 @@ impl<P: Payload> Spool<P> {
             retry_at: None,
             read_retry_at: None,
             verified_at: now,
+            first_record: 0,
         }
     }
 
@@ -198,17 +203,29 @@ impl<P: Payload> Spool<P> {
         // A write that exceeds the disk limit would be dropped immediately.
         let limit = self.log.as_ref().map_or(u64::MAX, |log| log.account().limit());
         let max_write_bytes = (limit / 2).min(WRITE_BYTES as u64) as usize;
+
+        let may_read = !is_final && self.read_retry_at.is_none();
+        let mut parked = self.newly_lost_parked();
+        if may_read && parked.is_empty() {
+            let position = self.log.as_ref().map_or(0, Log::reread_position);
+            parked = self.endpoint.with_queue(|queue| queue.select_parked(position));
+        }
+
         let work = self.endpoint.with_queue(|queue| RoundWork {
             write: if may_write { queue.begin_write(now, is_final, max_write_bytes) } else { Vec::new() },
             acknowledged: queue.take_acknowledged(),
-            read: if is_final || self.read_retry_at.is_some() { 0 } else { queue.read_capacity() },
+            read: if may_read && parked.is_empty() { queue.read_capacity() } else { 0 },
+            parked,
             save,
             may_write,
             verify,
         });
         let unsaved = save && self.log.as_ref().is_some_and(Log::is_unsaved);
         let evict = self.log.as_ref().is_some_and(|log| log.account().must_evict());
-        let has_data = !work.write.is_empty() || !work.acknowledged.is_empty() || work.read > 0;
+        let has_data = !work.write.is_empty()
+            || !work.acknowledged.is_empty()
+            || work.read > 0
+            || !work.parked.is_empty();
         if !(has_data || unsaved || evict || verify) {
             return false;
         }
@@ -216,6 +233,16 @@ impl<P: Payload> Spool<P> {
             Some(result) => self.apply(result, save, unsaved),
             None => false,
         }
+    }
+
+    /// Returns the parked payloads whose segments were dropped since the last call, so that their loss is
+    /// reported now and not at the end of their hold.
+    fn newly_lost_parked(&mut self) -> Vec<Parked> {
+        let first_record = self.log.as_ref().map_or(0, Log::first_record);
+        if std::mem::replace(&mut self.first_record, first_record) == first_record {
+            return Vec::new();
+        }
+        self.endpoint.with_queue(|queue| queue.parked_before(first_record))
     }
 
     /// Runs file operations on a blocking thread.
@@ -236,8 +263,17 @@ impl<P: Payload> Spool<P> {
     /// Applies the result of a round to the queue. Returns whether anything was written or read. `saved`
     /// indicates that a save was due, and `was_unsaved` that there was state to save.
     fn apply(&mut self, result: RoundResult<P>, saved: bool, was_unsaved: bool) -> bool {
-        let RoundResult { write, written, saved: save_result, read, read_error, postponed, losses, behind } =
-            result;
+        let RoundResult {
+            write,
+            written,
+            saved: save_result,
+            read,
+            reread,
+            read_error,
+            postponed,
+            losses,
+            behind,
+        } = result;
         let now = Instant::now();
         let counters = &self.endpoint.counters;
         let rows =
@@ -249,7 +285,7 @@ impl<P: Payload> Spool<P> {
         // Batches in memory are older than unread records, so they can only be written again if there are
         // none.
         let rewrite = !behind && losses.damage.iter().any(|damage| damage.cause == DamageCause::Deleted);
-        let progress = wrote || !read.is_empty() || postponed || rewrite;
+        let progress = wrote || !read.is_empty() || !reread.is_empty() || postponed || rewrite;
         if wrote {
             counters.spilled.inc_by(rows(&mut write.iter().map(|pending| &pending.payload)));
         }
@@ -257,7 +293,10 @@ impl<P: Payload> Spool<P> {
             Ok(first) => (Some(first), save_result.err()),
             Err(error) => (None, Some(error)),
         };
-        self.endpoint.update_queue(|queue| apply_to_queue(queue, write, written, read, behind, now));
+        self.endpoint.update_queue(|queue| {
+            queue.unpark(reread, now);
+            apply_to_queue(queue, write, written, read, behind, now)
+        });
         if rewrite {
             self.mark_missing_records_unwritten();
         }
@@ -386,12 +425,14 @@ impl<P: Payload> RoundWork<P> {
             first
         });
         let read = log.read(self.read, &mut losses);
+        let reread = log.reread(&self.parked, &mut losses);
         let saved = if self.save { log.save().and_then(|()| log.sync()) } else { Ok(()) };
         let (saved, read_error) = (saved.and(evicted), log.take_read_error());
         RoundResult {
             written,
             saved,
             read,
+            reread,
             read_error,
             postponed,
             losses,

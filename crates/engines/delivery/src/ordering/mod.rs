@@ -138,7 +138,8 @@ impl<P: Payload> Endpoint<P> {
         *self.delivered_at.lock() = Some(Instant::now());
     }
 
-    fn activity(&self) -> Activity {
+    /// Returns the recent outcome of the requests to the receiver.
+    pub fn activity(&self) -> Activity {
         let is_failing = |endpoint: &Self| endpoint.with_queue(|queue| queue.is_failing());
         if self.delivered_at.lock().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW) {
             Activity::Delivering

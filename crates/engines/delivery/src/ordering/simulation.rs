@@ -44,11 +44,11 @@ struct Node {
 
 impl Node {
     fn start(&mut self, coordination: Coordination, now: Instant) {
-        // The front is tiny, so that most payloads pass through the disk.
+        // The front is tiny, so that most payloads pass through the disk. Held ones are parked.
         let limits = Limits {
             front: 3 * BATCH_BYTES,
             front_while_failing: BATCH_BYTES,
-            total: 10_000 * BATCH_BYTES,
+            total: 100 * BATCH_BYTES,
             deadline: Duration::ZERO,
             spill_after: Duration::ZERO,
             disk: true,
@@ -80,6 +80,8 @@ impl Node {
             written.push((write, self.next_record));
         }
         queue.mark_written(written);
+        let parked = queue.select_parked(0).into_iter();
+        queue.unpark(parked.map(|parked| (parked, Some(self.disk[&parked.record]))).collect(), now);
         let records = unread.drain(..read.min(unread.len()));
         queue.push_replayed(records.map(|record| (record, self.disk[&record])).collect(), now);
         queue.finish_write(!unread.is_empty(), now);
@@ -155,6 +157,9 @@ impl Simulation {
             for rows in std::mem::take(&mut self.nodes[node].disk).into_values() {
                 let (successor, now) = (others[self.rng.random_range(0..others.len())], self.now);
                 self.queue(successor).unwrap().adopt(vec![rows], now).unwrap();
+                if !self.queue(successor).unwrap().has_capacity() {
+                    self.nodes[successor].spool(0, now);
+                }
             }
         }
     }

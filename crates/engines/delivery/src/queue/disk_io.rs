@@ -61,37 +61,34 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Returns how many bytes to read from disk now. It is zero while the front is more than half full, so
-    /// that reads are large.
+    /// Returns how many bytes of unread records to read now.
     pub fn read_capacity(&self) -> usize {
-        let limit = self.backlog_limit();
         // Held payloads do not block reads unless they use too much memory.
-        let should_read =
-            self.backlog.has_records() && self.front_bytes <= limit / 2 && !self.is_full_of_holds();
-        if should_read { (limit - self.front_bytes).max(1) } else { 0 }
+        if self.backlog.has_records() && !self.is_full_of_holds() { self.refill_capacity() } else { 0 }
+    }
+
+    /// Returns how many bytes the front accepts from disk. It is zero while the front is more than half full,
+    /// so that reads are large.
+    pub(super) fn refill_capacity(&self) -> usize {
+        let limit = self.backlog_limit();
+        if self.front_bytes <= limit / 2 { (limit - self.front_bytes).max(1) } else { 0 }
     }
 
     /// Adds batches that were read from disk, with their record numbers.
     pub fn push_replayed(&mut self, read: Vec<(u64, P)>, now: Instant) -> Wake {
         let all_lanes = !read.is_empty();
         for (record, payload) in read {
-            let (bytes, counts) = (payload.bytes(), payload.counts());
-            self.pending += counts;
-            self.pending_rows += payload.rows();
             self.index.mark_read(payload.source(), record, payload.time());
-            self.push_to_front(Item {
-                order: 0,
-                payload,
-                spill_at: now,
-                due: now,
-                sent_rows: 0,
-                gaps: <_>::default(),
-                bytes,
-                counts,
-                record: Some(record),
-            });
+            self.push_stored(record, payload, now);
         }
         Wake { all_lanes, ..Wake::default() }
+    }
+
+    /// Adds a batch that has a record to the front.
+    pub(super) fn push_stored(&mut self, record: u64, payload: P, now: Instant) {
+        let bytes = payload.bytes();
+        let item = self.new_item(payload, bytes, now);
+        self.push_to_front(Item { spill_at: now, due: now, record: Some(record), ..item });
     }
 
     /// Notes that an earlier process has left no records, so that a new queue does not count as behind.
@@ -116,7 +113,7 @@ impl<P: Payload> Queue<P> {
         }
 
         let all_lanes = self.promote_from_back(now) || self.release_ready();
-        Wake { all_lanes, idle: self.is_empty(), ..Wake::default() }
+        Wake { lane: None, all_lanes, spool: self.holds.has_sendable_parked(), idle: self.is_empty() }
     }
 
     /// Moves batches from the back to the front while they fit and nothing on disk is older. Returns whether
@@ -192,6 +189,9 @@ impl<P: Payload> Queue<P> {
     /// Switches to memory-only operation, because the disk is unusable.
     pub fn disable_disk(&mut self, now: Instant) -> Wake {
         self.limits = super::Limits { front: self.limits.total, disk: false, ..self.limits };
+
+        // Like unread records, they stay on disk for the next start.
+        self.unpark(self.holds.parked().map(|parked| (parked, None)).collect(), now);
         self.finish_write(false, now)
     }
 }

@@ -182,13 +182,14 @@ impl<P: Payload> Queue<P> {
     /// Returns every source with undelivered data, as far as the log has been indexed.
     pub fn sources(&self) -> HashSet<u64> {
         let in_memory = self.lanes.iter().flat_map(|lane| lane.items()).chain(&self.back);
-        let in_memory = in_memory.chain(self.holds.items()).map(|item| item.payload.source());
-        in_memory.chain(self.index.sources()).collect()
+        let held = self.holds.iter().filter_map(|(source, hold)| hold.range().and(Some(source)));
+        in_memory.map(|item| item.payload.source()).chain(held).chain(self.index.sources()).collect()
     }
 
     /// Returns whether held payloads take so much memory that the log is no longer read.
     pub fn is_full_of_holds(&self) -> bool {
-        self.holds.bytes() > self.limits.total / 2
+        let bytes = if self.can_park() { self.holds.bytes_if_parked() } else { self.holds.bytes() };
+        bytes > self.limits.total / 2
     }
 
     /// Returns whether the unread part of the log may have older data than the held payloads of a source.
@@ -274,14 +275,18 @@ impl<P: Payload> Queue<P> {
             let oldest_outside_front = oldest_on_disk.into_iter().chain(oldest_in_back).min();
             released |= self.release_source(source, oldest_outside_front);
         }
-        // The older records cannot be read until memory is freed, and no other node is going to free it.
-        if self.is_full_of_holds() && self.holds.iter().all(|(_, hold)| hold.allowed() == Release::All) {
+
+        // The older records cannot be read until memory is freed, and nothing else is going to free it.
+        let is_stuck = self.is_full_of_holds() && !self.holds.has_sendable_parked();
+        if is_stuck && self.holds.iter().all(|(_, hold)| hold.allowed() == Release::All) {
             for source in sources {
                 let items = self.holds.take(source, Release::All);
                 self.overtaken += usize::from(!items.is_empty());
                 released |= self.push_released(items);
             }
         }
+
+        self.park_excess();
         released
     }
 
@@ -297,12 +302,16 @@ impl<P: Payload> Queue<P> {
         self.push_released(items)
     }
 
-    /// Ends all holds, whatever they wait for.
-    pub(super) fn end_holds(&mut self) {
-        for source in self.holds.iter().map(|(source, _)| source).collect::<Vec<_>>() {
-            let items = self.holds.end(source);
-            self.push_released(items);
+    /// Stops waiting for other nodes. The payloads of this queue are still released in time order.
+    pub(super) fn stop_waiting(&mut self) {
+        self.epoch += 1;
+        for hold in self.holds.iter_mut() {
+            hold.limit = Release::All;
+            hold.epoch = self.epoch;
+            hold.pause = None;
         }
+
+        self.release_ready();
     }
 
     fn push_released(&mut self, items: Vec<Item<P>>) -> bool {
@@ -319,7 +328,7 @@ impl<P: Payload> Queue<P> {
     }
 
     fn wake_after(&mut self, released: bool) -> Wake {
-        let spool = released && self.limits.disk && self.wake_spool().spool;
+        let spool = (released || self.holds.has_parked()) && self.limits.disk && self.wake_spool().spool;
         Wake { all_lanes: released, spool, ..Wake::default() }
     }
 }

@@ -13,6 +13,10 @@ use crate::payload::Payload;
 pub(super) struct Hold<P: Payload> {
     /// Sorted by time.
     items: VecDeque<Item<P>>,
+    /// Sorted by time.
+    parked: VecDeque<Parked>,
+    /// What the latest release allowed.
+    released: Release,
     /// What the undelivered data of other nodes allows.
     pub limit: Release,
     /// Peer reports that were requested before this epoch do not apply to the hold.
@@ -22,6 +26,17 @@ pub(super) struct Hold<P: Payload> {
     /// Whether this node has acquired the source and has yet to produce data for it.
     pub awaits_data: bool,
     pub pause: Option<Pause>,
+}
+
+/// A held payload that is only in the log. Values compare by their position in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Parked {
+    pub record: u64,
+    source: u64,
+    time: i64,
+    pub rows: u32,
+    /// Its size in memory.
+    pub bytes: u32,
 }
 
 /// An explicit pause, which lasts until its caller resumes the source.
@@ -37,7 +52,16 @@ pub(super) struct Pause {
 impl<P: Payload> Hold<P> {
     /// Returns the timestamps of the oldest and the newest held payload.
     pub fn range(&self) -> Option<(i64, i64)> {
-        Some((self.items.front()?.payload.time(), self.items.back()?.payload.time()))
+        let in_memory = self.items.front().into_iter().chain(self.items.back());
+        let parked = self.parked.front().into_iter().chain(self.parked.back());
+
+        let times = in_memory.map(|item| item.payload.time()).chain(parked.map(|parked| parked.time));
+        times.clone().min().zip(times.max())
+    }
+
+    /// Returns the parked payloads that wait only to be read, oldest first.
+    pub fn sendable_parked(&self) -> impl Iterator<Item = Parked> {
+        self.parked.iter().copied().take_while(|parked| self.released.allows(parked.time))
     }
 
     /// Returns what other nodes allow this one to send.
@@ -51,13 +75,22 @@ pub(super) struct Holds<P: Payload> {
     sources: HashMap<u64, Hold<P>>,
     rows: usize,
     bytes: usize,
+    item_count: usize,
+    parked_count: usize,
     /// The old and the new order of items that were released while they were being written.
     renumbered: HashMap<u64, u64>,
 }
 
 impl<P: Payload> Default for Holds<P> {
     fn default() -> Self {
-        Self { sources: HashMap::new(), rows: 0, bytes: 0, renumbered: HashMap::new() }
+        Self {
+            sources: HashMap::new(),
+            rows: 0,
+            bytes: 0,
+            item_count: 0,
+            parked_count: 0,
+            renumbered: HashMap::new(),
+        }
     }
 }
 
@@ -66,6 +99,8 @@ impl<P: Payload> Holds<P> {
     pub fn begin(&mut self, source: u64, limit: Release, epoch: u64) -> &mut Hold<P> {
         let hold = self.sources.entry(source).or_insert_with(|| Hold {
             items: VecDeque::new(),
+            parked: VecDeque::new(),
+            released: Release::Nothing,
             limit,
             epoch,
             newest: None,
@@ -101,16 +136,22 @@ impl<P: Payload> Holds<P> {
         let Some(hold) = self.sources.get_mut(&item.payload.source()) else { return Some(item) };
         self.rows += item.payload.rows();
         self.bytes += item.bytes;
+        self.item_count += 1;
         let index = hold.items.partition_point(|other| other.payload.time() <= item.payload.time());
         hold.items.insert(index, item);
         None
     }
 
-    /// Removes the items of `source` that `release` allows.
+    /// Removes the items of `source` that `release` allows, and that no parked payload precedes.
     pub fn take(&mut self, source: u64, release: Release) -> Vec<Item<P>> {
         let Some(hold) = self.sources.get_mut(&source) else { return Vec::new() };
+        hold.released = release;
+
+        let release = hold.parked.front().map_or(release, |oldest| release.min(Release::UpTo(oldest.time)));
         let count = hold.items.partition_point(|item| release.allows(item.payload.time()));
         let items: Vec<_> = hold.items.drain(..count).collect();
+
+        self.item_count -= count;
         for item in &items {
             self.rows -= item.payload.rows();
             self.bytes -= item.bytes;
@@ -118,11 +159,66 @@ impl<P: Payload> Holds<P> {
         items
     }
 
-    /// Ends the hold of `source`, and returns its items.
+    /// Ends the hold of `source`, unless it has parked payloads, and returns the released items.
     pub fn end(&mut self, source: u64) -> Vec<Item<P>> {
         let items = self.take(source, Release::All);
-        self.sources.remove(&source);
+        if self.get(source).is_some_and(|hold| hold.parked.is_empty()) {
+            self.sources.remove(&source);
+        }
         items
+    }
+
+    /// Parks all items that have records, and returns their counts.
+    pub fn park(&mut self) -> P::Counts {
+        let mut counts = P::Counts::default();
+        for (&source, hold) in &mut self.sources {
+            hold.items.retain(|item| {
+                let Some(record) = item.record else { return true };
+                counts += item.counts;
+                self.bytes -= item.bytes;
+                self.item_count -= 1;
+                self.parked_count += 1;
+
+                // A record is smaller than 4 GiB.
+                let rows = item.payload.rows() as u32;
+                let time = item.payload.time();
+                let index = hold.parked.partition_point(|other| other.time <= time);
+                hold.parked.insert(index, Parked { record, source, time, rows, bytes: item.bytes as u32 });
+                false
+            });
+        }
+        counts
+    }
+
+    pub fn remove_parked(&mut self, parked: Parked) {
+        let Some(hold) = self.sources.get_mut(&parked.source) else { return };
+        let Some(index) = hold.parked.iter().position(|other| *other == parked) else { return };
+
+        hold.parked.remove(index);
+        self.rows -= parked.rows as usize;
+        self.parked_count -= 1;
+    }
+
+    pub fn parked(&self) -> impl Iterator<Item = Parked> {
+        self.sources.values().flat_map(|hold| &hold.parked).copied()
+    }
+
+    pub fn has_parked(&self) -> bool {
+        self.parked_count > 0
+    }
+
+    pub fn has_sendable_parked(&self) -> bool {
+        self.has_parked() && self.sources.values().any(|hold| hold.sendable_parked().next().is_some())
+    }
+
+    /// Returns the memory that remains in use if all items are parked.
+    pub fn bytes_if_parked(&self) -> usize {
+        (self.item_count + self.parked_count) * size_of::<Parked>()
+    }
+
+    /// Returns the memory of the items and of the references to parked payloads.
+    pub fn total_bytes(&self) -> usize {
+        self.bytes + self.parked_count * size_of::<Parked>()
     }
 
     /// Returns the held rows.

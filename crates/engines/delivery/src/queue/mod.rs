@@ -6,6 +6,7 @@
 //!        └──▶ back: in memory ──▶ disk ──▶ front         (when the front is full and there is a disk)
 //! ```
 //! Held payloads (`holds`, `holding`) stay out of their lane until they are released, and count as front.
+//! During a long hold they leave memory (`parking`).
 //!
 //! The batches of a source are always ordered front, disk, back. A batch that stays unacknowledged in the
 //! front is also written to disk, but remains in memory until it is acknowledged. A batch in the back leaves
@@ -17,6 +18,7 @@ mod disk_io;
 mod holding;
 mod holds;
 mod lane;
+mod parking;
 mod sending;
 mod shutdown;
 mod states;
@@ -33,6 +35,7 @@ pub(crate) use disk_index::DiskIndex;
 pub(crate) use disk_io::PendingWrite;
 pub(crate) use holding::{Coordination, MAX_PAUSE};
 use holds::Holds;
+pub(crate) use holds::Parked;
 use lane::Lane;
 use sending::Gaps;
 pub(crate) use sending::{Position, Resolution, Slice};
@@ -389,7 +392,7 @@ impl<P: Payload> Queue<P> {
     pub fn is_behind(&self, now: Instant) -> bool {
         let first_of_lanes = self.lanes.iter().filter_map(|lane| lane.items.front());
         let is_overdue = first_of_lanes.chain(self.holds.items()).any(|item| item.due + OVERDUE_AFTER < now);
-        is_overdue || self.is_failing() || self.has_older_outside_front()
+        is_overdue || self.holds.has_parked() || self.is_failing() || self.has_older_outside_front()
     }
 
     /// Adds an item to its lane, unless its source is held. Returns the lane if its shard must be woken.
@@ -495,7 +498,7 @@ impl<P: Payload> Queue<P> {
 
     /// Returns the memory use.
     pub fn usage(&self) -> Usage<P::Counts> {
-        let bytes = self.front_bytes + self.back_bytes + self.holds.bytes();
+        let bytes = self.front_bytes + self.back_bytes + self.holds.total_bytes();
         Usage { bytes, pending: self.pending, rows: self.pending_rows, held_rows: self.holds.rows() }
     }
 

@@ -161,7 +161,7 @@ impl<P: Payload> Queue<P> {
             }
         }
         let all_lanes = self.promote_from_back(now);
-        let needs_read = self.read_capacity() > 0;
+        let needs_read = self.read_capacity() > 0 || self.holds.has_parked() && self.refill_capacity() > 0;
         let spool = (needs_read || self.spool == SpoolState::Sleeping && !self.acknowledged.is_empty())
             && self.wake_spool().spool;
         Wake { lane: None, all_lanes, spool, idle: self.is_quiescent() }

@@ -6,7 +6,7 @@ use crate::payload::Payload;
 impl<P: Payload> Queue<P> {
     /// Rejects further payloads, makes everything due and releases all holds.
     pub fn close(&mut self) -> Wake {
-        self.end_holds();
+        self.stop_waiting();
         self.close_holding()
     }
 
@@ -41,5 +41,6 @@ impl<P: Payload> Queue<P> {
         usage.rows == ignored_rows
             && !self.has_older_outside_front()
             && self.lanes.iter().all(|lane| lane.items.is_empty())
+            && !self.holds.has_sendable_parked()
     }
 }

@@ -6,6 +6,7 @@
 mod integrity;
 mod overtakers;
 mod remaining;
+mod reread;
 
 use std::collections::VecDeque;
 use std::io;
@@ -23,6 +24,7 @@ use crate::budget::{Account, Admission, Quota};
 use crate::files;
 use crate::payload::Payload;
 use overtakers::Overtakers;
+use reread::Rereader;
 
 /// The maximum segment size. It amortises repeating the layouts of a million series (about 20 MB). The
 /// default limit holds 64 segments, and eviction drops one segment at a time.
@@ -50,11 +52,14 @@ pub struct Log<P: Payload> {
     writer: Option<Writer<P>>,
     /// The current reader, with the first record of its segment.
     reader: Option<(u64, Reader<P>)>,
+    rereader: Option<Rereader<P>>,
+    /// The size limit has dropped the segments before this record.
+    evicted_below: u64,
     /// Number of the next record to be written.
     next: u64,
     /// The total number of rows written.
     samples: u64,
-    /// The read position. Earlier records are in memory or resolved.
+    /// The read position. Earlier records are in memory, parked or resolved.
     cursor: u64,
     /// The total number of rows written before the cursor.
     cursor_samples: u64,
@@ -101,6 +106,8 @@ impl<P: Payload> Log<P> {
             segments: segments.into(),
             writer: None,
             reader: None,
+            rereader: None,
+            evicted_below: 0,
             next: 0,
             samples: 0,
             cursor: 0,
@@ -457,6 +464,8 @@ impl<P: Payload> Log<P> {
     fn drop_oldest(&mut self, losses: &mut Losses) -> io::Result<()> {
         let (end, samples) = self.end_of(0);
         self.remove_first()?;
+        self.evicted_below = end;
+
         if self.acknowledged.count_missing(self.cursor, end) > 0 {
             let in_memory = self.overtakers.rows_within(self.cursor..end);
             losses.dropped += samples.saturating_sub(self.cursor_samples + in_memory);
@@ -476,6 +485,7 @@ impl<P: Payload> Log<P> {
             files::remove(&segment.path).map_err(|error| files::with_path(&segment.path, &error))?;
         }
         self.reader.take_if(|(first, _)| *first == segment.first);
+        self.rereader.take_if(|rereader| rereader.segment == segment.first);
         self.segments.pop_front();
         if self.segments.is_empty() {
             self.writer = None;

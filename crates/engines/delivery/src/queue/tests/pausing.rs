@@ -277,15 +277,21 @@ fn report_that_predates_hold_releases_nothing() {
 }
 
 #[test]
-fn held_payloads_are_released_when_they_fill_memory() {
+fn parked_payloads_are_released_when_even_their_references_fill_memory() {
     let now = Instant::now();
-    let (mut queue, source) = (clustered_queue(4, now), BatchFactory::new(10));
+    let mut queue = clustered_queue(4, now);
+    let source = BatchFactory::new(10);
+
     let mut index = DiskIndex::default();
-    (0..).zip([10, 11, 12, 1]).for_each(|(record, time)| index.push(7, record, time));
+    (0..).zip((10..40).chain([1])).for_each(|(record, time)| index.push(7, record, time));
     queue.load_index(index);
-    queue.push_replayed((0..3).map(|record| (record, source.batch(7, 10 + record as i64))).collect(), now);
+    queue.push_replayed((0..30).map(|record| (record, source.batch(7, 10 + record as i64))).collect(), now);
     queue.finish_write(true, now);
-    assert_eq!((queue.read_capacity(), lane(&mut queue, 0)), (0, vec![]));
+    assert_eq!((queue.read_capacity(), queue.select_parked(0)), (0, vec![]));
+
     queue.apply_peer_limits(queue.epoch, [(7, Release::All)]);
-    assert_eq!((lane(&mut queue, 0), queue.take_overtaken()), (vec![10, 11, 12], 1));
+    let oldest = queue.select_parked(0)[0];
+    queue.unpark(vec![(oldest, Some(source.batch(7, 10)))], now);
+    queue.finish_write(true, now);
+    assert_eq!((lane(&mut queue, 0), queue.take_overtaken()), (vec![10], 1));
 }

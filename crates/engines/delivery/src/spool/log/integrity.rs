@@ -146,6 +146,7 @@ impl<P: Payload> Log<P> {
         }
         if changed {
             self.reader = None;
+            self.rereader = None;
             self.remove_acknowledged();
             self.account.set_stored(self.bytes());
         }

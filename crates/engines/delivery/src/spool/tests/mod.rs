@@ -4,4 +4,5 @@
 pub(crate) mod faults;
 mod harness;
 mod log;
+mod parking;
 mod queue;
