@@ -7,6 +7,7 @@
 mod deferred;
 mod driver;
 mod entry;
+mod ids;
 mod inbox;
 mod job;
 mod leaving;
@@ -35,10 +36,12 @@ use crate::fetch::Transport;
 use crate::journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 use crate::metrics::Metrics;
 use crate::pool::BufferPool;
+use crate::slots::SlotNumber;
 use crate::slots::{Clock, Slots};
 use crate::target::{Health, Target, TargetError};
 use deferred::DeferredFailures;
 use driver::Driver;
+use ids::ClaimKey;
 use inbox::{Command, Inbox, ReleaseRequest as ReleasedReply};
 use job::Job;
 use set::SetBuilder;
@@ -302,19 +305,21 @@ impl Engine {
     /// A key that is not in the target set is kept with its state until [`Engine::disown`],
     /// [`Engine::retire`] or [`Engine::release`]. A target that joins an owned key starts at the next slot.
     pub fn own(&self, key: u64, first_slot: u64, state: Option<Bytes>) {
-        self.shared.inbox.push_command(key, Command::Own { first_slot, state });
+        self.shared
+            .inbox
+            .push_command(ClaimKey(key), Command::Own { first_slot: SlotNumber(first_slot), state });
     }
 
     /// Removes a key and its targets from this node. No staleness markers are sent, because another node
     /// continues the series.
     pub fn disown(&self, key: u64) {
-        self.shared.inbox.push_command(key, Command::Disown);
+        self.shared.inbox.push_command(ClaimKey(key), Command::Disown);
     }
 
     /// Removes a key whose targets have left the set and that no other node continues. The series get
     /// staleness markers at their next slot.
     pub fn retire(&self, key: u64) {
-        self.shared.inbox.push_command(key, Command::Retire);
+        self.shared.inbox.push_command(ClaimKey(key), Command::Retire);
     }
 
     /// Removes all keys from this node, like [`Engine::disown`].
@@ -329,7 +334,7 @@ impl Engine {
     /// has not been polled.
     pub fn release(&self, key: u64, max_state: usize) -> impl Future<Output = ReleasedState> + Send + use<> {
         let (reply, released) = oneshot::channel();
-        self.shared.inbox.release(key, ReleasedReply { max_state, reply });
+        self.shared.inbox.release(ClaimKey(key), ReleasedReply { max_state, reply });
         async move { released.await.unwrap_or_default() }
     }
 

@@ -91,6 +91,23 @@ impl Slots for StandaloneSlots {
     }
 }
 
+/// The position of a slot in a [`Timetable`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SlotNumber(pub u64);
+
+impl SlotNumber {
+    pub(crate) const FIRST: Self = Self(0);
+
+    pub(crate) fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+
+    /// Returns how many slots have begun after `earlier`, up to this one.
+    pub(crate) fn since(self, earlier: Self) -> u64 {
+        self.0 - earlier.0
+    }
+}
+
 /// The slots of one target: slot k begins at φ + k·interval milliseconds after the epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Timetable {
@@ -109,18 +126,18 @@ impl Timetable {
     }
 
     /// The nominal instant of a slot.
-    pub(crate) fn slot_start_ms(&self, slot: u64) -> i64 {
-        i64::try_from(slot).unwrap_or(i64::MAX).saturating_mul(self.interval).saturating_add(self.phase)
+    pub(crate) fn slot_start_ms(&self, slot: SlotNumber) -> i64 {
+        i64::try_from(slot.0).unwrap_or(i64::MAX).saturating_mul(self.interval).saturating_add(self.phase)
     }
 
     /// The slot that `now` lies in; 0 before the first one.
-    pub(crate) fn slot_at(&self, now: i64) -> u64 {
-        u64::try_from((now - self.phase).div_euclid(self.interval)).unwrap_or(0)
+    pub(crate) fn slot_at(&self, now: i64) -> SlotNumber {
+        u64::try_from((now - self.phase).div_euclid(self.interval)).map_or(SlotNumber::FIRST, SlotNumber)
     }
 
     /// The first slot that has not begun.
-    pub(crate) fn next_after(&self, now: i64) -> u64 {
-        if now < self.phase { 0 } else { self.slot_at(now) + 1 }
+    pub(crate) fn next_after(&self, now: i64) -> SlotNumber {
+        if now < self.phase { SlotNumber::FIRST } else { self.slot_at(now).next() }
     }
 }
 
@@ -132,21 +149,29 @@ mod tests {
     fn slots_start_at_phase_plus_interval() {
         let table = Timetable::new(300, 1000);
         assert_eq!(
-            [table.slot_start_ms(0), table.slot_start_ms(1), table.slot_start_ms(7)],
+            [
+                table.slot_start_ms(SlotNumber(0)),
+                table.slot_start_ms(SlotNumber(1)),
+                table.slot_start_ms(SlotNumber(7))
+            ],
             [300, 1300, 7300]
         );
         for (now, slot, next) in
             [(0, 0, 0), (299, 0, 0), (300, 0, 1), (1299, 0, 1), (1300, 1, 2), (7999, 7, 8)]
         {
-            assert_eq!((table.slot_at(now), table.next_after(now)), (slot, next), "{now}");
+            assert_eq!(
+                (table.slot_at(now), table.next_after(now)),
+                (SlotNumber(slot), SlotNumber(next)),
+                "{now}"
+            );
         }
     }
 
     #[test]
     fn extreme_arguments_are_clamped() {
         assert_eq!(Timetable::new(5, 0).interval_ms(), 1);
-        assert_eq!(Timetable::new(1500, 1000).slot_start_ms(0), 500);
-        assert_eq!(Timetable::new(0, u64::MAX).slot_start_ms(u64::MAX), i64::MAX);
+        assert_eq!(Timetable::new(1500, 1000).slot_start_ms(SlotNumber(0)), 500);
+        assert_eq!(Timetable::new(0, u64::MAX).slot_start_ms(SlotNumber(u64::MAX)), i64::MAX);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::engine::Shared;
+use crate::engine::ids::ClaimKey;
 use crate::engine::task::forward_batches;
 use crate::slots::NetworkState;
 
@@ -28,7 +29,7 @@ pub(super) struct DeferredFailure {
 /// The held failures by key, oldest first. They are forwarded under the lock, so that a later scrape cannot
 /// overtake them.
 #[derive(Default)]
-pub(super) struct DeferredFailures(Mutex<HashMap<u64, VecDeque<DeferredFailure>>>);
+pub(super) struct DeferredFailures(Mutex<HashMap<ClaimKey, VecDeque<DeferredFailure>>>);
 
 impl DeferredFailures {
     pub(super) fn is_empty(&self) -> bool {
@@ -36,7 +37,7 @@ impl DeferredFailures {
     }
 
     /// Adds a failure, or forwards it at once if the network is known to work.
-    pub(super) fn push(&self, shared: &Shared, key: u64, failure: DeferredFailure) {
+    pub(super) fn push(&self, shared: &Shared, key: ClaimKey, failure: DeferredFailure) {
         let mut keys = self.0.lock();
         let failures = keys.entry(key).or_default();
         failures.push_back(failure);
@@ -55,7 +56,7 @@ impl DeferredFailures {
     }
 
     /// Forwards or drops all failures of a key, because newer samples are about to follow.
-    pub(super) fn flush(&self, shared: &Shared, key: u64) {
+    pub(super) fn flush(&self, shared: &Shared, key: ClaimKey) {
         let mut keys = self.0.lock();
         if let Some(mut failures) = keys.remove(&key) {
             resolve(shared, &mut failures, true);
@@ -68,7 +69,7 @@ impl DeferredFailures {
     }
 
     /// Drops the failures of a key that another node may already have written newer samples for.
-    pub(super) fn discard(&self, shared: &Shared, key: u64) {
+    pub(super) fn discard(&self, shared: &Shared, key: ClaimKey) {
         let count = self.0.lock().remove(&key).map_or(0, |failures| failures.len());
         shared.deps.metrics.failures_discarded.inc_by(count as u64);
     }

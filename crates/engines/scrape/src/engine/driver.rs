@@ -11,6 +11,7 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
 use crate::engine::entry::{PendingStale, ScheduleEntry, ScrapeState, apply_handovers};
+use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
 use crate::engine::job::Job;
 use crate::engine::leaving::LeavingTargets;
@@ -21,6 +22,7 @@ use crate::engine::set::{difference, targets_of_key};
 use crate::engine::task::{ScrapeTask, forward_batches};
 use crate::engine::{Ownership, Shared, StopReason};
 use crate::handover::Handover;
+use crate::slots::SlotNumber;
 use crate::target::Target;
 
 /// A scrape that starts at most this late uses its slot's nominal timestamp, like `ScrapeTimestampTolerance`
@@ -53,22 +55,22 @@ pub(super) struct Driver {
     /// The target set, sorted by key. It excludes leaving targets.
     targets: Arc<[Arc<Target>]>,
     /// The entries by target ID.
-    entries: HashMap<u64, ScheduleEntry>,
+    entries: HashMap<TargetId, ScheduleEntry>,
     /// The keys that this node owns, even those without targets in the set, each with its first unscraped
     /// slot.
-    owned_keys: HashMap<u64, u64>,
+    first_unscraped_slot: HashMap<ClaimKey, SlotNumber>,
     owned: OwnedTargets,
     leaving: LeavingTargets,
     releases: PendingReleases,
     schedule: Schedule,
     running: JoinSet<Box<ScrapeState>>,
     /// The IDs and keys of the targets that are being scraped.
-    tasks: HashMap<Id, (u64, u64)>,
+    tasks: HashMap<Id, (TargetId, ClaimKey)>,
     syncs: u64,
     /// When the first target set was applied, in milliseconds since the epoch.
     first_sync_at: Option<i64>,
     /// The last generation assigned. Generations are unique, although a target ID can recur.
-    generations: u64,
+    generations: Generation,
     stopping: Option<StopReason>,
     /// The latest reading of the clock.
     latest_ms: Cell<i64>,
@@ -84,7 +86,7 @@ impl Driver {
             job,
             targets: Arc::default(),
             entries: HashMap::new(),
-            owned_keys: HashMap::new(),
+            first_unscraped_slot: HashMap::new(),
             owned: OwnedTargets::default(),
             leaving: LeavingTargets::default(),
             releases: PendingReleases::default(),
@@ -93,7 +95,7 @@ impl Driver {
             tasks: HashMap::new(),
             syncs: 0,
             first_sync_at: None,
-            generations: 0,
+            generations: Generation::default(),
             stopping: None,
             latest_ms: Cell::new(i64::MIN),
             has_jumped_back: Cell::new(false),
@@ -129,7 +131,7 @@ impl Driver {
 
     /// Reschedules everything after the clock has jumped back.
     fn rewind(&mut self, now: i64) {
-        self.owned_keys.values_mut().for_each(|first_slot| *first_slot = 0);
+        self.first_unscraped_slot.values_mut().for_each(|first_slot| *first_slot = SlotNumber::FIRST);
         self.schedule.clear();
         for id in self.entries.keys().copied().collect::<Vec<_>>() {
             let Some(entry) = self.entries.get_mut(&id) else { continue };
@@ -178,7 +180,7 @@ impl Driver {
             self.apply_targets(update.job, update.targets);
         }
         if disown_all {
-            let keys: Vec<u64> = self.owned_keys.keys().copied().collect();
+            let keys: Vec<ClaimKey> = self.first_unscraped_slot.keys().copied().collect();
             keys.into_iter().for_each(|key| self.disown(key));
         }
         for (key, command) in superseded {
@@ -203,7 +205,7 @@ impl Driver {
         }
     }
 
-    fn apply_command(&mut self, key: u64, command: Command) {
+    fn apply_command(&mut self, key: ClaimKey, command: Command) {
         match command {
             Command::Own { first_slot, state } => self.own(key, first_slot, state.as_deref()),
             Command::Disown => self.disown(key),
@@ -230,40 +232,41 @@ impl Driver {
         self.flush_if_stopped(stopped_count);
         for key in self.leaving.orphaned_keys() {
             // A target that has returned continues with its previous state.
-            if let returned @ [_, ..] = targets_of_key(&targets, key) {
+            if let returned @ [_, ..] = targets_of_key(&targets, key.0) {
                 apply_handovers(
                     self.leaving.take_orphans(key),
                     returned,
                     &mut self.entries,
                     self.job.config.extra_metrics,
                 );
-                self.shared.statuses.invalidate(key);
+                self.shared.statuses.invalidate(key.0);
             }
         }
-        removed.retain(|id| self.entries.get(id).is_some_and(|entry| entry.last_sync != self.syncs));
-        removed.into_iter().for_each(|id| self.remove_target(id));
+        removed
+            .retain(|id| self.entries.get(&TargetId(*id)).is_some_and(|entry| entry.last_sync != self.syncs));
+        removed.into_iter().for_each(|id| self.remove_target(TargetId(id)));
         let entries = &self.entries;
         self.schedule.compact(entries.len(), |id, generation| {
-            entries.get(&id).is_some_and(|entry| entry.generation == generation)
+            entries.get(&id).is_some_and(|entry| entry.generation == Some(generation))
         });
     }
 
     /// Adds or updates a target. Returns whether this node stopped scraping it as a result.
     fn add_target(&mut self, target: &Arc<Target>, discovered_at: Option<i64>) -> bool {
-        let id = target.id;
+        let id = TargetId::of(target);
         let slots = &*self.shared.deps.slots;
         let entry = self
             .entries
             .entry(id)
             .or_insert_with(|| ScheduleEntry { discovered_at, ..ScheduleEntry::new(target.clone(), slots) });
         entry.last_sync = self.syncs;
-        let key = entry.target.key;
+        let key = ClaimKey::of(&entry.target);
         let slots_changed = entry.update(target.clone(), slots);
         let returned = entry.leaving.take().is_some();
         if returned {
             self.leaving.remove(key, id);
         }
-        let first_slot = self.owned_keys.get(&target.key).copied();
+        let first_slot = self.first_unscraped_slot.get(&ClaimKey::of(target)).copied();
         let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
         match (entry.owned, should_own) {
             (true, true) if slots_changed || returned => self.start_scraping(id, None),
@@ -281,7 +284,7 @@ impl Driver {
     }
 
     /// Removes a target that has left the set.
-    fn remove_target(&mut self, id: u64) {
+    fn remove_target(&mut self, id: TargetId) {
         let now = self.now();
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if entry.leaving.is_some() {
@@ -301,12 +304,12 @@ impl Driver {
             return;
         }
         (entry.owned, entry.delayed_slot) = (false, None);
-        let key = entry.target.key;
+        let key = ClaimKey::of(&entry.target);
         let latest = now + MAX_LEAVING_MS;
         let timestamp = entry.timetable.slot_start_ms(entry.timetable.next_after(now)).min(latest);
         // If the key remains, no other node will take over the removed target.
-        let awaits_takeover =
-            self.job.config.ownership == Ownership::Assigned && targets_of_key(&self.targets, key).is_empty();
+        let awaits_takeover = self.job.config.ownership == Ownership::Assigned
+            && targets_of_key(&self.targets, key.0).is_empty();
         if awaits_takeover {
             self.leaving.add(key, id);
         }
@@ -316,16 +319,17 @@ impl Driver {
         );
     }
 
-    fn schedule_stale_markers(&mut self, id: u64, pending_stale: PendingStale) {
+    fn schedule_stale_markers(&mut self, id: TargetId, pending_stale: PendingStale) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         entry.leaving = Some(pending_stale);
-        self.generations += 1;
-        entry.generation = self.generations;
-        self.schedule.add(pending_stale.due, id, entry.generation);
+
+        let generation = self.generations.advance();
+        entry.generation = Some(generation);
+        self.schedule.add(pending_stale.due, id, generation);
     }
 
     /// Starts scraping a target at the slot `first`, or at the next slot.
-    fn start_scraping(&mut self, id: u64, first: Option<u64>) {
+    fn start_scraping(&mut self, id: TargetId, first: Option<SlotNumber>) {
         let now = self.now();
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if !std::mem::replace(&mut entry.owned, true) {
@@ -341,30 +345,31 @@ impl Driver {
             None => entry.timetable.next_after(now),
         };
         // Never scrape a slot twice, even if the target is removed and added again.
-        entry.next_slot = entry.last_started_slot.map_or(next, |started_slot| next.max(started_slot + 1));
-        self.generations += 1;
-        entry.generation = self.generations;
-        self.schedule.add(entry.timetable.slot_start_ms(entry.next_slot), id, entry.generation);
+        entry.next_slot = entry.last_started_slot.map_or(next, |started_slot| next.max(started_slot.next()));
+
+        let generation = self.generations.advance();
+        entry.generation = Some(generation);
+        self.schedule.add(entry.timetable.slot_start_ms(entry.next_slot), id, generation);
     }
 
-    fn own(&mut self, key: u64, first_slot: u64, state: Option<&[u8]>) {
-        self.owned_keys.insert(key, first_slot);
+    fn own(&mut self, key: ClaimKey, first_slot: SlotNumber, state: Option<&[u8]>) {
+        self.first_unscraped_slot.insert(key, first_slot);
         let handovers = state.map_or(Ok(Vec::new()), Handover::decode).unwrap_or_else(|error| {
-            tracing::warn!(%error, key, "failed to decode the handover state; starting the target without it");
+            tracing::warn!(%error, key = key.0, "failed to decode the handover state; starting the target without it");
             Vec::new()
         });
         let targets = self.targets.clone();
-        let targets = targets_of_key(&targets, key);
+        let targets = targets_of_key(&targets, key.0);
         if targets.is_empty() {
             return self.leaving.add_orphans(key, handovers);
         }
         apply_handovers(handovers, targets, &mut self.entries, self.job.config.extra_metrics);
-        targets.iter().for_each(|target| self.start_scraping(target.id, Some(first_slot)));
+        targets.iter().for_each(|target| self.start_scraping(TargetId::of(target), Some(first_slot)));
     }
 
-    fn disown(&mut self, key: u64) {
+    fn disown(&mut self, key: ClaimKey) {
         self.shared.deferred.discard(&self.shared, key);
-        self.owned_keys.remove(&key);
+        self.first_unscraped_slot.remove(&key);
         self.leaving.take_entries(key, &mut self.entries);
         self.leaving.take_orphans(key);
         if self.job.config.ownership == Ownership::Assigned {
@@ -373,7 +378,7 @@ impl Driver {
     }
 
     /// Ends a key that has left the set and that no other node has taken over.
-    fn retire(&mut self, key: u64) {
+    fn retire(&mut self, key: ClaimKey) {
         self.shared.deferred.flush(&self.shared, key);
         let leaving = self.leaving.take(key);
         self.end_orphans(key);
@@ -387,24 +392,24 @@ impl Driver {
         }
     }
 
-    fn end_orphans(&mut self, key: u64) {
+    fn end_orphans(&mut self, key: ClaimKey) {
         for orphan in self.leaving.take_orphans(key) {
             forward_batches(&self.shared, orphan.end(key, self.now(), &self.job));
         }
     }
 
-    fn stop_scraping_key(&mut self, key: u64) {
+    fn stop_scraping_key(&mut self, key: ClaimKey) {
         let targets = self.targets.clone();
         let mut stopped_count = 0;
-        for target in targets_of_key(&targets, key) {
-            stopped_count += usize::from(self.stop_scraping(target.id));
+        for target in targets_of_key(&targets, key.0) {
+            stopped_count += usize::from(self.stop_scraping(TargetId::of(target)));
         }
         self.flush_if_stopped(stopped_count);
     }
 
     /// Stops scraping an owned target without staleness markers. The caller must then call
     /// [`Self::flush_if_stopped`].
-    fn stop_scraping(&mut self, id: u64) -> bool {
+    fn stop_scraping(&mut self, id: TargetId) -> bool {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.owned) else { return false };
         entry.reset();
         entry.target.status.lock().disown();
@@ -422,8 +427,8 @@ impl Driver {
         }
     }
 
-    fn release(&mut self, key: u64, request: ReleaseRequest) {
-        self.owned_keys.remove(&key);
+    fn release(&mut self, key: ClaimKey, request: ReleaseRequest) {
+        self.first_unscraped_slot.remove(&key);
         self.shared.deferred.flush(&self.shared, key);
         let mut release = PendingRelease::new(request);
         // A node that owns all targets releases none.
@@ -433,8 +438,8 @@ impl Driver {
                 release.add(&mut entry);
             }
             release.handovers.extend(self.leaving.take_orphans(key));
-            for target in targets_of_key(&self.targets, key) {
-                if let Some(entry) = self.entries.get_mut(&target.id).filter(|entry| entry.owned) {
+            for target in targets_of_key(&self.targets, key.0) {
+                if let Some(entry) = self.entries.get_mut(&TargetId::of(target)).filter(|entry| entry.owned) {
                     release.add(entry);
                 }
             }
@@ -452,36 +457,37 @@ impl Driver {
                 self.rewind(now);
             }
             let Some((id, generation)) = self.schedule.pop_due(now) else { return };
-            let Some(entry) = self.entries.get(&id).filter(|entry| entry.generation == generation) else {
+            let Some(entry) = self.entries.get(&id).filter(|entry| entry.generation == Some(generation))
+            else {
                 continue;
             };
             if entry.leaving.is_some() {
                 self.end_series(id);
             } else {
-                self.on_slot(id, now);
+                self.on_slot(id, generation, now);
             }
         }
     }
 
     /// Ends the series of a target that has left the set.
-    fn end_series(&mut self, id: u64) {
+    fn end_series(&mut self, id: TargetId) {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running_task.is_none()) else {
             return;
         };
         let Some(pending_stale) = entry.leaving else { return };
-        self.shared.deferred.flush(&self.shared, entry.target.key);
+        self.shared.deferred.flush(&self.shared, ClaimKey::of(&entry.target));
         mark_stale(&self.shared, entry, pending_stale.timestamp, &self.job);
-        self.leaving.remove(entry.target.key, id);
+        self.leaving.remove(ClaimKey::of(&entry.target), id);
         self.entries.remove(&id);
     }
 
     /// Handles the start of a slot.
-    fn on_slot(&mut self, id: u64, now: i64) {
+    fn on_slot(&mut self, id: TargetId, generation: Generation, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let slot = entry.timetable.slot_at(now).max(entry.next_slot);
-        let mut skipped = slot - entry.next_slot;
-        entry.next_slot = slot + 1;
-        self.schedule.add(entry.timetable.slot_start_ms(entry.next_slot), id, entry.generation);
+        let mut skipped = slot.since(entry.next_slot);
+        entry.next_slot = slot.next();
+        self.schedule.add(entry.timetable.slot_start_ms(entry.next_slot), id, generation);
         if entry.running_task.is_some() {
             skipped += u64::from(entry.delayed_slot.replace(slot).is_some());
             self.shared.deps.metrics.slots_skipped.inc_by(skipped);
@@ -491,10 +497,10 @@ impl Driver {
         }
     }
 
-    fn scrape(&mut self, id: u64, slot: u64, now: i64) {
+    fn scrape(&mut self, id: TargetId, slot: SlotNumber, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
-        let key = entry.target.key;
-        if !self.shared.deps.slots.begin(key, slot) {
+        let key = ClaimKey::of(&entry.target);
+        if !self.shared.deps.slots.begin(key.0, slot.0) {
             self.shared.deps.metrics.slots_denied.inc();
             return;
         }
@@ -523,8 +529,8 @@ impl Driver {
         let task = self.running.spawn(attribution::inherit(scrape_task.run())).id();
         (entry.last_started_slot, entry.running_task) = (Some(slot), Some(task));
         self.tasks.insert(task, (id, key));
-        if let Some(first) = self.owned_keys.get_mut(&key) {
-            *first = slot.saturating_add(1).max(*first);
+        if let Some(first) = self.first_unscraped_slot.get_mut(&key) {
+            *first = slot.next().max(*first);
         }
     }
 
@@ -568,9 +574,9 @@ impl Driver {
     }
 
     /// Scrapes a slot that was delayed by the previous scrape, unless the slot has ended.
-    fn scrape_delayed(&mut self, id: u64, slot: u64, now: i64) {
+    fn scrape_delayed(&mut self, id: TargetId, slot: SlotNumber, now: i64) {
         let is_current =
-            self.entries.get(&id).is_some_and(|entry| now < entry.timetable.slot_start_ms(slot + 1));
+            self.entries.get(&id).is_some_and(|entry| now < entry.timetable.slot_start_ms(slot.next()));
         if is_current && self.stopping.is_none() {
             self.scrape(id, slot, now);
         } else {

@@ -11,11 +11,12 @@ use tokio::task::Id;
 use tokio::time::Instant;
 
 use crate::engine::Ownership;
+use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::job::Job;
 use crate::fetch::RequestParts;
 use crate::handover::Handover;
 use crate::series::{ReportSeries, Rules, TargetSeries};
-use crate::slots::{Slots, Timetable};
+use crate::slots::{SlotNumber, Slots, Timetable};
 use crate::target::Target;
 
 /// A target of the set, or one that has left it and still has to end its series.
@@ -26,18 +27,18 @@ pub(super) struct ScheduleEntry {
     pub(super) owned: bool,
     /// Set if the target has left the set.
     pub(super) leaving: Option<PendingStale>,
-    /// Schedule items of other generations are ignored. Generation 0 has no items.
-    pub(super) generation: u64,
+    /// Schedule items of other generations are ignored.
+    pub(super) generation: Option<Generation>,
     /// The next slot.
-    pub(super) next_slot: u64,
+    pub(super) next_slot: SlotNumber,
     /// The last slot of this timetable in which a scrape started.
-    pub(super) last_started_slot: Option<u64>,
+    pub(super) last_started_slot: Option<SlotNumber>,
     /// Present if this node has scraped the target and no scrape is running.
     pub(super) scrape_state: Option<Box<ScrapeState>>,
     /// The running scrape.
     pub(super) running_task: Option<Id>,
     /// A slot that began during a running scrape.
-    pub(super) delayed_slot: Option<u64>,
+    pub(super) delayed_slot: Option<SlotNumber>,
     /// The state from the previous owner, kept until the first scrape. Boxed, because it is large and rare.
     pub(super) handover: Option<Box<Handover>>,
     /// The last sync that added or changed the target.
@@ -62,8 +63,8 @@ impl ScheduleEntry {
             target,
             owned: false,
             leaving: None,
-            generation: 0,
-            next_slot: 0,
+            generation: None,
+            next_slot: SlotNumber::FIRST,
             last_started_slot: None,
             scrape_state: None,
             running_task: None,
@@ -102,7 +103,8 @@ impl ScheduleEntry {
 
     /// Returns staleness markers for all series, including inherited ones that were never scraped here.
     pub(super) fn end(&mut self, timestamp: i64, job: &Arc<Job>) -> Vec<Batch> {
-        let inherited = self.take_handover().map(|handover| handover.end(self.target.key, timestamp, job));
+        let inherited =
+            self.take_handover().map(|handover| handover.end(ClaimKey::of(&self.target), timestamp, job));
         let own = self.scrape_state.take().map(|mut scrape_state| {
             scrape_state.end(timestamp.max(scrape_state.last_timestamp.saturating_add(1)))
         });
@@ -116,7 +118,7 @@ impl ScheduleEntry {
 
     /// Clears all state except the target.
     pub(super) fn reset(&mut self) {
-        self.generation = 0;
+        self.generation = None;
         (self.owned, self.delayed_slot, self.scrape_state, self.handover) = (false, None, None, None);
     }
 }
@@ -269,13 +271,13 @@ impl ScrapeState {
 pub(super) fn apply_handovers(
     handovers: Vec<Handover>,
     targets: &[Arc<Target>],
-    entries: &mut HashMap<u64, ScheduleEntry>,
+    entries: &mut HashMap<TargetId, ScheduleEntry>,
     extra_metrics: bool,
 ) {
     let mut orphans: Vec<Handover> = Vec::new();
     for handover in handovers {
         let is_known = targets.iter().any(|target| target.id == handover.id);
-        match entries.get_mut(&handover.id).filter(|_| is_known) {
+        match entries.get_mut(&TargetId(handover.id)).filter(|_| is_known) {
             Some(entry) if entry.is_fresh() => {
                 // The target counts towards this node's load before its first scrape here.
                 entry.target.status.lock().samples = handover.samples.unwrap_or(handover.live.len());
@@ -285,11 +287,12 @@ pub(super) fn apply_handovers(
             None => orphans.push(handover),
         }
     }
-    let fresh = targets.iter().find(|target| entries.get(&target.id).is_some_and(ScheduleEntry::is_fresh));
+    let fresh =
+        targets.iter().find(|target| entries.get(&TargetId::of(target)).is_some_and(ScheduleEntry::is_fresh));
     if orphans.is_empty() {
         return;
     }
-    let Some(successor) = fresh.and_then(|target| entries.get_mut(&target.id)) else { return };
+    let Some(successor) = fresh.and_then(|target| entries.get_mut(&TargetId::of(target))) else { return };
     let own = successor.take_handover();
     let Target { id, labels, .. } = &*successor.target;
     let empty = || Handover {
@@ -308,9 +311,9 @@ pub(super) fn apply_handovers(
 
 impl Handover {
     /// Returns staleness markers for all series of an abandoned target, including its report series.
-    pub(super) fn end(&self, key: u64, timestamp: i64, job: &Job) -> Vec<Batch> {
+    pub(super) fn end(&self, key: ClaimKey, timestamp: i64, job: &Job) -> Vec<Batch> {
         let all = Self { live: Arc::default(), ..self.clone() }.with_orphan(self, job.config.extra_metrics);
-        let mut series = TargetSeries::new(key, self.labels.clone(), job.rules.clone());
+        let mut series = TargetSeries::new(key.0, self.labels.clone(), job.rules.clone());
         series.inherit(all.live, self.last_timestamp);
         let mut markers = series.end(timestamp.max(self.last_timestamp.saturating_add(1)));
         markers.iter_mut().for_each(|batch| batch.slot = Some(job_slot(timestamp, self.id, job)));

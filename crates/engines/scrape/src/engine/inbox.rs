@@ -8,14 +8,16 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use crate::engine::ids::ClaimKey;
 use crate::engine::job::Job;
 use crate::engine::{ReleasedState as State, StopReason};
+use crate::slots::SlotNumber;
 use crate::target::Target;
 
 /// An ownership change for a key.
 #[derive(Debug)]
 pub(super) enum Command {
-    Own { first_slot: u64, state: Option<Bytes> },
+    Own { first_slot: SlotNumber, state: Option<Bytes> },
     Disown,
     Retire,
 }
@@ -40,13 +42,13 @@ pub(super) struct PendingCommands {
     pub(super) disown_all: bool,
     /// Replaced commands that carry a previous owner's state, which is the only record of the key's series.
     /// They are applied before [`PendingCommands::releases_before`].
-    pub(super) superseded: HashMap<u64, Command>,
-    pub(super) commands: HashMap<u64, Command>,
+    pub(super) superseded: HashMap<ClaimKey, Command>,
+    pub(super) commands: HashMap<ClaimKey, Command>,
     /// Releases that preceded a command for the same key. They are applied before
     /// [`PendingCommands::commands`].
-    pub(super) releases_before: Vec<(u64, ReleaseRequest)>,
+    pub(super) releases_before: Vec<(ClaimKey, ReleaseRequest)>,
     /// Applied after [`PendingCommands::commands`].
-    pub(super) releases: Vec<(u64, ReleaseRequest)>,
+    pub(super) releases: Vec<(ClaimKey, ReleaseRequest)>,
     pub(super) stop: Option<StopReason>,
     /// Whether the driver has stopped.
     closed: bool,
@@ -63,7 +65,7 @@ impl Inbox {
         self.update(|pending| pending.target_update = Some(TargetUpdate { job, targets }));
     }
 
-    pub(super) fn push_command(&self, key: u64, command: Command) {
+    pub(super) fn push_command(&self, key: ClaimKey, command: Command) {
         self.update(|pending| {
             let (before, after) =
                 std::mem::take(&mut pending.releases).into_iter().partition(|(released, _)| *released == key);
@@ -85,7 +87,7 @@ impl Inbox {
         });
     }
 
-    pub(super) fn release(&self, key: u64, request: ReleaseRequest) {
+    pub(super) fn release(&self, key: ClaimKey, request: ReleaseRequest) {
         self.update(|pending| {
             // Dropping the request resolves it with an empty result.
             if !pending.closed {

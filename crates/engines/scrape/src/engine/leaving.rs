@@ -4,39 +4,40 @@
 use hashbrown::HashMap;
 
 use crate::engine::entry::ScheduleEntry;
+use crate::engine::ids::{ClaimKey, TargetId};
 use crate::handover::Handover;
 
 #[derive(Default)]
 pub(super) struct LeavingTargets {
     /// The target IDs by key.
-    targets: HashMap<u64, Vec<u64>>,
+    targets: HashMap<ClaimKey, Vec<TargetId>>,
     /// The inherited state of targets that are not in the set, by key.
-    orphans: HashMap<u64, Vec<Handover>>,
+    orphans: HashMap<ClaimKey, Vec<Handover>>,
 }
 
 impl LeavingTargets {
-    pub(super) fn add(&mut self, key: u64, id: u64) {
+    pub(super) fn add(&mut self, key: ClaimKey, id: TargetId) {
         self.targets.entry(key).or_default().push(id);
     }
 
-    pub(super) fn add_orphans(&mut self, key: u64, handovers: Vec<Handover>) {
+    pub(super) fn add_orphans(&mut self, key: ClaimKey, handovers: Vec<Handover>) {
         if !handovers.is_empty() {
             self.orphans.insert(key, handovers);
         }
     }
 
     /// Removes and returns the inherited state of a key.
-    pub(super) fn take_orphans(&mut self, key: u64) -> Vec<Handover> {
+    pub(super) fn take_orphans(&mut self, key: ClaimKey) -> Vec<Handover> {
         self.orphans.remove(&key).unwrap_or_default()
     }
 
     /// Returns the keys that have inherited state.
-    pub(super) fn orphaned_keys(&self) -> Vec<u64> {
+    pub(super) fn orphaned_keys(&self) -> Vec<ClaimKey> {
         self.orphans.keys().copied().collect()
     }
 
     /// Removes a target that has returned or ended.
-    pub(super) fn remove(&mut self, key: u64, id: u64) {
+    pub(super) fn remove(&mut self, key: ClaimKey, id: TargetId) {
         if let Some(ids) = self.targets.get_mut(&key) {
             ids.retain(|leaving| *leaving != id);
             if ids.is_empty() {
@@ -46,15 +47,15 @@ impl LeavingTargets {
     }
 
     /// Removes and returns the targets of a key.
-    pub(super) fn take(&mut self, key: u64) -> Vec<u64> {
+    pub(super) fn take(&mut self, key: ClaimKey) -> Vec<TargetId> {
         self.targets.remove(&key).unwrap_or_default()
     }
 
     /// Removes the targets of a key, and also takes their schedule entries.
     pub(super) fn take_entries(
         &mut self,
-        key: u64,
-        entries: &mut HashMap<u64, ScheduleEntry>,
+        key: ClaimKey,
+        entries: &mut HashMap<TargetId, ScheduleEntry>,
     ) -> Vec<ScheduleEntry> {
         self.take(key).into_iter().filter_map(|id| entries.remove(&id)).collect()
     }

@@ -5,13 +5,15 @@ use tokio::task::Id;
 
 use crate::engine::ReleasedState as State;
 use crate::engine::entry::{ScheduleEntry, ScrapeState};
+use crate::engine::ids::ClaimKey;
 use crate::engine::inbox::ReleaseRequest;
 use crate::handover::Handover;
+use crate::slots::SlotNumber;
 
 /// The state collected from the targets of a key.
 pub(super) struct PendingRelease {
     request: ReleaseRequest,
-    last_slot: Option<u64>,
+    last_slot: Option<SlotNumber>,
     pub(super) handovers: Vec<Handover>,
     /// The running scrapes.
     running: Vec<Id>,
@@ -59,7 +61,7 @@ impl PendingRelease {
         };
         // The caller may have stopped waiting.
         let _ = self.request.reply.send(State {
-            last_slot: self.last_slot,
+            last_slot: self.last_slot.map(|slot| slot.0),
             state,
             is_interrupted: self.is_interrupted,
         });
@@ -68,11 +70,11 @@ impl PendingRelease {
 
 /// Releases that wait for scrapes, by key.
 #[derive(Default)]
-pub(super) struct PendingReleases(HashMap<u64, Vec<PendingRelease>>);
+pub(super) struct PendingReleases(HashMap<ClaimKey, Vec<PendingRelease>>);
 
 impl PendingReleases {
     /// Completes a release, or keeps it until its last scrape has finished.
-    pub(super) fn submit(&mut self, key: u64, release: PendingRelease) {
+    pub(super) fn submit(&mut self, key: ClaimKey, release: PendingRelease) {
         if release.running.is_empty() {
             release.respond();
         } else {
@@ -81,12 +83,12 @@ impl PendingReleases {
     }
 
     /// Returns whether a release of the key is waiting for a scrape.
-    pub(super) fn contains(&self, key: u64) -> bool {
+    pub(super) fn contains(&self, key: ClaimKey) -> bool {
         self.0.contains_key(&key)
     }
 
     /// Handles a finished scrape of the key. The state is `None` if the scrape ended abnormally.
-    pub(super) fn on_scrape_finished(&mut self, key: u64, task: Id, scrape_state: Option<&ScrapeState>) {
+    pub(super) fn on_scrape_finished(&mut self, key: ClaimKey, task: Id, scrape_state: Option<&ScrapeState>) {
         let Some(waiting) = self.0.get_mut(&key) else { return };
         waiting
             .extract_if(.., |release| release.on_scrape_finished(task, scrape_state))

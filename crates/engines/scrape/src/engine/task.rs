@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::engine::Shared;
 use crate::engine::deferred::DeferredFailure;
 use crate::engine::entry::{ScrapeState, attach_slot, describe_scrape};
+use crate::engine::ids::ClaimKey;
 use crate::fetch::{self, FetchOutcome, ScrapeError};
 use crate::metrics::Metrics;
 use crate::series::{ReportValues, SampleCounts, SeriesError};
@@ -118,7 +119,7 @@ impl ScrapeTask {
         if self.scrape_state.job.rules.honor_metadata {
             self.scrape_state.target.attach_to(&mut batches);
         }
-        let key = self.scrape_state.target.key;
+        let key = ClaimKey::of(&self.scrape_state.target);
         if error.as_ref().is_some_and(may_be_network_failure) {
             let failure =
                 DeferredFailure { start, end: start + elapsed, batches: std::mem::take(&mut batches) };

@@ -1,0 +1,35 @@
+//! The identities that the scheduler keeps apart. The engine's interface passes them as plain numbers.
+
+use crate::target::Target;
+
+/// What a node claims in a cluster. The targets with one key move together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ClaimKey(pub u64);
+
+impl ClaimKey {
+    pub(super) fn of(target: &Target) -> Self {
+        Self(target.key)
+    }
+}
+
+/// Identifies a target within its job. It can recur after the target was removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct TargetId(pub u64);
+
+impl TargetId {
+    pub(super) fn of(target: &Target) -> Self {
+        Self(target.id)
+    }
+}
+
+/// Distinguishes the current schedule item of a target from obsolete ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Generation(u64);
+
+impl Generation {
+    /// Moves to a generation that has not been used, and returns it.
+    pub(super) fn advance(&mut self) -> Self {
+        self.0 += 1;
+        *self
+    }
+}
