@@ -41,6 +41,7 @@ mod pushed_metrics;
 mod queue;
 mod real_prometheus;
 mod real_servers;
+mod relay;
 mod released;
 mod reload;
 mod retry_policy;

@@ -67,15 +67,18 @@ impl Fixture {
 
     /// Returns the numbers of the scrapes that were stored since the last call.
     fn take_stored(&self) -> Vec<u64> {
-        let mut numbers = Vec::new();
-        for request in self.receiver.take().iter().filter(|request| request.uri().path() == "/204") {
-            let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
-            let series = WriteRequest::decode(&body[..]).unwrap().timeseries;
-            let numbered = series.iter().filter(|series| series.labels[0].value == "scrape_number");
-            numbers.extend(numbered.flat_map(|series| &series.samples).map(|sample| sample.value as u64));
-        }
-        numbers
+        let stored = self.receiver.take().into_iter().filter(|request| request.uri().path() == "/204");
+        stored.flat_map(|request| scrape_numbers(request.body())).collect()
     }
+}
+
+/// Returns the values of `scrape_number` in the body of a remote-write request.
+pub fn scrape_numbers(body: &[u8]) -> Vec<u64> {
+    let body = snap::raw::Decoder::new().decompress_vec(body).unwrap();
+    let series = WriteRequest::decode(&body[..]).unwrap().timeseries;
+
+    let numbered = series.iter().filter(|series| series.labels[0].value == "scrape_number");
+    numbered.flat_map(|series| &series.samples).map(|sample| sample.value as u64).collect()
 }
 
 /// Starts a target with the series `scrape_number` and `padding` others. Also returns its count of scrapes.
@@ -93,7 +96,7 @@ pub async fn counting_target(padding: usize) -> (Server, Arc<AtomicU64>) {
     (target.await, scrapes)
 }
 
-async fn wait_until_ready(address: &str) {
+pub async fn wait_until_ready(address: &str) {
     wait_until("the node is ready", TIMEOUT, async || ready(address).await.0 == 200).await;
 }
 

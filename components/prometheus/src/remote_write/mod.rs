@@ -6,6 +6,7 @@ mod arguments;
 mod deduplication;
 mod ordering;
 mod post;
+mod relay;
 mod series;
 mod tenant;
 
@@ -35,6 +36,7 @@ use arguments::Endpoint;
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
+use relay::Relay;
 use series::ActiveSeries;
 
 /// Exports of `prometheus.remote_write`.
@@ -154,7 +156,10 @@ impl Writer for RemoteWrite {
             )
         });
         let ordering = self.ordering.as_ref().map(|ordering| ordering.register(name, &delivery, dir));
-        Ok(StartedEndpoint { delivery: RunningEndpoint { delivery, transfer, ordering }, consumer })
+        let cluster = setup.services().get::<Cluster>();
+        let relay = cluster.map(|cluster| Relay::start(&cluster, setup.id(), endpoint, &delivery));
+
+        Ok(StartedEndpoint { delivery: RunningEndpoint { delivery, transfer, ordering, relay }, consumer })
     }
 
     fn tick(&self) {
@@ -172,11 +177,16 @@ pub struct RunningEndpoint {
     /// Its registration for sending and receiving backlog transfers.
     transfer: Option<Transfer<QueuedBatch>>,
     ordering: Option<OrderingRegistration>,
+    relay: Option<Relay>,
 }
 
 impl RunningDelivery for RunningEndpoint {
     fn status(&self) -> Status {
-        self.delivery.status()
+        let mut status = self.delivery.status();
+
+        // A relay delivers the samples, but the operator must still repair this node.
+        status.retrying = status.retrying.or_else(|| self.relay.as_ref()?.failure());
+        status
     }
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {

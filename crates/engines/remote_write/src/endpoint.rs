@@ -19,9 +19,9 @@ use crate::encode::{Content, Encoder, Message, Relabel, Tally};
 use crate::metadata::{self, FamilyTracker};
 use crate::metrics::{EndpointMetrics, Metrics};
 use crate::negotiation::Negotiation;
-use crate::probe::Prober;
 use crate::reports::Reporter;
 use crate::retention::{Retention, now_millis};
+use crate::route::Route;
 use crate::send::{BoxedPost, Post, box_post};
 use crate::sender::{Encoders, Sender};
 use crate::tenants::Router;
@@ -37,7 +37,7 @@ pub struct Delivery {
     /// The task that sends metadata.
     _tasks: JoinSet<()>,
     input: Arc<EndpointInput>,
-    prober: Prober,
+    route: Route,
     metrics_guard: MetricsGuard,
 }
 
@@ -105,10 +105,10 @@ impl Delivery {
         if let Some(config) = sender.config.metadata.clone() {
             tasks.spawn_on(attribution::inherit(metadata::run(sender.clone(), config)), handle);
         }
-        let prober = Prober(sender.clone());
+        let route = Route(sender.clone());
         let queue = opened.start(sender, handle);
         let metrics_guard = MetricsGuard(metrics);
-        Ok(Self { queue, _tasks: tasks, input, prober, metrics_guard })
+        Ok(Self { queue, _tasks: tasks, input, route, metrics_guard })
     }
 
     /// Returns the input for batches. After shutdown, it drops and counts them.
@@ -137,14 +137,14 @@ impl Delivery {
     /// Returns the adapter for exchanging backlogs with other nodes.
     #[must_use]
     pub fn backlog_adapter(&self) -> Arc<dyn Adapter<QueuedBatch>> {
-        let external_labels = self.prober.0.config.external_labels.clone();
+        let external_labels = self.route.0.config.external_labels.clone();
         Arc::new(BacklogAdapter::new(self.input.clone(), external_labels))
     }
 
-    /// Returns a prober that uses the endpoint's client.
+    /// Returns the way to the receiver.
     #[must_use]
-    pub fn prober(&self) -> Prober {
-        self.prober.clone()
+    pub fn route(&self) -> Route {
+        self.route.clone()
     }
 
     /// Stops accepting data, flushes the queue and stops. See [`delivery::Delivery::shutdown`].
@@ -189,7 +189,8 @@ fn sender(
         negotiation: Negotiation::new(config.encoding),
         reporter,
         families,
-        post,
+        direct: post,
+        relay: Mutex::default(),
         templates: Mutex::default(),
         config,
     }

@@ -16,10 +16,10 @@ mod endpoint;
 mod metadata;
 mod metrics;
 mod negotiation;
-mod probe;
 mod replica;
 mod reports;
 mod retention;
+mod route;
 mod send;
 mod sender;
 mod tenants;
@@ -36,8 +36,8 @@ pub use encode::{Content, Message, Relabel, Tally};
 pub use endpoint::{Delivery, EndpointQueue, MetricsGuard};
 pub use metrics::Metrics;
 pub use negotiation::{Compression, Encoding};
-pub use probe::{ProbeResult, Prober};
 pub use retention::Retention;
+pub use route::{ProbeResult, Route};
 pub use send::{
     EXCERPT_BYTES, Post, PostError, RETRY_ATTEMPT, Response, VERSION, VICTORIA_METRICS_VERSION,
     WrittenCounts, written,

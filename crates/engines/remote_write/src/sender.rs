@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use delivery::{BuiltRequest, Outcome, Protocol};
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
@@ -34,7 +35,10 @@ pub(crate) struct Sender {
     pub negotiation: Negotiation,
     pub reporter: Arc<Reporter>,
     pub families: Arc<FamilyTracker>,
-    pub post: BoxedPost,
+    /// The endpoint's own client.
+    pub direct: BoxedPost,
+    /// Replaces that client while it cannot reach the receiver.
+    pub relay: Mutex<Option<BoxedPost>>,
     /// The template statistics at the last tick.
     pub templates: Mutex<[TemplateUsage; 4]>,
 }
@@ -224,6 +228,12 @@ impl Sender {
         headers
     }
 
+    /// Sends a request through the relay, or directly if there is none.
+    pub fn post(&self, headers: HeaderMap, body: Bytes) -> BoxFuture<'static, Result<Response, PostError>> {
+        let relay = self.relay.lock();
+        relay.as_ref().unwrap_or(&self.direct)(headers, body)
+    }
+
     fn count_for_tenant(&self, request: &EncodedRequest, counts: TenantCounts) {
         self.reporter.metrics.tenants.count(request.tenant.as_ref(), counts);
     }
@@ -292,7 +302,7 @@ impl Sender {
     }
 
     async fn attempt(&self, encoded: &EncodedRequest, retries: u32) -> Result<Response, PostError> {
-        let Self { config, reporter, post, .. } = self;
+        let Self { config, reporter, .. } = self;
         let mut headers = self.headers(encoded.encoding, encoded.tenant.as_deref());
         if retries > 0 {
             headers.insert(send::RETRY_ATTEMPT, HeaderValue::from(retries));
@@ -301,7 +311,7 @@ impl Sender {
         reporter.metrics.bytes.inc_by(encoded.body.len() as u64);
         let started = Instant::now();
         let span = reporter.span(encoded.counts.sent, encoded.body.len(), retries);
-        let request = post(headers, encoded.body.clone()).instrument(span.clone());
+        let request = self.post(headers, encoded.body.clone()).instrument(span.clone());
         let result = timeout(config.remote_timeout, request).await;
         reporter.metrics.duration.observe(started.elapsed().as_secs_f64());
         let result = result.unwrap_or_else(|_| {

@@ -19,7 +19,7 @@ use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
 use remote_write::{
-    BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, ProbeResult, Prober,
+    BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, ProbeResult, Route,
 };
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
@@ -109,7 +109,7 @@ struct BacklogReporter {
 
 #[derive(Clone)]
 enum BacklogSource {
-    Live { queue: Arc<EndpointQueue>, prober: Prober },
+    Live { queue: Arc<EndpointQueue>, route: Route },
     Stopped { report: Arc<BacklogReport>, at: Instant },
 }
 
@@ -144,7 +144,7 @@ impl SampleOrdering {
             None => AbsentNodes::load(directory, Instant::now()),
         };
         let reporter = Arc::new(BacklogReporter {
-            backlog: Mutex::new(BacklogSource::Live { queue: queue.clone(), prober: delivery.prober() }),
+            backlog: Mutex::new(BacklogSource::Live { queue: queue.clone(), route: delivery.route() }),
             absent: Mutex::new(absent),
             held_sources: Mutex::default(),
         });
@@ -158,7 +158,7 @@ impl SampleOrdering {
             queue_id: QueueId::new(&self.component, name),
             endpoints: self.endpoints.clone(),
         };
-        let probes = Probes { peers: peers.clone(), prober: delivery.prober() };
+        let probes = Probes { peers: peers.clone(), route: delivery.route() };
         let rounds = OrderingTask::new(probes.clone(), queue.clone(), reporter.clone(), directory, self.wait);
         let status = self.cluster.discovery_status(&self.component);
 
@@ -216,11 +216,11 @@ impl Endpoints {
             }
             Request::Probe(address) => {
                 let backlog = self.find(&address)?.backlog.lock().clone();
-                let BacklogSource::Live { prober, .. } = backlog else {
+                let BacklogSource::Live { route, .. } = backlog else {
                     return Err("the endpoint has stopped".to_owned());
                 };
 
-                let accepted = prober.probe().await == ProbeResult::Accepted;
+                let accepted = route.probe().await == ProbeResult::Accepted;
                 Ok(messages::encode(&ProbeResponse { accepted }))
             }
         }

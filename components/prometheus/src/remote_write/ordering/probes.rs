@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::{DiscoveryStatus, State};
 use futures_util::future::join_all;
-use remote_write::{ProbeResult, Prober};
+use remote_write::{ProbeResult, Route};
 use tokio::time::sleep;
 
 use super::PeerClient;
@@ -24,7 +24,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(super) struct Probes {
     pub peers: PeerClient,
-    pub prober: Prober,
+    pub route: Route,
 }
 
 impl Probes {
@@ -40,7 +40,7 @@ impl Probes {
                 continue;
             }
 
-            let ProbeResult::Blocked(cause) = self.prober.probe().await else { return };
+            let ProbeResult::Blocked(cause) = self.route.probe().await else { return };
             if !self.probe_from(&working).await.contains(&true) {
                 return;
             }
@@ -53,7 +53,7 @@ impl Probes {
     /// Returns whether the receiver accepts a probe of this node, but not those of the `failing` peers.
     pub async fn is_reachable_only_here(&self, failing: &[&str]) -> bool {
         for _ in 0..CONSISTENT_PROBES {
-            if self.prober.probe().await != ProbeResult::Accepted {
+            if self.route.probe().await != ProbeResult::Accepted {
                 return false;
             }
         }

@@ -110,7 +110,7 @@ async fn attempt(
     headers: HeaderMap,
     body: &Bytes,
 ) -> Result<send::Response, send::PostError> {
-    let result = timeout(sender.config.remote_timeout, (sender.post)(headers, body.clone())).await;
+    let result = timeout(sender.config.remote_timeout, sender.post(headers, body.clone())).await;
     result.unwrap_or_else(|_| Err(send::PostError("metadata request timed out".into())))
 }
 

@@ -1,0 +1,82 @@
+//! The way to the receiver: tests it with a request that has no samples, and replaces it with a relay.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName};
+use tokio::time::timeout;
+
+use crate::classify::describe;
+use crate::encode::Message;
+use crate::negotiation::{Compression, Encoding};
+use crate::send::{self, Post, PostError, Response};
+use crate::sender::Sender;
+
+/// The snappy block of an empty message.
+const EMPTY_REQUEST: &[u8] = &[0];
+/// The encoding that every receiver supports.
+const PROBE_ENCODING: Encoding = Encoding { message: Message::V1, compression: Compression::Snappy };
+/// How long a probe waits for its response.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The statuses that depend on the credentials or the URL, and not on the content of a request.
+const BLOCKING_STATUSES: [u16; 4] = [401, 403, 404, 407];
+
+/// The result of a probe. A receiver may accept a request without samples while it is unable to store any, so
+/// only a difference between two nodes is conclusive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ProbeResult {
+    /// The receiver accepted the request.
+    Accepted,
+    /// The receiver is unreachable, or rejects this node's credentials or URL. The text describes the cause.
+    Blocked(String),
+    /// The receiver, or a proxy on the way, responded with a server error. The text describes it.
+    Unavailable(String),
+    /// The receiver responded with another error.
+    Failed,
+}
+
+/// The way from an endpoint to its receiver. As a [`Post`], it sends with the endpoint's own client. Neither
+/// those requests nor probes count in the endpoint's metrics.
+#[derive(Clone)]
+pub struct Route(pub(crate) Arc<Sender>);
+
+impl Route {
+    /// Sends one probe with the endpoint's own client.
+    pub async fn probe(&self) -> ProbeResult {
+        self.probe_through(self).await
+    }
+
+    /// Sends one probe with `client`.
+    pub async fn probe_through(&self, client: &impl Post) -> ProbeResult {
+        let request = client.post(self.0.headers(PROBE_ENCODING, None), Bytes::from_static(EMPTY_REQUEST));
+
+        let Ok(result) = timeout(PROBE_TIMEOUT, request).await else {
+            return ProbeResult::Blocked(format!("no response within {} s", PROBE_TIMEOUT.as_secs()));
+        };
+        match &result {
+            Ok(response) if response.status < 300 => ProbeResult::Accepted,
+            Ok(response) if response.status >= 500 => ProbeResult::Unavailable(describe(&result)),
+            Ok(response) if !BLOCKING_STATUSES.contains(&response.status) => ProbeResult::Failed,
+            Ok(_) | Err(_) => ProbeResult::Blocked(describe(&result)),
+        }
+    }
+
+    /// Sends the endpoint's further requests with `relay`, or with its own client again if that is `None`.
+    pub fn set_relay(&self, relay: Option<impl Post>) {
+        *self.0.relay.lock() = relay.map(send::box_post);
+    }
+
+    /// Returns whether the endpoint sets this header on requests itself.
+    #[must_use]
+    pub fn is_protocol_header(&self, name: &HeaderName) -> bool {
+        [send::RETRY_ATTEMPT, send::VICTORIA_METRICS_VERSION].contains(name)
+            || self.0.headers(PROBE_ENCODING, Some("tenant")).contains_key(name)
+    }
+}
+
+impl Post for Route {
+    async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Response, PostError> {
+        (self.0.direct)(headers, body).await
+    }
+}
