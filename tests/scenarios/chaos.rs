@@ -18,23 +18,26 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-async fn assert_seed_passes(seed: &str) {
+async fn assert_seed_passes(seed: &str, impairment: &str) {
     with_deadlines(async || {
-        let output = chaos(&["--seed", seed, "--output", "json"]).await;
+        let output = chaos(&["--seed", seed, "--impairment", impairment, "--output", "json"]).await;
         let summary: Value = serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|error| panic!("{error}: {}", text(&output.stderr)));
         let report = &summary["seeds"][0];
+        assert!(report["delivered"].as_u64() > Some(36), "{summary:#}");
+        assert!(report["aggregates"]["exact"].as_u64() > Some(0), "{summary:#}");
 
         let violations = report["violations"].as_array().unwrap();
         if let Some(first) = violations.first() {
-            let are_deadlines = violations.iter().all(|violation| violation["kind"] == "missed_scrape");
+            let are_deadlines = violations
+                .iter()
+                .all(|violation| violation["kind"] == "missed_scrape" || violation["kind"] == "late_sample");
             assert!(are_deadlines, "{summary:#}");
             return expect_on_time(false, format_args!("{}\n{summary:#}", first["message"]));
         }
 
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-        assert!(summary["passed"] == true && report["delivered"].as_u64() > Some(36), "{summary:#}");
-        assert!(report["aggregates"]["exact"].as_u64().unwrap() > 0, "{summary:#}");
+        assert_eq!(summary["passed"], true, "{summary:#}");
         assert_eq!(report["dir"], Value::Null, "a seed that passes leaves no files");
     })
     .await;
@@ -42,17 +45,17 @@ async fn assert_seed_passes(seed: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_targets_and_discovery_survive_restarts_during_outage() {
-    assert_seed_passes("29").await;
+    assert_seed_passes("29", "none").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kills_and_component_rename_during_outage_stay_within_loss_bound() {
-    assert_seed_passes("44").await;
+    assert_seed_passes("44", "none").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_survive_kills_and_a_rollout_of_new_params() {
-    assert_seed_passes("57").await;
+    assert_seed_passes("57", "none").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

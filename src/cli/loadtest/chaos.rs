@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
-use loadtest::chaos::{self, Schedule, SeedReport, Seeds};
+use loadtest::chaos::{self, Impairment, Schedule, SeedReport, Seeds};
 
 use super::{Output, existing_binary};
 use crate::cli::scenario::{engine_options, exit_code, runtime, usage_error};
@@ -28,6 +28,9 @@ pub(super) struct Chaos {
     #[arg(long, value_name = "COUNT", default_value_t = 2)]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: u8,
+    /// The impairment of every schedule [default: determined by the seed]
+    #[arg(long, value_enum)]
+    impairment: Option<Impairment>,
     /// Print the schedules and exit
     #[arg(long)]
     print_schedule: bool,
@@ -51,7 +54,8 @@ pub(super) struct Chaos {
 impl Chaos {
     pub(super) fn execute(self) -> Result<ExitCode> {
         if self.print_schedule {
-            let schedules: Vec<_> = self.seed.0.iter().copied().map(Schedule::new).collect();
+            let schedules: Vec<_> =
+                self.seed.0.iter().map(|seed| Schedule::new(*seed, self.impairment)).collect();
             match self.output {
                 Output::Table => schedules.iter().for_each(|schedule| println!("{schedule}")),
                 Output::Json => println!("{}", serde_json::to_string_pretty(&schedules)?),
@@ -66,6 +70,7 @@ impl Chaos {
             dir: self.dir,
             jobs: self.jobs.into(),
             aggregation: !self.no_aggregation,
+            impairment: self.impairment,
         };
         let progress = |report: &SeedReport| match self.output {
             Output::Table => println!("{report}"),

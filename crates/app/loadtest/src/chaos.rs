@@ -8,6 +8,7 @@ mod allowance;
 mod backend;
 mod config;
 mod driver;
+mod freshness;
 mod history;
 mod report;
 mod schedule;
@@ -22,8 +23,9 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use crate::process::interrupted;
+pub use backend::{Backend, StoredScrape};
 pub use report::{SeedReport, Summary};
-pub use schedule::Schedule;
+pub use schedule::{Impairment, Schedule};
 
 /// The maximum number of seeds in one invocation. Their reports stay in memory.
 const MAX_SEEDS: u64 = 10_000;
@@ -71,6 +73,8 @@ pub struct Options {
     pub jobs: usize,
     /// Whether the nodes also run `prometheus.aggregate`, whose outputs are then verified.
     pub aggregation: bool,
+    /// Replaces the impairment that each seed determines.
+    pub impairment: Option<Impairment>,
 }
 
 /// A problem that prevents all seeds from running.
@@ -112,7 +116,11 @@ pub async fn run(
         while running.len() < options.jobs.max(1)
             && let Some(seed) = pending_seeds.next()
         {
-            running.spawn(driver::run(Arc::clone(&options), Schedule::new(*seed), has_backlog_wait));
+            running.spawn(driver::run(
+                Arc::clone(&options),
+                Schedule::new(*seed, options.impairment),
+                has_backlog_wait,
+            ));
         }
         tokio::select! {
             () = &mut interrupt => break true,

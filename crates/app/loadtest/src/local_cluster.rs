@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use crate::process::{ProcessError, Stopped};
 pub use crate::relay::PartitionMode;
 use crate::relay::{Partition, Partitions};
+use crate::targets::Delay;
 pub use node::{Node, State};
 pub use status::{ActiveTarget, FetchError, Peer, metric_sum};
 
@@ -135,6 +136,7 @@ pub(crate) struct SharedState {
     /// The configuration for nodes that start from now on.
     pub(crate) config: Mutex<String>,
     pub(crate) partitions: Partitions,
+    pub(crate) link_delay: Arc<Delay>,
 }
 
 impl LocalCluster {
@@ -147,7 +149,13 @@ impl LocalCluster {
         let requested = options.nodes;
         let (dir, temporary) = directory(options.dir.as_deref())?;
         let config = Mutex::new(options.config.clone());
-        let shared = Arc::new(SharedState { options, dir, config, partitions: Partitions::default() });
+        let shared = Arc::new(SharedState {
+            options,
+            dir,
+            config,
+            partitions: Partitions::default(),
+            link_delay: Arc::default(),
+        });
         let cluster =
             Self { shared, nodes: Mutex::default(), started: AtomicUsize::new(0), _temporary: temporary };
         if requested > 0 {
@@ -256,6 +264,11 @@ impl LocalCluster {
         })
     }
 
+    /// Delays the traffic between nodes in each direction, if the cluster has relays.
+    pub(crate) fn set_link_delay(&self, delay: Duration) {
+        self.shared.link_delay.set(delay);
+    }
+
     /// Heals one partition.
     pub fn heal(&self, partition_id: u64) {
         self.shared.partitions.heal(partition_id);
@@ -268,7 +281,9 @@ impl LocalCluster {
 
     /// Returns the advertised addresses of the running nodes.
     fn addresses(&self) -> Vec<String> {
-        self.nodes.lock().iter().filter(|n| n.is_alive()).map(|n| n.advertised()).collect()
+        let nodes = self.nodes.lock();
+        let running = nodes.iter().filter(|node| node.is_alive() && node.state() != State::Paused);
+        running.map(|node| node.advertised()).collect()
     }
 
     /// Adds a node without starting it.

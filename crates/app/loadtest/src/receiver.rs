@@ -348,6 +348,9 @@ impl Shared {
                 return text(StatusCode::PAYLOAD_TOO_LARGE, "the body is truncated or larger than 32 MiB");
             }
         };
+        if self.faults.is_denied(sender) {
+            return text(StatusCode::UNAUTHORIZED, "injected failure: the token has expired");
+        }
         if let Some(failure) = self.faults.next_failure() {
             return failure_response(failure);
         }

@@ -1,6 +1,6 @@
-//! TCP relays that simulate network partitions. Each node advertises its relay's address, so all traffic
-//! between nodes passes through a relay. Partitioned connections either stall, as if packets were dropped, or
-//! are reset. Traffic to targets and the receiver is unaffected.
+//! TCP relays that simulate network partitions and slow links. Each node advertises its relay's address, so
+//! all traffic between nodes passes through a relay. Partitioned connections either stall, as if packets were
+//! dropped, or are reset. Traffic to targets and the receiver is unaffected.
 
 mod socket_owner;
 
@@ -10,16 +10,21 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::try_join;
 use parking_lot::Mutex;
-use tokio::io::copy_bidirectional;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::http::LOOPBACK;
+use crate::targets::Delay;
 
 /// The maximum number of connections per relay. A node has a few per peer.
 const MAX_CONNECTIONS: usize = 4096;
+/// The bytes that a connection forwards at a time, and therefore per delay of a slow link.
+const BUFFER_BYTES: usize = 64 << 10;
 /// The delay after a failed accept, which prevents a busy loop when file descriptors run out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
@@ -85,7 +90,7 @@ pub(crate) struct Relay {
 impl Relay {
     /// Starts the relay of `node` on an ephemeral loopback port. Set its upstream with
     /// [`Self::set_upstream`].
-    pub(crate) fn start(node: &str, partitions: &Partitions) -> std::io::Result<Self> {
+    pub(crate) fn start(node: &str, partitions: &Partitions, delay: Arc<Delay>) -> std::io::Result<Self> {
         let listener = std::net::TcpListener::bind(LOOPBACK)?;
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
@@ -96,6 +101,7 @@ impl Relay {
             relay: address,
             upstream: Arc::clone(&upstream),
             partitions: partitions.0.subscribe(),
+            delay,
         };
         Ok(Self { address, upstream, accept_task: tokio::spawn(accept(listener, context)) })
     }
@@ -122,6 +128,7 @@ impl Drop for Relay {
 struct RelayContext {
     node: String,
     relay: SocketAddr,
+    delay: Arc<Delay>,
     upstream: Arc<Mutex<SocketAddr>>,
     partitions: watch::Receiver<Arc<Vec<(u64, Partition)>>>,
 }
@@ -166,8 +173,13 @@ async fn copy_unless_partitioned(
     from: SocketAddr,
     context: &mut RelayContext,
 ) -> bool {
+    let delay = context.delay.clone();
+    let (from_client, to_client) = client.split();
+    let (from_server, to_server) = server.split();
+
     // Keep the same future across stalls, so that data it has buffered is not lost.
-    let mut copied = pin!(copy_bidirectional(client, server));
+    let mut copied =
+        pin!(try_join(copy(from_client, to_server, &delay), copy(from_server, to_client, &delay)));
     loop {
         if !context.wait_until_open(from).await {
             return false;
@@ -176,6 +188,19 @@ async fn copy_unless_partitioned(
             _ = &mut copied => return true,
             changed = context.partitions.changed() => if changed.is_err() { return true },
         }
+    }
+}
+
+async fn copy(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, delay: &Delay) -> std::io::Result<()> {
+    let mut buffer = vec![0; BUFFER_BYTES];
+    loop {
+        let length = from.read(&mut buffer).await?;
+        if length == 0 {
+            return to.shutdown().await;
+        }
+
+        delay.wait().await;
+        to.write_all(&buffer[..length]).await?;
     }
 }
 
@@ -220,14 +245,12 @@ impl RelayContext {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-
     use super::*;
 
     /// Starts an echo server behind a relay.
     async fn echo() -> (Relay, Partitions) {
         let partitions = Partitions::default();
-        let relay = Relay::start("node-1", &partitions).unwrap();
+        let relay = Relay::start("node-1", &partitions, Arc::default()).unwrap();
         let listener = TcpListener::bind(LOOPBACK).await.unwrap();
         relay.set_upstream(listener.local_addr().unwrap());
         tokio::spawn(async move {

@@ -43,7 +43,8 @@ impl ProcessStats {
 }
 
 /// Returns the total size of the files in a directory, recursively.
-pub(crate) fn dir_size(dir: &Path) -> u64 {
+#[must_use]
+pub fn dir_size(dir: &Path) -> u64 {
     let size = |entry: std::fs::DirEntry| {
         let metadata = entry.metadata().ok()?;
         Some(if metadata.is_dir() { dir_size(&entry.path()) } else { metadata.len() })

@@ -60,6 +60,8 @@ struct Shared {
     clients: ClientNames,
     body_bytes: AtomicU64,
     discovery_delay: Delay,
+    /// The client whose discovery requests fail.
+    stale_client: parking_lot::Mutex<Option<String>>,
 }
 
 /// The addresses that service discovery advertises.
@@ -82,14 +84,14 @@ struct Target {
 
 /// A response delay in milliseconds that can change at run time.
 #[derive(Debug, Default)]
-struct Delay(AtomicU64);
+pub(crate) struct Delay(AtomicU64);
 
 impl Delay {
-    fn set(&self, delay: Duration) {
+    pub(crate) fn set(&self, delay: Duration) {
         self.0.store(delay.as_millis() as u64, Ordering::Relaxed);
     }
 
-    async fn wait(&self) {
+    pub(crate) async fn wait(&self) {
         let millis = self.0.load(Ordering::Relaxed);
         if millis > 0 {
             tokio::time::sleep(Duration::from_millis(millis)).await;
@@ -233,6 +235,11 @@ impl Targets {
         self.shared.discovery_delay.set(delay);
     }
 
+    /// Makes the discovery requests of one node fail, or those of none. See [`NODE_HEADER`].
+    pub(crate) fn fail_discovery_for(&self, node: Option<&str>) {
+        *self.shared.stale_client.lock() = node.map(str::to_owned);
+    }
+
     /// Returns the number of scrapes that a target has served, which is its latest `probe_seq`.
     #[must_use]
     pub fn served(&self, target: usize) -> u64 {
@@ -270,6 +277,7 @@ impl Shared {
             clients: ClientNames::default(),
             body_bytes: AtomicU64::new(0),
             discovery_delay: Delay::default(),
+            stale_client: <_>::default(),
             options,
         }
     }
@@ -370,6 +378,9 @@ impl Handler for Shared {
         let target =
             path.strip_prefix("/t/").and_then(|p| p.strip_suffix("/metrics")).and_then(|t| t.parse().ok());
         match (path, target) {
+            ("/sd", _) if self.stale_client.lock().as_deref() == Some(client(request.headers())) => {
+                text(StatusCode::SERVICE_UNAVAILABLE, "injected failure: discovery is down for this node")
+            }
             ("/sd", _) => {
                 self.discovery_delay.wait().await;
                 self.discovery(request_host(&request))

@@ -3,7 +3,7 @@
 //!
 //! Every rule starts from an observed event, and every time limit is extended by the observed CPU wait.
 
-use super::history::{History, Kill, Stall, TimeRange};
+use super::history::{History, ImpairedNode, Kill, Stall, TimeRange};
 use crate::aggregation::{Periods, Setup};
 use crate::targets::Scrape;
 
@@ -44,6 +44,10 @@ pub(super) enum Allowance {
     Resent,
     /// The machine did not give a process enough CPU time.
     Overload,
+    /// Both sides of a partition scraped the target, or its move crossed the partition.
+    Partition,
+    /// The node was suspended.
+    Stall,
 }
 
 /// A slot without a scrape.
@@ -53,6 +57,36 @@ pub(super) struct MissedSlot<'a> {
     /// The nodes that scraped the target directly before and after the gap, where known.
     pub(super) before: Option<&'a str>,
     pub(super) after: Option<&'a str>,
+}
+
+fn takeover_deadline_ms(history: &History, kill: &Kill) -> i64 {
+    kill.span.to_ms + history.detection_ms + TAKEOVER_MS
+}
+
+/// Returns the node if its impairment can have affected the time `at_ms`.
+fn impaired_at<'a>(history: &History, impaired: &'a Option<ImpairedNode>, at_ms: i64) -> Option<&'a str> {
+    let ImpairedNode { node, span } = impaired.as_ref()?;
+    let affected = TimeRange::new(span.from_ms - history.interval_ms - UNSENT_MS, span.to_ms + RECOVERY_MS);
+    affected.contains(at_ms).then_some(node)
+}
+
+/// Two nodes scraped a target in one slot.
+pub(super) fn second_owner(history: &History, at_ms: i64) -> Option<Allowance> {
+    let partition = impaired_at(history, &history.partition, at_ms).map(|_| Allowance::Partition);
+    partition.or_else(|| freeze(history, at_ms))
+}
+
+/// A scrape that did not arrive because a suspension interrupted it, or because the other side of a partition
+/// stored one with the same timestamp.
+pub(super) fn superseded_scrape(history: &History, target: usize, scrape: &Scrape) -> Option<Allowance> {
+    if impaired_at(history, &history.suspension, scrape.at_ms) == Some(&scrape.client) {
+        return Some(Allowance::Stall);
+    }
+
+    let mut by_other_nodes = history.scrapes[target].iter().filter(|other| other.client != scrape.client);
+    let is_duplicate =
+        by_other_nodes.any(|other| (other.at_ms - scrape.at_ms).abs() < history.interval_ms / 2);
+    second_owner(history, scrape.at_ms).filter(|_| is_duplicate)
 }
 
 pub(super) fn missed_slot(history: &History, slot: &MissedSlot<'_>) -> Option<Allowance> {
@@ -65,12 +99,23 @@ pub(super) fn missed_slot(history: &History, slot: &MissedSlot<'_>) -> Option<Al
             || kill.span.from_ms - kill.ready_ms < RAMP_UP_MS;
         let waited =
             history.waited_ms(TimeRange::new(kill.span.from_ms, slot.at_ms), |n| Some(n) == slot.after);
-        let window = TimeRange::new(kill.span.from_ms - interval, kill.span.to_ms + TAKEOVER_MS + waited);
+        let window =
+            TimeRange::new(kill.span.from_ms - interval, takeover_deadline_ms(history, kill) + waited);
         (was_owner || was_moving) && window.contains(slot.at_ms)
     };
     if history.kills.iter().any(caused_by) {
         return Some(Allowance::Takeover);
     }
+
+    // A target that stays on a healthy node misses nothing.
+    let is_involved = |node| slot.before.is_none() || slot.before != slot.after || slot.before == Some(node);
+    if impaired_at(history, &history.suspension, slot.at_ms).is_some_and(is_involved) {
+        return Some(Allowance::Stall);
+    }
+    if impaired_at(history, &history.partition, slot.at_ms).is_some_and(is_involved) {
+        return Some(Allowance::Partition);
+    }
+
     // A slot is skipped only if the delays add up to the idle part of an interval.
     let around = TimeRange::new(slot.at_ms - interval, slot.at_ms + interval);
     let waited = history.waited_ms(around, |node| [slot.before, slot.after].contains(&Some(node)));
@@ -151,7 +196,7 @@ pub(super) fn out_of_order(history: &History, timestamp_ms: i64, arrival_ms: i64
             && !history.outages.iter().any(covers_last_seconds)
     };
     let is_unawaited = history.kills.iter().any(is_from_last_seconds);
-    is_unawaited.then_some(Allowance::LastSeconds).or_else(|| freeze(history, timestamp_ms))
+    is_unawaited.then_some(Allowance::LastSeconds).or_else(|| second_owner(history, timestamp_ms))
 }
 
 /// An exact copy of a sample. `between` spans the two arrivals.
@@ -174,7 +219,7 @@ pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
         let kills = history.kills.iter().map(|other| other.span.from_ms);
         let first_ms =
             kills.filter(|at_ms| *at_ms >= kill.span.from_ms - hold_ms).fold(kill.span.from_ms, i64::min);
-        let takeover = TimeRange::new(kill.span.from_ms, kill.span.to_ms + TAKEOVER_MS);
+        let takeover = TimeRange::new(kill.span.from_ms, takeover_deadline_ms(history, kill));
         // The first scrape after the takeover only sets a baseline.
         let recovered_ms = takeover.to_ms + history.interval_ms;
         // A kill cannot affect the windows that had already arrived.
@@ -184,6 +229,9 @@ pub(super) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
         if waited_ms > 0 {
             periods.overloaded.push(recovered_ms..recovered_ms + waited_ms);
         }
+    }
+    for ImpairedNode { span, .. } in history.partition.iter().chain(&history.suspension) {
+        periods.excluded.push(span.from_ms - undelivered_ms..span.to_ms + RECOVERY_MS + history.interval_ms);
     }
     for stall in &history.stalls {
         let (from_ms, to_ms) = (stall.span.from_ms - undelivered_ms, stall.span.to_ms);

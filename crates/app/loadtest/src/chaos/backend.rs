@@ -25,9 +25,22 @@ const MAX_WRITES: usize = 500_000;
 /// Further invalid requests are not recorded.
 const MAX_BAD_REQUESTS: usize = 1_000;
 
-/// See the module documentation.
+/// A remote-write handler that stores and rejects samples as Prometheus does.
 #[derive(Debug, Default)]
-pub(super) struct Backend(Mutex<State>);
+pub struct Backend {
+    state: Mutex<State>,
+    /// Whether only `probe_seq` and the report series are stored, which begin and end a scrape.
+    skips_padding: bool,
+}
+
+/// A scrape whose `up` sample was stored. Times are Unix milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredScrape {
+    /// The timestamp of the sample.
+    pub timestamp_ms: i64,
+    /// When it was stored.
+    pub arrival_ms: i64,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -51,14 +64,29 @@ struct SeriesIdentity<'a> {
 }
 
 impl Backend {
+    /// Creates a backend for targets that are too large to record every sample.
+    pub(super) fn without_padding() -> Self {
+        Self { skips_padding: true, ..Self::default() }
+    }
+
+    /// Returns the successful scrapes of a target that a query would find, oldest first.
+    pub fn stored_scrapes(&self, target: usize) -> Vec<StoredScrape> {
+        let state = self.state.lock();
+        let stored =
+            state.writes.iter().filter(|write| write.target == target && write.outcome == Outcome::Stored);
+        let up = stored.filter(|write| write.metric == Metric::Up && write.bits == 1.0_f64.to_bits());
+        up.map(|write| StoredScrape { timestamp_ms: write.timestamp_ms, arrival_ms: write.arrival_ms })
+            .collect()
+    }
+
     /// How many series, counted per replica, have a sample at or after `timestamp_ms`.
     pub(super) fn series_since(&self, timestamp_ms: i64) -> usize {
-        self.0.lock().progress.values().filter(|newest| **newest >= timestamp_ms).count()
+        self.state.lock().progress.values().filter(|newest| **newest >= timestamp_ms).count()
     }
 
     /// Everything that has been recorded.
     pub(super) fn recorded(&self) -> (Vec<WrittenSample>, Vec<BadRequest>) {
-        let state = self.0.lock();
+        let state = self.state.lock();
         (state.writes.clone(), state.bad_requests.clone())
     }
 }
@@ -70,8 +98,9 @@ impl WriteHandler for Backend {
 
     fn accept_from(&self, sender: &str, request: &[u8], arrival_ms: i64) -> Result<Accepted, WriteRejection> {
         let sender = Arc::from(sender);
-        let mut state = self.0.lock();
-        let (mut writes, ha_labels) = decode(request, &sender, arrival_ms)
+        let mut state = self.state.lock();
+        let (mut writes, ha_labels) = self
+            .decode(request, &sender, arrival_ms)
             .and_then(|decoded| match state.writes.len() + decoded.0.len() {
                 ..=MAX_WRITES => Ok(decoded),
                 _ => Err(WriteRejection::Samples(format!(
@@ -149,32 +178,44 @@ impl State {
 /// The cluster and replica of a request's first series, if it has both labels.
 type HaLabels<'a> = Option<(&'a str, usize)>;
 
-fn decode<'a>(
-    request: &'a [u8],
-    sender: &Arc<str>,
-    arrival_ms: i64,
-) -> Result<(Vec<WrittenSample>, HaLabels<'a>), WriteRejection> {
-    let (mut writes, mut first) = (Vec::new(), None);
-    for series in wire::series(request) {
-        let series = series?;
-        let identity = identify(&series)?;
-        first.get_or_insert(identity.cluster.zip(identity.replica));
-        for sample in series.samples() {
-            let sample = sample?;
-            writes.push(WrittenSample {
-                target: identity.target,
-                replica: identity.replica.unwrap_or(0),
-                series: identity.series,
-                metric: identity.metric,
-                timestamp_ms: sample.ts_ms,
-                bits: sample.bits,
-                arrival_ms,
-                sender: Arc::clone(sender),
-                outcome: Outcome::Stored,
-            });
+impl Backend {
+    fn decode<'a>(
+        &self,
+        request: &'a [u8],
+        sender: &Arc<str>,
+        arrival_ms: i64,
+    ) -> Result<(Vec<WrittenSample>, HaLabels<'a>), WriteRejection> {
+        let (mut writes, mut first) = (Vec::new(), None);
+        for series in wire::series(request) {
+            let series = series?;
+            if self.skips_padding && is_padding(&series) {
+                continue;
+            }
+
+            let identity = identify(&series)?;
+            first.get_or_insert(identity.cluster.zip(identity.replica));
+            for sample in series.samples() {
+                let sample = sample?;
+                writes.push(WrittenSample {
+                    target: identity.target,
+                    replica: identity.replica.unwrap_or(0),
+                    series: identity.series,
+                    metric: identity.metric,
+                    timestamp_ms: sample.ts_ms,
+                    bits: sample.bits,
+                    arrival_ms,
+                    sender: Arc::clone(sender),
+                    outcome: Outcome::Stored,
+                });
+            }
         }
+        Ok((writes, first.flatten()))
     }
-    Ok((writes, first.flatten()))
+}
+
+fn is_padding(series: &Series<'_>) -> bool {
+    let name = series.labels().flatten().find(|(label, _)| *label == "__name__");
+    name.is_some_and(|(_, name)| ![PROBE_SEQ, "up"].contains(&name) && !name.starts_with("scrape_"))
 }
 
 fn identify<'a>(series: &Series<'a>) -> Result<SeriesIdentity<'a>, WriteRejection> {

@@ -12,13 +12,14 @@ pub(super) fn render(
     sd_url: &str,
     write_url: &str,
     aggregates: Option<&AggregateCheck>,
-    change: Option<Change>,
+    changes: &[Change],
 ) -> String {
-    let changed = |expected, before, after| if change == Some(expected) { after } else { before };
+    let changed = |expected, before, after| if changes.contains(&expected) { after } else { before };
     let label = changed(Change::ComponentLabel, "chaos", "renamed");
-    let sample_limit = changed(Change::SampleLimit, "1000", "2000");
+    let sample_limit = changed(Change::SampleLimit, "200000", "300000");
     let revision = changed(Change::Params, "1", "2");
     let max_samples = changed(Change::QueueConfig, "2000", "50");
+    let write_url = write_url.replace("127.0.0.1", changed(Change::Url, "127.0.0.1", "localhost"));
     let aggregate_receiver = aggregates.map(|_| format!(", {RECEIVER}")).unwrap_or_default();
     let aggregation = aggregates.map(AggregateCheck::components).unwrap_or_default();
     let Schedule { interval_ms, replicas, .. } = schedule;
@@ -26,6 +27,7 @@ pub(super) fn render(
         r#"discovery.http "chaos" {{
 	url              = "{sd_url}"
 	refresh_interval = "10s"
+	http_headers     = {{ "{NODE_HEADER}" = [sys.env("{NODE_VARIABLE}")] }}
 }}
 
 prometheus.scrape "{label}" {{

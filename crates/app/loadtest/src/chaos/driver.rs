@@ -1,5 +1,7 @@
 //! Executes one schedule against real processes and records the history.
 
+mod impairments;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,9 +14,9 @@ use tokio::time::{sleep, timeout};
 use super::backend::Backend;
 use super::history::{GracefulStop, History, Kill, TimeRange};
 use super::report::{self, ObservedAction, SeedReport};
-use super::schedule::{Change, Event, Schedule, Step};
+use super::schedule::{Change, Event, Impairment, SERIES, Schedule, Step};
 use super::verify::{Verification, Violation, ViolationKind, verify};
-use super::{Options, allowance, config, seed_dir, stalls};
+use super::{Options, allowance, config, freshness, seed_dir, stalls};
 use crate::aggregation::{AggregateCheck, Setup};
 use crate::clock::{millis, now_ms};
 use crate::http::Client;
@@ -27,9 +29,12 @@ pub(super) const BACKLOG_WAIT_FLAG: &str = "--cluster.backlog-wait";
 /// Longer than any scheduled downtime, and short enough to wait out after a permanent kill.
 const BACKLOG_WAIT: Duration = Duration::from_secs(15);
 const TARGETS: usize = 12;
-const SERIES: usize = 3;
-/// The target's series, `up` and the four `scrape_*` series.
-const SAMPLES_PER_SCRAPE: usize = SERIES + 5;
+/// `up` and the four `scrape_*` series.
+const REPORT_SERIES: usize = 5;
+/// How much longer it takes to detect a killed node behind a relay.
+const SILENT_FAILURE_DETECTION: Duration = Duration::from_secs(7);
+/// How long the delivery of a large backlog may take.
+const LARGE_REPLAY: Duration = Duration::from_secs(120);
 /// A node goes down only while this many others are ready: one per replica, and two to confirm a crash.
 const MIN_READY: usize = 2;
 /// The timeout for a start, a stop, a reload and the final delivery. It only bounds a run that hangs.
@@ -52,6 +57,8 @@ enum Status {
     /// Ready, but reserved by a reload.
     Reloading,
     Restarting,
+    /// Suspended, or cut off from its peers.
+    Impaired,
     Removed,
 }
 
@@ -62,6 +69,8 @@ struct Driver {
     receiver: Receiver,
     aggregates: Option<AggregateCheck>,
     cluster: LocalCluster,
+    /// What reloads and rollouts have changed so far.
+    changes: Mutex<Vec<Change>>,
     /// Indexed by node number minus one.
     status: Mutex<Vec<Status>>,
     history: Mutex<History>,
@@ -120,6 +129,7 @@ async fn run_seed(options: &Options, has_backlog_wait: bool, report: &mut SeedRe
     report.observed = std::mem::take(&mut *driver.observed.lock());
     report.observed.iter_mut().for_each(|observed| observed.at_ms -= history.start_ms);
     report.verdict = verify(&history);
+    report.verdict.violations.extend(freshness::violations(&history));
     if let Some(check) = driver.aggregates.as_ref().filter(|_| result.is_ok()) {
         report.verdict.add_aggregates(&history, check);
     }
@@ -141,17 +151,31 @@ impl Driver {
         dir: &Path,
         has_backlog_wait: bool,
     ) -> Result<Self, Error> {
-        let targets = TargetOptions { targets: TARGETS, series: SERIES, ..TargetOptions::default() };
+        let is_large = schedule.impairment == Impairment::LargeBacklog;
+        let relays = schedule.impairment.needs_relays();
+
+        let mut targets =
+            TargetOptions { targets: TARGETS, series: schedule.series, ..TargetOptions::default() };
+        if is_large {
+            // Rendering new values would take more CPU time than scraping them.
+            targets.groups = 1;
+            targets.tick = Duration::from_secs(3600);
+        }
+
         let targets = Targets::start(targets).await?;
-        let backend = Arc::new(Backend::default());
+        let backend = Arc::new(if is_large { Backend::without_padding() } else { Backend::default() });
         let receiver = Receiver::start(backend.clone()).await?;
         let interval = Duration::from_millis(schedule.interval_ms);
-        let aggregates =
-            if options.aggregation { Some(AggregateCheck::start(interval).await?) } else { None };
-        let config = config::render(&schedule, &targets.sd_url(), &receiver.url(), aggregates.as_ref(), None);
+        let aggregates = if options.aggregation && !is_large {
+            Some(AggregateCheck::start(interval).await?)
+        } else {
+            None
+        };
+        let config = config::render(&schedule, &targets.sd_url(), &receiver.url(), aggregates.as_ref(), &[]);
         let wait = has_backlog_wait.then(|| format!("{BACKLOG_WAIT_FLAG}={}s", BACKLOG_WAIT.as_secs()));
         let cluster = LocalCluster::start(ClusterOptions {
             nodes: 0,
+            relays,
             runner: options.runner.clone(),
             cluster_name: format!("chaos-{}", schedule.seed),
             arguments: wait.into_iter().chain(options.arguments.iter().cloned()).collect(),
@@ -169,7 +193,9 @@ impl Driver {
             interval_ms: schedule.interval_ms as i64,
             latency_ms: schedule.latency_ms as i64,
             replicas: schedule.replicas,
-            samples_per_scrape: SAMPLES_PER_SCRAPE,
+            samples_per_scrape: REPORT_SERIES + if is_large { 1 } else { SERIES },
+            detection_ms: if relays { millis(SILENT_FAILURE_DETECTION) } else { 0 },
+            replay_ms: if is_large { millis(LARGE_REPLAY) } else { 0 },
             backlog_wait_ms: has_backlog_wait.then(|| millis(BACKLOG_WAIT)),
             start_ms: now_ms(),
             ..History::default()
@@ -183,6 +209,7 @@ impl Driver {
             aggregates,
             cluster,
             history: Mutex::new(history),
+            changes: Mutex::default(),
             observed: Mutex::default(),
             outage: tokio::sync::Mutex::default(),
             reserved_ports: Mutex::default(),
@@ -250,13 +277,15 @@ impl Driver {
 
     /// Waits until every series of every replica has a sample at or after the timestamp.
     async fn delivered_since(&self, timestamp_ms: i64) -> bool {
-        let expected = TARGETS * SAMPLES_PER_SCRAPE * self.schedule.replicas;
+        let expected = TARGETS * self.history.lock().samples_per_scrape * self.schedule.replicas;
+        let replay = Duration::from_millis(self.history.lock().replay_ms.unsigned_abs());
+
         let delivered = async {
             while self.backend.series_since(timestamp_ms) < expected {
                 sleep(POLL_INTERVAL).await;
             }
         };
-        timeout(TIMEOUT, delivered).await.is_ok()
+        timeout(TIMEOUT + replay, delivered).await.is_ok()
     }
 
     fn snapshot(&self) -> History {
@@ -283,10 +312,19 @@ impl Driver {
                 self.kill(node, Some((Duration::from_millis(down_ms), keep_storage))).await
             }
             Event::Restart { node, keep_storage } => self.stop(node, Some(keep_storage)).await,
-            Event::RollingRestart { keep_storage } => {
-                for node in self.members() {
-                    self.stop(node, Some(keep_storage)).await?;
-                }
+            Event::RollingRestart { keep_storage } => self.restart_all(keep_storage).await,
+            Event::ChangeUrl { keep_storage } => {
+                self.change_config(Change::Url);
+                self.restart_all(keep_storage).await
+            }
+            Event::Partition { node, for_ms } => self.partition(node, Duration::from_millis(for_ms)).await,
+            Event::Stalls { node, count } => self.stall(node, count).await,
+            Event::StaleDiscovery { node, for_ms } => {
+                self.fail_discovery(node, Duration::from_millis(for_ms)).await
+            }
+            Event::ExpiredToken { node, for_ms } => self.deny(node, Duration::from_millis(for_ms)).await,
+            Event::SlowLink { for_ms } => {
+                self.slow_links(Duration::from_millis(for_ms)).await;
                 Ok(())
             }
             Event::RollingReload { change, apart_ms } => {
@@ -446,17 +484,34 @@ impl Driver {
         self.start(number).await
     }
 
+    async fn restart_all(&self, keep_storage: bool) -> Result<(), Error> {
+        for node in self.members() {
+            self.stop(node, Some(keep_storage)).await?;
+        }
+        Ok(())
+    }
+
+    fn config(&self) -> String {
+        let sd_url = self.targets.sd_url();
+        let changes = self.changes.lock();
+        config::render(&self.schedule, &sd_url, &self.receiver.url(), self.aggregates.as_ref(), &changes)
+    }
+
+    /// Changes the configuration of the nodes that start or reload from now on.
+    fn change_config(&self, change: Change) {
+        self.changes.lock().push(change);
+        self.cluster.set_config(&self.config());
+    }
+
     async fn reload(&self, change: Change, apart: Duration) -> Result<(), Error> {
-        let (sd_url, write_url) = (self.targets.sd_url(), self.receiver.url());
-        let text =
-            config::render(&self.schedule, &sd_url, &write_url, self.aggregates.as_ref(), Some(change));
-        self.cluster.set_config(&text);
+        self.change_config(change);
+
         let client = Client::new(TIMEOUT);
         for number in self.members() {
             let Some(since_ms) = self.acquire(number, Status::Reloading).await else { continue };
             let node = self.cluster.node(number - 1)?;
             let from_ms = self.observe(format!("{} reloads", node.name()));
-            node.write_config(&text)?;
+            node.write_config(&self.config())?;
             client.get_ok(&node.url("/-/reload")).await?;
             self.history.lock().aborts.push(TimeRange::new(from_ms, now_ms()));
             self.status.lock()[number - 1] = Status::Ready { since_ms };
@@ -477,9 +532,11 @@ impl Driver {
                 .fail(InjectedFailure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
         }
         sleep(length).await;
-        self.receiver.faults().heal();
+        self.receiver.faults().end_failure();
         self.receiver.open().await?;
-        let to_ms = self.observe("receiver is up".to_owned());
+
+        let megabytes = crate::stats::dir_size(self.cluster.dir()) / 1_000_000;
+        let to_ms = self.observe(format!("receiver is up; the nodes store {megabytes} MB"));
         self.history.lock().outages.push(TimeRange::new(from_ms, to_ms));
         Ok(())
     }

@@ -33,6 +33,13 @@ pub(super) struct GracefulStop {
     pub(super) span: TimeRange,
 }
 
+/// The time in which one node was impaired.
+#[derive(Clone, Debug)]
+pub(super) struct ImpairedNode {
+    pub(super) node: String,
+    pub(super) span: TimeRange,
+}
+
 /// A SIGKILL.
 #[derive(Clone, Debug)]
 pub(super) struct Kill {
@@ -125,6 +132,15 @@ pub(super) struct History {
     pub(super) aborts: Vec<TimeRange>,
     /// The times in which the receiver stored nothing.
     pub(super) outages: Vec<TimeRange>,
+    pub(super) partition: Option<ImpairedNode>,
+    /// From the first SIGSTOP to the last SIGCONT.
+    pub(super) suspension: Option<ImpairedNode>,
+    /// The time in which the receiver rejected a node's credentials.
+    pub(super) denial: Option<ImpairedNode>,
+    /// The additional time to detect a killed node whose address does not refuse connections.
+    pub(super) detection_ms: i64,
+    /// The time that the nodes may need to deliver the backlog of an outage.
+    pub(super) replay_ms: i64,
     pub(super) slow_targets: Vec<TimeRange>,
     pub(super) stalls: Vec<Stall>,
     /// The scrapes that each target served.

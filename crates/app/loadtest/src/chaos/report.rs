@@ -91,7 +91,9 @@ impl fmt::Display for SeedReport {
         if let Some(dir) = &self.dir {
             writeln!(f, "Node logs: {0}/node-*/log\nTrace: {0}/trace.txt", dir.display())?;
         }
-        writeln!(f, "Repeat with: collector loadtest chaos --seed {seed}")
+
+        let impairment = variant_name(self.schedule.impairment);
+        writeln!(f, "Repeat with: collector loadtest chaos --seed {seed} --impairment {impairment}")
     }
 }
 

@@ -1,23 +1,31 @@
 //! Derives the cluster's setup and a schedule of overlapping events from a seed.
 
+mod impairment;
+
 use std::fmt;
 
 use serde::Serialize;
 
 use crate::targets::mix;
+pub use impairment::Impairment;
 
 /// Steps start within this time. Their effects can last longer.
 const LENGTH_MS: u64 = 20_000;
 /// Permanent removals leave this many members, so that one can restart while two hold both replicas.
 const MIN_MEMBERS: usize = 3;
 const MAX_MEMBERS: usize = 5;
+/// The series of an ordinary target.
+pub(super) const SERIES: usize = 3;
 
 /// Everything that a seed determines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Schedule {
     /// The seed.
     pub seed: u64,
+    pub(super) impairment: Impairment,
     pub(super) nodes: usize,
+    /// The series of each target.
+    pub(super) series: usize,
     pub(super) replicas: usize,
     pub(super) interval_ms: u64,
     /// The response time of a slow target. It is below the scrape timeout, which equals the interval.
@@ -46,9 +54,29 @@ pub(super) enum Event {
     Outage { refuse_connections: bool, for_ms: u64 },
     SlowTargets { for_ms: u64 },
     SlowDiscovery { delay_ms: u64, for_ms: u64 },
+    Partition { node: usize, for_ms: u64 },
+    Stalls { node: usize, count: u32 },
+    StaleDiscovery { node: usize, for_ms: u64 },
+    ExpiredToken { node: usize, for_ms: u64 },
+    ChangeUrl { keep_storage: bool },
+    SlowLink { for_ms: u64 },
 }
 
-/// What a reload changes. No change alters the labels of a series.
+impl Event {
+    fn changes_members(self) -> bool {
+        matches!(
+            self,
+            Self::Join { .. }
+                | Self::Leave { .. }
+                | Self::Kill { .. }
+                | Self::KillAndRestart { .. }
+                | Self::Restart { .. }
+                | Self::RollingRestart { .. }
+        )
+    }
+}
+
+/// What a reload or a rollout changes. No change alters the labels of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Change {
@@ -56,6 +84,7 @@ pub(super) enum Change {
     Params,
     ComponentLabel,
     QueueConfig,
+    Url,
 }
 
 /// A counter-based generator, so that a seed's schedule does not depend on a library version.
@@ -85,17 +114,27 @@ impl SeededRng {
 }
 
 impl Schedule {
-    /// The schedule of a seed. It is the same on every machine.
+    /// The schedule of a seed. It is the same on every machine. `impairment` replaces that of the seed.
     #[must_use]
-    pub fn new(seed: u64) -> Self {
+    pub fn new(seed: u64, impairment: Option<Impairment>) -> Self {
+        let impairment = impairment.unwrap_or_else(|| Impairment::of_seed(seed));
         let mut random = SeededRng { seed, counter: 0 };
-        let nodes = random.pick(&[3, 4]);
+        let nodes = random.pick(&[3, 4]) + usize::from(impairment.occupies_a_node());
         let replicas = random.pick(&[1, 1, 2]);
         let (interval_ms, latency_ms) = random.pick(&[(1_000, 400), (2_000, 1_200), (4_000, 3_000)]);
+
         let mut steps = conditions(&mut random);
         steps.extend(node_events(&mut random, nodes));
-        steps.sort_by_key(|step| step.at_ms);
-        Self { seed, nodes, replicas, interval_ms, latency_ms, steps }
+
+        let mut schedule =
+            Self { seed, impairment, nodes, series: SERIES, replicas, interval_ms, latency_ms, steps };
+        impairment.apply(&mut schedule, &mut random);
+        schedule.steps.sort_by_key(|step| step.at_ms);
+        schedule
+    }
+
+    fn removes(&self, node: usize) -> bool {
+        self.steps.iter().any(|step| [Event::Leave { node }, Event::Kill { node }].contains(&step.event))
     }
 
     /// The initial nodes and those that join later.
@@ -190,6 +229,7 @@ impl fmt::Display for Event {
                     Change::Params => "params",
                     Change::ComponentLabel => "the scrape component's label",
                     Change::QueueConfig => "queue_config",
+                    Change::Url => "the URL",
                 };
                 write!(f, "rolling reload that changes {change}, {} apart", seconds(apart_ms))
             }
@@ -197,6 +237,16 @@ impl fmt::Display for Event {
                 let behavior = if reject_connections { "refuses connections" } else { "responds with 503" };
                 write!(f, "receiver {behavior} for {}", seconds(for_ms))
             }
+            Self::Partition { node, for_ms } => write!(f, "node-{node} is cut off for {}", seconds(for_ms)),
+            Self::Stalls { node, count } => write!(f, "node-{node} stalls {count} times"),
+            Self::StaleDiscovery { node, for_ms } => {
+                write!(f, "discovery fails on node-{node} for {}", seconds(for_ms))
+            }
+            Self::ExpiredToken { node, for_ms } => {
+                write!(f, "receiver denies node-{node} for {}", seconds(for_ms))
+            }
+            Self::ChangeUrl { keep_storage } => write!(f, "rollout of a new URL {}", storage(keep_storage)),
+            Self::SlowLink { for_ms } => write!(f, "links are slow for {}", seconds(for_ms)),
             Self::SlowTargets { for_ms } => write!(f, "targets are slow for {}", seconds(for_ms)),
             Self::SlowDiscovery { delay_ms, for_ms } => {
                 write!(f, "discovery takes {} for {}", seconds(delay_ms), seconds(for_ms))
@@ -228,14 +278,15 @@ mod tests {
 
     #[test]
     fn the_seed_determines_the_schedule() {
-        assert_eq!(Schedule::new(7), Schedule::new(7));
-        let distinct: HashSet<_> = (0..100).map(|seed| format!("{:?}", Schedule::new(seed).steps)).collect();
+        assert_eq!(Schedule::new(7, None), Schedule::new(7, None));
+        let distinct: HashSet<_> =
+            (0..100).map(|seed| format!("{:?}", Schedule::new(seed, None).steps)).collect();
         assert_eq!(distinct.len(), 100);
     }
 
     #[test]
     fn steps_name_only_members_and_keep_enough_of_them() {
-        for schedule in (0..2_000).chain([u64::MAX]).map(Schedule::new) {
+        for schedule in (0..2_000).chain([u64::MAX]).map(|seed| Schedule::new(seed, Some(Impairment::None))) {
             let mut members: HashSet<_> = (1..=schedule.nodes).collect();
             for step in &schedule.steps {
                 let valid = match step.event {
@@ -255,13 +306,13 @@ mod tests {
     #[test]
     fn a_hundred_seeds_combine_every_event_with_an_outage() {
         let mut kinds = HashSet::new();
-        for schedule in (1..=100).map(Schedule::new) {
+        for schedule in (1..=100).map(|seed| Schedule::new(seed, None)) {
             for outage in &schedule.steps {
                 let Event::Outage { for_ms, .. } = outage.event else { continue };
                 let during = |step: &&Step| (outage.at_ms..outage.at_ms + for_ms).contains(&step.at_ms);
                 kinds.extend(schedule.steps.iter().filter(during).map(|s| std::mem::discriminant(&s.event)));
             }
         }
-        assert_eq!(kinds.len(), 10);
+        assert_eq!(kinds.len(), 16);
     }
 }

@@ -27,6 +27,8 @@ pub(super) enum ViolationKind {
     FailedScrape,
     LostScrape,
     MissedScrape,
+    /// The newest stored sample of a target was too old.
+    LateSample,
     /// An aggregate differs from the value that follows from the raw samples, or no window was exact.
     Aggregate,
 }
@@ -180,14 +182,15 @@ fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTre
         match samples_by_timestamp.range(write.timestamp_ms..).next().map(|(_, earlier)| *earlier) {
             Some(earlier) if earlier.timestamp_ms == write.timestamp_ms => {
                 let (description, allowance) = if earlier.bits != write.bits {
-                    ("different values", allowance::freeze(history, write.timestamp_ms))
+                    ("different values", allowance::second_owner(history, write.timestamp_ms))
                 } else if earlier.outcome == Outcome::Rejected {
                     // The sender splits a rejected request and retries its parts.
                     continue;
                 } else {
                     (
                         "the same sample",
-                        allowance::resent(history, TimeRange::new(earlier.arrival_ms, write.arrival_ms)),
+                        allowance::resent(history, TimeRange::new(earlier.arrival_ms, write.arrival_ms))
+                            .or_else(|| allowance::second_owner(history, write.timestamp_ms)),
                     )
                 };
                 let detail = format!(
@@ -283,7 +286,8 @@ fn check_losses<'a>(
             stream: (target, None),
             at_ms: scrape.at_ms,
             detail: format!("scrape {} by {} {arrived}", scrape.seq, scrape.client),
-            allowance: allowance::lost_scrape(history, scrape, overtaken_ms),
+            allowance: allowance::lost_scrape(history, scrape, overtaken_ms)
+                .or_else(|| allowance::superseded_scrape(history, target, scrape)),
         });
     }
     lost
@@ -348,7 +352,7 @@ fn slot_deviations(
                 next.first,
                 ViolationKind::Duplicate,
                 detail,
-                allowance::freeze(history, to_ms),
+                allowance::second_owner(history, to_ms),
             ));
         }
         let (target, replica) = (next.first.target, next.first.replica);

@@ -66,7 +66,11 @@ impl Node {
             .map_err(|source| system_error(format!("failed to create {}", dir.display()), source))?;
         let reserved_port = PortReservation::reserve()
             .map_err(|source| system_error(format!("failed to reserve a port for {name}"), source))?;
-        let relay = shared.options.relays.then(|| Relay::start(name, &shared.partitions)).transpose();
+        let relay = shared
+            .options
+            .relays
+            .then(|| Relay::start(name, &shared.partitions, shared.link_delay.clone()))
+            .transpose();
         let relay =
             relay.map_err(|source| system_error(format!("failed to start a relay for {name}"), source))?;
         let first_binary = shared.options.upgrade_from.clone().filter(|_| number <= shared.options.nodes);
@@ -158,6 +162,16 @@ impl Node {
     /// SIGCONT.
     pub fn resume(&self) {
         self.signal(Signal::Resume, State::Running);
+    }
+
+    /// Suspends the node for 3.5 s of every 4 s, `count` times.
+    pub async fn stall_repeatedly(&self, count: u32) {
+        for _ in 0..count {
+            self.pause();
+            tokio::time::sleep(Duration::from_millis(3_500)).await;
+            self.resume();
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
     }
 
     /// The end of its log, up to 4 KiB.

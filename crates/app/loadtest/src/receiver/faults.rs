@@ -34,6 +34,7 @@ pub struct Faults {
 struct Inner {
     failure: Option<(InjectedFailure, Remaining)>,
     delay: Duration,
+    denied_sender: Option<String>,
 }
 
 #[derive(Debug)]
@@ -59,7 +60,21 @@ impl Faults {
         self.inner.lock().delay = delay;
     }
 
-    /// Clears the failure and the delay.
+    /// Responds to one node with 401, or to none.
+    pub(crate) fn deny(&self, sender: Option<&str>) {
+        self.inner.lock().denied_sender = sender.map(str::to_owned);
+    }
+
+    pub(crate) fn is_denied(&self, sender: &str) -> bool {
+        self.inner.lock().denied_sender.as_deref() == Some(sender)
+    }
+
+    /// Ends what [`Faults::fail`] began, and keeps the other faults.
+    pub(crate) fn end_failure(&self) {
+        self.inner.lock().failure = None;
+    }
+
+    /// Clears all faults.
     pub fn heal(&self) {
         *self.inner.lock() = Inner::default();
     }

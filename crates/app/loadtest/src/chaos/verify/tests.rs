@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::aggregation::Setup;
-use crate::chaos::history::{BadRequest, GracefulStop, Kill, Stall};
+use crate::chaos::freshness;
+use crate::chaos::history::{BadRequest, GracefulStop, ImpairedNode, Kill, Stall};
 
 const INTERVAL: i64 = 1_000;
 const SLOTS: i64 = 30;
@@ -286,4 +287,34 @@ async fn run_without_exact_windows_fails() {
     verification.add_aggregates(&HistoryBuilder::new().0, &check);
     let kinds: Vec<ViolationKind> = verification.violations.iter().map(|violation| violation.kind).collect();
     assert_eq!(kinds, [ViolationKind::Aggregate]);
+}
+
+#[test]
+fn wait_for_a_killed_node_is_late_unless_it_had_a_backlog() {
+    let before_kill = HistoryBuilder::new().scrape("a", 0..10).kill("a", 10, true);
+    let mut history = before_kill.scrape_at("b", slot_start_ms(11), slot_start_ms(25)).0;
+    assert_eq!(freshness::violations(&history).len(), 1);
+
+    history.outages.push(TimeRange::new(slot_start_ms(9), slot_start_ms(10)));
+    assert_eq!(freshness::violations(&history), []);
+}
+
+#[test]
+fn suspension_excuses_only_the_gaps_of_its_node() {
+    for (node, violations) in [("a", 0), ("b", 3)] {
+        let mut history = HistoryBuilder::new().scrape("a", 0..10).scrape("a", 13..SLOTS).0;
+        let span = TimeRange::new(slot_start_ms(10), slot_start_ms(13));
+        history.suspension = Some(ImpairedNode { node: node.to_owned(), span });
+
+        assert_eq!(verify(&history).violations.len(), violations);
+    }
+}
+
+#[test]
+fn partition_excuses_no_lost_scrape() {
+    let mut history = HistoryBuilder::new().scrape("a", 0..10).lose("a", 10..11).scrape("a", 11..SLOTS).0;
+    let span = TimeRange::new(slot_start_ms(8), slot_start_ms(13));
+    history.partition = Some(ImpairedNode { node: "a".to_owned(), span });
+
+    assert_eq!(verify(&history).violations[0].kind, ViolationKind::LostScrape);
 }
