@@ -5,7 +5,7 @@ on:
   push:
     branches: [main]
   pull_request:
-  # Advisories are published independently of commits.
+  # Advisories are published independently of commits, and some tests are too slow for every change.
   schedule:
     - cron: "17 5 * * 1"
 
@@ -22,9 +22,8 @@ defaults:
 
 jobs:
   ci:
-    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ github.event_name == 'schedule' && 180 || 90 }}
     # The tests use the packages of Debian 12.
     container:
       image: rust:1.95-bookworm
@@ -34,6 +33,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The upgrade tests build a release from the history.
+          fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
@@ -51,6 +52,11 @@ jobs:
         env:
           # The suite's own cluster requires cgroups v1, which these runners lack.
           CI_SKIP_STEPS: kubernetes
+      - name: Test the upgrade, and compare the exporters with their references
+        if: github.event_name == 'schedule'
+        run: |
+          cargo xtask upgrade
+          cargo xtask test real_servers -- --ignored
       - uses: actions/upload-artifact@v4
         with:
           name: documentation

@@ -152,6 +152,10 @@ async fn disk_limit_drops_and_counts_oldest_samples() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_falls_back_to_memory_and_recovers() {
+    if !crate::support::has_mount_namespaces().await {
+        return;
+    }
+
     with_deadlines(async || {
         let mut pipeline = TestPipeline::on_small_disk("4m").await;
         pipeline.wait_for_samples().await;

@@ -63,6 +63,10 @@ async fn each_example_is_formatted_and_runs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn committed_reference_matches_generated_reference() {
+    if !crate::support::has_network_namespaces().await {
+        return;
+    }
+
     let dir = tempfile::tempdir().unwrap();
     let committed = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference");
     let generated = dir.path().join("reference");

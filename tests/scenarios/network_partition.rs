@@ -152,6 +152,10 @@ async fn start_cluster(policy: &str, dir: &Path) -> (TestNetwork, Vec<Process>) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_sides_scrape_everything_and_converge_after_partition() {
+    if !crate::support::has_network_namespaces().await {
+        return;
+    }
+
     let dir = tempfile::tempdir().unwrap();
     let (network, _nodes) = start_cluster("both", dir.path()).await;
     let share = network.targets(1).await.unwrap();
@@ -169,6 +173,10 @@ async fn both_sides_scrape_everything_and_converge_after_partition() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
+    if !crate::support::has_network_namespaces().await {
+        return;
+    }
+
     let dir = tempfile::tempdir().unwrap();
     let (network, nodes) = start_cluster("majority", dir.path()).await;
     let isolated_node = 1;

@@ -43,7 +43,12 @@ async fn python() -> Option<PathBuf> {
     }
     let pip = Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PACKAGES).output().await;
     let pip = pip.unwrap();
-    assert!(pip.status.success(), "{}", String::from_utf8_lossy(&pip.stderr));
+    if !pip.status.success() {
+        let command = format!("{} -m pip install {}", python.display(), PACKAGES.join(" "));
+        missing_prerequisite(format_args!("failed to install the OpenTelemetry SDK; run `{command}`"));
+        return None;
+    }
+
     std::fs::write(marker_file, PACKAGES.join(" ")).unwrap();
     Some(python)
 }
@@ -65,7 +70,12 @@ async fn victoria_logs() -> Option<PathBuf> {
         );
         return None;
     }
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    if !built.status.success() {
+        let command = format!("GOBIN={} go install {VICTORIA_LOGS}", dir.display());
+        missing_prerequisite(format_args!("failed to build VictoriaLogs; run `{command}`"));
+        return None;
+    }
+
     Some(binary)
 }
 

@@ -17,6 +17,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
+use crate::rollouts::{counting_target, scrape_numbers};
 use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 
@@ -144,10 +145,12 @@ async fn send_unfinished_syslog(port: u16) {
     drop(connections);
 }
 
-/// Returns the timestamps and values of `up` for the small target.
-fn small_target_up(receiver: &Server) -> Vec<(i64, f64)> {
+/// Returns the timestamps and values of `up` for the small target, and adds the numbers of its scrapes.
+fn small_target_up(receiver: &Server, numbers: &mut Vec<u64>) -> Vec<(i64, f64)> {
     let mut up = Vec::new();
     for request in receiver.take() {
+        numbers.extend(scrape_numbers(request.body()));
+
         let body = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
         for series in WriteRequest::decode(&body[..]).unwrap().timeseries {
             let has = |value: &str| series.labels.iter().any(|label| label.value == value);
@@ -173,7 +176,7 @@ async fn overload() {
     let lines: Vec<String> = (0..37_000).map(|number| format!("m{{a=\"{number}{padding}\"}} 1\n")).collect();
     let large = text_target(Bytes::from(lines.concat())).await;
     drop(lines);
-    let small = text_target(Bytes::from_static(b"a 1\n")).await;
+    let (small, _) = counting_target(0).await;
     let receiver = Server::start(|_| build_response(204, "")).await;
     let discard = Server::start(|_| build_response(200, "")).await;
     let [admin, loki, syslog, statsd, otlp] = [(); 5].map(|()| free_port());
@@ -223,12 +226,20 @@ async fn overload() {
 
     let recovered_ms = now_ms();
     let mut up = Vec::new();
+    let mut numbers = Vec::new();
     testkit::until("a scrape of the small target after the load", || {
-        up.extend(small_target_up(&receiver));
+        up.extend(small_target_up(&receiver, &mut numbers));
         up.last().is_some_and(|(at_ms, _)| *at_ms > recovered_ms)
     })
     .await;
     let scrapes = format!("ready at {ready_ms}, then {up:?}");
+    assert!(up.is_sorted_by(|a, b| a.0 < b.0), "a sample is a duplicate or out of order: {scrapes}");
+
+    let timeouts = up.iter().filter(|(_, value)| *value == 0.0).count();
+    let newest = numbers.iter().copied().max().unwrap_or(0);
+    let missing = (0..newest).filter(|number| !numbers.contains(number)).count();
+    assert!(missing <= timeouts, "a scrape is lost: {numbers:?}; {scrapes}");
+
     let timestamps: Vec<i64> = std::iter::once(ready_ms).chain(up.iter().map(|(at_ms, _)| *at_ms)).collect();
     let has_gap = timestamps.windows(2).any(|pair| pair[1] - pair[0] >= INTERVAL_MS * 3 / 2);
     expect_on_time(!has_gap, format_args!("the small target has a gap: {scrapes}"));

@@ -2,7 +2,7 @@
 //! flags, variables, exit codes, routes, JSON fields, metrics with their labels, components with their
 //! arguments and exports, and chart values. The data that these versions stored must still be delivered.
 //!
-//! `RELEASED=<binary> cargo test --test scenarios released` records the names of another binary in
+//! `RECORD_RELEASE=<binary> cargo test --test scenarios released` records the names of another binary in
 //! `tests/released/new.txt`.
 
 mod cardinality;
@@ -225,9 +225,9 @@ fn collect_json_fields(value: &Value, path: &str, names: &mut BTreeSet<String>) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn public_names_of_released_versions_still_exist() {
-    if let Some(other) = std::env::var_os("RELEASED") {
+    if let Some(other) = std::env::var_os("RECORD_RELEASE") {
         let text = components::format_grouped(&collect_public_names(&PathBuf::from(other)).await);
-        return std::fs::write(fixture("new.txt"), text).unwrap();
+        std::fs::write(fixture("new.txt"), text).unwrap();
     }
     let current = collect_public_names(&collector()).await;
     let files = std::fs::read_dir(fixture("")).unwrap().map(|file| file.unwrap().path());

@@ -9,6 +9,9 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::run;
 
+const DOWNLOAD_FAILED: &str =
+    "cannot download Debian's packages; check apt-get and the network, then run `cargo xtask debian`";
+
 /// The packages that the test suite needs.
 pub const TEST_PACKAGES: &[&str] = &[
     "prometheus",
@@ -75,7 +78,7 @@ pub fn fetch(packages: &[&str]) -> Result<PathBuf> {
         libraries.filter(|name| !marker(&root, name).exists()).chain(missing.iter().copied()).collect();
     eprintln!("downloading Debian packages: {}", all.join(", "));
     // Use a single call, because apt rereads its lists each time.
-    run::succeed(apt.command().arg("download").args(&all))?;
+    run::succeed(apt.command().arg("download").args(&all)).context(DOWNLOAD_FAILED)?;
     for package in all {
         extract(&apt.downloaded(package)?, &root)?;
         fs::write(marker(&root, package), "")?;
@@ -117,8 +120,7 @@ impl Apt {
     }
 
     fn update(&self) -> Result<()> {
-        run::succeed(self.command().arg("update"))
-            .context("apt-get is required to download the Debian packages for tests")
+        run::succeed(self.command().arg("update")).context(DOWNLOAD_FAILED)
     }
 
     /// Returns the libraries that an installation would add and that are not installed in any version.

@@ -29,7 +29,8 @@ pub fn check() -> Result<()> {
         let Ok(source) = std::fs::read_to_string(run::root().join(file)) else { continue };
 
         let manifest = package.directory.join("Cargo.toml");
-        if !package.runs_unit_tests && has_unit_test(&source) {
+        let is_untested_binary = package.untested_binaries.iter().any(|path| file.starts_with(path));
+        if (is_untested_binary || !package.runs_unit_tests) && has_unit_test(&source) {
             violations.push(format!("{}: remove `test = false` from {}", file.display(), manifest.display()));
         }
         if !package.runs_doctests && has_doctest(&source) {

@@ -19,6 +19,8 @@ pub struct Package {
     pub dev_dependencies: Vec<String>,
     /// Whether Cargo runs the unit tests of its library or of a binary.
     pub runs_unit_tests: bool,
+    /// The files and directories of the binaries whose unit tests are disabled.
+    pub untested_binaries: Vec<PathBuf>,
     /// Whether Cargo runs its doctests.
     pub runs_doctests: bool,
 }
@@ -62,6 +64,12 @@ impl Package {
         for target in items(&package["targets"]) {
             parsed.runs_unit_tests |= target["test"] == true && target["kind"][0] != "test";
             parsed.runs_doctests |= target["doctest"] == true;
+
+            if target["kind"][0] == "bin" && target["test"] == false {
+                let main = Path::new(target["src_path"].as_str().unwrap_or_default()).strip_prefix(root)?;
+                let own_directory = main.parent().filter(|directory| directory.ends_with(name(target)));
+                parsed.untested_binaries.push(own_directory.unwrap_or(main).to_owned());
+            }
         }
         Ok(parsed)
     }

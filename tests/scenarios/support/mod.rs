@@ -30,6 +30,28 @@ pub fn collector() -> PathBuf {
     env!("CARGO_BIN_EXE_collector").into()
 }
 
+/// Returns whether a test can create a network of its own. If not, it reports the missing prerequisite.
+pub async fn has_network_namespaces() -> bool {
+    let reason = "private networks need user namespaces and ip; run `apt-get install iproute2`";
+    can_unshare(&["--net", "--mount", "ip", "link", "set", "lo", "up"], reason).await
+}
+
+/// Like [`has_network_namespaces`], for a test that mounts a file system.
+pub async fn has_mount_namespaces() -> bool {
+    let reason = "private mounts need user namespaces; run `sysctl kernel.unprivileged_userns_clone=1`";
+    can_unshare(&["--mount", "true"], reason).await
+}
+
+async fn can_unshare(arguments: &[&str], reason: &str) -> bool {
+    let output = Command::new("unshare").arg("--map-root-user").args(arguments).output().await;
+    let is_available = output.is_ok_and(|output| output.status.success());
+
+    if !is_available {
+        testkit::outcome::missing_prerequisite(reason);
+    }
+    is_available
+}
+
 /// One of Debian's programs.
 pub fn debian_program(process: &str) -> PathBuf {
     debian_file(&format!("usr/bin/{process}"))
@@ -159,11 +181,15 @@ impl Prometheus {
         Self { process, address }
     }
 
-    /// Starts Prometheus with the content of its configuration file.
+    /// Starts Prometheus with the content of its configuration file. The variable `PROMETHEUS` selects
+    /// another binary than Debian's.
     pub async fn start_at(dir: &Path, address: String, config_text: &str) -> Self {
         let config = dir.join("prometheus.yml");
         std::fs::write(&config, config_text).unwrap();
-        let mut command = Command::new(debian_program("prometheus"));
+
+        let binary =
+            std::env::var_os("PROMETHEUS").map_or_else(|| debian_program("prometheus"), PathBuf::from);
+        let mut command = Command::new(binary);
         command.arg("--web.enable-remote-write-receiver").arg(format!("--web.listen-address={address}"));
         command.arg(format!("--config.file={}", config.display()));
         command.arg(format!("--storage.tsdb.path={}", dir.join("tsdb").display()));

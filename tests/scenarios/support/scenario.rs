@@ -60,6 +60,9 @@ pub fn assert_passed(code: Option<i32>, report: &Value) {
     for check in ["logs", "aggregates", "otlp", "memory"] {
         assert_ne!(report[check]["passed"], false, "the check of {check} failed: {report:#}");
     }
+    for growth in report["growth"].as_array().into_iter().flatten() {
+        assert_eq!(growth["steady"], true, "{report:#}");
+    }
 
     let mut missed = Vec::new();
     for step in report["steps"].as_array().unwrap() {

@@ -30,7 +30,10 @@ fn result(case: Node<'_, '_>) -> TestResult {
         return TestResult::new(Outcome::Failed, &name, &failure_reason(failure));
     }
 
-    // A developer can enable nextest's own retries with NEXTEST_RETRIES.
+    if let Some(skipped) = child(case, "skipped") {
+        return TestResult::new(Outcome::Skipped, &name, skipped.attribute("message").unwrap_or_default());
+    }
+
     if let Some(failure) = child(case, "flakyFailure").or_else(|| child(case, "flakyError")) {
         return TestResult::new(Outcome::Flaky, &name, &failure_reason(failure));
     }

@@ -51,6 +51,9 @@ pub fn run(selection: &[String], debian_root: &Path) -> Result<Vec<TestResult>> 
 fn command(subcommand: &str) -> Result<Command> {
     let mut command = run::cargo_like(tools::locate(tools::NEXTEST)?);
     command.args(["nextest", subcommand]);
+
+    // These would move the report, or remove the notes of skipped tests from it.
+    command.env_remove("NEXTEST_PROFILE").env_remove("NEXTEST_MESSAGE_FORMAT");
     Ok(command)
 }
 

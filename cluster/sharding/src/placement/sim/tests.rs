@@ -51,7 +51,7 @@ fn simulation_detects_mean_based_shares() {
 /// Measures the time to plan a table and a forecast.
 /// `cargo test -p cluster measures_planning -- --ignored --nocapture`
 #[test]
-#[ignore = "benchmark"]
+#[ignore = "benchmark: cargo test --release -p sharding measures_planning -- --ignored --nocapture"]
 fn measures_planning() {
     for (nodes, keys) in [(5, 1_000), (5, 10_000), (5, 100_000), (50, 100_000), (150, 1_000_000)] {
         let [first, next, forecast] = Cluster::benchmark(nodes, keys);

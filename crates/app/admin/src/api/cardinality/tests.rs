@@ -182,7 +182,7 @@ fn invalid_selections_are_rejected() {
 }
 
 #[test]
-#[ignore = "measures speed; run it with --release --nocapture"]
+#[ignore = "benchmark: cargo test --release -p admin five_million -- --ignored --nocapture"]
 fn five_million_series() {
     let line =
         |n: usize| format!("m{} code={} method=m{} namespace=n path=/{}", n / 50, n % 5, n % 2, n % 50);
