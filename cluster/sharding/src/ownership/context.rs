@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::action::Counters;
+use super::action::{Counters, StartReason};
 use super::entry::{Entry, TokenState};
 use super::mutant::Mutant;
 use super::outbox::Outbox;
@@ -89,15 +89,27 @@ impl Context<'_> {
 
     /// Returns whether this node may claim this key and report it as discovered.
     pub(super) fn may_own_key(&self, domain: &str, key: u64, entry: &Entry) -> bool {
-        if !self.may_own() {
+        let is_held = matches!(entry.token, TokenState::Held(_));
+        self.may_own() && (is_held || !self.is_beyond_stale_share(domain, key, entry))
+    }
+
+    /// Returns whether a held key was probably deleted: this node took it over from one that has dropped it,
+    /// and its own discovery turned out to be failing.
+    pub(super) fn is_presumed_deleted(&self, domain: &str, key: u64, entry: &Entry) -> bool {
+        let TokenState::Held(held) = &entry.token else { return false };
+        let StartReason::Handover { from } = &held.reason else { return false };
+
+        entry.undiscovered_by.iter().any(|peer| self.name(*peer) == *from)
+            && self.is_beyond_stale_share(domain, key, entry)
+    }
+
+    fn is_beyond_stale_share(&self, domain: &str, key: u64, entry: &Entry) -> bool {
+        if !self.stale.contains(domain) {
             return false;
-        }
-        if !self.stale.contains(domain) || matches!(entry.token, TokenState::Held(_)) {
-            return true;
         }
 
         let proposed = self.placement.proposal.first_accepted(key, &entry.key_placement, |_| true);
-        proposed.is_some_and(|index| self.placement.ids[index].is_none())
+        proposed.is_none_or(|index| self.placement.ids[index].is_some())
     }
 
     /// Returns whether this node is terminating.

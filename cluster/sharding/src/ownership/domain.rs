@@ -311,6 +311,16 @@ impl Entry {
                 self.query(cx, domain, key, peer);
                 true
             }
+            (TokenState::Held(_), Candidate::Me) if cx.is_presumed_deleted(domain, key, self) => {
+                self.record_last_slot(cx.now.wall_ms);
+                self.end_series(cx, domain, key);
+
+                // A node that still discovers the key can then claim it.
+                for peer in cx.peers.ids() {
+                    cx.out.to(peer, domain).forgot.push(key);
+                }
+                false
+            }
             (TokenState::Held(_), _) => cx.terminating(),
             (TokenState::Idle, _) => false,
             _ => true,

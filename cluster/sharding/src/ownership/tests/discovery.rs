@@ -263,3 +263,21 @@ fn stale_node_does_not_keep_a_key_from_a_fallback_owner() {
         assert_eq!(harness.owners(key), ["b"]);
     }
 }
+
+#[test]
+fn stale_node_drops_the_keys_that_it_took_over_before_it_noticed() {
+    let [deleted, local] = keys_owned_by("a", &NAMES, 2)[..] else { unreachable!() };
+    let mut harness = Harness::cluster(&NAMES);
+    harness.keys("a", [deleted]);
+    harness.keys("c", [deleted, local]);
+    harness.advance(5_000);
+
+    harness.keys("a", []);
+    harness.advance(5_000);
+    assert_eq!(harness.owners(deleted), ["c"]);
+
+    set_stale(&mut harness, "c", &[DOMAIN]);
+    harness.advance(5_000);
+    assert!(harness.owners(deleted).is_empty());
+    assert_eq!(harness.owners(local), ["c"], "no other node has ever discovered it");
+}
