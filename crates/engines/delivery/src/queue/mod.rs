@@ -40,7 +40,7 @@ use lane::Lane;
 use sending::Gaps;
 pub(crate) use sending::{Position, Resolution, Slice};
 pub use states::Release;
-use states::{DiskBacklog, Intake, ReceiverState, SpoolState};
+use states::{DiskBacklog, Intake, Origin, ReceiverState, SpoolState};
 
 use crate::config::SendOrder;
 use crate::payload::Payload;
@@ -93,6 +93,7 @@ struct Item<P: Payload> {
     /// The sequence number in the front.
     order: u64,
     payload: P,
+    origin: Origin,
     /// When to write it to disk.
     spill_at: Instant,
     /// When to send it, even if the request does not fill.
@@ -240,11 +241,14 @@ impl<P: Payload> Queue<P> {
         self.record_produced(&payload);
 
         let item = self.new_item(payload, bytes, now);
-        let follows_backlog = self.limits.order == SendOrder::Strict && self.has_older_outside_front();
+        let follows_backlog = match self.limits.order {
+            SendOrder::Strict => self.has_older_outside_front(),
+            SendOrder::LiveFirst => self.is_lane_congested(&item, now),
+        };
         if follows_backlog || !self.fits(&item, self.front_limit()) {
             return Ok(self.push_to_back(item));
         }
-        Ok(self.push_new_to_front(item))
+        Ok(self.push_new_to_front(Item { origin: Origin::Live, ..item }))
     }
 
     /// Checks that the queue can accept `bytes`. An empty queue accepts any amount.
@@ -304,6 +308,7 @@ impl<P: Payload> Queue<P> {
         Item {
             order: 0,
             payload,
+            origin: Origin::Backlog,
             spill_at,
             due,
             sent_rows: 0,
@@ -312,6 +317,20 @@ impl<P: Payload> Queue<P> {
             counts,
             record: None,
         }
+    }
+
+    /// Returns whether new batches pile up in the lane of `item`. They would be a backlog in front of those
+    /// that arrive after the receiver has recovered.
+    fn is_lane_congested(&self, item: &Item<P>, now: Instant) -> bool {
+        let lane = &self.lanes[self.lane_of(item.payload.source())];
+        let max_rows = self.ready_rows.saturating_mul(BACKLOG_REQUESTS_PER_LANE);
+        if !self.limits.disk || lane.rows < max_rows {
+            return false;
+        }
+
+        let mut live = lane.items().filter(|item| item.origin == Origin::Live).peekable();
+        let is_overdue = live.peek().is_some_and(|first| first.due + OVERDUE_AFTER < now);
+        is_overdue && live.map(|item| item.payload.weight()).sum::<usize>() >= max_rows
     }
 
     fn has_older_outside_front(&self) -> bool {

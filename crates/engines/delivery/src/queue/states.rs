@@ -10,6 +10,15 @@ pub(super) enum Intake {
     Halted,
 }
 
+/// How a batch has reached the front.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// Directly from its source.
+    Live,
+    /// From the disk, the back or another node.
+    Backlog,
+}
+
 /// The result of the latest request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ReceiverState {

@@ -7,11 +7,11 @@
 //! | Outcome | Action | Module |
 //! |---|---|---|
 //! | accepted, or stored in part | The rows leave the queue. | this one |
-//! | rejected as a whole | Split between payloads, then between rows. Only rejected rows are dropped. | `splits` |
-//! | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` |
-//! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
-//! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
-//! | failed while probes succeed | Split, and move the failing rows to the isolation queue. | `failure` |
+//! | rejected as a whole | Split between payloads, then between rows. Only rejected rows are dropped. |
+//! `splits` | | too large | Split, and build smaller requests for a while. | `splits`, `size_limit` | |
+//! failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` | | failed |
+//! Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` | | failed while probes
+//! succeed | Split, and move the failing rows to the isolation queue. | `failure` |
 
 mod attempts;
 mod failure;

@@ -50,3 +50,18 @@ fn pause_holds_nothing() {
     queue.enqueue(BatchFactory::new(10).batch(7, 1), now).unwrap();
     assert_eq!(lane(&mut queue, 0), [1]);
 }
+
+#[test]
+fn batches_do_not_pile_up_behind_a_slow_request_or_beside_an_empty_lane() {
+    let start = Instant::now();
+    let mut queue = live_first_queue(start);
+    queue.set_lanes(4);
+
+    for second in 0..50 {
+        let now = start + Duration::from_secs(second);
+        queue.enqueue(BatchFactory::new(10).batch(7, second as i64), now).unwrap();
+    }
+
+    let index = queue.lane_of(7);
+    assert_eq!(lane(&mut queue, index).len(), BACKLOG_REQUESTS_PER_LANE);
+}

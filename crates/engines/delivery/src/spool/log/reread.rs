@@ -9,7 +9,8 @@ use crate::queue::Parked;
 use crate::spool::damage::{Damage, DamageCause, LostRows};
 use crate::spool::segment::{Reader, Segment, SegmentEntry};
 
-/// A second reader of the log. It moves only forward, because a record depends on earlier ones of its segment.
+/// A second reader of the log. It moves only forward, because a record depends on earlier ones of its
+/// segment.
 pub(super) struct Rereader<P: Payload> {
     /// The first record of its segment.
     pub segment: u64,
