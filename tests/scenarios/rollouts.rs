@@ -168,14 +168,26 @@ async fn node_that_joins_during_an_outage_is_ready() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn series_that_another_component_continues_get_no_marker() {
+    assert_renaming_writes_no_marker(CONFIG).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn series_that_continue_through_equal_relabeling_get_no_marker() {
+    let config = CONFIG.replace("prometheus.remote_write.out.", "prometheus.relabel.all.");
+    let relabel = r#"prometheus.relabel "all" { forward_to = [prometheus.remote_write.out.receiver] }"#;
+    assert_renaming_writes_no_marker(&(config + relabel)).await;
+}
+
+/// Reloads a node with a new label for each component that is labeled `all`.
+async fn assert_renaming_writes_no_marker(config: &str) {
     let fixture = Fixture::start().await;
     let path = fixture.dir.path().join("config.alloy");
-    let config = CONFIG.replace("clustering { enabled = true }", "job_name = \"shop\"");
+    let config = config.replace("clustering { enabled = true }", "job_name = \"shop\"");
     std::fs::write(&path, &config).unwrap();
     let (_node, address) = fixture.start_node("only", None, 204);
     testkit::until("the target is scraped", || !fixture.take_stored().is_empty()).await;
 
-    std::fs::write(&path, config.replace("\"all\"", "\"renamed\"")).unwrap();
+    std::fs::write(&path, config.replace("\"all\"", "\"renamed\"").replace(".all.", ".renamed.")).unwrap();
     assert_eq!(crate::support::get(&format!("http://{address}/-/reload")).await.0, 200);
 
     // A staleness marker is a NaN, which converts to 0.

@@ -84,6 +84,7 @@ pub struct Exports {
 /// The compiled rules and cache for one set of arguments.
 pub struct Relabel {
     rules: Arc<Rules>,
+    fingerprint: u64,
     cache: Arc<LayoutMapper>,
     processed: IntCounter,
     written: IntCounter,
@@ -104,6 +105,7 @@ impl Transform for Relabel {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
         Ok(Self {
             rules,
+            fingerprint: component::fingerprint(&arguments.rule),
             cache,
             processed: counter(
                 "alloy_prometheus_relabel_metrics_processed",
@@ -120,6 +122,10 @@ impl Transform for Relabel {
 
     fn exports(&self, receiver: MetricsReceiver) -> Exports {
         Exports { receiver, rules: RelabelRules(self.rules.clone()) }
+    }
+
+    fn fingerprint(&self) -> Option<u64> {
+        Some(self.fingerprint)
     }
 
     fn edit(&self, labels: &mut LabelsBuilder) -> Option<bool> {

@@ -16,9 +16,9 @@ pub(super) struct Continuations {
 
 impl Continuations {
     /// Returns whether the series of `target` still reach all receivers of this component. Another way to the
-    /// same endpoint does not count, because it may relabel them differently.
+    /// same endpoint counts only if it relabels them with the same rules.
     pub fn is_continued(&self, target: &Target) -> bool {
         let continued = self.registry.receivers_of(target);
-        !continued.is_empty() && self.sink.receiver_ids().iter().all(|id| continued.contains(id))
+        !continued.is_empty() && self.sink.fingerprints().iter().all(|id| continued.contains(id))
     }
 }

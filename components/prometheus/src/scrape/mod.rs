@@ -271,8 +271,8 @@ fn degraded_message(overview: &JobOverview) -> Option<String> {
 struct Sink(ArcSwap<Fanout>);
 
 impl Sink {
-    fn receiver_ids(&self) -> Vec<String> {
-        self.0.load().receiver_ids().map(str::to_owned).collect()
+    fn fingerprints(&self) -> Vec<u64> {
+        self.0.load().fingerprints().collect()
     }
 }
 

@@ -295,7 +295,7 @@ impl TargetSource for ReplicaTargets {
         (overview.owned, overview.targets)
     }
 
-    fn receivers_of(&self, target: &Target) -> Vec<String> {
-        if self.engine.has_equivalent(target) { self.sink.receiver_ids() } else { Vec::new() }
+    fn receivers_of(&self, target: &Target) -> Vec<u64> {
+        if self.engine.has_equivalent(target) { self.sink.fingerprints() } else { Vec::new() }
     }
 }

@@ -73,6 +73,12 @@ pub trait Consume<S: Signal>: Send + Sync {
     /// Visits every queue that data of this kind reaches. There is no default, so that no implementation can
     /// omit it.
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl));
+
+    /// Returns a hash that is the same for all consumers that change data in the same way and forward it to
+    /// the same place, if that is known. It is valid only within the process.
+    fn fingerprint(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// The control interface of a queue. Only types that buffer data implement it.

@@ -30,8 +30,8 @@ pub trait TargetSource: Send + Sync {
     /// Returns the number of targets that this node scrapes, and the number that it knows.
     fn counts(&self) -> (usize, usize);
 
-    /// Returns the IDs of the component's receivers, if it has a target with the same series as `target`.
-    fn receivers_of(&self, target: &Target) -> Vec<String> {
+    /// Returns the fingerprints of the component's receivers, if it has a target with the series of `target`.
+    fn receivers_of(&self, target: &Target) -> Vec<u64> {
         let _ = target;
         Vec::new()
     }
@@ -58,7 +58,7 @@ impl TargetRegistry {
 
     /// Returns the receivers of all components that have a target with the same series as `target`.
     #[must_use]
-    pub fn receivers_of(&self, target: &Target) -> Vec<String> {
+    pub fn receivers_of(&self, target: &Target) -> Vec<u64> {
         let sources: Vec<_> = self.0.read().values().cloned().collect();
         sources.iter().flat_map(|source| source.receivers_of(target)).collect()
     }

@@ -84,9 +84,9 @@ impl<S: Signal> Fanout<S> {
         self.forwarded.get()
     }
 
-    /// Returns the IDs of the components that receive the data.
-    pub fn receiver_ids(&self) -> impl Iterator<Item = &str> {
-        self.receivers.iter().map(Receiver::owner)
+    /// Returns the fingerprint of each receiver.
+    pub fn fingerprints(&self) -> impl Iterator<Item = u64> {
+        self.receivers.iter().map(Receiver::pipeline_fingerprint)
     }
 
     /// Returns a copy that does not publish to live debugging.

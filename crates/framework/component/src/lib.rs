@@ -50,7 +50,7 @@ pub use inbox::{Inbox, dropped};
 pub use instance::{ErasedArguments, Instance, InstanceControl};
 pub use module_source::{ModuleSource, ModuleSourceData, SourceStatus};
 pub use permission::{Permission, PermissionScope};
-pub use receiver::{MetricsReceiver, Receiver, detect_rejection};
+pub use receiver::{MetricsReceiver, Receiver, detect_rejection, fingerprint};
 pub use registration::{Host, Registration, TestDoubles, is_same_or_subcomponent};
 pub use relabel::{RelabelRules, RuleBlock};
 pub use self_metrics::Metrics;

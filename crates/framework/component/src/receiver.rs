@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::cell::Cell;
+use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,6 +35,13 @@ pub fn detect_rejection<T>(work: impl FnOnce() -> T) -> (T, bool) {
     let outer = REJECTED.replace(false);
     let result = work();
     (result, REJECTED.replace(outer))
+}
+
+/// Hashes a value for [`Consume::fingerprint`].
+pub fn fingerprint(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// A receiver for metric samples.
@@ -158,6 +166,12 @@ impl<S: Signal> Receiver<S> {
     #[must_use]
     pub fn owner(&self) -> &str {
         &self.slot.owner
+    }
+
+    /// Returns the [`Consume::fingerprint`] of the consumer, or else one that only its component has.
+    pub(crate) fn pipeline_fingerprint(&self) -> u64 {
+        let of_consumer = self.slot.consumer.load().as_ref().and_then(|consumer| consumer.fingerprint());
+        of_consumer.unwrap_or_else(|| fingerprint(self.owner()))
     }
 
     /// Passes data to the consumer. Returns false if the data is lost, because the slot is closed or the

@@ -12,7 +12,7 @@ use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 const CAPSULE_NAME: &str = "RelabelRules";
 
 /// A relabeling rule, equivalent to Prometheus' `relabel_config`.
-#[derive(Block, Clone, Debug, PartialEq)]
+#[derive(Block, Clone, Debug, PartialEq, Hash)]
 #[syntax(validate = "RuleBlock::validate")]
 pub struct RuleBlock {
     /// Labels whose values are joined with `separator` to form the rule's input.

@@ -76,6 +76,11 @@ pub trait Transform: Sized + Send + Sync + 'static {
         None
     }
 
+    /// Returns a hash of the settings, if they alone determine the output. See [`Consume::fingerprint`].
+    fn fingerprint(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns [`Transform::TICK`] for the current arguments, or `None` if they do not enable buffering.
     fn tick(&self) -> Option<Duration> {
         Self::TICK
@@ -255,6 +260,12 @@ impl<T: Transform> TransformComponent<T> {
 struct TransformInput<T: Transform>(Arc<ArcSwap<Stage<T>>>);
 
 impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
+    fn fingerprint(&self) -> Option<u64> {
+        let stage = self.0.load();
+        let outputs: Vec<u64> = stage.next.fingerprints().collect();
+        Some(crate::fingerprint((T::NAME, stage.transform.fingerprint()?, outputs)))
+    }
+
     fn consume(&self, data: <T::Signal as Signal>::Data<'_>) {
         let stage = self.0.load();
         stage.received.fetch_add(T::Signal::count(&data) as u64, Ordering::Relaxed);
