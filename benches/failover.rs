@@ -1,5 +1,5 @@
-//! `cargo bench --bench failover`: what restarts, crashes and stalls of a cluster cost, beside Alloy. Arguments
-//! after `--` are passed to the measurement (see `--help`).
+//! `cargo bench --bench failover`: what restarts, crashes and stalls of a cluster cost, beside Alloy.
+//! Arguments after `--` are passed to the measurement (see `--help`).
 
 mod loadtest;
 

@@ -45,6 +45,8 @@ const HANDOVER_DEADLINE: Duration = Duration::from_secs(10);
 /// How long components may flush at exit, unless `--feature.component-shutdown-deadline` is lower. Together
 /// with the handover, it stays below the 25 s budget for leaving and Kubernetes' 30 s grace period.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(13);
+/// Even with a very short grace period, queues get this long to write their data to disk.
+const MIN_FLUSH_DEADLINE: Duration = Duration::from_secs(4);
 /// The end of the grace period that is reserved for announcing the departure and stopping the runtimes.
 const GRACE_PERIOD_RESERVE: Duration = Duration::from_secs(4);
 /// A transfer ends this long before its component must have stopped, so that it can report what remains.
@@ -294,7 +296,7 @@ impl App {
 
         if let Some(cluster) = cluster {
             tracing::info!("leaving the cluster");
-            let report = cluster.drain(HANDOVER_DEADLINE).await;
+            let report = cluster.drain(HANDOVER_DEADLINE.min(flags.grace_period / 3)).await;
             if !report.drained {
                 tracing::warn!(
                     targets = report.keys_left,
@@ -307,7 +309,7 @@ impl App {
 
         // Only a transfer to other nodes has a use for more time.
         let grace_left = flags.grace_period.saturating_sub(GRACE_PERIOD_RESERVE + started.elapsed());
-        let deadline = if cluster.is_some() { FLUSH_DEADLINE.max(grace_left) } else { FLUSH_DEADLINE };
+        let deadline = if cluster.is_some() { grace_left.max(MIN_FLUSH_DEADLINE) } else { FLUSH_DEADLINE };
         let deadline = deadline.min(flags.component_shutdown_deadline);
         if let Some(cluster) = cluster {
             cluster.set_exit_deadline(Instant::now() + deadline.saturating_sub(TRANSFER_RESERVE));

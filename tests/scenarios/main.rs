@@ -46,6 +46,7 @@ mod released;
 mod reload;
 mod retry_policy;
 mod rollouts;
+mod rollouts_of_signals;
 mod stderr;
 mod support;
 mod support_bundle;

@@ -148,6 +148,9 @@ impl Writer for Write {
         let request_metrics = request_metrics.with_default_tenant(default_tenant);
         let loki = Arc::new(Loki { poster, metrics: request_metrics.clone(), options });
         request_metrics.tenant(loki.default_tenant()).initialize();
+
+        let prober = loki.clone();
+        let transfer = transfer.map(|transfer| transfer.with_probe(move || prober.clone().probe()));
         let delivery = QueuedEndpoint::new(opened.start(loki, &Handle::current()), transfer, metrics);
         Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, request_metrics)) })
     }

@@ -3,6 +3,7 @@
 //! `pkg/validation/validate.go`).
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -166,6 +167,17 @@ impl Loki {
         let limit = self.options.remote_timeout;
         let http_response = timeout(limit, self.poster.post(headers, body)).await;
         http_response.unwrap_or_else(|_| Err(format!("no response within {} s", limit.as_secs_f64())))
+    }
+
+    /// Sends a request without lines, which does not count in the metrics.
+    pub async fn probe(self: Arc<Self>) -> Response {
+        /// The snappy block of an empty message.
+        const EMPTY_REQUEST: &[u8] = &[0];
+
+        match self.post(HeaderValue::from_static(""), Bytes::from_static(EMPTY_REQUEST)).await {
+            Ok(response) => response.classify(|| response.describe("lines", "the URL of Loki's push API")),
+            Err(error) => Response::transport_error(error),
+        }
     }
 
     /// Returns the `tenant` label for lines without a tenant.

@@ -38,7 +38,7 @@ use model::flow::Consume;
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
     EndpointIdentity, EndpointState, NamedConsumer, Outputs, Poster, PosterConfig, RunningDelivery,
-    StartedEndpoint, Transfer, TransferScope, Transfers, Writer,
+    StartedEndpoint, Tolerance, Transfer, TransferScope, Transfers, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -235,14 +235,22 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             backend,
             options,
         };
-        // Metrics need their order, and forwarded headers may hold credentials, which stay on this node.
-        let is_transferable = target.kind == Kind::Logs && !target.forwards_metadata();
-        let scope = TransferScope { name, tenant: tenant.as_ref(), is_partitioned: Self::PARTITIONS_DATA };
-        let transfers = self.transfers.as_ref().filter(|_| is_transferable);
-        let transfer = transfers.map(|transfers| transfers.register(scope, &queue));
+        let sender = Arc::new(sender);
+
+        // Forwarded headers may hold credentials, which stay on this node. The name includes the signal.
+        let scope = TransferScope { name, tenant: tenant.as_ref(), tolerance: Tolerance::None };
+        let transfers = self.transfers.as_ref().filter(|_| !target.forwards_metadata());
+        let mut transfer = transfers.map(|transfers| transfers.register(scope, &queue));
+
+        // Kafka and S3 would store an empty request, and one backend of many may well be down.
+        if matches!(sender.transport, Transport::Http(_)) && !E::IS_LOAD_BALANCED {
+            let prober = sender.clone();
+            transfer = transfer.map(|transfer| transfer.with_probe(move || prober.clone().probe()));
+        }
+
         let delivery = RunningEndpoint {
             transfer,
-            delivery: opened.start(Arc::new(sender), &Handle::current()),
+            delivery: opened.start(sender, &Handle::current()),
             redistribution: self.router.clone().map(|router| (router, target.clone())),
             _metrics: metrics,
         };

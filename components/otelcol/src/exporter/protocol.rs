@@ -191,6 +191,12 @@ impl Protocol for Sender {
 }
 
 impl Sender {
+    /// Sends a request without items.
+    pub async fn probe(self: Arc<Self>) -> Response {
+        let empty = self.build(&mut std::iter::empty(), usize::MAX, &mut ());
+        self.send(&empty.request, 0).await
+    }
+
     /// Encodes and compresses a request body.
     fn encode_body(&self, uncompressed: Bytes) -> Result<Bytes, String> {
         let Options { wire_format, encoding, level, kind, .. } = &self.options;

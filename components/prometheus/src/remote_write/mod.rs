@@ -4,6 +4,7 @@
 
 mod arguments;
 mod deduplication;
+mod destination;
 mod ordering;
 mod post;
 mod relay;
@@ -25,14 +26,14 @@ use remote_write::{
     Retention, SendOrder, Status,
 };
 use sink::{
-    EndpointIdentity, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Transfer, TransferScope,
-    Transfers, Writer,
+    EndpointIdentity, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Transfer, Transfers, Writer,
 };
 use syntax::Block;
 use tokio::runtime::Handle;
 
 pub use arguments::Arguments;
 use arguments::Endpoint;
+use destination::Destination;
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
@@ -148,16 +149,14 @@ impl Writer for RemoteWrite {
             relabel,
             external,
         );
-        let transfer = self.transfers.as_ref().map(|transfers| {
-            transfers.register_with(
-                TransferScope::new(name, None),
-                &delivery.queue(),
-                delivery.backlog_adapter(),
-            )
-        });
-        let ordering = self.ordering.as_ref().map(|ordering| ordering.register(name, &delivery, dir));
+
+        let transfer =
+            self.transfers.as_ref().map(|transfers| register_transfer(transfers, endpoint, &delivery));
+        let destination = Destination::new(name, endpoint);
+        let ordering =
+            self.ordering.as_ref().map(|ordering| ordering.register(name, destination, &delivery, dir));
         let cluster = setup.services().get::<Cluster>();
-        let relay = cluster.map(|cluster| Relay::start(&cluster, setup.id(), endpoint, &delivery));
+        let relay = cluster.map(|cluster| Relay::start(&cluster, setup.id(), destination, &delivery));
 
         Ok(StartedEndpoint { delivery: RunningEndpoint { delivery, transfer, ordering, relay }, consumer })
     }
@@ -169,6 +168,22 @@ impl Writer for RemoteWrite {
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {
         DebugInfo { endpoint: endpoints.into_iter().map(EndpointInfo::from).collect() }
     }
+}
+
+fn register_transfer(
+    transfers: &Arc<Transfers<QueuedBatch>>,
+    endpoint: &Endpoint,
+    delivery: &Delivery,
+) -> Transfer<QueuedBatch> {
+    let queue = delivery.queue();
+    let tenant = destination::static_tenant(endpoint);
+    let scope = destination::scope(&queue.name, tenant.as_ref());
+
+    let route = delivery.route();
+    transfers.register_with(scope, &queue, delivery.backlog_adapter()).with_probe(move || {
+        let route = route.clone();
+        async move { route.probe().await }
+    })
 }
 
 /// A running endpoint.

@@ -37,7 +37,7 @@ pub use endpoint::{Delivery, EndpointQueue, MetricsGuard};
 pub use metrics::Metrics;
 pub use negotiation::{Compression, Encoding};
 pub use retention::Retention;
-pub use route::{ProbeResult, Route};
+pub use route::Route;
 pub use send::{
     EXCERPT_BYTES, Post, PostError, RETRY_ATTEMPT, Response, VERSION, VICTORIA_METRICS_VERSION,
     WrittenCounts, written,

@@ -19,22 +19,6 @@ const EMPTY_REQUEST: &[u8] = &[0];
 const PROBE_ENCODING: Encoding = Encoding { message: Message::V1, compression: Compression::Snappy };
 /// How long a probe waits for its response.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The statuses that depend on the credentials or the URL, and not on the content of a request.
-const BLOCKING_STATUSES: [u16; 4] = [401, 403, 404, 407];
-
-/// The result of a probe. A receiver may accept a request without samples while it is unable to store any, so
-/// only a difference between two nodes is conclusive.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ProbeResult {
-    /// The receiver accepted the request.
-    Accepted,
-    /// The receiver is unreachable, or rejects this node's credentials or URL. The text describes the cause.
-    Blocked(String),
-    /// The receiver, or a proxy on the way, responded with a server error. The text describes it.
-    Unavailable(String),
-    /// The receiver responded with another error.
-    Failed,
-}
 
 /// The way from an endpoint to its receiver. As a [`Post`], it sends with the endpoint's own client. Neither
 /// those requests nor probes count in the endpoint's metrics.
@@ -43,22 +27,25 @@ pub struct Route(pub(crate) Arc<Sender>);
 
 impl Route {
     /// Sends one probe with the endpoint's own client.
-    pub async fn probe(&self) -> ProbeResult {
+    pub async fn probe(&self) -> delivery::Response {
         self.probe_through(self).await
     }
 
     /// Sends one probe with `client`.
-    pub async fn probe_through(&self, client: &impl Post) -> ProbeResult {
+    pub async fn probe_through(&self, client: &impl Post) -> delivery::Response {
         let request = client.post(self.0.headers(PROBE_ENCODING, None), Bytes::from_static(EMPTY_REQUEST));
 
         let Ok(result) = timeout(PROBE_TIMEOUT, request).await else {
-            return ProbeResult::Blocked(format!("no response within {} s", PROBE_TIMEOUT.as_secs()));
+            return delivery::Response::transport_error(format!(
+                "no response within {} s",
+                PROBE_TIMEOUT.as_secs()
+            ));
         };
         match &result {
-            Ok(response) if response.status < 300 => ProbeResult::Accepted,
-            Ok(response) if response.status >= 500 => ProbeResult::Unavailable(describe(&result)),
-            Ok(response) if !BLOCKING_STATUSES.contains(&response.status) => ProbeResult::Failed,
-            Ok(_) | Err(_) => ProbeResult::Blocked(describe(&result)),
+            Ok(Response { status, body_excerpt, .. }) => {
+                delivery::Response::new(delivery::classify(*status, body_excerpt), *status, describe(&result))
+            }
+            Err(_) => delivery::Response::transport_error(describe(&result)),
         }
     }
 

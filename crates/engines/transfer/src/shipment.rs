@@ -34,7 +34,7 @@ pub async fn ship<P: Payload>(
     adapter: &dyn Adapter<P>,
     until: Instant,
 ) -> Shipped {
-    let Undelivered { drained: mut remaining, logs, unwritten } = undelivered;
+    let Undelivered { drained: mut remaining, logs, mut unwritten } = undelivered;
     let mut shipment = Shipment {
         peers,
         adapter,
@@ -45,12 +45,12 @@ pub async fn ship<P: Payload>(
         rows: 0,
     };
 
-    // This data has no other copy, so it goes first. Sources that wait for an acknowledgement still have
-    // theirs.
-    if !P::NEEDS_ACK {
-        shipment.send_window(unwritten).await;
-        remaining.lost -= shipment.rows;
+    // This data has no other copy, so it goes first. A source that retains its data sends it again itself.
+    unwritten.retain(|payload| !payload.is_retained_by_sources() && !payload.awaits_response());
+    for index in shipment.send_window(unwritten.clone()).await {
+        unwritten[index].acknowledge();
     }
+    remaining.lost -= shipment.rows;
 
     let rows_from_memory = shipment.rows;
     let mut are_logs_empty = true;

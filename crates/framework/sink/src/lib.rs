@@ -5,6 +5,7 @@
 
 mod counters;
 mod disk_queue;
+mod endpoint_key;
 mod names;
 mod outputs;
 mod post;
@@ -14,12 +15,13 @@ mod replacement_buffer;
 mod transfer;
 mod writer;
 
-pub use self::transfer::{Transfer, TransferScope, Transfers};
+pub use self::transfer::{Reachability, Transfer, Transfers};
 #[doc(hidden)]
 pub use ::transfer::fuzz_frame;
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
-pub use names::{EndpointIdentity, counterpart, validate_endpoints};
+pub use endpoint_key::{EndpointKey, Tolerance, TransferScope};
+pub use names::{EndpointIdentity, validate_endpoints};
 pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
 pub use queue_dirs::endpoint_dir;

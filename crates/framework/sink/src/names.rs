@@ -89,7 +89,7 @@ pub(crate) fn match_successors<R>(
 /// Returns the endpoint of another node that corresponds to `endpoint`, given all endpoints of the component
 /// on both nodes. That is the same endpoint, or the replacement of the only one that differs, as after a
 /// change of its URL.
-pub fn counterpart<'a, E: PartialEq>(endpoint: &E, own: &[E], other: &'a [E]) -> Option<&'a E> {
+pub(crate) fn counterpart<'a, E: PartialEq>(endpoint: &E, own: &[E], other: &'a [E]) -> Option<&'a E> {
     if let Some(same) = other.iter().find(|candidate| *candidate == endpoint) {
         return Some(same);
     }

@@ -23,8 +23,6 @@ pub(super) enum Request {
         address: Address,
         node: String,
     },
-    /// Requests a [`ProbeResponse`]. Release 1.0.0 rejects it.
-    Probe(Address),
 }
 
 /// The endpoint that a request is about.
@@ -32,16 +30,10 @@ pub(super) enum Request {
 pub(super) struct Address {
     /// Its name on the requesting node.
     pub endpoint: String,
-    /// All endpoints of the component on that node, which identify an endpoint whose name has changed.
-    /// Release 1.0.0 omits them.
+    /// Its [`sink::EndpointKey`], and then those of all endpoints of the component on that node. Release
+    /// 1.0.0 omits them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub endpoints: Vec<String>,
-}
-
-/// The result of a request without samples.
-#[derive(Debug, Deserialize, Serialize)]
-pub(super) struct ProbeResponse {
-    pub accepted: bool,
+    pub keys: Vec<[u64; 3]>,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -55,11 +47,14 @@ pub(super) struct Response {
     /// Nodes that may return with a backlog, with the milliseconds since they disappeared. A node that has
     /// joined since then cannot know them otherwise.
     absent: Vec<(String, u64)>,
+    /// The hash of the endpoint's destination. Release 1.0.0 omits it.
+    pub destination: Option<u64>,
 }
 
 impl Response {
-    pub(super) fn new(report: BacklogReport, absent: Vec<(String, Duration)>) -> Self {
+    pub(super) fn new(report: BacklogReport, absent: Vec<(String, Duration)>, destination: u64) -> Self {
         Self {
+            destination: Some(destination),
             delivering: report.activity == Activity::Delivering,
             failing: report.activity == Activity::Failing,
             stuck: report.activity == Activity::Stuck,
@@ -96,7 +91,7 @@ mod tests {
 
     #[test]
     fn wire_format_is_stable_and_extensible() {
-        let address = Address { endpoint: "e".to_owned(), endpoints: Vec::new() };
+        let address = Address { endpoint: "e".to_owned(), keys: Vec::new() };
         let request = Request::Oldest { address, sources: vec![u64::MAX] };
         assert!(decode::<Request>(&encode(&request)).is_ok());
         assert_eq!(encode(&request), r#"{"oldest":{"endpoint":"e","sources":[18446744073709551615]}}"#);

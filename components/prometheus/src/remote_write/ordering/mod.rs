@@ -3,7 +3,6 @@
 
 mod absent;
 mod messages;
-mod probes;
 mod rounds;
 #[cfg(test)]
 mod tests;
@@ -18,17 +17,16 @@ use cluster::{Backlogs, Cluster, QueueId, RequestError, State};
 use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
-use remote_write::{
-    BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, ProbeResult, Route,
-};
+use remote_write::{BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES};
+use sink::EndpointKey;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::Instrument as _;
 
+use super::destination::Destination;
 use absent::AbsentNodes;
-use messages::{Address, ProbeResponse, Request, Response};
-use probes::Probes;
+use messages::{Address, Request, Response};
 use rounds::OrderingTask;
 
 /// A stopped endpoint reports its backlog for this long: until its replacement has started, or its node has
@@ -66,19 +64,28 @@ struct PeerClient {
     component: String,
     kind: String,
     endpoint: String,
+    key: EndpointKey,
     queue_id: QueueId,
     endpoints: Arc<Endpoints>,
 }
 
 impl PeerClient {
     fn address(&self) -> Address {
-        Address { endpoint: self.endpoint.clone(), endpoints: self.endpoints.running_names() }
+        // The endpoints of a leaving node stop at different times, which must not change how they correspond.
+        let is_leaving = self.own_state() == State::Terminating;
+        let filter = if is_leaving { BacklogReporter::is_reporting } else { BacklogReporter::is_running };
+        let all_keys =
+            self.endpoints.select(filter).into_iter().map(|(_, reporter)| reporter.destination.key);
+
+        let keys = [self.key].into_iter().chain(all_keys).map(EndpointKey::to_hashes).collect();
+        Address { endpoint: self.endpoint.clone(), keys }
     }
 
     /// Returns whether a node that published `backlogs` may be behind with this endpoint.
     fn may_be_behind(&self, backlogs: &Backlogs) -> bool {
-        let names = self.endpoints.running_names();
-        let local: Vec<QueueId> = names.iter().map(|name| QueueId::new(&self.component, name)).collect();
+        let running = self.endpoints.select(BacklogReporter::is_running);
+        let local: Vec<QueueId> =
+            running.iter().map(|(name, _)| QueueId::new(&self.component, name)).collect();
         backlogs.may_include(self.queue_id, &local)
     }
 
@@ -101,6 +108,7 @@ struct Endpoints(Mutex<HashMap<String, Arc<BacklogReporter>>>);
 
 /// The backlog state that one endpoint reports to peers.
 struct BacklogReporter {
+    destination: Destination,
     backlog: Mutex<BacklogSource>,
     absent: Mutex<AbsentNodes>,
     /// The sources that were held when the endpoint stopped for its replacement.
@@ -109,7 +117,7 @@ struct BacklogReporter {
 
 #[derive(Clone)]
 enum BacklogSource {
-    Live { queue: Arc<EndpointQueue>, route: Route },
+    Live(Arc<EndpointQueue>),
     Stopped { report: Arc<BacklogReport>, at: Instant },
 }
 
@@ -121,17 +129,23 @@ impl SampleOrdering {
         cluster.on_request(&request_kind(id), move |body: Bytes| {
             // A report scans the queue, which is too much work for the thread that sends heartbeats.
             let endpoints = handler_endpoints.clone();
-            let response = runtime.spawn(async move { endpoints.respond(&body).await });
+            let response = runtime.spawn(async move { endpoints.respond(&body) });
             async move { response.await.map_err(|_| "the node is shutting down".to_owned())? }
         });
         Self { cluster, component: id.to_owned(), wait: wait.0, endpoints }
     }
 
     /// Orders the samples of the endpoint `name` until the registration is dropped.
-    pub(super) fn register(&self, name: &str, delivery: &Delivery, directory: &Path) -> OrderingRegistration {
+    pub(super) fn register(
+        &self,
+        name: &str,
+        destination: Destination,
+        delivery: &Delivery,
+        directory: &Path,
+    ) -> OrderingRegistration {
         let queue = delivery.queue();
         let mut endpoints = self.endpoints.0.lock();
-        endpoints.retain(|_, reporter| !reporter.has_expired());
+        endpoints.retain(|_, reporter| reporter.is_reporting());
         let absent = match endpoints.get(name) {
             Some(replaced) => {
                 // The disk queue lacks the targets that were acquired and have not been scraped yet.
@@ -144,7 +158,8 @@ impl SampleOrdering {
             None => AbsentNodes::load(directory, Instant::now()),
         };
         let reporter = Arc::new(BacklogReporter {
-            backlog: Mutex::new(BacklogSource::Live { queue: queue.clone(), route: delivery.route() }),
+            destination,
+            backlog: Mutex::new(BacklogSource::Live(queue.clone())),
             absent: Mutex::new(absent),
             held_sources: Mutex::default(),
         });
@@ -155,16 +170,14 @@ impl SampleOrdering {
             component: self.component.clone(),
             kind: request_kind(&self.component),
             endpoint: name.to_owned(),
+            key: destination.key,
             queue_id: QueueId::new(&self.component, name),
             endpoints: self.endpoints.clone(),
         };
-        let probes = Probes { peers: peers.clone(), route: delivery.route() };
-        let rounds = OrderingTask::new(probes.clone(), queue.clone(), reporter.clone(), directory, self.wait);
-        let status = self.cluster.discovery_status(&self.component);
+        let rounds = OrderingTask::new(peers.clone(), delivery, reporter.clone(), directory, self.wait);
 
-        let task = async move {
-            tokio::join!(rounds.run(), publish_backlog(&probes.peers, &queue), probes.admit_node(status));
-        };
+        let publisher = peers.clone();
+        let task = async move { tokio::join!(rounds.run(), publish_backlog(&publisher, &queue)) };
         let task = attribution::spawn(task.in_current_span()).abort_handle();
         OrderingRegistration { peers, reporter, task }
     }
@@ -185,24 +198,39 @@ async fn publish_backlog(peers: &PeerClient, queue: &EndpointQueue) {
 }
 
 impl Endpoints {
-    fn names(&self, filter: impl Fn(&BacklogReporter) -> bool) -> Vec<String> {
+    fn select(&self, filter: fn(&BacklogReporter) -> bool) -> Vec<(String, Arc<BacklogReporter>)> {
         let endpoints = self.0.lock();
-        endpoints.iter().filter(|(_, reporter)| filter(reporter)).map(|(name, _)| name.clone()).collect()
+        let selected = endpoints.iter().filter(|(_, reporter)| filter(reporter));
+        selected.map(|(name, reporter)| (name.clone(), reporter.clone())).collect()
     }
 
-    fn running_names(&self) -> Vec<String> {
-        self.names(|reporter| matches!(*reporter.backlog.lock(), BacklogSource::Live { .. }))
-    }
-
-    /// Returns the endpoint that corresponds to one on another node.
+    /// Returns the endpoint that corresponds to one on another node. A running one takes precedence over the
+    /// stopped one that it has replaced.
     fn find(&self, address: &Address) -> Result<Arc<BacklogReporter>, String> {
-        let names = self.names(|reporter| !reporter.has_expired());
-        let name = sink::counterpart(&address.endpoint, &address.endpoints, &names);
-        let reporter = name.and_then(|name| self.0.lock().get(name).cloned());
+        let running = self.find_among(address, BacklogReporter::is_running);
+        let reporter = running.or_else(|| self.find_among(address, BacklogReporter::is_reporting));
         reporter.ok_or_else(|| "the node has no such endpoint".to_owned())
     }
 
-    async fn respond(&self, body: &[u8]) -> Result<Bytes, String> {
+    fn find_among(
+        &self,
+        address: &Address,
+        filter: fn(&BacklogReporter) -> bool,
+    ) -> Option<Arc<BacklogReporter>> {
+        let mut candidates = self.select(filter).into_iter();
+        let peer_keys: Vec<EndpointKey> =
+            address.keys.iter().copied().map(EndpointKey::from_hashes).collect();
+        let Some((peer_key, peer_keys)) = peer_keys.split_first() else {
+            return candidates.find_map(|(name, reporter)| (name == address.endpoint).then_some(reporter));
+        };
+
+        let keys: Vec<EndpointKey> =
+            candidates.clone().map(|(_, reporter)| reporter.destination.key).collect();
+        let key = peer_key.counterpart(peer_keys, &keys)?;
+        candidates.map(|(_, reporter)| reporter).find(|reporter| reporter.destination.key == key)
+    }
+
+    fn respond(&self, body: &[u8]) -> Result<Bytes, String> {
         match messages::decode(body)? {
             Request::Oldest { sources, .. } if sources.len() > MAX_ROUND_SOURCES => {
                 Err("the request has too many sources".to_owned())
@@ -214,35 +242,33 @@ impl Endpoints {
                 self.find(&address)?.absent.lock().expect_return(node, Instant::now());
                 Ok(Bytes::new())
             }
-            Request::Probe(address) => {
-                let backlog = self.find(&address)?.backlog.lock().clone();
-                let BacklogSource::Live { route, .. } = backlog else {
-                    return Err("the endpoint has stopped".to_owned());
-                };
-
-                let accepted = route.probe().await == ProbeResult::Accepted;
-                Ok(messages::encode(&ProbeResponse { accepted }))
-            }
         }
     }
 }
 
 impl BacklogReporter {
-    fn has_expired(&self) -> bool {
-        matches!(&*self.backlog.lock(), BacklogSource::Stopped { at, .. } if at.elapsed() > STOPPED_REPORT_RETENTION)
+    fn is_running(&self) -> bool {
+        matches!(*self.backlog.lock(), BacklogSource::Live(_))
+    }
+
+    fn is_reporting(&self) -> bool {
+        match &*self.backlog.lock() {
+            BacklogSource::Live(_) => true,
+            BacklogSource::Stopped { at, .. } => at.elapsed() <= STOPPED_REPORT_RETENTION,
+        }
     }
 
     fn report(&self, mut sources: Vec<u64>) -> Response {
         let backlog = self.backlog.lock().clone();
         let report = match backlog {
-            BacklogSource::Live { queue, .. } => queue.report(&sources),
+            BacklogSource::Live(queue) => queue.report(&sources),
             BacklogSource::Stopped { report, .. } => {
                 sources.sort_unstable();
                 let oldest = report.oldest.iter().filter(|(source, _)| sources.binary_search(source).is_ok());
                 BacklogReport { activity: report.activity, oldest: oldest.copied().collect() }
             }
         };
-        Response::new(report, self.absent.lock().list(Instant::now()))
+        Response::new(report, self.absent.lock().list(Instant::now()), self.destination.hash)
     }
 }
 
@@ -283,7 +309,7 @@ impl Drop for OrderingRegistration {
         self.peers.cluster.set_backlog(self.peers.queue_id, false);
 
         let mut backlog = self.reporter.backlog.lock();
-        if let BacklogSource::Live { queue, .. } = &*backlog {
+        if let BacklogSource::Live(queue) = &*backlog {
             *backlog = BacklogSource::Stopped { report: Arc::new(queue.report_all()), at: Instant::now() };
         }
     }

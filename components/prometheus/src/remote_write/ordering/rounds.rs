@@ -8,12 +8,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::{Peer, RequestError, State};
 use futures_util::future::join_all;
-use remote_write::{Activity, Coordinator, Decision, EndpointQueue, PeerState, Round};
+use remote_write::{Activity, Coordinator, Decision, Delivery, EndpointQueue, PeerState, Round, Route};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::messages::{self, Request, Response};
-use super::probes::Probes;
 use super::{BacklogReporter, PeerClient, absent};
 
 /// The interval between rounds while the limits advance. It doubles up to [`MAX_INTERVAL`] while they do not.
@@ -25,12 +24,22 @@ const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(10);
 const LOG_AFTER: Duration = Duration::from_secs(10);
 /// How often a node that sends nothing checks whether the failure of its peers is an outage.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// How many probes must agree. A load balancer with some dead backends accepts a few in an outage.
+const CONSISTENT_PROBES: usize = 5;
+/// A node knows all members this long after it has found the first one that works.
+const JOIN_TIME: Duration = Duration::from_secs(3);
+/// How long after its start a node with a configuration may still be loading the modules that it imports.
+const LOADING_TIME: Duration = Duration::from_secs(10);
 
 /// Queries the peers in rounds on behalf of one endpoint.
 pub(super) struct OrderingTask {
     peers: PeerClient,
-    probes: Probes,
+    route: Route,
     next_probe: Instant,
+    /// Whether a peer that may have the same destination reported failing requests in the last round.
+    is_own_destination_failing: bool,
+    /// When a member, which may be this node, was first seen as a participant.
+    found_cluster_at: Option<Instant>,
     queue: Arc<EndpointQueue>,
     reporter: Arc<BacklogReporter>,
     directory: PathBuf,
@@ -44,17 +53,19 @@ pub(super) struct OrderingTask {
 
 impl OrderingTask {
     pub(super) fn new(
-        probes: Probes,
-        queue: Arc<EndpointQueue>,
+        peers: PeerClient,
+        delivery: &Delivery,
         reporter: Arc<BacklogReporter>,
         directory: &Path,
         wait: Duration,
     ) -> Self {
         Self {
-            peers: probes.peers.clone(),
-            probes,
+            peers,
+            route: delivery.route(),
             next_probe: Instant::now(),
-            queue,
+            is_own_destination_failing: false,
+            found_cluster_at: None,
+            queue: delivery.queue(),
             reporter,
             directory: directory.to_owned(),
             wait,
@@ -69,6 +80,10 @@ impl OrderingTask {
         loop {
             let round = self.queue.begin_round();
             let (members, absent) = self.membership();
+            if members.iter().any(|member| member.state == State::Participant) {
+                self.found_cluster_at.get_or_insert_with(Instant::now);
+            }
+
             let decision = if round.sources.is_empty() {
                 self.coordinator.suspend();
                 Decision::default()
@@ -78,7 +93,7 @@ impl OrderingTask {
                 self.queue.end_round(&round, &decision);
 
                 if decision.is_outage && round.activity == Activity::Idle {
-                    self.verify_outage(&peers).await;
+                    self.verify_outage().await;
                 }
                 decision
             };
@@ -97,15 +112,15 @@ impl OrderingTask {
         }
     }
 
-    /// Checks whether this node could deliver although its peers fail, as after its credentials were renewed.
-    async fn verify_outage(&mut self, peers: &BTreeMap<String, PeerState>) {
-        if Instant::now() < self.next_probe {
+    /// Checks whether this node could deliver although its peers fail, because it writes to another
+    /// destination. Peers with the same destination send through this node if it does better.
+    async fn verify_outage(&mut self) {
+        if self.is_own_destination_failing || Instant::now() < self.next_probe {
             return;
         }
 
-        let failing = peers.iter().filter(|(_, state)| state.has_activity(Activity::Failing));
-        let failing: Vec<&str> = failing.map(|(name, _)| name.as_str()).collect();
-        if self.probes.is_reachable_only_here(&failing).await {
+        let probes = join_all((0..CONSISTENT_PROBES).map(|_| self.route.probe())).await;
+        if probes.into_iter().all(|response| (200..300).contains(&response.status)) {
             self.coordinator.record_reachable(Instant::now());
         }
         self.next_probe = Instant::now() + PROBE_INTERVAL;
@@ -129,7 +144,7 @@ impl OrderingTask {
 
     /// Returns the state of every node that may have samples for this endpoint.
     async fn query_peers(
-        &self,
+        &mut self,
         round: &Round,
         members: &[Peer],
         absent: &[(String, Duration)],
@@ -146,10 +161,16 @@ impl OrderingTask {
         let own_start = members.iter().find(|member| member.is_self).map(|member| member.started);
         let mut states = BTreeMap::new();
         let mut absent = absent.to_vec();
+        self.is_own_destination_failing = false;
         for (peer, response) in others().zip(responses) {
             let state = match response.map(|body| messages::decode::<Response>(&body)) {
                 Ok(Ok(response)) => {
+                    let is_own_destination =
+                        response.destination.is_none_or(|hash| hash == self.reporter.destination.hash);
                     let (report, reported_absent) = response.into_parts();
+                    self.is_own_destination_failing |=
+                        is_own_destination && report.activity == Activity::Failing;
+
                     // The list passes only from older to newer processes, so that an entry cannot circulate.
                     if Some(peer.started) < own_start {
                         self.reporter.absent.lock().inherit(&reported_absent, members, Instant::now());
@@ -161,21 +182,21 @@ impl OrderingTask {
                         State::Viewer | State::Participant => PeerState::Reported(report),
                     }
                 }
-                // The peer lacks the endpoint or runs an earlier release. A viewer may not have loaded it
-                // yet.
-                Err(RequestError::Failed(_)) if peer.state != State::Viewer => continue,
+                // The peer lacks the endpoint or runs an earlier release.
+                Err(RequestError::Failed(_)) if !is_loading(peer) => continue,
                 Ok(Err(_)) | Err(_) if self.may_be_behind(peer) => PeerState::Unresponsive,
                 Ok(Err(_)) | Err(_) => PeerState::UnresponsiveWithoutBacklog,
             };
             states.insert(peer.name.clone(), state);
         }
 
-        // A node that has not joined yet does not know its peers.
-        if let Some(local_node) =
-            members.iter().find(|member| member.is_self && member.state == State::Viewer)
-        {
+        // A node that has not joined yet does not know its peers. One that rests or is not admitted does.
+        let viewer = members.iter().find(|member| member.is_self && member.state == State::Viewer);
+        let knows_peers = self.found_cluster_at.is_some_and(|at| at.elapsed() >= JOIN_TIME);
+        if let Some(local_node) = viewer.filter(|_| !knows_peers) {
             states.insert(local_node.name.clone(), PeerState::Unresponsive);
         }
+
         // A member that has restarted during the round may have responded as its previous process.
         let is_known = |peer: &Peer| {
             members.iter().any(|member| member.name == peer.name && member.started == peer.started)
@@ -208,9 +229,8 @@ impl OrderingTask {
         }
     }
 
-    /// A viewer may not have opened its queue yet.
     fn may_be_behind(&self, peer: &Peer) -> bool {
-        peer.state == State::Viewer || self.peers.may_be_behind(&peer.backlogs)
+        is_loading(peer) || self.peers.may_be_behind(&peer.backlogs)
     }
 
     fn log(&mut self, round: &Round, decision: &Decision) {
@@ -261,4 +281,10 @@ impl OrderingTask {
             Err(_) => {}
         }
     }
+}
+
+/// Returns whether a node may have queues on its disk that it has not opened yet.
+fn is_loading(peer: &Peer) -> bool {
+    let is_young = peer.started.elapsed().unwrap_or_default() < LOADING_TIME;
+    peer.state == State::Viewer && (peer.config_hash.is_empty() || is_young)
 }

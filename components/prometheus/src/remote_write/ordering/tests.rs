@@ -51,6 +51,8 @@ struct TestCluster {
     wait: Duration,
     /// The name of the endpoint on the nodes that start next.
     endpoint: &'static str,
+    /// Whether those nodes stay viewers.
+    is_discovering: bool,
 }
 
 impl TestCluster {
@@ -61,6 +63,7 @@ impl TestCluster {
             received: <_>::default(),
             wait,
             endpoint: "e",
+            is_discovering: false,
         }
     }
 
@@ -82,6 +85,7 @@ impl TestCluster {
         let link = MockLink { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
         let ordering = SampleOrdering::new(cluster.clone(), "x", BacklogWait(self.wait));
         let (delivery, registration) = self.endpoint(number, &ordering, &link);
+        cluster.set_discovering(self.is_discovering);
         cluster.participate();
         wait_until(|| cluster.peers().len() > peers.len()).await;
         Node { cluster, ordering, delivery, registration, link }
@@ -101,7 +105,8 @@ impl TestCluster {
         config.is_clustered = true;
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let delivery = Delivery::start(config, link.clone(), &metrics, &Handle::current()).unwrap();
-        let registration = ordering.register(self.endpoint, &delivery, &directory);
+        let destination = Destination::new(self.endpoint, &arguments.endpoint[0]);
+        let registration = ordering.register(self.endpoint, destination, &delivery, &directory);
         (delivery, registration)
     }
 
@@ -240,9 +245,10 @@ async fn lost_node_without_a_backlog_is_not_awaited() {
 }
 
 #[tokio::test]
-async fn node_that_reaches_the_receiver_stops_waiting_for_one_that_does_not() {
-    let nodes = TestCluster::new(Duration::from_millis(300));
+async fn node_with_a_working_url_stops_waiting_for_one_with_a_failing_url() {
+    let mut nodes = TestCluster::new(Duration::from_millis(300));
     let a = nodes.start(1, &[], false).await;
+    nodes.endpoint = "new";
     let b = nodes.start(2, &[1], true).await;
     a.scrape(&[1]);
     a.wait_until_failing().await;
@@ -315,4 +321,20 @@ async fn reload_keeps_holds_with_and_without_samples() {
         a.link.is_up.store(true, Relaxed);
         nodes.assert_received(&[&[100, 1], before_reload, &[3]].concat()).await;
     }
+}
+
+#[tokio::test]
+async fn viewer_delivers_the_backlog_that_its_peers_wait_for() {
+    let mut nodes = TestCluster::new(FOREVER);
+    let participant = nodes.start(1, &[], true).await;
+    wait_until(|| participant.registration.peers.own_state() == State::Participant).await;
+    nodes.is_discovering = true;
+    let viewer = nodes.start(2, &[1], true).await;
+    wait_until(|| participant.cluster.peers().len() == 2).await;
+
+    viewer.scrape(&[1]);
+    participant.scrape(&[2]);
+
+    nodes.assert_received(&[1, 2]).await;
+    assert_eq!(viewer.registration.peers.own_state(), State::Viewer);
 }

@@ -1,5 +1,5 @@
-//! A relayed request and its response. The request is its headers as a JSON list of pairs, a line feed and its
-//! body. The response is a JSON object.
+//! A relayed request and its response. The request is its headers as a JSON list of pairs, a line feed and
+//! its body. The response is a JSON object.
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};

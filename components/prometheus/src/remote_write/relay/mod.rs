@@ -11,19 +11,17 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use cluster::{Cluster, State};
 use http::HeaderMap;
-use model::Labels;
 use parking_lot::Mutex;
 use rand::seq::SliceRandom as _;
-use remote_write::{
-    Activity, Delivery, EndpointQueue, Failure, Post, PostError, ProbeResult, Response, Route, TenantConfig,
-};
+use remote_write::{Activity, Delivery, EndpointQueue, Failure, Post, PostError, Response, Route};
+use sink::Reachability;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument as _, info, warn};
 
-use super::arguments::Endpoint;
+use super::destination::Destination;
 
 /// How often a failing endpoint looks for a relay, and a relayed one tests both ways.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
@@ -58,13 +56,13 @@ impl Relay {
     pub(super) fn start(
         cluster: &Cluster,
         component: &str,
-        endpoint: &Endpoint,
+        destination: Destination,
         delivery: &Delivery,
     ) -> Self {
         let queue = delivery.queue();
         let shared = Arc::new(Shared {
             cluster: cluster.clone(),
-            kind: format!("remote_write.relay {component} {:016x}", destination_hash(&queue.name, endpoint)),
+            kind: format!("remote_write.relay {component} {:016x}", destination.hash),
             route: delivery.route(),
             queue,
             relayed_bytes: Semaphore::new(MAX_RELAYED_BYTES),
@@ -93,24 +91,6 @@ impl Drop for Relay {
     fn drop(&mut self) {
         self.task.abort();
     }
-}
-
-/// Identifies where an endpoint's samples are stored. Nodes may write to different receivers or tenants, and
-/// must not relay for each other then.
-fn destination_hash(name: &str, endpoint: &Endpoint) -> u64 {
-    let client = &endpoint.http_client;
-    let lists =
-        client.http_headers.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
-    let mut headers = endpoint.headers.iter().chain(lists);
-    let tenant = headers.find(|(name, _)| name.eq_ignore_ascii_case(TenantConfig::DEFAULT_HEADER));
-
-    let destination = Labels::from_iter([
-        ("name", name),
-        ("tenant", tenant.map_or("", |(_, value)| value.expose())),
-        ("url", &endpoint.url.to_string()),
-        ("user", client.basic_auth.as_ref().map_or("", |auth| &auth.username)),
-    ]);
-    destination.stable_hash()
 }
 
 /// Sends the request of another node. It never uses a relay itself, so requests cannot circulate.
@@ -145,10 +125,15 @@ impl Shared {
 
     /// Returns why the direct way fails, if a relay could help.
     async fn direct_failure(&self) -> Option<String> {
-        match self.route.probe().await {
-            ProbeResult::Blocked(cause) | ProbeResult::Unavailable(cause) => Some(cause),
-            ProbeResult::Accepted | ProbeResult::Failed => None,
+        match self.route.probe().await.into() {
+            Reachability::Denied(cause) | Reachability::Unreachable(cause) => Some(cause),
+            Reachability::Reached => None,
         }
+    }
+
+    /// A peer must do better than any error, which real requests through it could get too.
+    async fn works(&self, peer: &PeerClient) -> bool {
+        (200..300).contains(&self.route.probe_through(peer).await.status)
     }
 
     /// Returns a peer that reaches the receiver, and why this node does not.
@@ -160,7 +145,7 @@ impl Shared {
 
         self.direct_failure().await?;
         for peer in candidates {
-            if self.route.probe_through(&peer).await == ProbeResult::Accepted {
+            if self.works(&peer).await {
                 // The receiver may have recovered for all nodes since the first probe.
                 return Some((peer, self.direct_failure().await?));
             }
@@ -201,8 +186,7 @@ impl Shared {
         loop {
             sleep(CHECK_INTERVAL).await;
             if self.direct_failure().await.is_none()
-                || self.queue.activity() == Activity::Failing
-                    && self.route.probe_through(&peer).await != ProbeResult::Accepted
+                || self.queue.activity() == Activity::Failing && !self.works(&peer).await
             {
                 break;
             }

@@ -1,25 +1,29 @@
 //! Connects the queues of a component to those on other nodes, so that a leaving node can transfer its
 //! backlog. The `transfer` crate moves the data; this module provides the requests and their handlers.
 
+mod admission;
 mod peers;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::Cluster;
 use component::Setup;
 use delivery::{Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Payload};
-use http::HeaderValue;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use transfer::{Adapter, Format, ReceiveError, Receiver, Reply, Unchanged};
 
+use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
-use peers::{ClusterPeers, EndpointKey, RequestKinds};
+use admission::Probe;
+pub use admission::Reachability;
+use peers::{ClusterPeers, RequestKinds};
 
 /// How long a leaving endpoint sends to its receiver. The rest of the grace period is for the transfer.
 const SENDING_DEADLINE: Duration = Duration::from_secs(6);
@@ -44,26 +48,8 @@ struct Registered<P: Payload> {
     name: String,
     key: EndpointKey,
     receiver: Arc<Receiver<P>>,
-}
-
-/// Which endpoints of other nodes may receive the data of an endpoint.
-#[derive(Clone, Copy)]
-pub struct TransferScope<'a> {
-    /// The endpoint's name.
-    pub name: &'a str,
-    /// Its default tenant. A transfer never changes the tenant.
-    pub tenant: Option<&'a HeaderValue>,
-    /// Whether its data is not meant for an endpoint with another name; see
-    /// [`crate::Writer::PARTITIONS_DATA`].
-    pub is_partitioned: bool,
-}
-
-impl<'a> TransferScope<'a> {
-    /// Returns the scope of an endpoint that receives all data of its component.
-    #[must_use]
-    pub const fn new(name: &'a str, tenant: Option<&'a HeaderValue>) -> Self {
-        Self { name, tenant, is_partitioned: false }
-    }
+    queue: Weak<Endpoint<P>>,
+    probe: OnceLock<Probe>,
 }
 
 impl<P: Payload> Transfers<P> {
@@ -100,6 +86,8 @@ impl<P: Payload> Transfers<P> {
             let keys = weak.upgrade().map(|transfers| transfers.keys()).unwrap_or_default();
             std::future::ready(Ok(EndpointKey::encode_list(&keys)))
         });
+
+        transfers.respond_to_probes();
         Some(transfers)
     }
 
@@ -117,7 +105,13 @@ impl<P: Payload> Transfers<P> {
     ) -> Transfer<P> {
         let key = EndpointKey::new(scope);
         let receiver = Receiver::new(queue, adapter.clone());
-        let endpoint = Arc::new(Registered { name: scope.name.to_owned(), key, receiver });
+        let endpoint = Arc::new(Registered {
+            name: scope.name.to_owned(),
+            key,
+            receiver,
+            queue: Arc::downgrade(queue),
+            probe: OnceLock::new(),
+        });
         self.registry.lock().endpoints.push(endpoint.clone());
 
         self.accept_frames(&self.kinds.stream(key), key, Format::Stream);
@@ -125,7 +119,7 @@ impl<P: Payload> Transfers<P> {
             self.accept_frames(&self.kinds.logs(key), key, Format::Logs);
         }
 
-        Transfer { transfers: self.clone(), endpoint, adapter }
+        Transfer { transfers: self.clone(), endpoint, adapter, admission: None }
     }
 
     fn accept_frames(self: &Arc<Self>, kind: &str, key: EndpointKey, format: Format) {
@@ -167,20 +161,26 @@ pub struct Transfer<P: Payload> {
     transfers: Arc<Transfers<P>>,
     endpoint: Arc<Registered<P>>,
     adapter: Arc<dyn Adapter<P>>,
+    admission: Option<AbortHandle>,
 }
 
 impl<P: Payload> Transfer<P> {
     /// Stops an endpoint because the process exits, and transfers what it has not delivered. Returns what
     /// remains on this node.
     pub async fn exit(transfer: Option<Self>, delivery: Delivery<P>) -> DrainResult {
+        let exit_deadline = transfer.as_ref().and_then(|transfer| transfer.transfers.cluster.exit_deadline());
+        let until = exit_deadline.unwrap_or(Instant::now() + EXIT_DEADLINE);
+        let available = until.saturating_duration_since(Instant::now());
+
         let peers = transfer.as_ref().and_then(Self::leave);
         let Some((transfer, peers)) = transfer.zip(peers) else {
-            return delivery.shutdown(EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT).await;
+            return delivery
+                .shutdown(available.min(EXIT_DEADLINE).saturating_sub(FINAL_RESPONSE_TIMEOUT))
+                .await;
         };
 
-        let until = transfer.transfers.cluster.exit_deadline().unwrap_or(Instant::now() + EXIT_DEADLINE);
         let queue = delivery.endpoint().clone();
-        let undelivered = delivery.shutdown_for_handover(SENDING_DEADLINE).await;
+        let undelivered = delivery.shutdown_for_handover(SENDING_DEADLINE.min(available / 3)).await;
         if undelivered.drained == DrainResult::default() {
             return undelivered.drained;
         }
@@ -218,6 +218,10 @@ impl<P: Payload> Transfer<P> {
 
 impl<P: Payload> Drop for Transfer<P> {
     fn drop(&mut self) {
+        if let Some(admission) = &self.admission {
+            admission.abort();
+        }
+
         let mut registry = self.transfers.registry.lock();
         if !registry.is_frozen {
             registry.endpoints.retain(|endpoint| !Arc::ptr_eq(endpoint, &self.endpoint));

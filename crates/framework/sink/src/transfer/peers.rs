@@ -3,55 +3,14 @@
 
 use bytes::{BufMut as _, Bytes};
 use cluster::{Cluster, RequestError, State};
-use http::HeaderValue;
-use model::Labels;
 use transfer::{Format, NodeName, Peers, Reply, SendError};
 
-use super::TransferScope;
-use crate::names::counterpart;
-
-/// Identifies an endpoint on all nodes. It consists of hashes, because a tenant from a header may be secret.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct EndpointKey {
-    /// Covers the name and the tenant.
-    identity: u64,
-    /// Endpoints of one group can replace each other.
-    group: u64,
-}
-
-impl EndpointKey {
-    pub fn new(scope: TransferScope<'_>) -> Self {
-        let tenant = String::from_utf8_lossy(scope.tenant.map_or(&[], HeaderValue::as_bytes));
-        let hash = |name| Labels::from_iter([("name", name), ("tenant", &*tenant)]).stable_hash();
-
-        let identity = hash(scope.name);
-        Self { identity, group: if scope.is_partitioned { identity } else { hash("") } }
-    }
-
-    /// Encodes each key as `identity u64 │ group u64`, little-endian.
-    pub fn encode_list(keys: &[Self]) -> Bytes {
-        keys.iter().flat_map(|key| [key.identity, key.group]).flat_map(u64::to_le_bytes).collect()
-    }
-
-    fn decode_list(body: &[u8]) -> Vec<Self> {
-        let (numbers, _) = body.as_chunks::<8>();
-        let (pairs, _) = numbers.as_chunks::<2>();
-        let keys = pairs.iter().map(|pair| pair.map(u64::from_le_bytes));
-        keys.map(|[identity, group]| Self { identity, group }).collect()
-    }
-
-    /// Returns the endpoint among `other_keys` that receives the data of this one.
-    pub fn counterpart(self, own_keys: &[Self], other_keys: &[Self]) -> Option<Self> {
-        let in_group =
-            |keys: &[Self]| Vec::from_iter(keys.iter().copied().filter(|key| key.group == self.group));
-        counterpart(&self, &in_group(own_keys), &in_group(other_keys)).copied()
-    }
-}
+use crate::endpoint_key::EndpointKey;
 
 /// The kinds of a component's peer requests.
 #[derive(Clone)]
 pub(super) struct RequestKinds {
-    component: String,
+    pub component: String,
 }
 
 impl RequestKinds {
@@ -62,6 +21,11 @@ impl RequestKinds {
     /// Lists the [`EndpointKey`]s of the component.
     pub fn endpoints(&self) -> String {
         format!("queue.endpoints {}", self.component)
+    }
+
+    /// Lets a node test its way to the receiver; see `admission`.
+    pub fn probe(&self) -> String {
+        format!("queue.probe {}", self.component)
     }
 
     /// Carries a frame of [`Format::Stream`].
@@ -126,8 +90,12 @@ impl Peers for ClusterPeers {
 
     fn nodes(&self) -> Vec<NodeName> {
         let peers = self.cluster.peers();
-        let others = peers.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
-        others.map(|peer| peer.name.as_str().into()).collect()
+        let others = peers.iter().filter(|peer| !peer.is_self);
+
+        // A viewer may be unable to deliver for now, but the alternative is to lose the data.
+        let has_participant = others.clone().any(|peer| peer.state == State::Participant);
+        let state = if has_participant { State::Participant } else { State::Viewer };
+        others.filter(|peer| peer.state == state).map(|peer| peer.name.as_str().into()).collect()
     }
 
     fn next_owners(&self, source: u64) -> Vec<NodeName> {

@@ -194,21 +194,3 @@ async fn frame_that_exceeds_the_memory_bound_is_rejected() {
     let reply = Node::new(100).receiver.receive(Format::Stream, frame.into()).await;
     assert_eq!(reply, Err(ReceiveError::Malformed));
 }
-
-#[test]
-fn renamed_endpoint_keeps_its_tenant_and_its_partition() {
-    let tenant = HeaderValue::from_static("team-a");
-    let old = TransferScope::new("old", Some(&tenant));
-    let new = TransferScope { name: "new", ..old };
-    let corresponds = |from, to| {
-        let [from, to] = [from, to].map(EndpointKey::new);
-        from.counterpart(&[from], &[to]) == Some(to)
-    };
-
-    assert!(corresponds(old, new));
-    assert!(!corresponds(old, TransferScope { tenant: None, ..new }));
-    assert!(!corresponds(
-        TransferScope { is_partitioned: true, ..old },
-        TransferScope { is_partitioned: true, ..new }
-    ));
-}

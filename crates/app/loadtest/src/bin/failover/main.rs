@@ -1,5 +1,5 @@
-//! Measures what changes and failures of a cluster cost: `cargo bench --bench failover`. Prints Markdown, with
-//! progress on standard error.
+//! Measures what changes and failures of a cluster cost: `cargo bench --bench failover`. Prints Markdown,
+//! with progress on standard error.
 
 mod events;
 mod impact;

@@ -1,0 +1,182 @@
+//! Keeps a starting node from taking targets while it cannot reach a receiver that its peers reach, so that a
+//! bad rollout stops at its first node.
+//!
+//! A probe is a request without data. Receivers treat those in many ways, so only a difference between nodes
+//! counts. The peer request lists the key of the endpoint, and then all keys of its component. The response
+//! is one byte, which is 1 if the corresponding endpoint works.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::{Backlogs, DiscoveryStatus, Peer, RequestError, State};
+use delivery::{Payload, Response};
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, join_all};
+use tokio::time::{Instant, sleep, timeout};
+use transfer::Format;
+
+use super::{Registered, Transfer, Transfers};
+use crate::endpoint_key::EndpointKey;
+
+/// The number of peers that repeat a probe.
+const COMPARED_PEERS: usize = 3;
+/// How often a starting node checks whether it has found working peers.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How often a node that cannot deliver repeats its probe.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// After this time without any peer, the pending probe no longer keeps the node from starting a cluster.
+const ALONE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The result of a probe. The texts describe the cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reachability {
+    /// The receiver processed the request, although it may have rejected it for being empty.
+    Reached,
+    /// The receiver rejects the credentials.
+    Denied(String),
+    /// The URL is wrong, there is no route, or the receiver is down.
+    Unreachable(String),
+}
+
+impl From<Response> for Reachability {
+    fn from(response: Response) -> Self {
+        match response.status {
+            401 | 403 | 407 => Self::Denied(response.message),
+            0 | 404 | 500.. => Self::Unreachable(response.message),
+            _ => Self::Reached,
+        }
+    }
+}
+
+pub(super) type Probe = Box<dyn Fn() -> BoxFuture<'static, Response> + Send + Sync>;
+
+/// What the peers report about their corresponding endpoints.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PeerVerdict {
+    Working,
+    /// They have no such endpoint, and are not behind with their own.
+    WorkingWithoutIt,
+    Inconclusive,
+}
+
+impl<P: Payload> Transfer<P> {
+    /// Makes the admission of this node depend on `probe`, and lets starting peers compare their results with
+    /// it.
+    #[must_use]
+    pub fn with_probe<F>(mut self, probe: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Response> + Send + 'static,
+    {
+        self.endpoint.probe.get_or_init(|| Box::new(move || probe().boxed()));
+
+        let status = self.transfers.cluster.discovery_status(&self.transfers.kinds.component);
+        let admission = self.transfers.clone().admit_node(self.endpoint.clone(), status);
+        self.admission = Some(attribution::spawn(admission).abort_handle());
+        self
+    }
+}
+
+impl<P: Payload> Registered<P> {
+    async fn reachability(&self) -> Reachability {
+        let Some(probe) = self.probe.get() else { return Reachability::Reached };
+        match timeout(PROBE_TIMEOUT, probe()).await {
+            Ok(response) => response.into(),
+            Err(_) => Reachability::Unreachable(format!("no response within {} s", PROBE_TIMEOUT.as_secs())),
+        }
+    }
+}
+
+impl<P: Payload> Transfers<P> {
+    /// Returns when `endpoint` is no reason for the node to stay a viewer.
+    async fn admit_node(self: Arc<Self>, endpoint: Arc<Registered<P>>, status: DiscoveryStatus) {
+        let started = Instant::now();
+        let mut verdict = PeerVerdict::Inconclusive;
+
+        loop {
+            let members = self.cluster.peers();
+            if members.iter().any(|peer| peer.is_self && peer.state != State::Viewer) {
+                return;
+            }
+
+            let working = members.iter().filter(|peer| peer.ready && peer.state == State::Participant);
+            let working: Vec<&Peer> = working.take(COMPARED_PEERS).collect();
+            if working.is_empty() {
+                if members.len() <= 1 && started.elapsed() > ALONE_TIMEOUT {
+                    status.complete();
+                }
+                sleep(POLL_INTERVAL).await;
+                continue;
+            }
+
+            // Once a peer has done better, a later outage does not clear this node.
+            let own = endpoint.reachability().await;
+            if own != Reachability::Reached && verdict != PeerVerdict::Working {
+                verdict = self.compare(endpoint.key, &working).await;
+            }
+
+            let cause = match (own, verdict) {
+                (Reachability::Denied(cause) | Reachability::Unreachable(cause), PeerVerdict::Working) => {
+                    cause
+                }
+                (Reachability::Denied(cause), PeerVerdict::WorkingWithoutIt) if self.is_always_used() => {
+                    cause
+                }
+                _ => return,
+            };
+            status.cannot_deliver(format!("endpoint {}: {cause}", endpoint.name));
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Returns whether a probe represents the requests of an endpoint that has not delivered yet. An OTLP
+    /// exporter also has endpoints for signals that it never gets, and log lines can name their own tenant.
+    fn is_always_used(&self) -> bool {
+        self.earlier_format == Format::Samples
+    }
+
+    async fn compare(&self, key: EndpointKey, peers: &[&Peer]) -> PeerVerdict {
+        let kind = self.kinds.probe();
+        let body = EndpointKey::encode_list(&[vec![key], self.keys()].concat());
+        let responses =
+            join_all(peers.iter().map(|peer| self.cluster.request(&peer.name, &kind, body.clone()))).await;
+
+        if responses.iter().flatten().any(|response| response[..] == [1]) {
+            return PeerVerdict::Working;
+        }
+
+        let lack_endpoint = responses.iter().all(|response| matches!(response, Err(RequestError::Failed(_))));
+        if lack_endpoint && peers.iter().all(|peer| peer.backlogs == Backlogs::default()) {
+            PeerVerdict::WorkingWithoutIt
+        } else {
+            PeerVerdict::Inconclusive
+        }
+    }
+
+    pub(super) fn respond_to_probes(self: &Arc<Self>) {
+        let weak = Arc::downgrade(self);
+        self.cluster.on_request(&self.kinds.probe(), move |request: Bytes| {
+            let transfers = weak.upgrade();
+            async move {
+                // The handler runs on the runtime that sends heartbeats.
+                let transfers = transfers.ok_or("the component has stopped")?;
+                let works = transfers.runtime.spawn(transfers.clone().probe_for_peer(request)).await;
+
+                let works = works.ok().flatten().ok_or("the component has no such endpoint on this node")?;
+                Ok(vec![u8::from(works)].into())
+            }
+        });
+    }
+
+    /// Returns whether the endpoint that corresponds to that of a peer works, if there is one.
+    async fn probe_for_peer(self: Arc<Self>, request: Bytes) -> Option<bool> {
+        let peer_keys = EndpointKey::decode_list(&request);
+        let (peer_key, peer_keys) = peer_keys.split_first()?;
+        let key = peer_key.counterpart(peer_keys, &self.keys())?;
+        let endpoint = self.registry.lock().endpoints.iter().rfind(|endpoint| endpoint.key == key)?.clone();
+
+        let is_used = self.is_always_used() || endpoint.queue.upgrade()?.status().delivered_at.is_some();
+        Some(is_used && endpoint.reachability().await == Reachability::Reached)
+    }
+}

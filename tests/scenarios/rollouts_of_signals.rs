@@ -1,0 +1,145 @@
+//! Rollouts of nodes that forward log lines, spans and OTLP metrics.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use loadtest::process::Process;
+use testkit::server::{Server, build_response};
+
+use crate::rollouts::wait_until_ready;
+use crate::support::node::{ready, start_node_in_dir};
+use crate::support::{TIMEOUT, free_port, sleep_secs, wait_until};
+
+const CONFIG: &str = r#"
+otelcol.receiver.otlp "in" {
+    http { endpoint = sys.env("LISTEN") }
+    output {
+        traces  = [otelcol.exporter.otlphttp.out.input]
+        metrics = [otelcol.exporter.otlphttp.out.input]
+        logs    = [otelcol.exporter.loki.out.input]
+    }
+}
+otelcol.exporter.otlphttp "out" {
+    client {
+        endpoint    = sys.env("URL")
+        compression = "none"
+    }
+}
+otelcol.exporter.loki "out" { forward_to = [loki.write.out.receiver] }
+loki.write "out" {
+    endpoint { url = sys.env("URL") + "/v1/logs" }
+}
+"#;
+
+/// The name of a signal, and a request with one item.
+type Item = (&'static str, &'static str);
+
+const SPAN: Item = ("traces", r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"checkout"}]}]}]}"#);
+const POINT: Item = (
+    "metrics",
+    r#"{"resourceMetrics":[{"scopeMetrics":[{"metrics":[{"name":"m","gauge":{"dataPoints":[{"asInt":1}]}}]}]}]}"#,
+);
+const LINE: Item =
+    ("logs", r#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"a"}}]}]}]}"#);
+
+/// A receiver whose path begins with the status of its response.
+struct Fixture {
+    dir: tempfile::TempDir,
+    receiver: Server,
+    is_down: Arc<AtomicBool>,
+}
+
+struct Node {
+    process: Process,
+    address: String,
+    listen: String,
+}
+
+impl Fixture {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("config.alloy"), CONFIG).unwrap();
+
+        let is_down = Arc::new(AtomicBool::new(false));
+        let outage = is_down.clone();
+        let receiver = Server::start(move |request| {
+            let status = request.uri().path()[1..4].parse().unwrap();
+            build_response(if outage.load(Relaxed) { 503 } else { status }, "")
+        });
+        Self { dir, receiver: receiver.await, is_down }
+    }
+
+    fn start_node(&self, name: &str, peer: Option<&Node>, status: u16) -> Node {
+        let listen = format!("127.0.0.1:{}", free_port());
+        let environment = [("LISTEN", listen.clone()), ("URL", self.receiver.url(&format!("/{status}")))];
+
+        let peer = peer.map(|peer| peer.address.as_str());
+        let (process, address) = start_node_in_dir(self.dir.path(), name, peer, &[], &environment);
+        Node { process, address, listen }
+    }
+
+    async fn wait_until_stored(&self, items: &[Item]) {
+        let mut missing: Vec<String> = items.iter().map(|(signal, _)| format!("/200/v1/{signal}")).collect();
+        testkit::until("every item is stored", || {
+            // A probe has at most one byte.
+            for request in self.receiver.take().iter().filter(|request| request.body().len() > 1) {
+                missing.retain(|path| path != request.uri().path());
+            }
+            missing.is_empty()
+        })
+        .await;
+    }
+}
+
+impl Node {
+    async fn push(&self, (signal, body): Item) {
+        wait_until_ready(&self.address).await;
+
+        let client = net::Client::new(&<_>::default(), <_>::default()).unwrap();
+        let request = http::Request::post(format!("http://{}/v1/{signal}", self.listen));
+        let request =
+            request.header("content-type", "application/json").body(bytes::Bytes::from(body).into());
+        assert_eq!(client.send(request.unwrap()).await.unwrap().status(), 200);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backlog_of_every_signal_leaves_with_its_node() {
+    let fixture = Fixture::start().await;
+    let old = fixture.start_node("old", None, 503);
+    for item in [SPAN, POINT, LINE] {
+        old.push(item).await;
+    }
+
+    let new = fixture.start_node("new", Some(&old), 200);
+    wait_until_ready(&new.address).await;
+    old.process.stop(TIMEOUT).await.unwrap();
+
+    fixture.wait_until_stored(&[SPAN, POINT, LINE]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn denied_node_stays_unready_through_a_later_outage() {
+    for (item, writer) in [(SPAN, "otelcol.exporter.otlphttp.out"), (LINE, "loki.write.out")] {
+        let fixture = Fixture::start().await;
+        let working = fixture.start_node("working", None, 200);
+
+        // The second request shows that the node has seen the response to the first.
+        for _ in 0..2 {
+            working.push(item).await;
+            fixture.wait_until_stored(&[item]).await;
+        }
+
+        let denied = fixture.start_node("denied", Some(&working), 401);
+        wait_until("the node reports the cause", TIMEOUT, async || {
+            let (status, body) = ready(&denied.address).await;
+            assert_ne!(status, 200, "the node is ready although {writer} cannot deliver");
+            body.contains(&format!("{writer} cannot deliver"))
+        })
+        .await;
+
+        fixture.is_down.store(true, Relaxed);
+        sleep_secs(3).await;
+        assert_ne!(ready(&denied.address).await.0, 200);
+    }
+}
