@@ -17,6 +17,8 @@ use crate::payload::Payload;
 /// The longest explicit pause, not counting the time in which requests fail. It prevents a deadlock between
 /// two nodes that pause for each other.
 pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// Bounds the acquired sources that never produce data for this queue, as when relabeling drops it all.
+const MAX_ACQUIRED: usize = 50_000;
 
 /// The part that a queue plays in the ordering between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +89,11 @@ impl<P: Payload> Queue<P> {
     /// Holds the data that `source` produces from now on, at least until [`Queue::resume`]. A repeated call
     /// makes [`Queue::is_acknowledged`] cover the data produced so far.
     pub fn pause(&mut self, source: u64) {
+        if self.acquired.len() >= MAX_ACQUIRED {
+            self.acquired.clear();
+        }
+        self.acquired.insert(source);
+
         if self.intake != Intake::Open || self.limits.order == SendOrder::LiveFirst {
             return;
         }

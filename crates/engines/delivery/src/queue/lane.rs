@@ -23,13 +23,19 @@ impl<P: Payload> Default for Lane<P> {
 }
 
 impl<P: Payload> Lane<P> {
-    /// Appends an item. Returns whether the shard must be woken, because the lane was empty or now fills a
-    /// request.
+    /// Appends an item. Returns whether the shard must be woken, because the lane is due earlier or now fills
+    /// a request.
     pub fn push(&mut self, item: Item<P>, ready_rows: usize) -> bool {
-        let (was_empty, before) = (self.items.is_empty(), self.rows);
+        // The first item carries the deadline of the lane.
+        let is_due_earlier = self.items.front().is_none_or(|first| item.due < first.due);
+        if let Some(first) = self.items.front_mut() {
+            first.due = first.due.min(item.due);
+        }
+
+        let rows_before = self.rows;
         self.rows += item.payload.weight() - item.sent_rows;
         self.items.push_back(item);
-        was_empty || before < ready_rows && self.rows >= ready_rows
+        is_due_earlier || rows_before < ready_rows && self.rows >= ready_rows
     }
 
     /// Removes the item at `index`, which is usually the first.

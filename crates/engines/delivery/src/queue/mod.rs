@@ -28,6 +28,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use hashbrown::HashSet;
 use memory::{Budget, Pressure};
 use tokio::time::Instant;
 
@@ -59,6 +60,8 @@ const MAX_GRACE: Duration = Duration::from_secs(1);
 const BACKLOG_REQUESTS_PER_LANE: usize = 8;
 /// A queue counts as behind once a batch has been due for this long.
 const OVERDUE_AFTER: Duration = Duration::from_secs(2);
+/// The deadline for the first batch of an acquired source. After a takeover, its series are already stale.
+const FIRST_BATCH_DEADLINE: Duration = Duration::from_millis(500);
 
 /// The size and time limits of a queue.
 #[derive(Clone, Copy, Debug)]
@@ -152,6 +155,8 @@ pub(crate) struct Queue<P: Payload> {
     lanes: Vec<Lane<P>>,
     back: VecDeque<Item<P>>,
     holds: Holds<P>,
+    /// The sources that this node has acquired, until their first batch.
+    acquired: HashSet<u64>,
     coordination: Coordination,
     /// Counts the holds that have begun or restarted.
     epoch: u64,
@@ -203,6 +208,7 @@ impl<P: Payload> Queue<P> {
             lanes: (0..lanes).map(|_| Lane::default()).collect(),
             back: VecDeque::new(),
             holds: Holds::default(),
+            acquired: HashSet::new(),
             coordination: Coordination::Local,
             epoch: 0,
             index: DiskIndex::default(),
@@ -240,7 +246,11 @@ impl<P: Payload> Queue<P> {
         self.check_capacity(bytes)?;
         self.record_produced(&payload);
 
-        let item = self.new_item(payload, bytes, now);
+        let mut item = self.new_item(payload, bytes, now);
+        if self.acquired.remove(&item.payload.source()) {
+            item.due = item.due.min(now + FIRST_BATCH_DEADLINE);
+        }
+
         let follows_backlog = match self.limits.order {
             SendOrder::Strict => self.has_older_outside_front(),
             SendOrder::LiveFirst => self.is_lane_congested(&item, now),

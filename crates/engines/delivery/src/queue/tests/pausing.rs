@@ -295,3 +295,20 @@ fn parked_payloads_are_released_when_even_their_references_fill_memory() {
     queue.finish_write(true, now);
     assert_eq!((lane(&mut queue, 0), queue.take_overtaken()), (vec![10], 1));
 }
+
+#[test]
+fn first_batch_of_an_acquired_source_does_not_wait_for_the_deadline() {
+    let now = Instant::now();
+    let mut queue = in_memory_queue(10);
+    let source = BatchFactory::new(1);
+    queue.enqueue(source.batch(8, 1), now).unwrap();
+    queue.pause(7);
+    queue.resume(7);
+
+    assert_eq!(queue.enqueue(source.batch(7, 2), now).unwrap().lane, Some(0));
+    assert_eq!(queue.step(0, now + DEADLINE / 5), Step::Send);
+
+    queue.complete(0, 2, 0, now);
+    queue.enqueue(source.batch(7, 3), now).unwrap();
+    assert_eq!(queue.step(0, now), Step::Wait(Some(now + DEADLINE)));
+}
