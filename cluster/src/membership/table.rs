@@ -42,6 +42,9 @@ pub(crate) const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// disabled on one of the two nodes and its failure detector is ignored.
 const GOSSIP_LAG: Duration = Duration::from_secs(2);
 
+/// How long a node that this one has never heard directly is listed for others without a sign of life.
+const HEARSAY_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A stall of this process of at least this length is not counted as its peers' silence.
 const MIN_STALL: Duration = Duration::from_secs(1);
 
@@ -203,6 +206,16 @@ impl Members {
     /// Live nodes without this node, by name.
     pub(crate) fn alive(&self) -> impl Iterator<Item = &Record> {
         self.with_liveness(Liveness::Alive)
+    }
+
+    /// Returns the live nodes to list for a peer. A node that is known only from another list is soon
+    /// omitted. Otherwise the new nodes of a rollout would pass a dead one on, and each would wait for it
+    /// again.
+    pub(crate) fn listed(&self, now: Instant) -> impl Iterator<Item = &Record> {
+        let alive = self.entries.values().filter(|entry| entry.liveness == Liveness::Alive);
+        alive
+            .filter(move |entry| entry.heard_directly.is_some() || now - entry.last_heard < HEARSAY_TIMEOUT)
+            .map(|entry| &entry.record)
     }
 
     /// Returns the lost nodes, ordered by name.

@@ -285,6 +285,30 @@ async fn silent_node_is_lost_within_ten_seconds_and_returns() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn joining_nodes_do_not_pass_a_vanished_node_on_to_each_other() {
+    let network = Network::new();
+    let clock = clock();
+    let mut nodes = cluster(&network, &clock, 3).await;
+    network.stall(addr(2));
+
+    // Each node joins before the previous one has detected the loss itself.
+    for last in 4..9 {
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        nodes.push(MemoryNode::start(
+            &network,
+            &clock,
+            &format!("new-{last}"),
+            addr(last),
+            &[addr(last - 1)],
+        ));
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+
+    let members = participants(&nodes[7].cluster);
+    assert_eq!(members, ["a", "c", "new-4", "new-5", "new-6", "new-7", "new-8"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn broken_stream_is_reopened_without_a_loss() {
     let network = Network::new();
     let clock = clock();

@@ -166,7 +166,8 @@ fn admit(cx: &mut Context, hello: PeerHello, quorum: &QuorumGuard) -> Nodes {
     if intent == Intent::Link && members_hash == cx.members.summary().hash {
         return cx.record.to_message();
     }
-    let others = cx.members.alive().chain(quorum.suspects(cx)).filter(|record| record.identity.name != name);
+    let others =
+        cx.members.listed(cx.now).chain(quorum.suspects(cx)).filter(|record| record.identity.name != name);
     Nodes { others: others.map(Node::from).collect(), complete: true, ..cx.record.to_message() }
 }
 

@@ -180,7 +180,8 @@ fn respond(cx: &mut Context, from: &Identity, probe: &Probe) {
         cx.send(&from.name, FrameKind::Probe, &Probe { asked_ms: probe.asked_ms, heard, ..Probe::default() });
     }
     if probe.members_hash.is_some_and(|hash| hash != cx.members.summary().hash) {
-        let list = Nodes { others: cx.members.alive().map(Node::from).collect(), ..cx.record.to_message() };
+        let list =
+            Nodes { others: cx.members.listed(cx.now).map(Node::from).collect(), ..cx.record.to_message() };
         cx.send(&from.name, FrameKind::Nodes, &list);
     }
 }

@@ -130,7 +130,7 @@ fn send_initial_nodes(cx: &mut Context, peer: Identity, peer_nodes: &Nodes) {
         let listed: HashSet<_> = listed.map(|node| (&*node.name, node.generation)).collect();
         let missing = cx
             .members
-            .alive()
+            .listed(cx.now)
             .filter(|record| !listed.contains(&(&*record.identity.name, record.identity.generation)));
         update.others = missing.map(Node::from).collect();
     }
