@@ -113,7 +113,7 @@ pub(crate) enum Change {
     /// A node left gracefully.
     Left(Identity),
     /// A node was lost.
-    Lost { identity: Identity, reason: &'static str, backlogs: Backlogs },
+    Lost { identity: Identity, reason: &'static str, last_heard: Instant, backlogs: Backlogs },
     /// Another process with this node's name and a higher generation is in the cluster.
     Superseded(Identity),
 }
@@ -466,8 +466,9 @@ impl Members {
                 entry.set(Liveness::Lost, now);
                 let identity = entry.record.identity.clone();
                 let backlogs = entry.record.backlogs.clone();
+                let last_heard = entry.last_heard;
                 self.summary.remove(&identity);
-                self.record_change(Change::Lost { identity, reason, backlogs });
+                self.record_change(Change::Lost { identity, reason, last_heard, backlogs });
             }
         }
     }

@@ -25,6 +25,8 @@ pub struct LostNode {
     pub addr: SocketAddr,
     /// The time since this node declared it lost.
     pub ago: Duration,
+    /// The time since its last sign of life.
+    pub silent_for: Duration,
     /// Its queues that were behind.
     pub backlogs: Backlogs,
 }
@@ -33,6 +35,7 @@ pub struct LostNode {
 struct Loss {
     addr: SocketAddr,
     at: Instant,
+    last_heard: Instant,
     backlogs: Backlogs,
 }
 
@@ -45,8 +48,13 @@ impl LostNodes {
     pub(super) fn record(&self, change: &Change, now: Instant) {
         let mut lost = self.0.lock();
         match change {
-            Change::Lost { identity, backlogs, .. } => {
-                let loss = Loss { addr: identity.addr, at: now, backlogs: backlogs.clone() };
+            Change::Lost { identity, last_heard, backlogs, .. } => {
+                let loss = Loss {
+                    addr: identity.addr,
+                    at: now,
+                    last_heard: *last_heard,
+                    backlogs: backlogs.clone(),
+                };
                 lost.insert(identity.name.clone(), loss);
             }
             Change::Joined(identity) | Change::Left(identity) | Change::Replaced { new: identity, .. } => {
@@ -70,6 +78,7 @@ impl LostNodes {
                 name: name.to_string(),
                 addr: loss.addr,
                 ago: now.duration_since(loss.at),
+                silent_for: now.duration_since(loss.last_heard),
                 backlogs: loss.backlogs.clone(),
             })
             .collect()
@@ -95,7 +104,12 @@ mod tests {
         let start = Instant::now();
         for name in ["a", "b", "c", "d"] {
             lost.record(
-                &Change::Lost { identity: identity(name), reason: "", backlogs: Backlogs::Unknown },
+                &Change::Lost {
+                    identity: identity(name),
+                    reason: "",
+                    last_heard: start,
+                    backlogs: Backlogs::Unknown,
+                },
                 start,
             );
         }
@@ -116,6 +130,7 @@ mod tests {
                 &Change::Lost {
                     identity: identity(&format!("{index:04}")),
                     reason: "",
+                    last_heard: start,
                     backlogs: Backlogs::Unknown,
                 },
                 start + Duration::from_millis(index as u64),

@@ -102,8 +102,12 @@ impl AbsentNodes {
             self.expected.remove(&member.name);
         }
         self.expected.retain(|_, since| since.ago(now) < RETENTION);
-        self.lost =
-            lost.into_iter().map(|node| (node.name, Absence { observed_at: now, ago: node.ago })).collect();
+
+        // Samples have already waited for the node while its loss was being detected.
+        self.lost = lost
+            .into_iter()
+            .map(|node| (node.name, Absence { observed_at: now, ago: node.silent_for }))
+            .collect();
     }
 
     /// Returns the absent nodes, with the time since each disappeared.
@@ -138,6 +142,24 @@ pub(super) fn save(directory: &Path, nodes: &BTreeMap<String, Option<Duration>>)
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn absence_includes_the_time_to_detect_the_loss() {
+        let now = Instant::now();
+        let silent_for = Duration::from_secs(9);
+        let addr = "127.0.0.1:1".parse().unwrap();
+        let lost = LostNode {
+            name: "a".to_owned(),
+            addr,
+            ago: Duration::ZERO,
+            silent_for,
+            backlogs: <_>::default(),
+        };
+
+        let mut absent = AbsentNodes::default();
+        absent.update(&[], vec![lost], now);
+        assert_eq!(absent.list(now), [("a".to_owned(), silent_for)]);
+    }
 
     #[test]
     fn restart_keeps_timeout_of_absent_node() {
