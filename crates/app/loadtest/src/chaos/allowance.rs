@@ -14,6 +14,8 @@ const UNSYNCED_MS: i64 = 2_000;
 const UNSENT_MS: i64 = 3_000;
 /// Peers must take over a killed node's targets within this time.
 const TAKEOVER_MS: i64 = 5_000;
+/// A claim waits at most this long for a silent member.
+const CONSENT_MS: i64 = 10_000;
 /// Targets may still be moving to a node for this long after it became ready.
 const RAMP_UP_MS: i64 = 10_000;
 /// A stall of this length within one sampling period can make a node stop scraping, or its peers drop it.
@@ -59,8 +61,15 @@ pub(super) struct MissedSlot<'a> {
     pub(super) after: Option<&'a str>,
 }
 
+/// A claim needs the consent of every member, so it also waits for one that is suspended or cut off.
 fn takeover_deadline_ms(history: &History, kill: &Kill) -> i64 {
-    kill.span.to_ms + history.detection_ms + TAKEOVER_MS
+    let detected_ms = kill.span.to_ms + history.detection_ms;
+    let takeover = TimeRange::new(kill.span.from_ms, detected_ms + TAKEOVER_MS);
+
+    let silences = history.partition.iter().chain(&history.suspension).map(|impaired| impaired.span);
+    let ends =
+        silences.filter(|span| span.overlaps(takeover)).map(|span| span.to_ms.min(span.from_ms + CONSENT_MS));
+    ends.fold(detected_ms, i64::max) + TAKEOVER_MS
 }
 
 /// Returns the node if its impairment can have affected the time `at_ms`.
