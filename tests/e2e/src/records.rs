@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// The counter in which a mock target counts the scrapes of each of its endpoints.
 pub const SCRAPE_COUNTER: &str = "e2e_scrapes_total";
 
+/// The additional series of a mock target, which only add load.
+pub const PADDING: &str = "e2e_padding";
+
 /// Everything that a receiver has accepted. All times are Unix milliseconds.
 #[derive(Default, Deserialize, Serialize)]
 pub struct Records {
@@ -18,6 +21,8 @@ pub struct Records {
     pub series: BTreeMap<String, Vec<Sample>>,
     /// The samples of [`SCRAPE_COUNTER`] and of its aggregates.
     pub aggregation: Samples,
+    /// The number of samples of [`PADDING`] by timestamp.
+    pub padding_samples: BTreeMap<i64, usize>,
     /// Numbered log lines by pod, in order of arrival.
     pub streams: BTreeMap<String, Vec<Line>>,
     /// The label sets of `collector_scale_load_ratio`.

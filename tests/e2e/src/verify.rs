@@ -10,6 +10,9 @@ use aggregate_verifier::{Periods, Samples, Setup, Verdict};
 
 use crate::records::{Line, Records, SCRAPE_COUNTER, Sample};
 
+/// A crash may cost the scrape that was running, and the one that waited for its request to fill.
+const MAX_LOST_IN_CRASH: u64 = 2;
+
 /// The data that an installation must deliver. All times are in milliseconds.
 #[derive(Default)]
 pub struct Expected {
@@ -20,6 +23,8 @@ pub struct Expected {
     pub since: i64,
     /// Periods in which a documented procedure stops all scraping.
     pub downtimes: Vec<Range<i64>>,
+    /// Periods in which a pod was lost without a shutdown.
+    pub crashes: Vec<Range<i64>>,
     /// The period in which the aggregates must equal those that follow from the raw samples.
     pub aggregated: Option<Range<i64>>,
 }
@@ -111,13 +116,16 @@ impl Findings {
             let between = || format!("{name}: {} and {}", describe(before), describe(after));
             let is_downtime =
                 expected.downtimes.iter().any(|downtime| start < downtime.end && downtime.start < end);
+            let is_crash = expected.crashes.iter().any(|crash| start < crash.end && crash.start < end);
+            let allowed_loss = if is_crash { MAX_LOST_IN_CRASH } else { 0 };
+
             // The margins tolerate a scrape that starts up to three quarters of an interval late.
             if end - start < expected.interval / 4 || number <= previous {
                 self.invalid.push(format!("duplicate sample: {}", between()));
-            } else if number > previous + 1 {
+            } else if number > previous + 1 + allowed_loss {
                 let missing_count = number - previous - 1;
                 self.missing.push(format!("missing samples: {missing_count} not delivered in {}", between()));
-            } else if end - start > expected.interval * 7 / 4 && !is_downtime {
+            } else if end - start > expected.interval * 7 / 4 && !is_downtime && !is_crash {
                 let gap = end - start;
                 self.missing.push(format!("missing samples: no scrape for {gap} ms in {}", between()));
             }

@@ -10,7 +10,7 @@ use prost::Message;
 use proto::prometheus::WriteRequest;
 
 use super::server::serve;
-use crate::records::{Line, Records, SCRAPE_COUNTER, Sample, now};
+use crate::records::{Line, PADDING, Records, SCRAPE_COUNTER, Sample, now};
 
 /// The fields of Loki's `PushRequest` that the suite needs.
 #[derive(Message)]
@@ -94,6 +94,13 @@ impl Receiver {
     fn record_samples(&mut self, sender: &str, request: &WriteRequest) {
         for series in &request.timeseries {
             let Some(name) = series.labels.iter().find(|label| label.name == "__name__") else { continue };
+            if name.value == PADDING {
+                for sample in &series.samples {
+                    *self.records.padding_samples.entry(sample.timestamp).or_default() += 1;
+                }
+                continue;
+            }
+
             let key = || {
                 let labels = series.labels.iter().filter(|label| label.name != "__name__");
                 let labels: Vec<_> = labels.map(|label| format!("{}={}", label.name, label.value)).collect();

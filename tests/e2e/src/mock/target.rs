@@ -11,7 +11,7 @@ use http::{StatusCode, header};
 use parking_lot::Mutex;
 
 use super::server::{Handler, serve};
-use crate::records::SCRAPE_COUNTER;
+use crate::records::{PADDING, SCRAPE_COUNTER};
 
 const LINE_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -45,7 +45,7 @@ fn handler(address: String, padding: Arc<AtomicUsize>) -> Handler {
         let number = *scrapes.lock().entry(path.to_owned()).and_modify(|number| *number += 1).or_insert(1);
         let mut body = format!("{SCRAPE_COUNTER}{{source=\"{address}{path}\"}} {number}\n");
         for index in 0..padding.load(Ordering::Relaxed) {
-            writeln!(body, "e2e_padding{{index=\"{index}\"}} 1")?;
+            writeln!(body, "{PADDING}{{index=\"{index}\"}} 1")?;
         }
         Ok((StatusCode::OK, body))
     })

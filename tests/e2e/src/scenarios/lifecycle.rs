@@ -25,7 +25,7 @@ pub fn setup(env: &mut Installation) -> Result<()> {
 
 /// Brings the release to three pods. A new release is verified only from the time at which it is healthy,
 /// so that a fault in the first installation fails the scenario `install` and no other.
-fn start_with_three_pods(env: &mut Installation) -> Result<Vec<Pod>> {
+pub fn start_with_three_pods(env: &mut Installation) -> Result<Vec<Pod>> {
     match env.pods()?.len() {
         0 => {}
         3 => return env.wait_for_cluster(3),
@@ -47,7 +47,7 @@ fn start_with_three_pods(env: &mut Installation) -> Result<Vec<Pod>> {
     Ok(pods)
 }
 
-fn resize(env: &mut Installation, replicas: u64) -> Result<Vec<Pod>> {
+pub fn resize(env: &mut Installation, replicas: u64) -> Result<Vec<Pod>> {
     env.sh(&format!("kubectl scale statefulset $RELEASE --namespace $NAMESPACE --replicas {replicas}"))?;
     env.wait_for_cluster(replicas)
 }

@@ -1,6 +1,7 @@
 //! The list of scenarios. The runner verifies all samples and lines after each one.
 
 mod autoscaling;
+mod failures;
 mod lifecycle;
 mod logs;
 mod operator;
@@ -35,6 +36,7 @@ pub enum Requirement {
 }
 
 const LIFECYCLE: Setup = ("lifecycle", lifecycle::setup);
+const FAILURES: Setup = ("failures", failures::setup);
 const OPERATOR: Setup = ("operator", operator::setup);
 const CUSTOM: Setup = ("custom", procedures::setup_custom);
 
@@ -106,6 +108,13 @@ pub const LANES: &[&[Scenario]] = &[
             procedures::replace_statefulset,
             "Guide: replace an Alloy StatefulSet, and roll back",
         ),
+    ],
+    &[
+        scenario("lost-pods", FAILURES, failures::lose_pods, "All pods vanish, one after the other")
+            .requires(Requirement::ControlPlane)
+            .disruptive(),
+        scenario("large-backlog", FAILURES, failures::scale_in_with_backlog, "Scale in with a large backlog")
+            .disruptive(),
     ],
 ];
 
