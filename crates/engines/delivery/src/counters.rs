@@ -136,7 +136,7 @@ impl GaugeShare {
         self.own.load(Relaxed)
     }
 
-    fn new_share(&self) -> Self {
+    pub(crate) fn new_share(&self) -> Self {
         Self { gauge: self.gauge.clone(), own: AtomicI64::new(0) }
     }
 }

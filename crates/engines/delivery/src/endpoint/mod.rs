@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::budget::Account;
 use crate::config::{Config, WhenFull};
-use crate::counters::Counters;
+use crate::counters::{Counters, GaugeShare};
 use crate::payload::Payload;
 use crate::queue::{EnqueueError, Queue, Wake};
 use crate::sizing::Observation;
@@ -30,6 +30,8 @@ pub struct Endpoint<P: Payload> {
     /// The URL without credentials.
     pub url: Box<str>,
     pub(crate) counters: Counters<P::Counts>,
+    /// The part of the rows on disk that the log counts as read.
+    parked_rows: GaugeShare,
     queue: Mutex<Queue<P>>,
     /// One per possible shard.
     lanes: Box<[Notify]>,
@@ -69,6 +71,7 @@ impl<P: Payload> Endpoint<P> {
         Self {
             name: config.name.clone(),
             url,
+            parked_rows: counters.disk_rows.new_share(),
             counters,
             queue: Mutex::new(queue),
             lanes: (0..config.queue.max_shards).map(|_| Notify::new()).collect(),
@@ -99,6 +102,7 @@ impl<P: Payload> Endpoint<P> {
         self.counters.pending.set(usage.pending);
         self.counters.queue_bytes.set(usage.bytes as i64);
         self.counters.paused.set(usage.held_rows as i64);
+        self.parked_rows.set(queue.parked_rows() as i64);
         let ready_to_ack = queue.take_ready_to_ack();
         drop(queue);
         ready_to_ack.iter().for_each(P::acknowledge);
@@ -262,13 +266,13 @@ impl<P: Payload> Endpoint<P> {
     /// Returns the status of this queue alone.
     pub(crate) fn own_status(&self) -> Status {
         let (shards, usage) = self.with_queue(|queue| (queue.lanes(), queue.usage()));
-        let (queue_bytes, pending_samples) = (usage.bytes, usage.rows);
-        let disk_samples = self.counters.disk_rows.get().unsigned_abs();
+        let parked_rows = self.parked_rows.get().unsigned_abs();
+        let disk_samples = self.counters.disk_rows.get().unsigned_abs() + parked_rows;
         let disk_bytes = self.counters.disk_bytes.get().unsigned_abs();
         Status {
             shards,
-            pending_samples,
-            queue_bytes,
+            pending_samples: usage.rows.saturating_sub(parked_rows as usize),
+            queue_bytes: usage.bytes,
             disk_samples,
             disk_bytes,
             ..self.health.lock().status(Instant::now())

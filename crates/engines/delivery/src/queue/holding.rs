@@ -195,7 +195,9 @@ impl<P: Payload> Queue<P> {
 
     /// Returns whether held payloads take so much memory that the log is no longer read.
     pub fn is_full_of_holds(&self) -> bool {
-        let bytes = if self.can_park() { self.holds.bytes_if_parked() } else { self.holds.bytes() };
+        // A payload that cannot be written cannot be parked.
+        let will_park = self.can_park() && !self.is_disk_failing;
+        let bytes = if will_park { self.holds.bytes_if_parked() } else { self.holds.total_bytes() };
         bytes > self.limits.total / 2
     }
 

@@ -77,6 +77,7 @@ pub(super) struct Holds<P: Payload> {
     bytes: usize,
     item_count: usize,
     parked_count: usize,
+    parked_rows: usize,
     /// The old and the new order of items that were released while they were being written.
     renumbered: HashMap<u64, u64>,
 }
@@ -89,6 +90,7 @@ impl<P: Payload> Default for Holds<P> {
             bytes: 0,
             item_count: 0,
             parked_count: 0,
+            parked_rows: 0,
             renumbered: HashMap::new(),
         }
     }
@@ -178,6 +180,7 @@ impl<P: Payload> Holds<P> {
                 self.bytes -= item.bytes;
                 self.item_count -= 1;
                 self.parked_count += 1;
+                self.parked_rows += item.payload.rows();
 
                 // A record is smaller than 4 GiB.
                 let rows = item.payload.rows() as u32;
@@ -197,10 +200,15 @@ impl<P: Payload> Holds<P> {
         hold.parked.remove(index);
         self.rows -= parked.rows as usize;
         self.parked_count -= 1;
+        self.parked_rows -= parked.rows as usize;
     }
 
     pub fn parked(&self) -> impl Iterator<Item = Parked> {
         self.sources.values().flat_map(|hold| &hold.parked).copied()
+    }
+
+    pub fn parked_rows(&self) -> usize {
+        self.parked_rows
     }
 
     pub fn has_parked(&self) -> bool {

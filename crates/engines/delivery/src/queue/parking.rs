@@ -21,6 +21,11 @@ impl<P: Payload> Queue<P> {
         self.coordination == Coordination::Holds && self.limits.disk
     }
 
+    /// Returns the held rows that are only in the log.
+    pub fn parked_rows(&self) -> usize {
+        self.holds.parked_rows()
+    }
+
     /// Parks the held payloads that have records, if they take too much memory.
     pub(super) fn park_excess(&mut self) {
         if self.can_park() && self.holds.bytes() > self.limits.total / PARKING_DIVISOR {

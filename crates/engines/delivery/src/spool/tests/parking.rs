@@ -4,9 +4,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use model::flow::QueueControl as _;
+use rustix::io::Errno;
 use tokio::time::sleep;
 
-use super::faults::FaultyDisk;
+use super::faults::{Fault, FaultyDisk};
 use super::harness::Process;
 use crate::budget::Quota;
 use crate::queue::{Coordination, Release};
@@ -102,4 +103,27 @@ async fn held_rows_in_damaged_segments_are_counted() {
     let delivered = release_and_deliver(&process).await;
     assert!(delivered.is_sorted() && delivered.len() > 150, "{delivered:?}");
     assert_eq!(process.stop().await.damaged, ((300 - delivered.len()) * ROWS) as u64);
+}
+
+#[tokio::test(start_paused = true)]
+async fn parked_rows_count_as_on_disk() {
+    let disk = FaultyDisk::new(0);
+    let status = holding(&disk, 1 << 20, 0..300).await.endpoint.status();
+
+    assert!(status.disk_samples > 200 * ROWS as u64);
+    assert_eq!(status.disk_samples as usize + status.pending_samples, 300 * ROWS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hold_fills_memory_while_the_disk_fails() {
+    let disk = FaultyDisk::new(0);
+    let process = holding(&disk, 1 << 20, 0..1).await;
+
+    disk.set(Fault::Always(Errno::IO));
+    for time in 1..90 {
+        assert!(process.endpoint.enqueue(payload(SOURCE, time)));
+        sleep(Duration::from_secs(1)).await;
+    }
+
+    assert!(process.endpoint.with_queue(|queue| queue.is_full_of_holds()));
 }
