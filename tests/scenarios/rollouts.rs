@@ -139,15 +139,24 @@ async fn backlog_that_no_node_takes_is_an_error() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_rejected_credentials_is_not_ready_while_its_peer_delivers() {
+    assert_not_ready_while_peer_delivers(401).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_with_a_wrong_path_is_not_ready_while_its_peer_delivers() {
+    assert_not_ready_while_peer_delivers(405).await;
+}
+
+async fn assert_not_ready_while_peer_delivers(rejection: u16) {
     let fixture = Fixture::start().await;
     let (working, seed) = fixture.start_node("working", None, 204);
     wait_until_ready(&seed).await;
 
-    let (_denied, address) = fixture.start_node("denied", Some(&seed), 401);
+    let (_denied, address) = fixture.start_node("denied", Some(&seed), rejection);
     wait_until("the node reports the cause", TIMEOUT, async || {
         let (status, body) = ready(&address).await;
         assert_ne!(status, 200, "the node is ready although it cannot deliver");
-        body.contains("prometheus.remote_write.out cannot deliver") && body.contains("401")
+        body.contains("prometheus.remote_write.out cannot deliver") && body.contains(&rejection.to_string())
     })
     .await;
 

@@ -24,8 +24,8 @@ use model::flow::{Consume, QueueControl, TransientBuffer};
 use model::logs::{Lines, Logs};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
-    EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint,
-    TransferScope, Transfers, Writer,
+    EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, ProbeCoverage, QueuedEndpoint,
+    StartedEndpoint, TransferScope, Transfers, Writer,
 };
 use syntax::ByteSize;
 use tokio::runtime::Handle;
@@ -150,7 +150,8 @@ impl Writer for Write {
         request_metrics.tenant(loki.default_tenant()).initialize();
 
         let prober = loki.clone();
-        let transfer = transfer.map(|transfer| transfer.with_probe(move || prober.clone().probe()));
+        let transfer = transfer
+            .map(|transfer| transfer.with_probe(ProbeCoverage::Partial, move || prober.clone().probe()));
         let delivery = QueuedEndpoint::new(opened.start(loki, &Handle::current()), transfer, metrics);
         Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, request_metrics)) })
     }

@@ -37,8 +37,8 @@ use http::HeaderValue;
 use model::flow::Consume;
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
-    EndpointIdentity, EndpointState, NamedConsumer, Outputs, Poster, PosterConfig, RunningDelivery,
-    StartedEndpoint, Tolerance, Transfer, TransferScope, Transfers, Writer,
+    EndpointIdentity, EndpointState, NamedConsumer, Outputs, Poster, PosterConfig, ProbeCoverage,
+    RunningDelivery, StartedEndpoint, Tolerance, Transfer, TransferScope, Transfers, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -245,7 +245,8 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         // Kafka and S3 would store an empty request, and one backend of many may well be down.
         if matches!(sender.transport, Transport::Http(_)) && !E::IS_LOAD_BALANCED {
             let prober = sender.clone();
-            transfer = transfer.map(|transfer| transfer.with_probe(move || prober.clone().probe()));
+            transfer = transfer
+                .map(|transfer| transfer.with_probe(ProbeCoverage::Partial, move || prober.clone().probe()));
         }
 
         let delivery = RunningEndpoint {

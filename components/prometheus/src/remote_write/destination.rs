@@ -42,6 +42,9 @@ pub(super) fn static_tenant(endpoint: &Endpoint) -> Option<HeaderValue> {
     let mut headers =
         endpoint.headers.iter().chain(lists.filter_map(|(name, values)| Some((name, values.first()?))));
 
-    let (_, tenant) = headers.find(|(name, _)| name.eq_ignore_ascii_case(TenantConfig::DEFAULT_HEADER))?;
+    // Receivers other than Mimir use headers such as `THANOS-TENANT`.
+    let standard = headers.clone().find(|(name, _)| name.eq_ignore_ascii_case(TenantConfig::DEFAULT_HEADER));
+    let (_, tenant) =
+        standard.or_else(|| headers.find(|(name, _)| name.to_lowercase().contains("tenant")))?;
     HeaderValue::from_str(tenant.expose().trim()).ok()
 }

@@ -26,7 +26,8 @@ use remote_write::{
     Retention, SendOrder, Status,
 };
 use sink::{
-    EndpointIdentity, EndpointState, Outputs, RunningDelivery, StartedEndpoint, Transfer, Transfers, Writer,
+    EndpointIdentity, EndpointState, Outputs, ProbeCoverage, RunningDelivery, StartedEndpoint, Transfer,
+    Transfers, Writer,
 };
 use syntax::Block;
 use tokio::runtime::Handle;
@@ -37,7 +38,7 @@ use destination::Destination;
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
-use relay::Relay;
+use relay::{Relay, RelayIdentity};
 use series::ActiveSeries;
 
 /// Exports of `prometheus.remote_write`.
@@ -64,6 +65,8 @@ pub struct EndpointConfig {
     endpoint: Endpoint,
     external_labels: BTreeMap<String, String>,
     retention: Option<Retention>,
+    /// Whether it is one of several unnamed endpoints with the same URL.
+    is_named_by_position: bool,
 }
 
 impl EndpointIdentity for EndpointConfig {
@@ -116,10 +119,14 @@ impl Writer for RemoteWrite {
     }
 
     fn endpoints(arguments: &Arguments) -> Vec<EndpointConfig> {
+        let unnamed = arguments.endpoint.iter().filter(|endpoint| endpoint.name.is_empty());
+        let is_shared = |url: &HttpUrl| unnamed.clone().filter(|other| other.url == *url).count() > 1;
+
         let endpoint_config = |endpoint: &Endpoint| EndpointConfig {
             endpoint: endpoint.clone(),
             external_labels: arguments.external_labels.clone(),
             retention: arguments.wal.retention(),
+            is_named_by_position: endpoint.name.is_empty() && is_shared(&endpoint.url),
         };
         arguments.endpoint.iter().map(endpoint_config).collect()
     }
@@ -135,7 +142,7 @@ impl Writer for RemoteWrite {
         dir: &Path,
         setup: &Setup,
     ) -> Result<StartedEndpoint<Self>, BuildError> {
-        let EndpointConfig { endpoint, external_labels, retention } = endpoint_config;
+        let EndpointConfig { endpoint, external_labels, retention, .. } = endpoint_config;
         let poster = Poster::new(endpoint, setup)?;
         let mut config = config(name, endpoint, external_labels, dir).map_err(BuildError::new)?;
         config.is_clustered = self.ordering.is_some();
@@ -155,8 +162,10 @@ impl Writer for RemoteWrite {
         let destination = Destination::new(name, endpoint);
         let ordering =
             self.ordering.as_ref().map(|ordering| ordering.register(name, destination, &delivery, dir));
+
+        let identity = RelayIdentity::new(destination, endpoint_config);
         let cluster = setup.services().get::<Cluster>();
-        let relay = cluster.map(|cluster| Relay::start(&cluster, setup.id(), destination, &delivery));
+        let relay = cluster.map(|cluster| Relay::start(&cluster, setup.id(), identity, &delivery));
 
         Ok(StartedEndpoint { delivery: RunningEndpoint { delivery, transfer, ordering, relay }, consumer })
     }
@@ -179,8 +188,9 @@ fn register_transfer(
     let tenant = destination::static_tenant(endpoint);
     let scope = destination::scope(&queue.name, tenant.as_ref());
 
+    let coverage = if endpoint.tenant.is_some() { ProbeCoverage::Partial } else { ProbeCoverage::Complete };
     let route = delivery.route();
-    transfers.register_with(scope, &queue, delivery.backlog_adapter()).with_probe(move || {
+    transfers.register_with(scope, &queue, delivery.backlog_adapter()).with_probe(coverage, move || {
         let route = route.clone();
         async move { route.probe().await }
     })

@@ -49,6 +49,12 @@ impl Route {
         }
     }
 
+    /// Returns whether `body` is that of a probe.
+    #[must_use]
+    pub fn is_probe(body: &[u8]) -> bool {
+        body == EMPTY_REQUEST
+    }
+
     /// Sends the endpoint's further requests with `relay`, or with its own client again if that is `None`.
     pub fn set_relay(&self, relay: Option<impl Post>) {
         *self.0.relay.lock() = relay.map(send::box_post);

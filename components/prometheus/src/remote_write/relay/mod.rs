@@ -3,6 +3,7 @@
 //! Giving up the targets instead would put newer samples ahead of this node's backlog, which the receiver
 //! would then reject. With a relay, the queue keeps its order and its retries.
 
+mod identity;
 mod messages;
 
 use std::sync::{Arc, Weak};
@@ -21,7 +22,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument as _, info, warn};
 
-use super::destination::Destination;
+pub(super) use identity::RelayIdentity;
 
 /// How often a failing endpoint looks for a relay, and a relayed one tests both ways.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
@@ -56,13 +57,13 @@ impl Relay {
     pub(super) fn start(
         cluster: &Cluster,
         component: &str,
-        destination: Destination,
+        identity: RelayIdentity,
         delivery: &Delivery,
     ) -> Self {
         let queue = delivery.queue();
         let shared = Arc::new(Shared {
             cluster: cluster.clone(),
-            kind: format!("remote_write.relay {component} {:016x}", destination.hash),
+            kind: format!("remote_write.relay {component} {identity}"),
             route: delivery.route(),
             queue,
             relayed_bytes: Semaphore::new(MAX_RELAYED_BYTES),
@@ -104,9 +105,16 @@ async fn serve(shared: Weak<Shared>, message: Bytes) -> Result<Bytes, String> {
         return Err("the request has a header that this endpoint does not use".to_owned());
     }
 
+    let is_probe = Route::is_probe(&body);
     let response = timeout(RELAY_TIMEOUT, shared.route.post(headers, body)).await;
     let response = response.map_err(|_| "the receiver did not respond")?;
-    response.map(messages::encode_response).map_err(|error| error.to_string())
+    let mut response = response.map_err(|error| error.to_string())?;
+
+    // Some receivers reject every empty request. This node's own deliveries then show that the way works.
+    if is_probe && response.status == 400 && shared.queue.activity() == Activity::Delivering {
+        response.status = 204;
+    }
+    Ok(messages::encode_response(response))
 }
 
 impl Shared {

@@ -14,7 +14,6 @@ use delivery::{Payload, Response};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use tokio::time::{Instant, sleep, timeout};
-use transfer::Format;
 
 use super::{Registered, Transfer, Transfers};
 use crate::endpoint_key::EndpointKey;
@@ -44,13 +43,25 @@ impl From<Response> for Reachability {
     fn from(response: Response) -> Self {
         match response.status {
             401 | 403 | 407 => Self::Denied(response.message),
-            0 | 404 | 500.. => Self::Unreachable(response.message),
+            0 | 300..=399 | 404 | 405 | 410 | 415 | 500.. => Self::Unreachable(response.message),
             _ => Self::Reached,
         }
     }
 }
 
-pub(super) type Probe = Box<dyn Fn() -> BoxFuture<'static, Response> + Send + Sync>;
+/// Whether a probe represents the requests of an endpoint that has not delivered yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProbeCoverage {
+    /// The endpoint is certain to send such requests.
+    Complete,
+    /// The data can name another tenant, or the endpoint may never get its signal.
+    Partial,
+}
+
+pub(super) struct Probe {
+    send: Box<dyn Fn() -> BoxFuture<'static, Response> + Send + Sync>,
+    coverage: ProbeCoverage,
+}
 
 /// What the peers report about their corresponding endpoints.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,11 +76,15 @@ impl<P: Payload> Transfer<P> {
     /// Makes the admission of this node depend on `probe`, and lets starting peers compare their results with
     /// it.
     #[must_use]
-    pub fn with_probe<F>(mut self, probe: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub fn with_probe<F>(
+        mut self,
+        coverage: ProbeCoverage,
+        probe: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = Response> + Send + 'static,
     {
-        self.endpoint.probe.get_or_init(|| Box::new(move || probe().boxed()));
+        self.endpoint.probe.get_or_init(|| Probe { send: Box::new(move || probe().boxed()), coverage });
 
         let status = self.transfers.cluster.discovery_status(&self.transfers.kinds.component);
         let admission = self.transfers.clone().admit_node(self.endpoint.clone(), status);
@@ -79,9 +94,13 @@ impl<P: Payload> Transfer<P> {
 }
 
 impl<P: Payload> Registered<P> {
+    fn has_complete_probe(&self) -> bool {
+        self.probe.get().is_some_and(|probe| probe.coverage == ProbeCoverage::Complete)
+    }
+
     async fn reachability(&self) -> Reachability {
         let Some(probe) = self.probe.get() else { return Reachability::Reached };
-        match timeout(PROBE_TIMEOUT, probe()).await {
+        match timeout(PROBE_TIMEOUT, (probe.send)()).await {
             Ok(response) => response.into(),
             Err(_) => Reachability::Unreachable(format!("no response within {} s", PROBE_TIMEOUT.as_secs())),
         }
@@ -120,7 +139,9 @@ impl<P: Payload> Transfers<P> {
                 (Reachability::Denied(cause) | Reachability::Unreachable(cause), PeerVerdict::Working) => {
                     cause
                 }
-                (Reachability::Denied(cause), PeerVerdict::WorkingWithoutIt) if self.is_always_used() => {
+                (Reachability::Denied(cause), PeerVerdict::WorkingWithoutIt)
+                    if endpoint.has_complete_probe() =>
+                {
                     cause
                 }
                 _ => return,
@@ -128,12 +149,6 @@ impl<P: Payload> Transfers<P> {
             status.cannot_deliver(format!("endpoint {}: {cause}", endpoint.name));
             sleep(RETRY_INTERVAL).await;
         }
-    }
-
-    /// Returns whether a probe represents the requests of an endpoint that has not delivered yet. An OTLP
-    /// exporter also has endpoints for signals that it never gets, and log lines can name their own tenant.
-    fn is_always_used(&self) -> bool {
-        self.earlier_format == Format::Samples
     }
 
     async fn compare(&self, key: EndpointKey, peers: &[&Peer]) -> PeerVerdict {
@@ -176,7 +191,8 @@ impl<P: Payload> Transfers<P> {
         let key = peer_key.counterpart(peer_keys, &self.keys())?;
         let endpoint = self.registry.lock().endpoints.iter().rfind(|endpoint| endpoint.key == key)?.clone();
 
-        let is_used = self.is_always_used() || endpoint.queue.upgrade()?.status().delivered_at.is_some();
+        let is_used =
+            endpoint.has_complete_probe() || endpoint.queue.upgrade()?.status().delivered_at.is_some();
         Some(is_used && endpoint.reachability().await == Reachability::Reached)
     }
 }

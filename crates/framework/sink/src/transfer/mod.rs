@@ -22,7 +22,7 @@ use transfer::{Adapter, Format, ReceiveError, Receiver, Reply, Unchanged};
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
 use admission::Probe;
-pub use admission::Reachability;
+pub use admission::{ProbeCoverage, Reachability};
 use peers::{ClusterPeers, RequestKinds};
 
 /// How long a leaving endpoint sends to its receiver. The rest of the grace period is for the transfer.
