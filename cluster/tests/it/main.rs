@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
 mod chaos;
+mod diagnostics;
 mod harness;
 mod hostile;
 mod http2;
