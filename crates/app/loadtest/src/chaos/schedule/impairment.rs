@@ -9,7 +9,7 @@ const LARGE_TARGET_SERIES: usize = 100_000;
 /// How long a large backlog grows before the ordinary events begin.
 const BACKLOG_GROWTH_MS: u64 = 90_000;
 
-/// A condition of a real fleet under which the events of a schedule happen.
+/// A condition of a real cluster under which the events of a schedule happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Impairment {
