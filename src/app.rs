@@ -49,8 +49,9 @@ const FLUSH_DEADLINE: Duration = Duration::from_secs(13);
 const MIN_FLUSH_DEADLINE: Duration = Duration::from_secs(4);
 /// The end of the grace period that is reserved for announcing the departure and stopping the runtimes.
 const GRACE_PERIOD_RESERVE: Duration = Duration::from_secs(4);
-/// A transfer ends this long before its component must have stopped, so that it can report what remains.
-const TRANSFER_RESERVE: Duration = Duration::from_secs(1);
+/// A transfer ends this long before its component must have stopped, so that it can record what was
+/// accepted and tell the peers what remains. A short deadline gives up only a quarter of its time.
+const TRANSFER_RESERVE: Duration = Duration::from_secs(3);
 
 /// The options of a run.
 pub struct Options {
@@ -312,7 +313,9 @@ impl App {
         let deadline = if cluster.is_some() { grace_left.max(MIN_FLUSH_DEADLINE) } else { FLUSH_DEADLINE };
         let deadline = deadline.min(flags.component_shutdown_deadline);
         if let Some(cluster) = cluster {
-            cluster.set_exit_deadline(Instant::now() + deadline.saturating_sub(TRANSFER_RESERVE));
+            cluster.set_exit_deadline(
+                Instant::now() + deadline.saturating_sub(TRANSFER_RESERVE.min(deadline / 4)),
+            );
         }
 
         let unfinished = controller.shutdown(deadline).await;

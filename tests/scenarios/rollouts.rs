@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use loadtest::process::Process;
+use loadtest::process::{Process, Signal};
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
 use testkit::server::{Server, build_response};
@@ -58,10 +58,7 @@ impl Fixture {
     /// Starts a node that cannot deliver, and returns when it has a backlog.
     async fn start_with_backlog(&self) -> (Process, String) {
         let (node, address) = self.start_node("old", None, 503);
-        wait_until("the node has a backlog", TIMEOUT, async || {
-            counter(&address, "collector_remote_write_spilled_samples_total|").await >= 20.0
-        })
-        .await;
+        wait_for_backlog(&address).await;
         (node, address)
     }
 
@@ -100,6 +97,13 @@ pub async fn wait_until_ready(address: &str) {
     wait_until("the node is ready", TIMEOUT, async || ready(address).await.0 == 200).await;
 }
 
+async fn wait_for_backlog(address: &str) {
+    wait_until("the node has a backlog", TIMEOUT, async || {
+        counter(address, "collector_remote_write_spilled_samples_total|").await >= 20.0
+    })
+    .await;
+}
+
 fn errors(log: &Path) -> Vec<String> {
     let log = std::fs::read_to_string(log).unwrap();
     log.lines().filter(|line| line.contains("level=error")).map(str::to_owned).collect()
@@ -135,6 +139,30 @@ async fn backlog_that_no_node_takes_is_an_error() {
     let errors = errors(node.log());
     let [error] = &errors[..] else { panic!("{errors:?}") };
     assert!(error.contains("on_disk=") && !error.contains("on_disk=0"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backlog_is_an_error_when_the_peer_stalls_until_the_deadline() {
+    let fixture = Fixture::start().await;
+    let config = CONFIG.replace("clustering { enabled = true }", "");
+    std::fs::write(fixture.dir.path().join("config.alloy"), config).unwrap();
+
+    let (peer, seed) = fixture.start_with_backlog().await;
+    let environment = [
+        ("TARGET", fixture.target.address().to_string()),
+        ("URL", fixture.receiver.url("/503")),
+        ("COLLECTOR_SHUTDOWN_GRACE_PERIOD", "8s".to_owned()),
+    ];
+    let (node, address) = start_node_in_dir(fixture.dir.path(), "leaving", Some(&seed), &[], &environment);
+    wait_until_ready(&address).await;
+    wait_for_backlog(&address).await;
+
+    peer.signal(Signal::Pause);
+    node.stop(TIMEOUT).await.unwrap();
+    peer.signal(Signal::Resume);
+
+    let errors = errors(node.log());
+    assert!(errors.iter().any(|error| error.contains("before all samples were sent")), "{errors:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

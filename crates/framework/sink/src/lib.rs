@@ -11,6 +11,7 @@ mod outputs;
 mod post;
 mod queue_dirs;
 mod queued;
+mod remainder;
 mod replacement_buffer;
 mod transfer;
 mod writer;

@@ -24,6 +24,7 @@ use tokio::time::Instant;
 use crate::names::{EndpointIdentity, assign_names, match_successors};
 use crate::outputs::Outputs;
 use crate::queue_dirs;
+use crate::remainder::{Amount, Remainder};
 use crate::replacement_buffer::ReplacementBuffer;
 
 /// The delay before retrying an endpoint that failed to start.
@@ -263,19 +264,16 @@ impl<W: Writer> RunningEndpoint<W> {
     /// Sends the remaining data, or transfers it to other nodes. Whatever is left is an error, because the
     /// node may never start again with its storage.
     async fn leave_cluster(self) {
-        let DrainResult { lost, on_disk } = self.delivery.exit().await;
-        if lost > 0 || on_disk > 0 {
-            tracing::error!(
-                remote_name = self.name,
-                url = %self.endpoint.url(),
-                lost,
-                on_disk,
-                dir = %self.dir.display(),
-                "stopped before all {} were sent or transferred to other nodes; what is on disk is lost unless \
-                 the node starts again with the same storage path",
-                W::Payload::ROW_NAME
-            );
-        }
+        let status = self.delivery.status();
+        let mut remainder = Remainder {
+            name: self.name,
+            url: self.endpoint.url().to_string(),
+            dir: self.dir,
+            unit: W::Payload::ROW_NAME,
+            amount: Amount::AtMost(status.disk_samples + status.pending_samples as u64),
+        };
+
+        remainder.complete(self.delivery.exit().await);
     }
 
     /// Sends the remaining data. Whatever is left stays on disk.

@@ -1,0 +1,56 @@
+//! Reports what a node that leaves its cluster has neither sent nor transferred.
+
+use std::path::PathBuf;
+
+use delivery::DrainResult;
+
+const CONSEQUENCE: &str = "what is on disk is lost unless the node starts again with the same storage path";
+
+/// What is known about the remaining rows.
+#[derive(Clone, Copy)]
+pub(crate) enum Amount {
+    /// The endpoint is still stopping. It had this many rows at first.
+    AtMost(u64),
+    Final(DrainResult),
+}
+
+/// Logs the remainder of an endpoint when it is dropped, which also happens if the deadline aborts its task.
+pub(crate) struct Remainder {
+    pub name: String,
+    pub url: String,
+    pub dir: PathBuf,
+    pub unit: &'static str,
+    pub amount: Amount,
+}
+
+impl Remainder {
+    /// Records that the endpoint has stopped.
+    pub fn complete(&mut self, result: DrainResult) {
+        self.amount = Amount::Final(result);
+    }
+}
+
+impl Drop for Remainder {
+    fn drop(&mut self) {
+        let unit = self.unit;
+
+        match self.amount {
+            Amount::AtMost(0) | Amount::Final(DrainResult { lost: 0, on_disk: 0 }) => {}
+            Amount::AtMost(rows) => tracing::error!(
+                remote_name = self.name,
+                url = %self.url,
+                remaining_at_most = rows,
+                dir = %self.dir.display(),
+                "aborted before all {unit} were sent or transferred to other nodes; {CONSEQUENCE}"
+            ),
+            Amount::Final(DrainResult { lost, on_disk }) => tracing::error!(
+                remote_name = self.name,
+                url = %self.url,
+                lost,
+                on_disk,
+                dir = %self.dir.display(),
+                "stopped before all {unit} were sent or transferred to other nodes; {CONSEQUENCE}"
+            ),
+        }
+    }
+}
