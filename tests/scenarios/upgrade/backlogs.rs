@@ -113,7 +113,7 @@ async fn upgrade(during_outage: usize) {
     for (name, stopped) in cluster.stop_all().await {
         assert!(stopped.unwrap().status.success(), "{name} failed to stop");
     }
-    traffic.assert_unique_and_ordered();
+    traffic.assert_unique_and_ordered(released_commit() != RETAINING_RELEASE);
     std::fs::remove_dir_all(dir).unwrap();
 }
 

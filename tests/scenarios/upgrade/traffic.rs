@@ -152,15 +152,18 @@ impl Traffic {
         assert_eq!(missing(), Vec::<String>::new(), "written or acknowledged items are missing");
     }
 
-    /// Asserts that no item arrived twice, and that the ordered kinds arrived in order.
-    pub fn assert_unique_and_ordered(&self) {
+    /// Asserts that no item arrived twice, and that the ordered kinds arrived in order. Lines have no order
+    /// if they were transferred, because two nodes then send the same stream (ADR 37).
+    pub fn assert_unique_and_ordered(&self, were_lines_transferred: bool) {
         let (sent, received) = (self.sent.lock(), self.received.lock());
         assert_eq!(Vec::from_iter(received.keys()), Vec::from_iter(sent.keys()));
         for (stream, numbers) in received.iter() {
             let mut seen = BTreeSet::new();
             let duplicates: Vec<&u64> = numbers.iter().filter(|number| !seen.insert(**number)).collect();
             assert!(duplicates.is_empty(), "{stream} has duplicates: {duplicates:?}");
-            if ORDERED_KINDS.iter().any(|kind| stream.ends_with(kind)) {
+
+            let was_transferred = were_lines_transferred && stream.ends_with(LINES);
+            if !was_transferred && ORDERED_KINDS.iter().any(|kind| stream.ends_with(kind)) {
                 // A request without a successful response may be forwarded at any time, or never.
                 let mut acknowledged = numbers.clone();
                 acknowledged.retain(|number| sent[stream].binary_search(number).is_ok());
