@@ -50,7 +50,7 @@ const MIN_FLUSH_DEADLINE: Duration = Duration::from_secs(4);
 /// The end of the grace period that is reserved for announcing the departure and stopping the runtimes.
 const GRACE_PERIOD_RESERVE: Duration = Duration::from_secs(4);
 /// A transfer ends this long before its component must have stopped, so that it can record what was
-/// accepted and tell the peers what remains. A short deadline gives up only a quarter of its time.
+/// accepted and report what remains to the peers. A short deadline gives up only a quarter of its time.
 const TRANSFER_RESERVE: Duration = Duration::from_secs(3);
 
 /// The options of a run.

@@ -41,7 +41,7 @@ pub async fn ship<P: Payload>(
         until,
         links: BTreeMap::new(),
         busy: BTreeSet::new(),
-        refusing: BTreeSet::new(),
+        rejecting: BTreeSet::new(),
         rows: 0,
     };
 
@@ -73,7 +73,7 @@ struct Shipment<'a, P: Payload, T: Peers> {
     /// Nodes that are tried again only when no other is left.
     busy: BTreeSet<NodeName>,
     /// Nodes that are not tried again.
-    refusing: BTreeSet<NodeName>,
+    rejecting: BTreeSet<NodeName>,
     /// The rows that were accepted.
     rows: u64,
 }
@@ -149,7 +149,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
     /// Returns the nodes to send to. There are none once the transfer must end.
     async fn recipients(&mut self) -> Vec<NodeName> {
         let mut nodes = self.peers.nodes();
-        nodes.retain(|node| !self.refusing.contains(node));
+        nodes.retain(|node| !self.rejecting.contains(node));
 
         if !nodes.is_empty() && nodes.iter().all(|node| self.busy.contains(node)) {
             self.busy.clear();
@@ -186,7 +186,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
         warn!(%node, %error, "node did not accept the queue transfer");
         match error {
             SendError::Temporary(_) => self.busy.insert(node),
-            SendError::Permanent(_) => self.refusing.insert(node),
+            SendError::Permanent(_) => self.rejecting.insert(node),
         };
     }
 }
