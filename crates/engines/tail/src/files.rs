@@ -251,6 +251,10 @@ impl TailedFiles {
             *is_finished |= *deadline <= now && !follower.has_more;
             let is_retained = !*is_finished || !follower.is_acknowledged();
             if !is_retained {
+                // The last acknowledgment may have arrived since the update above.
+                for reader in follower.readers.iter_mut().filter(|reader| reader.has_new_acks()) {
+                    reader.update_position(&mut self.index.positions);
+                }
                 removed_paths.insert(target.path.clone());
             }
             is_retained
@@ -280,12 +284,15 @@ impl TailedFiles {
         }
     }
 
-    /// Saves the positions of acknowledged lines. Returns whether all lines are acknowledged.
+    /// Saves the positions of acknowledged lines. Returns whether those are all forwarded lines.
     pub fn save_acknowledged(&mut self) -> bool {
+        // Checked first, because a line that is acknowledged during the save may be missing from it.
+        let draining = self.draining.values().map(|draining| &draining.follower);
+        let is_complete = self.followers.iter().chain(draining).all(|follower| follower.is_acknowledged());
+
         self.update_positions();
         self.save_error = self.index.positions.save().err();
-        let draining = self.draining.values().map(|draining| &draining.follower);
-        self.followers.iter().chain(draining).all(|follower| follower.is_acknowledged())
+        is_complete
     }
 
     /// Deletes the files whose content is read and acknowledged. Returns the errors, each with its path.

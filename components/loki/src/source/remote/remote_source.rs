@@ -326,10 +326,16 @@ impl<R: Remote> RemoteSource<R> {
 
     /// Saves positions and updates health.
     fn save(&mut self, setup: &Setup) {
-        for running in self.draining.values().chain(self.running.values()) {
+        self.draining.retain(|_, running| {
+            // Checked first, so that the position includes the last acknowledgment.
+            let is_drained = running.is_finished() && running.ledger.is_acknowledged();
+            self.positions.set(running.slot, &running.ledger.acknowledged().encode());
+            !is_drained
+        });
+        for running in self.running.values() {
             self.positions.set(running.slot, &running.ledger.acknowledged().encode());
         }
-        self.draining.retain(|_, running| !running.is_finished() || !running.ledger.is_acknowledged());
+
         if self.last_cleanup.elapsed() >= CLEANUP_INTERVAL {
             self.last_cleanup = Instant::now();
             self.remove_idle_positions();

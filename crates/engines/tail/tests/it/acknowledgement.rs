@@ -1,5 +1,6 @@
 //! A stage that buffers or delays the lines of one file does not affect other files.
 
+use std::io::Write as _;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -95,4 +96,25 @@ fn file_with_a_backlog_counts_as_paused_between_turns() {
     round();
     assert_eq!(stage.sink.lines().len(), 15_001);
     assert!(!receipt.is_source_paused());
+}
+
+#[test]
+fn line_that_is_acknowledged_during_the_last_save_is_not_read_again() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut log = std::fs::File::create(directory.path().join("job.log")).unwrap();
+    let now = Instant::now();
+
+    // Each restart is one chance for the acknowledgment to fall between two steps of the save.
+    for restart in 0..200 {
+        writeln!(log, "line {restart}").unwrap();
+        let sink = MockSink::default();
+        let mut files = open(directory.path(), now);
+        files.poll_round(now, &sink, &mut NoopObserver);
+        assert_eq!(sink.lines(), [format!("line {restart}")]);
+
+        std::thread::scope(|scope| {
+            scope.spawn(|| sink.acknowledge());
+            while !files.save_acknowledged() {}
+        });
+    }
 }
