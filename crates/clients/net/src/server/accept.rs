@@ -36,6 +36,11 @@ const MAX_CONNECTIONS: usize = 16_384;
 /// The maximum number of connections that are being sent a 503 at once. Further ones are closed without a
 /// response.
 const MAX_REJECTING: usize = 64;
+/// How long a connection above the limit waits for another to end. A client that replaces a connection can
+/// arrive before the server has noticed the end of the previous one.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of connections that wait for that. Further ones are rejected immediately.
+const MAX_WAITING: usize = 64;
 /// How long a rejected client has to read the 503 response.
 const REJECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum size of a request head in bytes, which is also hyper's buffer limit per connection.
@@ -74,6 +79,12 @@ impl Settings {
     }
 }
 
+/// Bounds the connections above `conn_limit`.
+struct Overflow {
+    waiting: Semaphore,
+    rejecting: Semaphore,
+}
+
 /// The state of the accept task.
 pub(super) struct AcceptLoop {
     pub handler: Arc<dyn Handler>,
@@ -88,7 +99,10 @@ impl AcceptLoop {
     /// Accepts connections until the server closes, then waits for them to finish.
     pub async fn run(mut self, mut socket: Acceptor) {
         let mut connections = JoinSet::new();
-        let rejection_permits = Arc::new(Semaphore::new(MAX_REJECTING));
+        let overflow = Arc::new(Overflow {
+            waiting: Semaphore::new(MAX_WAITING),
+            rejecting: Semaphore::new(MAX_REJECTING),
+        });
         let grace_period = loop {
             let capacity = self.settings.load().capacity;
             let (stream, peer_address) = tokio::select! {
@@ -96,46 +110,21 @@ impl AcceptLoop {
                 Some(_) = connections.join_next(), if !connections.is_empty() => continue,
                 accepted = socket.accept(capacity) => accepted,
             };
-            self.admit(stream, canonical(peer_address), &mut connections, &rejection_permits);
+
+            let connection = Connection {
+                peer_address: canonical(peer_address),
+                handler: self.handler.clone(),
+                metrics: self.metrics.clone(),
+                settings: self.settings.load_full(),
+                phases: self.phases.clone(),
+                usage: stream.usage(),
+            };
+            connections.spawn(attribution::inherit(connection.run(stream, overflow.clone())));
         };
         drop(socket);
         let _ = self.release.send(()); // the receiver may have been dropped
         // Connections that are still open after the timeout are aborted when the set is dropped.
         let _ = timeout(grace_period, async { while connections.join_next().await.is_some() {} }).await;
-    }
-
-    fn admit(
-        &self,
-        stream: AdmittedStream,
-        peer_address: SocketAddr,
-        connections: &mut JoinSet<()>,
-        rejection_permits: &Arc<Semaphore>,
-    ) {
-        let settings = self.settings.load_full();
-        let Ok(connection_permit) = settings.permits.clone().try_acquire_owned() else {
-            self.metrics.aborted(AbortReason::Limit);
-            if let (None, Ok(permit)) = (&settings.tls, rejection_permits.clone().try_acquire_owned()) {
-                connections.spawn(reject_connection(stream, permit));
-            }
-            return;
-        };
-        let handler = self.handler.clone();
-        let (usage, metrics, phases) = (stream.usage(), self.metrics.clone(), self.phases.clone());
-        let connection = Connection {
-            peer_address,
-            handler,
-            metrics: metrics.clone(),
-            settings,
-            phases,
-            usage: usage.clone(),
-        };
-        connections.spawn(attribution::inherit(async move {
-            connection.serve(stream).await;
-            if usage.is_evicted() {
-                metrics.aborted(AbortReason::Limit);
-            }
-            drop(connection_permit);
-        }));
     }
 }
 
@@ -149,7 +138,7 @@ async fn wait_for_close(phases: &mut watch::Receiver<Phase>) -> Duration {
 
 /// Sends a 503 response and drains some input, because closing with unread data would reset the connection
 /// and discard the response.
-async fn reject_connection(mut stream: AdmittedStream, _permit: OwnedSemaphorePermit) {
+async fn reject_connection(mut stream: AdmittedStream) {
     let exchange = async {
         stream.write_all(TOO_MANY_CONNECTIONS).await?;
         stream.shutdown().await?;
@@ -178,6 +167,36 @@ struct Connection {
 }
 
 impl Connection {
+    /// Serves the connection, or rejects it if the server stays at its limit.
+    async fn run(self, stream: AdmittedStream, overflow: Arc<Overflow>) {
+        let Some(_permit) = self.acquire_permit(&overflow).await else {
+            self.metrics.aborted(AbortReason::Limit);
+            if self.settings.tls.is_none()
+                && let Ok(_rejecting) = overflow.rejecting.try_acquire()
+            {
+                reject_connection(stream).await;
+            }
+            return;
+        };
+
+        let usage = self.usage.clone();
+        let metrics = self.metrics.clone();
+        self.serve(stream).await;
+        if usage.is_evicted() {
+            metrics.aborted(AbortReason::Limit);
+        }
+    }
+
+    async fn acquire_permit(&self, overflow: &Overflow) -> Option<OwnedSemaphorePermit> {
+        let permits = &self.settings.permits;
+        if let Ok(permit) = permits.clone().try_acquire_owned() {
+            return Some(permit);
+        }
+
+        let _waiting = overflow.waiting.try_acquire().ok()?;
+        timeout(PERMIT_TIMEOUT, permits.clone().acquire_owned()).await.ok()?.ok()
+    }
+
     async fn serve(mut self, stream: AdmittedStream) {
         let _connection_gauge = self.metrics.track_connection();
         let Some(tls) = self.settings.tls.clone() else { return self.serve_requests(stream).await };

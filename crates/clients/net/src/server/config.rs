@@ -32,8 +32,9 @@ pub struct HttpServerConfig {
     /// Port on which the server listens. If 0, the system assigns a free port.
     #[syntax(default = 8080_u16)]
     pub listen_port: u16,
-    /// Maximum number of concurrent HTTP connections. Additional connections receive a 503 response. If 0,
-    /// idle connections are closed above 16384. The limit on open files applies in either case.
+    /// Maximum number of concurrent HTTP connections. An additional connection waits for up to a second,
+    /// and then receives a 503 response. If 0, idle connections are closed above 16384. The limit on open
+    /// files applies in either case.
     pub conn_limit: usize,
     /// Timeout for receiving a request, applied separately to its head and its body. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]

@@ -181,15 +181,19 @@ async fn connections_above_limit_get_503_and_are_counted() {
     );
     fixture.wait_for_metric("collector_server_broken_connections_total{reason=\"limit\"} 1").await;
     drop(first);
-    fixture.wait_for_metric("test_server_tcp_connections{protocol=\"http\"} 0").await;
-    // The permit is released only when the connection's task has ended.
-    loop {
-        let mut third = fixture.connect().await;
-        post(&mut third, "/echo", "y").await;
-        if read_remaining(&mut third).await.starts_with("HTTP/1.1 200") {
-            break;
-        }
-    }
+}
+
+#[tokio::test]
+async fn connection_is_not_rejected_for_one_that_its_client_has_closed() {
+    let fixture = start("conn_limit = 1");
+
+    // The test shares its thread with the server, which therefore finds both connections at once.
+    drop(std::net::TcpStream::connect(fixture.address()).unwrap());
+    let mut second = fixture.connect().await;
+    post(&mut second, "/echo", "y").await;
+
+    let response = read_remaining(&mut second).await;
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
 }
 
 #[tokio::test]
