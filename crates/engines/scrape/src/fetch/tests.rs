@@ -1,10 +1,11 @@
 //! Tests single scrapes over loopback HTTP: valid and invalid responses, limits and timeouts.
 
 use std::io::Write;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use flate2::{Compression, write::GzEncoder};
 use http::{HeaderValue, Uri};
+use http_body_util::Full;
 use model::Labels;
 
 use super::*;
@@ -278,25 +279,46 @@ async fn endless_bodies_and_gzip_bombs_stop_at_limit() {
     assert!(Scraper::new().scrape_error(&one_line).await.contains("body size limit exceeded"));
 }
 
+/// Returns a response whose head has already arrived, so that a short timeout can expire only in its body.
+struct StartedResponse(Mutex<Option<ResponseFuture<'static>>>);
+
+impl StartedResponse {
+    async fn of(server: &Server) -> Self {
+        let request = http::Request::get(format!("http://{}/", server.address)).body(Full::default());
+        let response = SimpleTransport.send(request.unwrap()).await;
+        Self(Mutex::new(Some(Box::pin(std::future::ready(response)))))
+    }
+}
+
+impl Transport for StartedResponse {
+    fn send(&self, _: http::Request<Full<Bytes>>) -> ResponseFuture<'_> {
+        self.0.lock().unwrap().take().unwrap()
+    }
+}
+
 #[tokio::test]
 async fn timeout_covers_whole_scrape() {
     let hanging_server = |chunks: Vec<Bytes>| {
         Server::start(move |_| text("").map(|_| ChunkedBody::new(chunks.clone(), BodyEnd::Hang)))
     };
-    let mut scraper = Scraper::new();
-    scraper.options.timeout = Duration::from_millis(40);
-    for server in [hanging_server(vec![]).await, hanging_server(vec![Bytes::from_static(b"a 1\n")]).await] {
-        let start = Instant::now();
-        assert_eq!(scraper.scrape_error(&server).await, "scrape timed out after 40ms (scrape_timeout)");
-        assert!(start.elapsed() >= Duration::from_millis(40));
-    }
-    // The timeout also applies to a response that never ends.
-    let slow_endless = Server::start(|_| {
+    let empty = hanging_server(vec![]).await;
+    let partial = hanging_server(vec![Bytes::from_static(b"a 1\n")]).await;
+    let endless = Server::start(|_| {
         text("").map(|_| ChunkedBody::new([], BodyEnd::Repeat(Bytes::from_static(b"#\n"))))
     })
     .await;
+
+    let mut scraper = Scraper::new();
+    scraper.options.timeout = Duration::from_millis(40);
     scraper.options.limit = BodyLimit::new(0, u64::MAX);
-    assert_eq!(scraper.scrape_error(&slow_endless).await, "scrape timed out after 40ms (scrape_timeout)");
+    for server in [empty, partial, endless] {
+        let transport = StartedResponse::of(&server).await;
+        let start = Instant::now();
+        let error = scraper.scrape_with(&transport, &server).await.result.expect_err("the scrape must fail");
+
+        assert_eq!(error.to_string(), "scrape timed out after 40ms (scrape_timeout)");
+        assert!(start.elapsed() >= Duration::from_millis(40));
+    }
 }
 
 #[tokio::test]
