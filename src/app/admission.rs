@@ -106,7 +106,8 @@ impl Admission {
     /// take over every target that the others have seen deleted.
     async fn watch_staleness(&self) {
         let mut previous = BTreeSet::new();
-        loop {
+        // The discoveries of a leaving node have stopped, not failed.
+        while self.cluster.peers().iter().any(|peer| peer.is_self && peer.state != State::Terminating) {
             let mut failed = self.incomplete();
             failed.retain(|discovery| {
                 discovery.obstacle == Obstacle::Discovery && discovery.cause != NO_RESULT

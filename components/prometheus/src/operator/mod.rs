@@ -269,13 +269,15 @@ impl<K: MonitorKind> Operator<K> {
     /// Updates the jobs to match the monitors and discovered targets. A job that has become invalid keeps its
     /// previous configuration.
     fn reconcile(&mut self, setup: &Setup) {
+        // A failed watch counts as synced. Reading the statuses afterwards ensures that they show its
+        // failure.
+        let monitors_synced = self.monitors.is_synced();
         let statuses: Vec<WatchStatus> =
             self.monitors.watch_statuses().into_iter().chain(self.targets.watch_statuses()).collect();
         while self.stopping_jobs.try_join_next().is_some() {}
         // Reading the events has marked them as seen.
         self.is_dirty |= !self.is_synced
             || statuses.iter().any(|status| status.failures > 0 || status.events != EventCounts::default());
-        let monitors_synced = self.monitors.is_synced();
         if monitors_synced {
             if std::mem::take(&mut self.is_dirty) {
                 self.sync_jobs(setup);

@@ -70,6 +70,8 @@ enum PeerVerdict {
     /// They have no such endpoint, and are not behind with their own.
     WorkingWithoutIt,
     Inconclusive,
+    /// A peer has not responded, as when the stream to it has yet to open.
+    Pending,
 }
 
 impl<P: Payload> Transfer<P> {
@@ -144,6 +146,10 @@ impl<P: Payload> Transfers<P> {
                 {
                     cause
                 }
+                (Reachability::Denied(_) | Reachability::Unreachable(_), PeerVerdict::Pending) => {
+                    sleep(RETRY_INTERVAL).await;
+                    continue;
+                }
                 _ => return,
             };
             status.cannot_deliver(format!("endpoint {}: {cause}", endpoint.name));
@@ -161,7 +167,11 @@ impl<P: Payload> Transfers<P> {
             return PeerVerdict::Working;
         }
 
-        let lack_endpoint = responses.iter().all(|response| matches!(response, Err(RequestError::Failed(_))));
+        if responses.iter().any(|response| !matches!(response, Ok(_) | Err(RequestError::Failed(_)))) {
+            return PeerVerdict::Pending;
+        }
+
+        let lack_endpoint = responses.iter().all(Result::is_err);
         if lack_endpoint && peers.iter().all(|peer| peer.backlogs == Backlogs::default()) {
             PeerVerdict::WorkingWithoutIt
         } else {
