@@ -301,7 +301,9 @@ impl<'a> Installation<'a> {
             // After a duplicate, delivery still gets a few intervals, so that the report is complete.
             let timeout = if findings.invalid.is_empty() { DELIVERY_TIMEOUT } else { DELIVERY_TIMEOUT / 6 };
             if start.elapsed() > timeout {
-                bail!("verification failed:{}{}", excerpt(&findings.invalid), excerpt(&findings.missing));
+                // The summary of a run shows only the first line.
+                let report = excerpt(&findings.invalid) + &excerpt(&findings.missing);
+                bail!("verification failed: {}", report.trim_start());
             }
         }
     }
