@@ -197,6 +197,10 @@ pub struct ChunkBuilder {
     row_families: Vec<u16>,
 }
 
+/// A string of the chunk that a [`ChunkBuilder`] is building.
+#[derive(Clone, Copy, Debug)]
+pub struct Symbol(u16);
+
 impl ChunkBuilder {
     /// Adds a series. The labels must be sorted by name, with unique names and non-empty values.
     ///
@@ -229,12 +233,46 @@ impl ChunkBuilder {
         metadata: Option<&Arc<Metadata>>,
     ) -> Result<(), ChunkFull> {
         self.push(labels)?;
+        self.set_last_metadata(metadata);
+        Ok(())
+    }
+
+    /// Returns the symbol of `text`, for [`ChunkBuilder::push_symbols`].
+    ///
+    /// # Errors
+    /// Returns [`ChunkFull`] if the chunk has no capacity for another symbol.
+    pub fn intern(&mut self, text: &str) -> Result<Symbol, ChunkFull> {
+        if self.symbol_ends.len() >= MAX_SYMBOLS {
+            return Err(ChunkFull);
+        }
+        Ok(Symbol(self.symbol(text)))
+    }
+
+    /// Like [`ChunkBuilder::push_with_metadata`], for labels that this builder has interned.
+    ///
+    /// # Errors
+    /// Returns [`ChunkFull`] if the chunk has no capacity for another series.
+    pub fn push_symbols(
+        &mut self,
+        labels: &[(Symbol, Symbol)],
+        metadata: Option<&Arc<Metadata>>,
+    ) -> Result<(), ChunkFull> {
+        if self.series_ends.len() >= MAX_CHUNK_SERIES || 2 * labels.len() > MAX_SYMBOLS {
+            return Err(ChunkFull);
+        }
+
+        self.pairs.extend(labels.iter().map(|(name, value)| (name.0, value.0)));
+        self.series_ends.push(self.pairs.len() as u32);
+        self.set_last_metadata(metadata);
+        Ok(())
+    }
+
+    fn set_last_metadata(&mut self, metadata: Option<&Arc<Metadata>>) {
         if let Some(metadata) = metadata {
             let family = self.family(metadata);
             self.row_families.resize(self.series_ends.len() - 1, 0);
             self.row_families.push(family);
         }
-        Ok(())
     }
 
     /// Returns the number of series.
@@ -299,7 +337,7 @@ impl ChunkBuilder {
         if let Some(&symbol) = self.lookup.get(text) {
             return symbol;
         }
-        let symbol = self.symbol_ends.len() as u16; // bounded by MAX_SYMBOLS in `push`
+        let symbol = self.symbol_ends.len() as u16; // bounded by MAX_SYMBOLS in the callers
         self.text.push_str(text);
         self.symbol_ends.push(self.text.len() as u32);
         self.lookup.insert(text.into(), symbol);

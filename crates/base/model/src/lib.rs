@@ -30,7 +30,7 @@ mod truncated;
 pub mod wildcard;
 
 pub use batch::{Batch, ScrapedTarget, Slot};
-pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, SeriesRef};
+pub use chunk::{Chunk, ChunkBuilder, ChunkFull, MAX_CHUNK_SERIES, SeriesRef, Symbol};
 pub use details::{Details, Exemplar};
 pub use histogram::{
     BucketLimitError, CUSTOM_BUCKETS_SCHEMA, Counts, EXPONENTIAL_SCHEMAS, Histogram, InvalidHistogram,

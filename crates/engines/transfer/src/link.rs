@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use delivery::Payload;
+use delivery::{Codec as _, Payload};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::frame::{self, Format, FrameId, Reply};
@@ -54,7 +54,7 @@ impl<P: Payload, T: Peers> Link<P, T> {
             route,
             format,
             next: FrameId::first(),
-            codec: P::Codec::default(),
+            codec: P::Codec::for_peer(),
             frame_bytes: FIRST_FRAME_BYTES,
         })
     }
@@ -87,13 +87,13 @@ impl<P: Payload, T: Peers> Link<P, T> {
 
     fn restart(&mut self) {
         self.next = FrameId::first();
-        self.codec = P::Codec::default();
+        self.codec = P::Codec::for_peer();
     }
 
     /// Returns the next frame, and the number of payloads in it.
     fn encode(&mut self, payloads: &[P]) -> (Bytes, usize) {
         if self.format != Format::Stream {
-            self.codec = P::Codec::default();
+            self.codec = P::Codec::for_peer();
         }
 
         let mut frame = self.format.begin_frame(self.next);

@@ -58,7 +58,9 @@ impl ColumnCodec {
             self.live.lock().push(Arc::downgrade(chunk));
             (next, 0)
         });
-        if *uses == 1 || uses.is_multiple_of(REPEAT_INTERVAL) {
+        // The copies limit the damage from a corrupt file. A stream between nodes needs none.
+        let needs_copy = self.origin == Origin::Disk && (*uses == 1 || uses.is_multiple_of(REPEAT_INTERVAL));
+        if *uses == 0 || needs_copy {
             out.put(|out| put_chunk(out, *number, chunk));
         }
         *uses += 1;
@@ -131,8 +133,17 @@ impl Codec for ColumnCodec {
 /// Returns whether every series has sorted, unique labels with non-empty values. Downstream code relies on
 /// this.
 fn has_valid_labels(chunk: &Chunk) -> bool {
+    let empty = (0..chunk.symbol_count() as u16).find(|symbol| chunk.symbol(*symbol).is_empty());
+    let mut previous: &[(u16, u16)] = &[];
+
     chunk.iter().all(|series| {
-        series.iter().is_sorted_by(|a, b| a.0 < b.0) && series.iter().all(|(_, value)| !value.is_empty())
+        // Most series have the names of the previous one, whose order is already checked.
+        let labels = series.symbols();
+        let has_same_names = labels.iter().map(|(name, _)| name).eq(previous.iter().map(|(name, _)| name));
+        previous = labels;
+
+        let is_sorted = has_same_names || series.iter().is_sorted_by(|a, b| a.0 < b.0);
+        is_sorted && labels.iter().all(|(_, value)| Some(*value) != empty)
     })
 }
 

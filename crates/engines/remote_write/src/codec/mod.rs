@@ -207,9 +207,9 @@ pub(crate) fn put_batch(out: &mut Vec<u8>, record: u64, batch: &Batch, chunks: &
     out.extend_from_slice(&(chunks.len() as u32).to_le_bytes());
     chunks.iter().for_each(|number| out.extend_from_slice(&number.to_le_bytes()));
     let mut planes = Vec::with_capacity(2 * size_of::<f64>() * batch.len());
-    put_planes(&mut planes, batch.len(), |row| batch.values[row].to_bits());
+    put_planes(&mut planes, batch.values.iter().map(|value| value.to_bits()));
     if let Some(timestamps) = &batch.timestamps {
-        put_planes(&mut planes, batch.len(), |row| timestamps[row] as u64);
+        put_planes(&mut planes, timestamps.iter().map(|time| *time as u64));
     }
     let Some(details) = &batch.details else { return compress(out, &planes) };
     let at = out.len();
@@ -286,9 +286,13 @@ fn read_chunk(uncompressed: &[u8], with_families: bool) -> Result<Chunk, Malform
     if count > MAX_SYMBOLS {
         return Err(MalformedRecord);
     }
+
+    // Interning each symbol once is much faster than interning each label.
+    let mut builder = ChunkBuilder::default();
     let mut symbols = Vec::with_capacity(count.min(uncompressed.len())); // each symbol takes at least a byte
     for _ in 0..count {
-        symbols.push(input.text()?);
+        let text = input.text()?;
+        symbols.push((builder.intern(text).map_err(|_| MalformedRecord)?, text.len()));
     }
     let mut series_symbols = Vec::new();
     for _ in 0..input.u16()? {
@@ -300,21 +304,19 @@ fn read_chunk(uncompressed: &[u8], with_families: bool) -> Result<Chunk, Malform
     } else {
         vec![None; series_symbols.len()]
     };
-    let mut builder = ChunkBuilder::default();
     let mut budget = uncompressed.len().saturating_mul(MAX_EXPANSION);
+    let mut labels = Vec::new();
     for (pairs, family) in series_symbols.into_iter().zip(families) {
-        let pairs = pairs
-            .iter()
-            .map(|[n0, n1, v0, v1]| (u16::from_le_bytes([*n0, *n1]), u16::from_le_bytes([*v0, *v1])));
-        let symbol = |at: u16| symbols.get(usize::from(at)).copied();
-        if !pairs.clone().all(|(name, value)| symbol(name).is_some() && symbol(value).is_some()) {
-            return Err(MalformedRecord);
+        labels.clear();
+        for &[n0, n1, v0, v1] in pairs {
+            let (name, name_len) =
+                symbols.get(usize::from(u16::from_le_bytes([n0, n1]))).ok_or(MalformedRecord)?;
+            let (value, value_len) =
+                symbols.get(usize::from(u16::from_le_bytes([v0, v1]))).ok_or(MalformedRecord)?;
+            budget = budget.checked_sub(name_len + value_len).ok_or(MalformedRecord)?;
+            labels.push((*name, *value));
         }
-        let texts =
-            pairs.map(|(name, value)| (symbol(name).unwrap_or_default(), symbol(value).unwrap_or_default()));
-        let text_bytes: usize = texts.clone().map(|(name, value)| name.len() + value.len()).sum();
-        budget = budget.checked_sub(text_bytes).ok_or(MalformedRecord)?;
-        builder.push_with_metadata(texts, family.as_ref()).map_err(|_| MalformedRecord)?;
+        builder.push_symbols(&labels, family.as_ref()).map_err(|_| MalformedRecord)?;
     }
     Ok(builder.finish())
 }
@@ -337,18 +339,22 @@ fn read_families(
 }
 
 /// Appends the words of a column, plane by plane.
-fn put_planes(out: &mut Vec<u8>, rows: usize, word: impl Fn(usize) -> u64) {
+fn put_planes(out: &mut Vec<u8>, words: impl Iterator<Item = u64> + Clone) {
     for plane in 0..size_of::<u64>() {
-        out.extend((0..rows).map(|row| (word(row) >> (8 * plane)) as u8));
+        out.extend(words.clone().map(|word| (word >> (8 * plane)) as u8));
     }
 }
 
 /// Reassembles a column of `rows` words from `planes`, which has eight bytes per row.
 fn planes_to_words(planes: &[u8], rows: usize) -> impl Iterator<Item = u64> {
-    (0..rows).map(move |row| {
-        (0..size_of::<u64>())
-            .fold(0, |word, plane| word | u64::from(planes[plane * rows + row]) << (8 * plane))
-    })
+    // One pass per plane has no bounds checks, so the compiler vectorizes it.
+    let mut words = vec![0; rows];
+    for (index, plane) in planes.chunks_exact(rows.max(1)).enumerate() {
+        for (word, byte) in words.iter_mut().zip(plane) {
+            *word |= u64::from(*byte) << (8 * index);
+        }
+    }
+    words.into_iter()
 }
 
 fn compress(out: &mut Vec<u8>, uncompressed: &[u8]) {
