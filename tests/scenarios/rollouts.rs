@@ -270,3 +270,19 @@ async fn series_that_another_component_relabels_differently_get_a_marker() {
     // A staleness marker is a NaN, which converts to 0.
     testkit::until("the series gets a marker", || fixture.take_stored().contains(&0)).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn queue_of_a_removed_component_is_an_error_when_the_node_leaves() {
+    let fixture = Fixture::start().await;
+    let (node, _) = fixture.start_with_backlog().await;
+    node.stop(TIMEOUT).await.unwrap();
+
+    let renamed = CONFIG.replace("\"out\"", "\"other\"").replace(".out.", ".other.");
+    std::fs::write(fixture.dir.path().join("config.alloy"), renamed).unwrap();
+    let (node, address) = fixture.start_node("old", None, 204);
+    wait_until_ready(&address).await;
+    node.stop(TIMEOUT).await.unwrap();
+
+    let errors = errors(node.log());
+    assert!(errors.iter().any(|error| error.contains("no longer configured")), "{errors:?}");
+}

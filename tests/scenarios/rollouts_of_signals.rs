@@ -57,8 +57,12 @@ struct Node {
 
 impl Fixture {
     async fn start() -> Self {
+        Self::with_config(CONFIG).await
+    }
+
+    async fn with_config(config: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("config.alloy"), CONFIG).unwrap();
+        std::fs::write(dir.path().join("config.alloy"), config).unwrap();
 
         let is_down = Arc::new(AtomicBool::new(false));
         let outage = is_down.clone();
@@ -96,7 +100,8 @@ impl Node {
         wait_until_ready(&self.address).await;
 
         let client = net::Client::new(&<_>::default(), <_>::default()).unwrap();
-        let request = http::Request::post(format!("http://{}/v1/{signal}", self.listen));
+        let request =
+            http::Request::post(format!("http://{}/v1/{signal}", self.listen)).header("tenant", "shop");
         let request =
             request.header("content-type", "application/json").body(bytes::Bytes::from(body).into());
         assert_eq!(client.send(request.unwrap()).await.unwrap().status(), 200);
@@ -142,4 +147,46 @@ async fn denied_node_stays_unready_through_a_later_outage() {
         sleep_secs(3).await;
         assert_ne!(ready(&denied.address).await.0, 200);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forwarded_tenant_leaves_with_its_node_but_a_token_needs_encryption() {
+    for (header, is_transferred) in [("X-Scope-OrgID", true), ("Authorization", false)] {
+        let config = CONFIG.replace("http { ", "http { include_metadata = true\n");
+        let config = config.replace("client {", "client { auth = otelcol.auth.headers.all.handler");
+        let block = format!("header {{ key = {header:?}\nfrom_context = \"tenant\" }}");
+        let fixture =
+            Fixture::with_config(&format!("{config}otelcol.auth.headers \"all\" {{ {block} }}")).await;
+
+        let old = fixture.start_node("old", None, 503);
+        old.push(SPAN).await;
+        let new = fixture.start_node("new", Some(&old), 200);
+        wait_until_ready(&new.address).await;
+        old.process.stop(TIMEOUT).await.unwrap();
+        new.process.stop(TIMEOUT).await.unwrap();
+
+        let mut stored = fixture.receiver.take();
+        stored.retain(|request| request.uri().path() == "/200/v1/traces" && request.body().len() > 1);
+        assert_eq!(stored.len(), usize::from(is_transferred), "{header}");
+        assert!(stored.iter().all(|request| request.headers()[header] == "shop"));
+
+        let log = std::fs::read_to_string(old.process.log()).unwrap();
+        assert_eq!(log.contains("stopped before all"), !is_transferred, "{log}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_that_cannot_deliver_profiles_is_not_ready() {
+    let fixture =
+        Fixture::with_config(r#"pyroscope.write "out" { endpoint { url = sys.env("URL") } }"#).await;
+    let working = fixture.start_node("working", None, 200);
+    wait_until_ready(&working.address).await;
+
+    let denied = fixture.start_node("denied", Some(&working), 401);
+    wait_until("the node reports the cause", TIMEOUT, async || {
+        let (status, body) = ready(&denied.address).await;
+        assert_ne!(status, 200, "the node is ready although it cannot deliver");
+        body.contains("pyroscope.write.out cannot deliver")
+    })
+    .await;
 }

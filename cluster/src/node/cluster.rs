@@ -345,6 +345,12 @@ impl Cluster {
         self.shared.node.status.has_quorum()
     }
 
+    /// Whether the traffic between nodes is encrypted.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        self.shared.config.tls.is_some()
+    }
+
     /// The cluster's name; part of every key's phase.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -237,9 +237,12 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         };
         let sender = Arc::new(sender);
 
-        // Forwarded headers may hold credentials, which stay on this node. The name includes the signal.
+        // The name includes the signal.
         let scope = TransferScope { name, tenant: tenant.as_ref(), tolerance: Tolerance::None };
-        let transfers = self.transfers.as_ref().filter(|_| !target.forwards_metadata());
+        let transfers = self
+            .transfers
+            .as_ref()
+            .filter(|transfers| transfers.is_encrypted() || !target.may_queue_credentials());
         let mut transfer = transfers.map(|transfers| transfers.register(scope, &queue));
 
         // Kafka and S3 would store an empty request, and one backend of many may well be down.
@@ -271,6 +274,16 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
 }
 
 impl Target {
+    /// Returns whether the queued request metadata may be more than a tenant.
+    fn may_queue_credentials(&self) -> bool {
+        match &self.transport {
+            TransportConfig::Direct => {
+                self.auth.from_origin.iter().any(|header| header.name() != "x-scope-orgid")
+            }
+            TransportConfig::Kafka(_) | TransportConfig::S3(_) => self.forwards_metadata(),
+        }
+    }
+
     /// Returns whether request metadata is queued with the data.
     fn forwards_metadata(&self) -> bool {
         match &self.transport {

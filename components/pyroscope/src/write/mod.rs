@@ -21,8 +21,8 @@ use model::flow::{Consume, QueueControl};
 use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
-    EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, QueuedEndpoint, StartedEndpoint,
-    TransferScope, Transfers, Writer,
+    EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, ProbeCoverage, QueuedEndpoint,
+    StartedEndpoint, TransferScope, Transfers, Writer,
 };
 use tokio::runtime::Handle;
 
@@ -129,14 +129,18 @@ impl Writer for Write {
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
         let pyroscope =
-            Pyroscope { poster, metrics: metrics.clone(), remote_timeout: endpoint.remote_timeout };
+            Arc::new(Pyroscope { poster, metrics: metrics.clone(), remote_timeout: endpoint.remote_timeout });
+
+        let prober = pyroscope.clone();
         let scope = TransferScope::new(name, tenant.as_ref());
-        let transfer = self.transfers.as_ref().map(|transfers| transfers.register(scope, &queue));
-        let delivery = QueuedEndpoint::new(
-            opened.start(Arc::new(pyroscope), &Handle::current()),
-            transfer,
-            queue_metrics,
-        );
+        let transfer = self.transfers.as_ref().map(|transfers| {
+            transfers
+                .register(scope, &queue)
+                .with_probe(ProbeCoverage::Complete, move || prober.clone().probe())
+        });
+
+        let delivery =
+            QueuedEndpoint::new(opened.start(pyroscope, &Handle::current()), transfer, queue_metrics);
         Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, metrics)) })
     }
 

@@ -4,8 +4,10 @@
 //! HTTP status. `/ingest` is plain HTTP.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use delivery::{BuiltRequest, Outcome, Protocol, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use prometheus::{IntCounter, IntCounterVec};
@@ -141,13 +143,25 @@ fn size(request: &Option<QueuedProfile>) -> usize {
 }
 
 impl Pyroscope {
-    async fn post(&self, content: &Content) -> Result<HttpResponse, String> {
+    /// Sends a request without profiles.
+    pub async fn probe(self: Arc<Self>) -> Response {
+        match self.push(Bytes::new()).await {
+            Ok(response) => response.classify(|| response.describe("profiles", URL_HINT)),
+            Err(error) => Response::transport_error(error),
+        }
+    }
+
+    async fn push(&self, body: Bytes) -> Result<HttpResponse, String> {
         let mut headers = HeaderMap::new();
-        let Some(upload) = &content.upload else {
-            headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/proto"));
-            headers.insert(HeaderName::from_static(VERSION), HeaderValue::from_static("1"));
-            return self.poster.post_to_path(PUSH, headers, content.body.clone()).await;
-        };
+        headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/proto"));
+        headers.insert(HeaderName::from_static(VERSION), HeaderValue::from_static("1"));
+        self.poster.post_to_path(PUSH, headers, body).await
+    }
+
+    async fn post(&self, content: &Content) -> Result<HttpResponse, String> {
+        let Some(upload) = &content.upload else { return self.push(content.body.clone()).await };
+
+        let mut headers = HeaderMap::new();
         if let Ok(content_type) = HeaderValue::from_str(&upload.content_type)
             && !content_type.is_empty()
         {

@@ -162,6 +162,21 @@ pub(crate) fn report_orphaned_components<P: Payload>(kind: &str, data_path: &Pat
     first
 }
 
+/// Logs the queues of removed endpoints and of removed components of this kind as errors, because the node
+/// leaves its cluster without them. No other node has an endpoint that could send them.
+pub(crate) fn report_left_behind<P: Payload>(kind: &str, setup: &Setup, configured_dirs: &[PathBuf]) {
+    let mut components = sibling_component_dirs(kind, setup.data_path());
+    components.retain(|path| !setup.is_configured(path));
+    components.push(setup.data_path().to_owned());
+
+    let is_orphaned = |dir: &PathBuf| !configured_dirs.contains(dir) && !delivery::is_in_use(dir);
+    for component in components {
+        for (dir, on_disk) in queues::<P>(&component, is_orphaned) {
+            tracing::error!(on_disk, dir = %dir.display(), "{}", orphaned_endpoint_message(P::ROW_NAME));
+        }
+    }
+}
+
 /// Returns the advice for `rows` left on disk by a component that was removed.
 pub(crate) fn orphaned_component_message(rows: &str) -> String {
     format!(

@@ -250,12 +250,17 @@ impl<W: Writer> Component for WriterComponent<W> {
         self.receiver.close();
         supervisor.catch(|| self.writer.flush());
         let is_leaving_cluster = stop == Stop::Exit && context.setup().services().get::<Cluster>().is_some();
+        let dirs: Vec<PathBuf> = self.endpoints.iter().map(|endpoint| endpoint.dir.clone()).collect();
         let stopping = join_all(self.endpoints.into_iter().map(|endpoint| async move {
             if is_leaving_cluster { endpoint.leave_cluster().await } else { endpoint.stop(stop).await }
         }));
         join(stopping, self.draining.join_all()).await;
         // Clear the receiver, so that sources no longer wait for the remaining data.
         self.receiver.clear();
+
+        if is_leaving_cluster {
+            queue_dirs::report_left_behind::<W::Payload>(W::NAME, context.setup(), &dirs);
+        }
         Ok(())
     }
 }

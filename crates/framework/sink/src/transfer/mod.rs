@@ -91,6 +91,12 @@ impl<P: Payload> Transfers<P> {
         Some(transfers)
     }
 
+    /// Returns whether transferred data is encrypted on its way.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        self.cluster.is_encrypted()
+    }
+
     /// Lets `queue` exchange backlogs until the result is dropped.
     pub fn register(self: &Arc<Self>, scope: TransferScope<'_>, queue: &Arc<Endpoint<P>>) -> Transfer<P> {
         self.register_with(scope, queue, Arc::new(Unchanged))
