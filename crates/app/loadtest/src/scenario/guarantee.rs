@@ -18,6 +18,8 @@ const SILENCE_DETECTION: Duration = Duration::from_secs(10);
 const UNRESPONSIVE_GRACE: Duration = Duration::from_secs(5);
 /// The default limit for the age of a target's newest stored sample, in addition to the scrape interval.
 const DEFAULT_MAX_DELAY: Duration = Duration::from_secs(15);
+/// A node of 1.0.0 holds samples for this long after each loss of a peer.
+const EARLIER_RELEASE_WAIT: Duration = Duration::from_secs(30);
 /// After a fault of the receiver, samples may be late for this long: a backoff, and the wait for a lost node.
 const RECEIVER_RECOVERY: Duration = Duration::from_secs(45);
 
@@ -231,8 +233,7 @@ impl Scenario {
     /// configuration from a file, whose batching is unknown.
     #[must_use]
     pub fn age_limit(&self, period: Range<Duration>, gaps: Limit) -> Option<Duration> {
-        let default = self.cluster.config.is_none().then(|| self.interval() + DEFAULT_MAX_DELAY);
-        let limit = self.max_age.or(default)?;
+        let limit = self.max_age.or(self.default_age_limit())?;
         let Limit::AtMost(gaps) = gaps else { return None };
 
         let delays_period = |step: &Step| {
@@ -243,6 +244,17 @@ impl Scenario {
         };
         let missed = self.interval().saturating_mul(u32::try_from(gaps).unwrap_or(u32::MAX));
         (!self.steps.iter().any(delays_period)).then(|| limit.saturating_add(missed))
+    }
+
+    /// Extends the default age limit by the time for which nodes of an earlier release wait for lost peers.
+    pub fn allow_waits_of_earlier_release(&mut self) {
+        let faults = self.steps.iter().filter(|step| step.action.is_fault()).count() as u32;
+        let extended = self.default_age_limit().map(|limit| limit + EARLIER_RELEASE_WAIT * faults);
+        self.max_age = self.max_age.or(extended);
+    }
+
+    fn default_age_limit(&self) -> Option<Duration> {
+        self.cluster.config.is_none().then(|| self.interval() + DEFAULT_MAX_DELAY)
     }
 
     fn follows_a_kill(&self, step: &Step) -> bool {
@@ -356,6 +368,15 @@ mod tests {
         assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::AtMost(0)), Some(SECS(17)));
         assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::AtMost(3)), Some(SECS(23)));
         assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::Any), None);
+    }
+
+    #[test]
+    fn earlier_release_may_delay_samples_only_for_lost_nodes() {
+        for (action, limit) in [(Action::Join(1), 17), (Action::Kill(any_node()), 47)] {
+            let mut scenario = Scenario { steps: vec![step(action)], ..scenario(2) };
+            scenario.allow_waits_of_earlier_release();
+            assert_eq!(scenario.age_limit(SECS(0)..SECS(10), Limit::AtMost(0)), Some(SECS(limit)));
+        }
     }
 
     #[test]
